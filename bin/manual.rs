@@ -62,7 +62,7 @@ pub fn print_completions(name: &str, args: &CompletionsArgs) -> io::Result<()> {
 }
 
 /// If a shell invoked this process to get completions, prints them and exits.
-pub fn answer_completion(command: fn() -> Command) {
+pub fn complete_and_exit_if_requested(command: fn() -> Command) {
     CompleteEnv::with_factory(command)
         .var(COMPLETION_VARIABLE)
         .shells(Shells(&[
@@ -117,9 +117,11 @@ impl EnvCompleter for PlainCandidates {
                 _ => Some(line_without_end),
             };
             let is_plain = |letter: char| letter.is_alphanumeric() || "_-+=.,:/@~".contains(letter);
-            let has_escape =
+            let has_control_char =
                 line_without_end.contains(|letter: char| letter.is_control() && letter != '\t');
-            if !has_escape && candidate.is_some_and(|candidate| candidate.chars().all(is_plain)) {
+            if !has_control_char
+                && candidate.is_some_and(|candidate| candidate.chars().all(is_plain))
+            {
                 out.write_all(line.as_bytes())?;
             }
         }

@@ -164,8 +164,8 @@ impl Work {
         )
     }
 
-    /// The number of concurrent clients.
-    pub fn clients(&self) -> NonZeroU16 {
+    /// The maximum number of clients to serve at once.
+    pub fn client_limit(&self) -> NonZeroU16 {
         match self.share {
             ShareMode::Fair => self.max_clients,
             ShareMode::Serial => NonZeroU16::MIN,
@@ -209,7 +209,7 @@ impl Work {
             store_age: days(self.store_days),
             workspace_limit: gib(self.workspace_limit),
             workspace_age: days(self.workspace_days),
-            clients: self.clients(),
+            clients: self.client_limit(),
             timeouts: ClientTimeouts {
                 test: Duration::from_secs(self.max_test_seconds.get().into()),
                 ..ClientTimeouts::default()

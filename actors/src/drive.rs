@@ -74,7 +74,7 @@ pub async fn drive(
         .map_err(cannot("catch signals"))?;
     let timer = RunTimer {
         events: events.clone(),
-        paused: Rc::default(),
+        time_paused: Rc::default(),
     };
     if let Some(limit) = options.total_timeout {
         timer.send_after(limit, RunEvent::Stop(StopRequest::TotalTimeout));
@@ -259,20 +259,20 @@ fn start_actors(
 struct RunTimer {
     events: UnboundedSender<RunEvent>,
     /// The total time for which the run has been paused.
-    paused: Rc<Cell<Duration>>,
+    time_paused: Rc<Cell<Duration>>,
 }
 
 impl RunTimer {
     fn send_after(&self, delay: Duration, event: RunEvent) {
         let events = self.events.clone();
-        let paused = Rc::clone(&self.paused);
+        let time_paused = Rc::clone(&self.time_paused);
         actix_rt::spawn(async move {
             // After each sleep, sleep again for as long as the run was paused in the meantime.
             let mut rest = delay;
             while !rest.is_zero() {
-                let before = paused.get();
+                let before = time_paused.get();
                 actix_rt::time::sleep(rest).await;
-                rest = paused.get() - before;
+                rest = time_paused.get() - before;
             }
             let _ = events.send(event);
         });
@@ -286,7 +286,7 @@ async fn wait_for_end(
     scheduler: &Addr<Scheduler>,
     mut terminal: RunTerminal<'_>,
 ) -> Result<RunEnd, RunError> {
-    let mut requests = 0;
+    let mut request_count = 0;
     let mut broken = None;
     let mut polls = actix_rt::time::interval(POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -294,8 +294,8 @@ async fn wait_for_end(
         let event = tokio::select! {
             event = incoming.recv() => event,
             _ = polls.tick() => {
-                let TerminalInput { paused, quit } = terminal.poll().await;
-                timer.paused.set(timer.paused.get() + paused);
+                let TerminalInput { time_paused, quit } = terminal.poll().await;
+                timer.time_paused.set(timer.time_paused.get() + time_paused);
                 if !quit {
                     continue;
                 }
@@ -314,16 +314,16 @@ async fn wait_for_end(
                 // them. A closed output pipe does not count as a request, because the same Ctrl-C
                 // often kills the reader too.
                 if request != StopRequest::ReaderLeft {
-                    requests += 1;
+                    request_count += 1;
                 }
                 // `do_send` is safe here: there are only a few requests per run, so the mailbox
                 // cannot fill.
                 scheduler.do_send(Stop {
                     reason: Some(request.reason()),
-                    kill: requests > 1,
+                    kill: request_count > 1,
                 });
                 timer.send_after(
-                    if requests > 1 {
+                    if request_count > 1 {
                         KILL_TIMEOUT
                     } else {
                         STOP_TIMEOUT

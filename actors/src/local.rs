@@ -161,7 +161,7 @@ impl ProcessGuards {
         if let Some(command) = &options.reaper {
             match ReaperGuard::spawn(command, run, options.temp_dir.as_deref(), options.keys) {
                 Ok(reaper) => guards.reaper = Some(reaper),
-                Err(error) => guards.notices.push(unguarded(&error)),
+                Err(error) => guards.notices.push(unguarded_notice(&error)),
             }
         }
         if let Some(orphans) = &mut guards.orphans {
@@ -184,7 +184,7 @@ impl ProcessGuards {
         if let Some(reaper) = &mut self.reaper
             && let Err(error) = reaper.wait_ready(REAPER_START_TIMEOUT)
         {
-            self.notices.push(unguarded(&error));
+            self.notices.push(unguarded_notice(&error));
         }
         std::mem::take(&mut self.notices)
     }
@@ -203,6 +203,6 @@ impl ProcessGuards {
     }
 }
 
-fn unguarded(error: &ReaperError) -> String {
+fn unguarded_notice(error: &ReaperError) -> String {
     format!("tests may keep running if this process is killed: {error}")
 }

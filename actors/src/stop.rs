@@ -26,22 +26,22 @@ pub enum StopSource {
 }
 
 impl StopSource {
-    /// Forwards every request to `run`. Must be called inside an actix `System`. The returned value
-    /// must live as long as the run.
-    pub(super) fn listen(self, run: UnboundedSender<RunEvent>) -> io::Result<CtrlZ> {
+    /// Forwards every request to `events`. Must be called inside an actix `System`. The returned
+    /// value must live as long as the run.
+    pub(super) fn listen(self, events: UnboundedSender<RunEvent>) -> io::Result<CtrlZ> {
         match self {
             Self::Signals {
                 stops_when_reader_leaves,
                 earlier,
             } => {
-                listen_to_signals(&run)?;
+                listen_to_signals(&events)?;
                 if let Some(signal) = earlier() {
-                    let _ = run.send(RunEvent::Stop(request_for(signal)));
+                    let _ = events.send(RunEvent::Stop(request_for(signal)));
                 }
                 if stops_when_reader_leaves {
                     actix_rt::spawn(async move {
                         if let Ok(true) = wait_for_stdout_closed().await {
-                            let _ = run.send(RunEvent::Stop(StopRequest::ReaderLeft));
+                            let _ = events.send(RunEvent::Stop(StopRequest::ReaderLeft));
                         }
                     });
                 }
@@ -50,7 +50,7 @@ impl StopSource {
             Self::Channel(mut requests) => {
                 actix_rt::spawn(async move {
                     while let Some(request) = requests.recv().await {
-                        if run.send(RunEvent::Stop(request)).is_err() {
+                        if events.send(RunEvent::Stop(request)).is_err() {
                             return;
                         }
                     }
@@ -61,13 +61,13 @@ impl StopSource {
     }
 }
 
-fn listen_to_signals(run: &UnboundedSender<RunEvent>) -> io::Result<()> {
+fn listen_to_signals(events: &UnboundedSender<RunEvent>) -> io::Result<()> {
     let mut interrupts = Interrupts::catch()?;
-    let run = run.clone();
+    let events = events.clone();
     actix_rt::spawn(async move {
         loop {
             let request = request_for(interrupts.next().await);
-            if run.send(RunEvent::Stop(request)).is_err() {
+            if events.send(RunEvent::Stop(request)).is_err() {
                 return;
             }
         }

@@ -44,7 +44,7 @@ fn keys(bytes: &[u8]) -> Vec<Key> {
 #[derive(Debug, Default)]
 pub(super) struct TerminalInput {
     /// How long the run was paused.
-    pub(super) paused: Duration,
+    pub(super) time_paused: Duration,
     /// Whether the user asked to stop the run.
     pub(super) quit: bool,
 }
@@ -62,12 +62,12 @@ impl RunTerminal<'_> {
     pub(super) async fn poll(&mut self) -> TerminalInput {
         let mut input = TerminalInput::default();
         if self.ctrl_z.take_pressed() {
-            input.paused = self.pause().await;
+            input.time_paused = self.pause().await;
         }
         let typed = self
             .reaper
             .as_mut()
-            .map(|guard| guard.read_keys())
+            .map(|guard| guard.set_modes_and_read_keys())
             .unwrap_or_default();
         for key in keys(&typed) {
             let asked = match key {
@@ -98,9 +98,9 @@ impl RunTerminal<'_> {
             self.ctrl_z.suspend();
         };
         self.executor.while_paused(suspend).await;
-        let paused = begun.elapsed();
-        let _ = resume.send(paused);
-        paused
+        let time_paused = begun.elapsed();
+        let _ = resume.send(time_paused);
+        time_paused
     }
 }
 

@@ -103,12 +103,12 @@ fn the_table_of_metrics_has_every_metric_of_a_scrape() {
 }
 
 /// Generates the JSON schema for a file that is deserialized as `T`.
-fn schema<T: schemars::JsonSchema>(file: &str) -> String {
+fn schema<T: schemars::JsonSchema>(title: &str) -> String {
     let mut schema = serde_json::to_value(schemars::schema_for!(T)).unwrap();
     remove_null(&mut schema);
-    if file == "runner.toml" {
+    if title == "runner.toml" {
         for option in all(runner::args::settings::Settings::OPTIONS) {
-            if option.rule.typed_only {
+            if option.rule.command_line_only {
                 schema["properties"]
                     .as_object_mut()
                     .unwrap()
@@ -117,7 +117,7 @@ fn schema<T: schemars::JsonSchema>(file: &str) -> String {
         }
         schema["$defs"].as_object_mut().unwrap().remove("Framework");
     }
-    schema["title"] = file.into();
+    schema["title"] = title.into();
     // A profile has the same keys, except `profile`.
     if let Some(properties) = schema["properties"].as_object() {
         let mut inner = properties.clone();
@@ -135,7 +135,8 @@ fn schema<T: schemars::JsonSchema>(file: &str) -> String {
     format!("{}\n", serde_json::to_string_pretty(&schema).unwrap())
 }
 
-/// Removes null from the schema's types. TOML has no null: unset keys are omitted.
+/// Removes null from the schema's types and defaults, because TOML has no null: unset keys are
+/// omitted. Also removes `writeOnly`.
 fn remove_null(schema: &mut Value) {
     let is_null = |schema: &Value| *schema == "null" || schema["type"] == "null";
     match schema {

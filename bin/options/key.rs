@@ -17,12 +17,12 @@ pub struct Section {
     /// The section's options.
     pub options: &'static [Item],
     /// How table entries are spelled in environment variable names.
-    pub entries: Entries,
+    pub entry_spelling: EntrySpelling,
 }
 
 /// How to interpret the part of an environment variable's name that follows the table name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entries {
+pub enum EntrySpelling {
     /// The entry name, unchanged: `FLOTILLA_WORK__ENV__TZ`.
     Verbatim,
     /// The entry name, converted to lower case: `FLOTILLA_LOG__LEVELS__TRUST`.
@@ -32,12 +32,12 @@ pub enum Entries {
 }
 
 impl Section {
-    /// Creates a section whose tables have [verbatim](Entries::Verbatim) entries.
+    /// Creates a section whose tables have [verbatim](EntrySpelling::Verbatim) entries.
     pub const fn new(name: &'static str, options: &'static [Item]) -> Self {
         Self {
             name,
             options,
-            entries: Entries::Verbatim,
+            entry_spelling: EntrySpelling::Verbatim,
         }
     }
 }
@@ -80,7 +80,7 @@ impl SettingKey {
         sections: &[Section],
         mut parts: impl Iterator<Item = &'a str>,
         same: impl Fn(&str, &str) -> bool,
-        read_entry: impl Fn(Entries, &str) -> Vec<String>,
+        read_entry: impl Fn(EntrySpelling, &str) -> Vec<String>,
     ) -> Option<Self> {
         let name = parts.next()?;
         let section = sections.iter().find(|section| same(section.name, name))?;
@@ -90,7 +90,7 @@ impl SettingKey {
             .find(|option| same(&option.key(), key))?;
         let entry = match parts.next() {
             Some(entry) if option.rule.table && !entry.is_empty() => {
-                read_entry(section.entries, entry)
+                read_entry(section.entry_spelling, entry)
             }
             Some(_) => return None,
             None => Vec::new(),
@@ -106,10 +106,10 @@ impl SettingKey {
     /// `FLOTILLA_LOG__LEVELS__TRUST`.
     pub fn from_variable(sections: &[Section], name: &str) -> Option<Self> {
         let parts = name.strip_prefix(PREFIX)?.splitn(3, "__");
-        let read_entry = |entries, entry: &str| match entries {
-            Entries::Verbatim => vec![entry.to_owned()],
-            Entries::Lowercase => vec![entry.to_ascii_lowercase()],
-            Entries::Nested => entry
+        let read_entry = |spelling, entry: &str| match spelling {
+            EntrySpelling::Verbatim => vec![entry.to_owned()],
+            EntrySpelling::Lowercase => vec![entry.to_ascii_lowercase()],
+            EntrySpelling::Nested => entry
                 .split("__")
                 .map(|key| key.to_ascii_lowercase().replace('_', "-"))
                 .collect(),
@@ -148,7 +148,7 @@ impl SettingKey {
     ///
     /// # Errors
     /// If `check` rejects every interpretation, returns the error for the first.
-    pub fn table(
+    pub fn parse_value(
         &self,
         text: &str,
         check: impl Fn(Table) -> Result<(), toml::de::Error>,
@@ -171,6 +171,7 @@ impl SettingKey {
         result.map_err(SettingError::Value)
     }
 
+    /// Nests `value` in tables, at the position that this setting has in a file.
     fn around(&self, value: Value) -> Table {
         let inside = |name: &str, value| Value::Table(Table::from_iter([(name.to_owned(), value)]));
         let value = self

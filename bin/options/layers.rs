@@ -101,10 +101,9 @@ pub fn environment(
             ));
             continue;
         };
-        let table = value.to_str().ok_or(SettingError::NotText);
+        let text = value.to_str().ok_or(SettingError::NotText);
         layers.push(
-            table
-                .and_then(|value| key.table(value, &check))
+            text.and_then(|value| key.parse_value(value, &check))
                 .map_err(|error| ConfigError::Variable {
                     name: name.to_owned(),
                     value: with_bytes_shown(value.as_encoded_bytes()).into_owned(),
@@ -225,9 +224,9 @@ pub enum ConfigError {
         /// What is wrong.
         detail: String,
     },
-    /// An option's value is not valid for its setting.
+    /// A `--set` argument is not valid.
     #[error("invalid --set {option}: {source}")]
-    Option {
+    Set {
         /// SECTION.KEY=VALUE.
         option: String,
         /// What is wrong.

@@ -8,7 +8,7 @@
 mod key;
 mod layers;
 
-pub use key::{Entries, Section, SettingError, SettingKey, hint_for, upper};
+pub use key::{EntrySpelling, Section, SettingError, SettingKey, hint_for, upper};
 pub use layers::{ConfigError, Layer, environment, merge_layers, parse, read};
 
 /// Converts field paths to clap argument ids, checking at compile time that the fields exist:

@@ -52,8 +52,8 @@ pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandEr
     // Load the configuration first, so that an invalid one leaves the old daemon running. The new
     // daemon prints any warnings.
     let settings = config::load(home, std::env::vars_os(), &args.set)?.settings;
-    if let (Ok(Some(_)), Ok(Some(held))) = (home.daemon(), home.ports()) {
-        check_start(home, &settings, held)
+    if let (Ok(Some(_)), Ok(Some(held))) = (home.daemon_pid(), home.ports()) {
+        prepare_start(home, &settings, held)
             .map_err(|error| CommandError::NotRestarted(error.into()))?;
     }
     match shut_down(home, now) {
@@ -65,8 +65,12 @@ pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandEr
 }
 
 /// Checks that a new daemon could read its token and bind its TCP ports once the old one has
-/// released `held`.
-fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<(), CommandError> {
+/// released `held`. Creates the token if it is missing.
+fn prepare_start(
+    home: &Home,
+    settings: &config::Settings,
+    held: Ports,
+) -> Result<(), CommandError> {
     let held = [held.local, Some(held.work), Some(held.status), held.web];
     for (section, address) in [
         ("local", settings.local.address),
@@ -109,7 +113,7 @@ pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
 /// Asks the daemon to shut down and waits for it to exit. Returns its pid.
 fn shut_down(home: &Home, now: bool) -> Result<u32, StopError> {
     let identity = home.identity()?;
-    let Some(pid) = home.daemon()? else {
+    let Some(pid) = home.daemon_pid()? else {
         return Err(StopError::NotRunning);
     };
     let mut timeout = END_TIMEOUT;
@@ -132,9 +136,9 @@ fn shut_down(home: &Home, now: bool) -> Result<u32, StopError> {
             terminate(home, pid)?;
         }
     }
-    let limit = Instant::now() + timeout;
-    while home.daemon()? == Some(pid) {
-        if Instant::now() > limit {
+    let deadline = Instant::now() + timeout;
+    while home.daemon_pid()? == Some(pid) {
+        if Instant::now() > deadline {
             return Err(StopError::StillRunning {
                 pid,
                 waited: timeout,
@@ -189,13 +193,13 @@ fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
     // Open the pidfd first, then check that the process is the daemon. If the daemon exits in
     // between and its pid is reused, the signal goes to the dead process, which is harmless.
     let process = match pidfd_open(target, PidfdFlags::empty()) {
-        Err(Errno::SRCH) if home.daemon()? != Some(pid) => return Ok(()),
+        Err(Errno::SRCH) if home.daemon_pid()? != Some(pid) => return Ok(()),
         Err(Errno::SRCH) => return Err(StopError::Elsewhere { pid }),
         opened => opened.map_err(failed)?,
     };
     let held = home.held_by(pid);
     // If the daemon is still running, the pidfd refers to it, unless it runs on another machine.
-    if home.daemon()? != Some(pid) {
+    if home.daemon_pid()? != Some(pid) {
         return Ok(());
     }
     if !held {
@@ -220,7 +224,7 @@ pub enum LaunchError {
     Spawn(#[from] io::Error),
     /// The daemon printed the reason itself and exited with this code.
     #[error("the daemon failed to start")]
-    Refused(ExitCode),
+    Reported(ExitCode),
     /// The daemon exited without giving a reason.
     #[error("the daemon exited before it was ready: {0}")]
     Ended(ExitStatus),
@@ -268,10 +272,10 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
             let _ = line_sender.send(read.map(|_| text));
         });
     }
-    let (copied, copy_result) = mpsc::channel();
+    let (copy_sender, copy_result) = mpsc::channel();
     if let Some(errors) = child.stderr.take() {
         std::thread::spawn(move || {
-            let _ = copied.send(copy_to_stderr(errors));
+            let _ = copy_sender.send(copy_to_stderr(errors));
         });
     }
     let line = match line_receiver.recv_timeout(READY_TIMEOUT) {
@@ -296,7 +300,7 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
     let code = status.code().and_then(|code| u8::try_from(code).ok());
     match code.map(ExitCode::from) {
         Some(code @ (ExitCode::Failed | ExitCode::Usage)) if has_messages => {
-            Err(LaunchError::Refused(code))
+            Err(LaunchError::Reported(code))
         }
         _ => Err(LaunchError::Ended(status)),
     }

@@ -176,15 +176,15 @@ impl CommandError {
     /// Whether the error has already been printed: a daemon that fails to start prints the reason
     /// itself.
     pub fn is_reported(&self) -> bool {
-        matches!(self, Self::Launch(LaunchError::Refused(_)))
+        matches!(self, Self::Launch(LaunchError::Reported(_)))
     }
 
     /// The exit code for this error.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Config(ConfigError::Option { .. }) => ExitCode::Usage,
+            Self::Config(ConfigError::Set { .. }) => ExitCode::Usage,
             // Pass on the daemon's exit code, since it was given this command's options.
-            Self::Launch(LaunchError::Refused(code)) => *code,
+            Self::Launch(LaunchError::Reported(code)) => *code,
             _ => ExitCode::Failed,
         }
     }

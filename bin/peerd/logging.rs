@@ -61,12 +61,12 @@ pub enum LogError {
     },
     /// A logger is already installed.
     #[error("cannot start logging: {0}")]
-    Started(#[from] log::SetLoggerError),
+    AlreadyStarted(#[from] log::SetLoggerError),
 }
 
 /// Which log lines also go to stderr.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Terminal {
+pub enum StderrFilter {
     /// The same lines as the file, or those at the level in FLOTILLA_LOG.
     All,
     /// Warnings and errors, for `peerd start`, until [`Logs::detach`].
@@ -77,7 +77,7 @@ pub enum Terminal {
 #[derive(Debug)]
 pub struct Logs {
     file: Arc<LogFile>,
-    terminal: Arc<AtomicBool>,
+    stderr_enabled: Arc<AtomicBool>,
 }
 
 impl Logs {
@@ -88,13 +88,13 @@ impl Logs {
     pub fn start(
         path: PathBuf,
         settings: &config::Log,
-        terminal: Terminal,
+        stderr_filter: StderrFilter,
     ) -> Result<Self, LogError> {
         let file = Arc::new(LogFile::open(path, u64::from(settings.limit.get()) << 20)?);
         let on = Arc::new(AtomicBool::new(true));
-        let fixed_level = match terminal {
-            Terminal::All => level_from_environment(),
-            Terminal::Warnings => Some(LevelFilter::Warn),
+        let fixed_level = match stderr_filter {
+            StderrFilter::All => level_from_environment(),
+            StderrFilter::Warnings => Some(LevelFilter::Warn),
         };
         let to_terminal = match fixed_level {
             Some(level) => fern::Dispatch::new().level(level),
@@ -117,7 +117,10 @@ impl Logs {
             .format(|out, _, record| out.finish(format_args!("{}", line(record))))
             .apply()?;
         std::panic::set_hook(Box::new(|panic| log::error!("panic: {panic}")));
-        Ok(Self { file, terminal: on })
+        Ok(Self {
+            file,
+            stderr_enabled: on,
+        })
     }
 
     /// Reopens the file by path after it has been renamed. Keeps the old file if that fails.
@@ -130,7 +133,7 @@ impl Logs {
 
     /// Stops writing to standard error.
     pub fn detach(&self) {
-        self.terminal.store(false, Ordering::Relaxed);
+        self.stderr_enabled.store(false, Ordering::Relaxed);
     }
 }
 
@@ -326,7 +329,7 @@ fn last(path: &str) -> &str {
 }
 
 /// Returns the name of the daemon component or library that logs with this target.
-fn part(target: &str) -> &str {
+fn component(target: &str) -> &str {
     let below = |path: &str, module: &str| {
         path.strip_prefix(module)
             .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
@@ -335,8 +338,8 @@ fn part(target: &str) -> &str {
         return last(PEERD);
     }
     let path = target.strip_prefix(CRATE_PREFIX).unwrap_or(target);
-    match COMPONENTS.iter().rfind(|part| below(path, part)) {
-        Some(part) => last(part),
+    match COMPONENTS.iter().rfind(|component| below(path, component)) {
+        Some(component) => last(component),
         None => path.split("::").next().unwrap_or(path),
     }
 }
@@ -352,7 +355,11 @@ fn line(record: &Record<'_>) -> String {
     let level = record.level().as_str().to_ascii_lowercase();
     // Defence in depth: a file name in an error message may have come from a peer.
     let text = untrusted_text(record.args().to_string(), usize::MAX);
-    format!("{} {level:5} {}: {text}\n", now(), part(record.target()))
+    format!(
+        "{} {level:5} {}: {text}\n",
+        now(),
+        component(record.target())
+    )
 }
 
 #[cfg(test)]
@@ -379,7 +386,7 @@ mod tests {
         );
         assert_eq!(rest, "warn  link: a\\nb\\x1b[31mc é\n");
         assert!(line_of("rustls::server", "x").contains(" rustls: x"));
-        for (target, part) in [
+        for (target, component) in [
             ("flotilla::peerd::serve", "peerd"),
             ("flotilla_daemon::start", "daemon"),
             ("flotilla_daemon::work::session", "work"),
@@ -387,7 +394,7 @@ mod tests {
             ("flotilla_net::trust::identity", "identity"),
         ] {
             assert!(
-                line_of(target, "x").contains(&format!(" {part}: x")),
+                line_of(target, "x").contains(&format!(" {component}: x")),
                 "{target}"
             );
         }

@@ -35,14 +35,14 @@ use flotilla_os::stdio::set_inherited_cloexec;
 use flotilla_report::format::counted;
 use flotilla_store::Findings;
 use flotilla_store::blobs::verify_and_clean_store;
-use flotilla_store::workspace::verify_workspaces;
+use flotilla_store::workspace::verify_and_mark_workspaces;
 
 use crate::{helper_process, manual};
 
 /// Runs `peerd` with the given arguments (without the program name).
 pub fn main(args: Vec<OsString>) -> std::process::ExitCode {
     set_inherited_cloexec();
-    manual::answer_completion(PeerdCli::command);
+    manual::complete_and_exit_if_requested(PeerdCli::command);
     helper_process::run(&args).unwrap_or_else(|| u8::from(run(PeerdCli::parse())).into())
 }
 
@@ -108,14 +108,14 @@ fn run_command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Status(args) => trust::show_status(home, &args),
         Command::Top => top::top(home),
         Command::Web(args) => web::open_page(home, &args),
-        Command::Verify => verify(home),
+        Command::Verify => verify_and_clean(home),
         // `run` has already handled these, since they need no home directory.
         Command::Completions(_) | Command::Man(_) => Ok(()),
     }
 }
 
 fn setup(home: &Home) -> Result<(), CommandError> {
-    let (identity, created) = set_up(home)?;
+    let (identity, created) = ensure_home(home)?;
     let what = if created {
         "created a new identity in"
     } else {
@@ -130,17 +130,17 @@ fn setup(home: &Home) -> Result<(), CommandError> {
 
 /// Creates the home directory, the identity and the configuration if they are missing. Returns the
 /// identity and whether it is new.
-fn set_up(home: &Home) -> Result<(Identity, bool), CommandError> {
-    let set_up = home.setup()?;
+fn ensure_home(home: &Home) -> Result<(Identity, bool), CommandError> {
+    let identity_and_is_new = home.setup()?;
     home.write_new(config::NAME, CONFIGURATION)?;
-    Ok(set_up)
+    Ok(identity_and_is_new)
 }
 
 /// Starts the daemon unless it is already running. On a new machine, sets up the home directory
 /// first.
 fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
     // If the home directory cannot be read, the daemon reports why.
-    if let Ok(Some(pid)) = home.daemon() {
+    if let Ok(Some(pid)) = home.daemon_pid() {
         return if args.set.is_empty() {
             print(&format!("peerd is already running (pid {pid})\n"))
         } else {
@@ -149,7 +149,7 @@ fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
     }
     refuse_root(args.allow_root)?;
     if !home.key_file().exists() {
-        set_up(home)?;
+        ensure_home(home)?;
         print(&format!(
             "created a new identity in {}\n",
             home.path().display()
@@ -171,11 +171,11 @@ fn print_log(home: &Home, lines: usize, follow: bool) -> Result<(), CommandError
 
 /// Verifies the store and the workspaces in this process, so that a running daemon's jobs are not
 /// blocked.
-fn verify(home: &Home) -> Result<(), CommandError> {
+fn verify_and_clean(home: &Home) -> Result<(), CommandError> {
     home.identity()?;
     let store = verify_and_clean_store(&home.blobs())?;
     print_findings("store", &store)?;
-    let workspaces = verify_workspaces(&home.work())?;
+    let workspaces = verify_and_mark_workspaces(&home.work())?;
     print_findings("workspaces", &workspaces)?;
     if store.damaged.is_empty() && workspaces.damaged.is_empty() {
         Ok(())

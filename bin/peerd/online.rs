@@ -11,7 +11,7 @@ use flotilla_net::Endpoint;
 use flotilla_net::trust::identity::{Home, Identity};
 
 use crate::peerd::error::CommandError;
-use crate::peerd::trust::Changed;
+use crate::peerd::trust::TrustOutcome;
 
 /// A handle to a running daemon.
 pub struct RunningDaemon {
@@ -26,7 +26,7 @@ impl RunningDaemon {
     /// [`CommandError`] if the home cannot be read, or the daemon is still starting.
     pub fn find(home: &Home) -> Result<Option<Self>, CommandError> {
         let identity = home.identity()?;
-        let Some(pid) = home.daemon()? else {
+        let Some(pid) = home.daemon_pid()? else {
             return Ok(None);
         };
         let ports = home.ports()?.ok_or(CommandError::Starting(pid))?;
@@ -66,13 +66,13 @@ impl RunningDaemon {
 
     /// Trusts the key in `question`: either a public key, or a key that the daemon knows or has
     /// discovered.
-    pub fn approve(&self, question: Question) -> Result<Changed, CommandError> {
+    pub fn approve(&self, question: Question) -> Result<TrustOutcome, CommandError> {
         self.ask(async |client| change(client, question).await)
     }
 
     /// Revokes and blocks a key. `named` is a fingerprint prefix or the host name of a trusted
     /// machine.
-    pub fn revoke(&self, named: &str) -> Result<Changed, CommandError> {
+    pub fn revoke(&self, named: &str) -> Result<TrustOutcome, CommandError> {
         self.ask(async |client| {
             let key = key_to_revoke(named, &client.peers().await?)?;
             change(client, Question::Revoke { key }).await
@@ -130,7 +130,7 @@ pub fn key_to_approve(digits: &str, peers: &[PeerView]) -> Result<Fingerprint, C
     }
 }
 
-async fn change(client: &mut Client, question: Question) -> Result<Changed, CommandError> {
+async fn change(client: &mut Client, question: Question) -> Result<TrustOutcome, CommandError> {
     let Answer::Trust {
         changed,
         key,
@@ -140,7 +140,7 @@ async fn change(client: &mut Client, question: Question) -> Result<Changed, Comm
         return Err(AskError::UnexpectedAnswer.into());
     };
     let names = names_by_key(&client.peers().await?);
-    Ok(Changed {
+    Ok(TrustOutcome {
         changed,
         key,
         follows,

@@ -18,12 +18,12 @@ use tokio::time::timeout;
 
 use crate::peerd::error::CommandError;
 use crate::peerd::online::RunningDaemon;
-use crate::peerd::peers::{refuses, trusts_me};
+use crate::peerd::peers::{distrusts_me, trusts_me};
 use crate::peerd::print;
 use flotilla_net::host;
 
 /// How often to poll the daemon for pairing events.
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The number of polls between checks of the visible machines.
 const POLLS_PER_IDLE_CHECK: u32 = 5;
 /// The maximum number of machines listed in a message.
@@ -53,7 +53,7 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
             "Run `peerd pair` on {there} too. Press Ctrl-C to stop.\n"
         ))?;
         let mut conversation = Conversation {
-            lines: lines(),
+            lines: spawn_stdin_reader(),
             with,
             pending_prompt: None,
             paired: Vec::new(),
@@ -117,7 +117,7 @@ async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError>
 
 /// Returns a channel of the lines typed from now on. The reader thread lives until the process
 /// exits.
-fn lines() -> UnboundedReceiver<String> {
+fn spawn_stdin_reader() -> UnboundedReceiver<String> {
     let (sender, lines) = unbounded_channel();
     std::thread::spawn(move || {
         for line in io::stdin().lock().lines().map_while(Result::ok) {
@@ -168,7 +168,7 @@ impl Conversation {
                 }
                 self.show(event)?;
             }
-            match timeout(POLL, self.lines.recv()).await {
+            match timeout(POLL_INTERVAL, self.lines.recv()).await {
                 Ok(Some(line)) => self.answer(client, &line).await?,
                 Ok(None) => {
                     return Err(CommandError::NotPaired(
@@ -181,11 +181,10 @@ impl Conversation {
         Ok(())
     }
 
-    /// Prints, once, what this machine is waiting for if it is already paired with every visible
-    /// machine.
+    /// Prints, once, what this machine is waiting for, as described by [`idle_message`].
     async fn report_idle(&mut self, client: &mut Client) -> Result<(), CommandError> {
         if !self.suppress_idle_message
-            && let Some(text) = idle(&client.peers().await?, self.with)
+            && let Some(text) = idle_message(&client.peers().await?, self.with)
         {
             self.suppress_idle_message = true;
             print(&text)?;
@@ -267,9 +266,9 @@ impl Conversation {
     }
 }
 
-/// Describes what this machine is waiting for if it already trusts the visible machines. Returns
-/// `None` if there is a new machine to pair with, or no machine is visible.
-fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
+/// Describes what this machine is waiting for if a visible, trusted machine does not trust it back,
+/// or if all visible machines are already paired. Returns `None` otherwise, or if none is visible.
+fn idle_message(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
     let in_sight = |peer: &&PeerView| {
         peer.present && with.is_none_or(|with| with == PairWith::Key(peer.fingerprint))
     };
@@ -277,7 +276,7 @@ fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
     let one_sided: Vec<&PeerView> = there
         .iter()
         .copied()
-        .filter(|peer| is_trusted(peer) && refuses(peer))
+        .filter(|peer| is_trusted(peer) && distrusts_me(peer))
         .collect();
     if !one_sided.is_empty() {
         let names = one_sided.iter().map(|peer| shown_peer(peer));
@@ -427,16 +426,16 @@ mod tests {
         let mut peers = vec![peer("beta", &[3], true), peer("gamma", &[3, 4], true)];
         let waits = "Already paired: beta (10.0.0.3), gamma (10.0.0.4). Waiting for a new machine: run `peerd start` \
                      and `peerd pair` on it.\n";
-        assert_eq!(idle(&peers, None).as_deref(), Some(waits));
-        let only = idle(&peers, Some(PairWith::Key(Fingerprint([3; 32]))));
+        assert_eq!(idle_message(&peers, None).as_deref(), Some(waits));
+        let only = idle_message(&peers, Some(PairWith::Key(Fingerprint([3; 32]))));
         assert_eq!(
             only.as_deref(),
             Some("Already paired: beta (10.0.0.3). To pair again, run `peerd pair` there.\n")
         );
-        assert_eq!(idle(&[], None), None, "nobody was found yet");
+        assert_eq!(idle_message(&[], None), None, "nobody was found yet");
         for other in [peer("silent", &[5], false), peer("new", &[], false)] {
             peers.push(other);
-            assert_eq!(idle(&peers, None), None);
+            assert_eq!(idle_message(&peers, None), None);
             peers.pop();
         }
     }
@@ -451,7 +450,7 @@ mod tests {
         };
         let text = "Trusted here, but does not trust this machine: alpha (10.0.0.3).\n";
         assert_eq!(
-            idle(&[alpha, peer("beta", &[4], true)], None).as_deref(),
+            idle_message(&[alpha, peer("beta", &[4], true)], None).as_deref(),
             Some(text)
         );
     }

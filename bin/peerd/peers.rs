@@ -115,7 +115,7 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             reason: peer.obstacle.as_deref(),
             remedy: peer.remedy.as_deref(),
             performance: peer.performance,
-            rejects_every_run: constant_refusal(peer).is_some(),
+            rejects_every_run: persistent_refusal(peer).is_some(),
             last_refusal: peer.refusal.as_ref(),
         }
     }
@@ -138,7 +138,7 @@ pub fn is_on_demand(peer: &PeerView) -> bool {
 }
 
 /// Whether the peer rejected a link because it does not trust this machine.
-pub fn refuses(peer: &PeerView) -> bool {
+pub fn distrusts_me(peer: &PeerView) -> bool {
     matches!(
         peer.link,
         LinkView::Down {
@@ -252,23 +252,23 @@ pub fn address(peer: &PeerView) -> Option<String> {
 
 /// Why a peer does not run tests for this machine.
 pub fn trouble(peer: &PeerView) -> Option<String> {
-    unusable(peer).or_else(|| {
+    why_unusable(peer).or_else(|| {
         Some(format!(
             "rejects every run: {}",
-            constant_refusal(peer)?.reason
+            persistent_refusal(peer)?.reason
         ))
     })
 }
 
 /// Why a peer cannot be used, and how to fix that.
-fn unusable(peer: &PeerView) -> Option<String> {
+fn why_unusable(peer: &PeerView) -> Option<String> {
     let obstacle = peer.obstacle.as_deref()?;
     let remedy = clause("; ", peer.remedy.as_ref(), "");
     Some(format!("{obstacle}{remedy}"))
 }
 
 /// The most recent rejection, if the peer rejects every run.
-fn constant_refusal(peer: &PeerView) -> Option<&RunRefusal> {
+fn persistent_refusal(peer: &PeerView) -> Option<&RunRefusal> {
     peer.refusal.as_ref().filter(|last| last.is_persistent())
 }
 
@@ -288,7 +288,7 @@ fn paragraph(peer: &PeerView) -> String {
     });
     line(&reverse_trust(peer, ToString::to_string));
     line(&link(peer));
-    line(&match (unusable(peer), constant_refusal(peer)) {
+    line(&match (why_unusable(peer), persistent_refusal(peer)) {
         (Some(why), _) => format!("not usable: {why}"),
         (None, Some(last)) => format!("rejects every run ({} in a row)", last.in_a_row),
         (None, None) if is_on_demand(peer) => {

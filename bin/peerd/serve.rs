@@ -15,7 +15,7 @@ use sd_notify::NotifyState;
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::config::{self, PeerdConfig};
 use crate::peerd::error::{CLOSE_TIMEOUT, CommandError, ServeError};
-use crate::peerd::logging::{Logs, Terminal};
+use crate::peerd::logging::{Logs, StderrFilter};
 use crate::peerd::web::WebServer;
 use crate::peerd::{self, control};
 use crate::work::Work;
@@ -31,15 +31,15 @@ pub fn run(home: &Home, args: &ServeArgs, background: bool) -> Result<(), Comman
     home.identity()?;
     // Claim before opening the log, which another running daemon would be using.
     let claim = home.claim().map_err(ServeError::from)?;
-    let terminal = if background {
-        Terminal::Warnings
+    let stderr_filter = if background {
+        StderrFilter::Warnings
     } else {
-        Terminal::All
+        StderrFilter::All
     };
     let logs = Logs::start(
         home.path().join(&settings.log.file),
         &settings.log,
-        terminal,
+        stderr_filter,
     )?;
     for warning in warnings {
         log::warn!("{warning}");
@@ -86,12 +86,12 @@ fn serve(
 enum Shutdown {
     /// All links are closed.
     Graceful,
-    /// The daemon did not wait for its links to close.
+    /// The daemon exits without waiting any longer for its links to close.
     Immediate,
 }
 
-/// Converts the configuration to the settings of the actors.
-async fn daemon_settings(settings: &config::Settings) -> Settings {
+/// Resolves the configured peers, sets up the jobs' cgroup, and returns the settings of the actors.
+async fn prepare_daemon(settings: &config::Settings) -> Settings {
     let discovery = if settings.discovery.enabled {
         let configured = settings
             .discovery
@@ -117,15 +117,15 @@ async fn daemon_settings(settings: &config::Settings) -> Settings {
         slots: settings.work.jobs(),
         discovery,
         trust: settings.trust.policy(),
-        work_settings: work_settings(&settings.work),
+        work_settings: set_up_work(&settings.work),
         name: settings.discovery.name.clone().unwrap_or_else(host_name),
         ..Settings::default()
     }
 }
 
-/// Builds the settings for running other machines' tests. This binary also serves as their built-in
-/// shell and job process.
-fn work_settings(work: &Work) -> WorkSettings {
+/// Sets up the jobs' cgroup and returns the settings for running other machines' tests. This binary
+/// also serves as their built-in shell and job process.
+fn set_up_work(work: &Work) -> WorkSettings {
     log::info!("limits of a job: {}", work.limits());
     let cgroups = set_up_jobs_cgroup()
         .inspect(|_| log::info!("jobs are limited by cgroups"))
@@ -146,13 +146,13 @@ async fn run_daemon(
     background: bool,
 ) -> Result<Shutdown, CommandError> {
     let mut signals = DaemonSignals::new().map_err(ServeError::Signals)?;
-    let page = settings
+    let web_server = settings
         .web
         .enabled
         .then(|| WebServer::bind(home, &settings.web))
         .transpose()?;
     let started = tokio::select! {
-        started = async { Daemon::start(home, daemon_settings(settings).await).await } => started,
+        started = async { Daemon::start(home, prepare_daemon(settings).await).await } => started,
         name = signals.wait_for_stop(logs) => {
             log::info!("shutting down before the daemon was ready: {name}");
             return Ok(Shutdown::Immediate);
@@ -169,8 +169,10 @@ async fn run_daemon(
             web,
         })
     };
-    let web = page.as_ref().map(WebServer::address);
-    let mut page = page.map(|page| page.start(daemon.observer())).transpose()?;
+    let web = web_server.as_ref().map(WebServer::address);
+    let mut web_server = web_server
+        .map(|web_server| web_server.start(daemon.observer()))
+        .transpose()?;
     publish(web)?;
     log::info!("fingerprint {}", daemon.fingerprint());
     notify_manager(NotifyState::Ready);
@@ -188,11 +190,11 @@ async fn run_daemon(
                 notify_manager(NotifyState::Stopping);
                 return Err(ServeError::Died(part).into());
             }
-            DaemonEvent::PageRequested if page.is_some() => {}
+            DaemonEvent::PageRequested if web_server.is_some() => {}
             DaemonEvent::PageRequested => {
                 let started = WebServer::bind(home, &settings.web).and_then(|server| {
                     let address = server.address();
-                    page = Some(server.start(daemon.observer())?);
+                    web_server = Some(server.start(daemon.observer())?);
                     Ok(publish(Some(address))?)
                 });
                 if let Err(error) = started {
@@ -205,8 +207,8 @@ async fn run_daemon(
     notify_manager(NotifyState::Stopping);
     let mut stopped = pin!(async {
         daemon.stop(CloseReason::ShuttingDown).await;
-        if let Some(page) = page {
-            page.stop(false).await;
+        if let Some(web_server) = web_server {
+            web_server.stop(false).await;
         }
     });
     tokio::select! {

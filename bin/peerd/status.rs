@@ -189,7 +189,7 @@ pub fn text(
         );
         line("trust", &trust(overview));
     } else {
-        line("ports", &open_ports(overview));
+        line("ports", &describe_required_ports(overview));
     }
     if let Some(web) = web {
         line(
@@ -240,7 +240,7 @@ fn peer_list(peers: &[PeerView], verbose: bool) -> String {
 }
 
 /// The ports that other machines must reach.
-fn open_ports(overview: &Overview) -> String {
+fn describe_required_ports(overview: &Overview) -> String {
     let number = |port: &PortView| Some(port.address.rsplit_once(':')?.1.to_owned());
     let tcp: Vec<String> = overview
         .ports

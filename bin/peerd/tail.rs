@@ -25,10 +25,10 @@ pub fn tail(
     names: &[(String, String)],
 ) -> Result<(), CommandError> {
     let failed = |source| CommandError::ReadLog(path.to_owned(), source);
-    let ended = Arc::new(AtomicBool::new(false));
+    let is_stop_requested = Arc::new(AtomicBool::new(false));
     if follow {
         for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
-            signal_hook::flag::register(signal, Arc::clone(&ended)).map_err(failed)?;
+            signal_hook::flag::register(signal, Arc::clone(&is_stop_requested)).map_err(failed)?;
         }
     }
     let mut out = io::stdout().lock();
@@ -56,7 +56,7 @@ pub fn tail(
             tail = Some(Tail { file });
             continue;
         }
-        if !follow || ended.load(Ordering::Relaxed) {
+        if !follow || is_stop_requested.load(Ordering::Relaxed) {
             return Ok(());
         }
         std::thread::sleep(POLL_INTERVAL);

@@ -21,7 +21,7 @@ use ratatui::{Frame, Terminal};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use unicode_width::UnicodeWidthStr;
 
-use crate::peerd::cluster::display::{self, HourChart};
+use crate::peerd::cluster::display::{self, Chart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
 use crate::peerd::error::{CommandError, ServeError};
 use crate::peerd::online::RunningDaemon;
@@ -71,10 +71,10 @@ async fn draw_until_quit(
     terminal: &mut Terminal<CrosstermBackend<Stdout>>,
 ) -> Result<(), CommandError> {
     let (sender, mut events) = unbounded_channel();
-    let keys = sender.clone();
+    let input_sender = sender.clone();
     // This thread lives until the process exits.
     std::thread::Builder::new()
-        .spawn(move || while keys.send(TopEvent::Terminal(event::read())).is_ok() {})?;
+        .spawn(move || while input_sender.send(TopEvent::Terminal(event::read())).is_ok() {})?;
     let drawing = async {
         let mut screen = TopScreen::default();
         let mut cluster = None;
@@ -153,7 +153,7 @@ const VIEWS: [&str; 3] = ["Machines", "Trust", "Refused"];
 /// The widths of [`display::COLUMNS`].
 const WIDTHS: [usize; 5] = [9, 8, 7, 6, 10];
 /// The width of a run's progress bar.
-const BAR: usize = 20;
+const BAR_WIDTH: usize = 20;
 
 /// The selected view and scroll position.
 #[derive(Default)]
@@ -163,7 +163,7 @@ struct TopScreen {
     /// The number of lines scrolled off the top.
     scroll: usize,
     /// The number of visible lines.
-    page: usize,
+    page_height: usize,
 }
 
 impl TopScreen {
@@ -175,9 +175,9 @@ impl TopScreen {
             KeyCode::Down | KeyCode::Char('j') => self.scroll = self.scroll.saturating_add(1),
             KeyCode::Up | KeyCode::Char('k') => self.scroll = self.scroll.saturating_sub(1),
             KeyCode::PageDown | KeyCode::Char(' ') => {
-                self.scroll = self.scroll.saturating_add(self.page);
+                self.scroll = self.scroll.saturating_add(self.page_height);
             }
-            KeyCode::PageUp => self.scroll = self.scroll.saturating_sub(self.page),
+            KeyCode::PageUp => self.scroll = self.scroll.saturating_sub(self.page_height),
             KeyCode::Home => self.scroll = 0,
             KeyCode::End => self.scroll = usize::MAX,
             _ => {}
@@ -224,8 +224,8 @@ impl TopScreen {
             _ => refused(cluster, width),
         };
         lines.extend(cluster.omitted_note().map(Line::from));
-        self.page = body.height.into();
-        let hidden = lines.len().saturating_sub(self.page);
+        self.page_height = body.height.into();
+        let hidden = lines.len().saturating_sub(self.page_height);
         self.scroll = self.scroll.min(hidden);
         frame.render_widget(Paragraph::new(lines.split_off(self.scroll)), body);
         let more = if hidden > 0 {
@@ -259,17 +259,17 @@ fn mark_stale(frame: &mut Frame<'_>) {
     }
 }
 
-fn chart(frame: &mut Frame<'_>, chart: &HourChart, area: Rect) {
+fn chart(frame: &mut Frame<'_>, chart: &Chart, area: Rect) {
     let [text, bars] = Layout::vertical([Length(2), Length(2)]).areas(area);
     let now = display::rounded(chart.now).bold() + format!(" {}", chart.of).dim();
     frame.render_widget(Paragraph::new(vec![chart.title.dim().into(), now]), text);
     let width = usize::from(bars.width);
-    let samples = chart.hour.len();
+    let samples = chart.history.len();
     let peak = chart.peak().max(1.0);
     // Two rows give 16 levels. Zero uses the first level, to distinguish it from missing data.
     let column = |at: usize| {
         let part = chart
-            .hour
+            .history
             .get(at * samples / width..((at + 1) * samples).div_ceil(width))?;
         part.iter()
             .flatten()
@@ -299,10 +299,10 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Vec<Line<'static>> {
     for member in members {
         for run in member.runs() {
             let done = run.total.map_or(0, |total| {
-                (display::fraction(run.finished, total) * BAR as f32) as usize
+                (display::fraction(run.finished, total) * BAR_WIDTH as f32) as usize
             });
             let mut bar = "━".repeat(done).cyan()
-                + "─".repeat(BAR - done).dim()
+                + "─".repeat(BAR_WIDTH - done).dim()
                 + Span::from(format!(" {}", display::progress(run)));
             if run.unexpected > 0 {
                 bar.push_span(format!(", {} unexpected", run.unexpected).red());

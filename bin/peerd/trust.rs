@@ -30,7 +30,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
     let digits = named
         .to_str()
         .filter(|text| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
-    let changed = match (RunningDaemon::find(home)?, digits) {
+    let outcome = match (RunningDaemon::find(home)?, digits) {
         (Some(daemon), Some(digits)) => {
             let peers = daemon.peers()?;
             let key = key_to_approve(digits, &peers)?;
@@ -63,10 +63,11 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
             offline.change(Fingerprint::from_key(&key), Input::Approve(key))?
         }
     };
-    print(&change_text("approved", &changed))
+    print(&change_text("approved", &outcome))
 }
 
-/// Prompts before approving a revoked key. Without a terminal, the answer is no.
+/// Prompts before approving a revoked key, unless `force` is set or this machine already approves
+/// it directly. Without a terminal, the answer is no.
 fn confirm_if_revoked(
     key: Fingerprint,
     peers: &[PeerView],
@@ -133,7 +134,7 @@ fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
 
 /// Revokes and blocks a key. `named` is a fingerprint prefix or the host name of a trusted machine.
 pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
-    let changed = match RunningDaemon::find(home)? {
+    let outcome = match RunningDaemon::find(home)? {
         Some(daemon) => daemon.revoke(named)?,
         None => {
             let mut offline = Offline::open(home)?;
@@ -141,7 +142,7 @@ pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
             offline.change(key, Input::Revoke(key))?
         }
     };
-    print(&change_text("revoked", &changed))
+    print(&change_text("revoked", &outcome))
 }
 
 /// Shows what is known about other machines.
@@ -204,12 +205,12 @@ pub fn names_of_keys(home: &Home) -> Vec<(String, String)> {
 /// Describes what was done, and the consequences for other keys.
 fn change_text(
     done: &str,
-    Changed {
+    TrustOutcome {
         changed,
         key,
         follows,
         names,
-    }: &Changed,
+    }: &TrustOutcome,
 ) -> String {
     let already = if *changed { "" } else { "already " };
     let name = match names.get(key) {
@@ -234,14 +235,14 @@ fn change_text(
 }
 
 /// The result of a trust change.
-pub struct Changed {
+pub struct TrustOutcome {
     /// Whether anything was changed.
     pub changed: bool,
     /// The key that was approved or revoked.
     pub key: Fingerprint,
     /// The consequences for other keys.
     pub follows: Vec<Consequence>,
-    /// The host names for these keys, where known.
+    /// The host names of keys, where known.
     pub names: BTreeMap<Fingerprint, String>,
 }
 
@@ -258,7 +259,7 @@ impl Offline {
     pub fn open(home: &Home) -> Result<Self, CommandError> {
         let policy = config::current(home)?.trust.policy();
         let lock = home.lock()?;
-        if let Some(pid) = home.running(&lock)? {
+        if let Some(pid) = home.daemon_pid_under_lock(&lock)? {
             return Err(CommandError::Running(pid));
         }
         let now = unix_seconds();
@@ -308,7 +309,7 @@ impl Offline {
     }
 
     /// Applies a command to this key and saves the result.
-    pub fn change(&mut self, key: Fingerprint, input: Input) -> Result<Changed, CommandError> {
+    pub fn change(&mut self, key: Fingerprint, input: Input) -> Result<TrustOutcome, CommandError> {
         let handled = self.trust.handle(self.now, input);
         if let Some(error) = handled.save_error {
             return Err(error.into());
@@ -319,7 +320,7 @@ impl Offline {
             }
         }
         let follows = consequences(&handled.effects, &key);
-        Ok(Changed {
+        Ok(TrustOutcome {
             changed: handled.changed,
             key,
             follows,
@@ -340,7 +341,7 @@ mod tests {
         let [beta, gamma] = [1, 2].map(|number| Fingerprint([number; 32]));
         let lost = Some("not approved by any trusted key".to_owned());
         let names = BTreeMap::from([(beta, "beta".to_owned()), (gamma, "gamma".to_owned())]);
-        let changed = Changed {
+        let outcome = TrustOutcome {
             changed: true,
             key: beta,
             follows: vec![Consequence {
@@ -351,7 +352,7 @@ mod tests {
             names,
         };
         assert_eq!(
-            change_text("revoked", &changed),
+            change_text("revoked", &outcome),
             format!(
                 "revoked: {beta} (beta)\nno longer trusted: gamma (not approved by any trusted key); to keep it, run \
                  `peerd approve 0202020202020202`\n"

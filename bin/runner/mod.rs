@@ -35,7 +35,9 @@ use crate::{helper_process, manual};
 pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
     set_inherited_cloexec();
     explain_thread_panics();
-    manual::answer_completion(|| commands::completion::with_completers(commands::whole()));
+    manual::complete_and_exit_if_requested(|| {
+        commands::completion::with_completers(commands::whole())
+    });
     helper_process::run(&words).unwrap_or_else(|| run(&words).into())
 }
 
@@ -78,7 +80,7 @@ fn run_parsed(
     parsed: Result<ArgMatches, clap::Error>,
     environment: &Environment,
 ) -> ExitCode {
-    if let Err(error) = flotilla_run::slots::check_descriptors_to_start() {
+    if let Err(error) = flotilla_run::slots::ensure_descriptors_to_start() {
         notice!("runner: {error}");
         return ExitCode::Broken;
     }
@@ -88,7 +90,7 @@ fn run_parsed(
             commands::report_and_exit_code(commands::run(name, &matches, environment))
         }
         Err(error) if name == "run" && error.kind() == ErrorKind::DisplayHelp => {
-            help::of_run(words, &error)
+            help::print_run_help(words, &error)
         }
         Err(error) => {
             let root = environment.here.as_deref().and_then(find_root);

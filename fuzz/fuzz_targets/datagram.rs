@@ -56,7 +56,7 @@ fuzz_target!(|input: &[u8]| {
         .verify_strict(&[DOMAIN, body].concat(), &signature)
         .expect("opened, and not signed");
     assert_eq!(datagram.fingerprint, Fingerprint::from_key(&issuer));
-    assert!(Datagram::claims_issuer(
+    assert!(Datagram::claims_key_and_boot(
         &bytes,
         &issuer,
         datagram.presence.boot

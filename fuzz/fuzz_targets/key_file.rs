@@ -9,7 +9,7 @@ use ed25519_dalek::pkcs8::{EncodePrivateKey, EncodePublicKey};
 use ed25519_dalek::{Signer, SigningKey};
 use flotilla_fuzz::altered;
 use flotilla_messages::fingerprint::{key_from_spki, spki};
-use flotilla_net::trust::identity::{Identity, PublicKeyError, public_key};
+use flotilla_net::trust::identity::{Identity, PublicKeyError, parse_public_key};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: &[u8]| {
@@ -38,7 +38,7 @@ fuzz_target!(|input: &[u8]| {
             pem("PUBLIC KEY", &der).into()
         }
     };
-    match public_key(&text) {
+    match parse_public_key(&text) {
         Ok(read) => {
             assert!(!read.is_weak());
             assert_eq!(
@@ -47,7 +47,7 @@ fuzz_target!(|input: &[u8]| {
                 "its binary form is the one that TLS shows"
             );
             let again = read.to_public_key_pem(LineEnding::LF).expect("it was read");
-            assert_eq!(public_key(again.as_bytes()), Ok(read));
+            assert_eq!(parse_public_key(again.as_bytes()), Ok(read));
             assert!(
                 Identity::from_pem(&text).is_none(),
                 "a public key is no private one"
@@ -59,7 +59,7 @@ fuzz_target!(|input: &[u8]| {
         Err(PublicKeyError::Other(_)) => {}
     }
     if let Some(identity) = Identity::from_pem(&text) {
-        assert_eq!(public_key(&text), Err(PublicKeyError::Private));
+        assert_eq!(parse_public_key(&text), Err(PublicKeyError::Private));
         let signature = identity.signing_key().sign(b"message");
         identity
             .public_key()

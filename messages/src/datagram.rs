@@ -192,7 +192,7 @@ impl Datagram {
     /// Whether these bytes claim to be from `key` and `boot`. This is cheap because it does not
     /// verify the signature. The daemon uses it to drop its own datagrams, which multicast loops
     /// back.
-    pub fn claims_issuer(bytes: &[u8], key: &VerifyingKey, boot: u64) -> bool {
+    pub fn claims_key_and_boot(bytes: &[u8], key: &VerifyingKey, boot: u64) -> bool {
         let after_key = bytes
             .get(KEY_AT..)
             .and_then(|rest| rest.strip_prefix(key.as_bytes()));
@@ -329,17 +329,17 @@ mod tests {
                 datagram.fingerprint,
                 Fingerprint::from_key(&key(1).verifying_key())
             );
-            assert!(Datagram::claims_issuer(
+            assert!(Datagram::claims_key_and_boot(
                 &bytes,
                 &key(1).verifying_key(),
                 presence.boot
             ));
-            assert!(!Datagram::claims_issuer(
+            assert!(!Datagram::claims_key_and_boot(
                 &bytes,
                 &key(1).verifying_key(),
                 presence.boot ^ 1
             ));
-            assert!(!Datagram::claims_issuer(
+            assert!(!Datagram::claims_key_and_boot(
                 &bytes,
                 &key(2).verifying_key(),
                 presence.boot

@@ -80,8 +80,8 @@ pub struct Baseline {
     /// The absolute path of a directory containing programs with the same names as those that the
     /// tests use.
     pub dir: String,
-    /// The file names of the run's engine and its baseline counterpart, if the user specified a
-    /// file.
+    /// If `--baseline` names a program rather than a directory: the file names of the run's engine
+    /// and of that program.
     pub engine: Option<(String, String)>,
     /// Whether failures that also occur on the baseline are tolerated (`--baseline-ok`).
     pub tolerates_failures: bool,

@@ -235,7 +235,7 @@ impl TestReport {
     }
 
     /// The attempts with unexpected outcomes, in order, including any refuted attempt.
-    pub fn failed_attempts(&self) -> impl Iterator<Item = &Self> {
+    pub fn unexpected_attempts(&self) -> impl Iterator<Item = &Self> {
         self.refuted
             .as_deref()
             .into_iter()
@@ -490,7 +490,7 @@ pub struct ChangedInputs {
 
 impl ChangedInputs {
     /// The maximum number of files in a [note](Self::note).
-    const NAMED: usize = 3;
+    const MAX_NAMED_FILES: usize = 3;
 
     /// Whether the attempt is unaffected by changed files.
     pub fn is_empty(&self) -> bool {
@@ -509,7 +509,7 @@ impl ChangedInputs {
     }
 
     fn list(files: &[String]) -> String {
-        let (named, others) = files.split_at(files.len().min(Self::NAMED));
+        let (named, others) = files.split_at(files.len().min(Self::MAX_NAMED_FILES));
         let more = if others.is_empty() {
             String::new()
         } else {

@@ -83,8 +83,8 @@ impl Failure {
 
     /// For two failures that are not known to differ, whether their output differs in a potentially
     /// relevant way. If not, they are indistinguishable.
-    pub fn hints_differ(&self, other: &Self) -> bool {
-        self.outcome != Outcome::Timeout && self.symptoms.hints_differ(&other.symptoms)
+    pub fn details_differ(&self, other: &Self) -> bool {
+        self.outcome != Outcome::Timeout && self.symptoms.details_differ(&other.symptoms)
     }
 
     /// Whether this is a crash that cannot be identified without a debugger.
@@ -123,13 +123,13 @@ impl Symptoms {
             }
         }
         let is_partial = self.is_partial || other.is_partial;
-        if is_partial || self.hints_differ(other) || self.native_places != other.native_places {
+        if is_partial || self.details_differ(other) || self.native_places != other.native_places {
             return Likeness::Unknown;
         }
         Likeness::Same
     }
 
-    fn hints_differ(&self, other: &Self) -> bool {
+    fn details_differ(&self, other: &Self) -> bool {
         let have_frames = !self.frames.is_empty() && !other.frames.is_empty();
         (have_frames && self.frames != other.frames)
             || self.last_lines != other.last_lines

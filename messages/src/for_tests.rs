@@ -91,7 +91,7 @@ impl TestReport {
 pub struct PlainListRunner(pub PathBuf);
 
 impl ListRunner for PlainListRunner {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, crate::StartError> {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, crate::ListRunnerError> {
         let (program, args) = command.argv.split_first().ok_or("there is no command")?;
         let mut process = Command::new(program);
         process

@@ -27,9 +27,9 @@ pub struct Hint {
     pub serial: u64,
     /// The machine's self-reported name. May be empty.
     pub name: MachineName,
-    /// The TCP port of its Work port.
+    /// The TCP port number for its Work protocol.
     pub work_port: u16,
-    /// The TCP port of its Status port.
+    /// The TCP port number for its Status protocol.
     pub status_port: u16,
     /// The machine's addresses, the likeliest first; at most [`MAX_HOSTS`].
     pub hosts: Vec<IpAddr>,

@@ -14,7 +14,7 @@ pub enum Judge {
     /// Exit code 0 passes (V8 `outproc.base`).
     ExitCode,
     /// Exit code 0 and these codes pass (V8 13.5 `outproc/fuzzer.py`: -1, which is 255).
-    ExitCodes(Vec<i32>),
+    ZeroOrExitCodes(Vec<i32>),
     /// The message suite: stdout is compared line by line with a `.out` template, and the exit code
     /// must be non-zero iff `fails`.
     Template {
@@ -263,7 +263,7 @@ impl Default for ExitRule {
 /// Which exit statuses are classified as crashes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CrashRule {
-    /// As in V8's runner: any signal except SIGABRT. The output is ignored.
+    /// As in V8's runner: any signal except SIGABRT, or a Windows exception. The output is ignored.
     #[default]
     V8,
     /// Any signal. Also any non-zero exit code, if the output contains a sanitizer report, a failed

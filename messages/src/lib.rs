@@ -84,8 +84,8 @@ pub use judge::{
     TemplateRules, Uncaught,
 };
 pub use listing::{
-    Cases, Entry, Labels, ListCommand, ListOutput, ListRunner, Priority, Skip, SkippedTest,
-    StartError, TestGroup, Unrunnable,
+    Cases, Entry, Labels, ListCommand, ListOutput, ListRunner, ListRunnerError, Priority, Skip,
+    SkippedTest, TestGroup, Unrunnable,
 };
 pub use name::TestName;
 pub use outcome::{Outcome, Verdict};

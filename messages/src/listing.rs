@@ -48,7 +48,7 @@ pub trait Cases: Send + Sync {
     }
 
     /// The number of tests that [`Self::entries`] has skipped so far, each counted once.
-    fn skipped(&self) -> u64 {
+    fn skipped_count(&self) -> u64 {
         0
     }
 
@@ -203,7 +203,7 @@ impl From<Output> for ListOutput {
         Self {
             exit: output.exit,
             timed_out: output.timed_out,
-            too_long: output.stdout.cut() > 0 || output.stderr.cut() > 0,
+            too_long: output.stdout.cut_bytes() > 0 || output.stderr.cut_bytes() > 0,
             stdout: output.stdout.bytes,
             stderr: output.stderr.bytes,
         }
@@ -224,7 +224,7 @@ impl From<ListOutput> for Output {
 
 /// Why a [`ListRunner`] could not run a command. Boxed because each implementation has its own
 /// error type.
-pub type StartError = Box<dyn std::error::Error + Send + Sync>;
+pub type ListRunnerError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Runs commands that list tests.
 pub trait ListRunner: fmt::Debug + Send + Sync {
@@ -233,7 +233,7 @@ pub trait ListRunner: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// Fails if the command cannot be started.
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError>;
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, ListRunnerError>;
 
     /// Starts a command as a [warm engine](crate::warm), and runs these files in it in order.
     /// Returns the output of each, followed by the engine's output on exit. The command's limits
@@ -242,7 +242,11 @@ pub trait ListRunner: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// Fails if any file produces no result.
-    fn run_warm(&self, _: &ListCommand, _files: WarmFiles<'_>) -> Result<Vec<Output>, StartError> {
+    fn run_warm(
+        &self,
+        _: &ListCommand,
+        _files: WarmFiles<'_>,
+    ) -> Result<Vec<Output>, ListRunnerError> {
         Err("cannot be checked in the sandbox".into())
     }
 }
@@ -256,7 +260,7 @@ pub struct Skip {
     /// The rule of an expectations file, the option (such as `--slow-tests=skip`), or the reason
     /// why the host or the build cannot run the test.
     pub rule: String,
-    /// Condition of the section that contains the rule; empty if it always holds, and if no file
+    /// Condition of the section that contains the rule; empty if it always holds, or if no file
     /// skips the test.
     pub condition: String,
     /// The variant that is skipped; `None` if the test is skipped before variants are applied.

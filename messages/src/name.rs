@@ -58,7 +58,7 @@ impl TestName {
 }
 
 /// The canonical printed form of a test's name: `suite/name (variant, detail)`. A test without a
-/// variant has only the first part, which is [quoted](typed) if it would be ambiguous.
+/// variant has only the first part, which is [quoted](quote_if_ambiguous) if necessary.
 impl fmt::Display for TestName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Write the parts separately to avoid allocating: a listing has many thousands of names.
@@ -67,7 +67,7 @@ impl fmt::Display for TestName {
             f.write_str("/")?;
             f.write_str(&self.name)?;
         } else {
-            f.write_str(&typed(&self.path()))?;
+            f.write_str(&quote_if_ambiguous(&self.path()))?;
         }
         if self.omits_variant() {
             return Ok(());
@@ -87,7 +87,7 @@ impl fmt::Display for TestName {
 /// Returns the name as it must be typed to select exactly this test. It is quoted if it contains
 /// control or invisible characters or a `*`, or could be mistaken for an option, a path, or another
 /// test's variant: `a (default)`.
-pub fn typed(name: &str) -> Cow<'_, str> {
+pub fn quote_if_ambiguous(name: &str) -> Cow<'_, str> {
     if is_plain(name) {
         return Cow::Borrowed(name);
     }
@@ -254,7 +254,7 @@ mod tests {
             ("s//a", "\"s//a\""),
             ("s/...", "s/..."),
         ] {
-            assert_eq!(typed(name), written);
+            assert_eq!(quote_if_ambiguous(name), written);
         }
     }
 

@@ -1,25 +1,26 @@
 //! Suggests a known name for a mistyped one.
 
-/// Returns the candidate closest to `word`, if one is close enough to suggest: at most a third of
-/// the letters differ (a transposition counts as one edit) but not all of them, or `word` is a
-/// prefix of it. Ties go to the first candidate.
+/// Returns the candidate closest to `word`, ignoring case, if one is close enough to suggest. One
+/// edit (such as a transposition) is allowed per three letters, from 1 to 8, but never one for
+/// every letter. Failing that, a word of three or more letters matches a candidate that starts with
+/// it. Ties go to the first candidate.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
-    let letters = word.chars().count();
-    let mut limit = letters.min((letters / 3).clamp(1, 8) + 1);
+    let length = word.chars().count();
+    let mut limit = length.min((length / 3).clamp(1, 8) + 1);
     let mut best = None;
     let mut prefix_match = None;
     for candidate in candidates {
         let lower = candidate.to_lowercase();
         // The difference in length is a cheap lower bound for the distance.
-        if lower.chars().count().abs_diff(letters) < limit {
+        if lower.chars().count().abs_diff(length) < limit {
             let distance = strsim::osa_distance(&word, &lower);
             if distance < limit {
                 limit = distance;
                 best = Some(candidate);
             }
         }
-        if prefix_match.is_none() && letters > 2 && lower.starts_with(&word) {
+        if prefix_match.is_none() && length > 2 && lower.starts_with(&word) {
             prefix_match = Some(candidate);
         }
     }

@@ -141,7 +141,7 @@ impl Captured {
     }
 
     /// Number of bytes that were cut.
-    pub fn cut(&self) -> u64 {
+    pub fn cut_bytes(&self) -> u64 {
         self.total.saturating_sub(self.bytes.len() as u64)
     }
 
@@ -164,7 +164,7 @@ impl Captured {
     #[must_use]
     pub fn followed_by(&self, next: &Self) -> Self {
         let total = self.total.saturating_add(next.total);
-        if self.cut() > 0 {
+        if self.cut_bytes() > 0 {
             return Self {
                 bytes: self.parts().0.to_vec(),
                 total,
@@ -186,7 +186,7 @@ impl Captured {
         }
         // A stream can only have one cut. If it was already cut, take the start from before that
         // cut and the end from after it.
-        let (head, tail) = if self.cut() == 0 {
+        let (head, tail) = if self.cut_bytes() == 0 {
             (&*self.bytes, &*self.bytes)
         } else {
             self.parts()
@@ -203,7 +203,7 @@ impl Captured {
 
     /// Decodes the stream for display, lossily as V8 does. A note is inserted where bytes were cut.
     pub fn text(&self) -> Cow<'_, str> {
-        if self.cut() == 0 {
+        if self.cut_bytes() == 0 {
             return String::from_utf8_lossy(&self.bytes);
         }
         let (head, tail) = self.parts();
@@ -215,7 +215,7 @@ impl Captured {
         };
         Cow::Owned(format!(
             "{head}{line_end}{}\n{}",
-            cut_note(self.cut()),
+            cut_note(self.cut_bytes()),
             String::from_utf8_lossy(tail)
         ))
     }
@@ -388,7 +388,7 @@ mod tests {
 
     #[test]
     fn cut_output_states_what_was_cut_and_where() {
-        assert_eq!(Captured::whole("abc").cut(), 0);
+        assert_eq!(Captured::whole("abc").cut_bytes(), 0);
         assert_eq!(Captured::whole("ab\n").parts(), (&b"ab\n"[..], &b""[..]));
         let captured = Captured {
             bytes: b"ab\xff".to_vec(),
@@ -396,7 +396,7 @@ mod tests {
             tail: 1,
         };
         assert_eq!(
-            (captured.cut(), captured.parts()),
+            (captured.cut_bytes(), captured.parts()),
             (7, (&b"ab"[..], &b"\xff"[..]))
         );
         assert_eq!(captured.text(), "ab\n... 7 bytes cut ...\n\u{fffd}");
@@ -406,7 +406,7 @@ mod tests {
             tail: 9,
         };
         assert_eq!(
-            (wrong.cut(), wrong.parts()),
+            (wrong.cut_bytes(), wrong.parts()),
             (0, (&b""[..], &b"ab"[..])),
             "a peer may send anything"
         );

@@ -305,14 +305,16 @@ impl VerifiedPacket {
     /// # Errors
     /// [`PacketError`] unless these are exactly the bytes that the issuer signed.
     pub fn open(bytes: &[u8]) -> Result<Self, PacketError> {
-        let size = || PacketError::Size(bytes.len());
+        let size_error = || PacketError::Size(bytes.len());
         if bytes.len() > MAX_BYTES {
-            return Err(size());
+            return Err(size_error());
         }
-        let (key, rest) = bytes.split_first_chunk::<KEY_SIZE>().ok_or_else(size)?;
+        let (key, rest) = bytes
+            .split_first_chunk::<KEY_SIZE>()
+            .ok_or_else(size_error)?;
         let (signature, body) = rest
             .split_first_chunk::<SIGNATURE_SIZE>()
-            .ok_or_else(size)?;
+            .ok_or_else(size_error)?;
         let key = key_from_bytes(key)?;
         key.verify_strict(&[DOMAIN, body].concat(), &Signature::from_bytes(signature))
             .map_err(|_| PacketError::Signature)?;

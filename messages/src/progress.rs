@@ -98,7 +98,7 @@ impl Progress {
             }
             EventKind::Finished(report) => {
                 self.running.remove(&report.test);
-                self.count(report);
+                self.record_verdict(report);
             }
             EventKind::Peer(update) => self.update_peer(update),
             EventKind::RunStarted(_)
@@ -161,7 +161,10 @@ impl Progress {
 
     /// Returns the running tests with their output so far. `outputs` contains the output of the
     /// local tests.
-    pub fn outputs(&self, outputs: Vec<(CaseId, Vec<u8>)>) -> Vec<(RunningTest, Option<Vec<u8>>)> {
+    pub fn running_with_outputs(
+        &self,
+        outputs: Vec<(CaseId, Vec<u8>)>,
+    ) -> Vec<(RunningTest, Option<Vec<u8>>)> {
         let mut outputs: BTreeMap<CaseId, Vec<u8>> = outputs.into_iter().collect();
         let mut output = |id, test: &RunningTest| match test.place {
             Place::Local => Some(outputs.remove(id).unwrap_or_default()),
@@ -184,8 +187,8 @@ impl Progress {
         }
     }
 
-    /// Records that a running test's executor was lost. `runs_on` is another place where the test
-    /// is still running, if any.
+    /// Records that a test left its executor without a verdict, because the executor was lost or
+    /// could not finish it. `runs_on` is another place where the test is still running, if any.
     pub fn record_left_executor(&mut self, test: CaseId, runs_on: Option<Place>) {
         match runs_on {
             Some(place) => {
@@ -210,7 +213,7 @@ impl Progress {
     }
 
     /// Returns the end of the run: the summary, the tests without a verdict, and the flaky tests
-    /// and peers recorded so far.
+    /// and peers recorded so far, which are moved out of `self`.
     pub fn end(&mut self, summary: Summary, not_run: Vec<CaseId>) -> RunEnd {
         let flaky = std::mem::take(&mut self.flaky);
         let peers = std::mem::take(&mut self.peers);
@@ -222,7 +225,7 @@ impl Progress {
         }
     }
 
-    fn count(&mut self, report: &TestReport) {
+    fn record_verdict(&mut self, report: &TestReport) {
         if let Some(name) = report.place.peer() {
             self.peers.entry(name.into()).or_default().tests += 1;
         }

@@ -155,9 +155,11 @@ fn join(
         match part {
             Part::Text(text) => bytes.extend_from_slice(text.as_bytes()),
             Part::File(path) => bytes.append(&mut file(path)?),
-            Part::QuotedFile(path) => bytes.extend_from_slice(&quoted(&file(path)?)),
+            Part::QuotedFile(path) => bytes.extend_from_slice(&escape_js_string(&file(path)?)),
             Part::QuotedPath(path) => {
-                bytes.extend_from_slice(&quoted(root.join(path).as_os_str().as_encoded_bytes()));
+                bytes.extend_from_slice(&escape_js_string(
+                    root.join(path).as_os_str().as_encoded_bytes(),
+                ));
             }
         }
     }
@@ -167,7 +169,7 @@ fn join(
 /// Escapes bytes for a double-quoted JavaScript string. Bytes that are not UTF-8 are unchanged, so
 /// an engine reads them as it would in a file. U+2028 and U+2029 are escaped because they end lines
 /// in string literals of old engines.
-pub fn quoted(bytes: &[u8]) -> Cow<'_, [u8]> {
+pub fn escape_js_string(bytes: &[u8]) -> Cow<'_, [u8]> {
     let special = |&b: &u8| b < 0x20 || b == b'"' || b == b'\\' || b == 0xe2;
     if !bytes.iter().any(special) {
         return Cow::Borrowed(bytes);
@@ -295,18 +297,18 @@ mod tests {
     #[test]
     fn line_separators_are_escaped_and_other_bytes_stay() {
         assert_eq!(
-            &*quoted("a\u{2028}b\u{2029}\u{2026}".as_bytes()),
+            &*escape_js_string("a\u{2028}b\u{2029}\u{2026}".as_bytes()),
             "a\\u2028b\\u2029\u{2026}".as_bytes()
         );
-        assert_eq!(&*quoted(b"\xff\xe2"), b"\xff\xe2");
-        assert_eq!(&*quoted(b"\0\t\r\n"), b"\\x00\\x09\\r\\n");
+        assert_eq!(&*escape_js_string(b"\xff\xe2"), b"\xff\xe2");
+        assert_eq!(&*escape_js_string(b"\0\t\r\n"), b"\\x00\\x09\\r\\n");
     }
 
     proptest! {
         /// JSON's escapes are a subset of JavaScript's, except for `\xNN`.
         #[test]
         fn what_is_quoted_is_read_back(text in any::<String>()) {
-            let escaped = String::from_utf8(quoted(text.as_bytes()).into_owned()).unwrap();
+            let escaped = String::from_utf8(escape_js_string(text.as_bytes()).into_owned()).unwrap();
             let json = escaped.replace("\\\\", "\0").replace("\\x", "\\u00").replace('\0', "\\\\");
             let back: String = serde_json::from_str(&format!("\"{json}\"")).unwrap();
             prop_assert_eq!(back, text);

@@ -77,7 +77,7 @@ pub struct Forecast {
     pub fail: u64,
     /// Tests that may crash.
     pub may_crash: u64,
-    /// Tests that may pass or fail.
+    /// Tests with any other expectation, such as pass or fail, or a timeout.
     pub either: u64,
 }
 
@@ -286,8 +286,8 @@ pub enum Asked {
 pub struct Summary {
     /// The tests that have a verdict.
     pub counts: Counts,
-    /// The number of tests that were skipped: [those that did not run](crate::Cases::skipped), and
-    /// those that [skipped themselves](Counts::skipped).
+    /// The number of skipped tests: [those that did not run](crate::Cases::skipped_count),
+    /// and those that [skipped themselves](Counts::skipped).
     pub skipped: u64,
     /// The number of listed tests without a verdict, because the run ended early.
     pub not_run: u64,

@@ -285,22 +285,22 @@ impl SignedStatement {
     /// # Errors
     /// [`StatementError`] for anything but the exact bytes that the issuer signed.
     pub fn open(bytes: &[u8]) -> Result<Self, StatementError> {
-        let length = || StatementError::Length(bytes.len());
+        let length_error = || StatementError::Length(bytes.len());
         let count = bytes
             .get(HEAD_SIZE - 2..)
             .and_then(|rest| rest.first_chunk::<2>())
-            .ok_or_else(length)?;
+            .ok_or_else(length_error)?;
         let count = usize::from(u16::from_be_bytes(*count));
         if count > MAX_APPROVALS {
             return Err(StatementError::TooMany(count));
         }
         if bytes.len() > MAX_BYTES {
-            return Err(length());
+            return Err(length_error());
         }
         let (body, signature) = bytes
             .split_last_chunk::<SIGNATURE_SIZE>()
-            .ok_or_else(length)?;
-        let content = Statement::read(body).ok_or_else(length)??;
+            .ok_or_else(length_error)?;
+        let content = Statement::read(body).ok_or_else(length_error)??;
         let issuer = Fingerprint::from_key(&content.issuer);
         // Strict verification rejects malleable signatures and weak keys, so that all machines
         // agree on what is valid.

@@ -1,9 +1,9 @@
 //! Subtests: the individual results within a Web Platform Tests file, or a test that prints TAP.
 //!
 //! The file remains the unit of scheduling. It passes if every subtest has a status that its
-//! [`SubtestRule`] allows, or passes if it has no rule. The harness is treated as one more, unnamed
-//! subtest. If it reports errors, each becomes a result named after its cause, so that a known
-//! error does not hide a different one.
+//! [`SubtestRule`] allows. A subtest without a rule must pass or be skipped. The harness is treated
+//! as one more, unnamed subtest. If it reports errors, each becomes a result named after its cause,
+//! so that a known error does not hide a different one.
 
 use std::fmt;
 
@@ -171,7 +171,7 @@ pub struct Subtests {
 
 impl Subtests {
     /// Returns the results without those of the harness.
-    pub fn named(&self) -> impl Iterator<Item = &Subtest> {
+    pub fn without_harness(&self) -> impl Iterator<Item = &Subtest> {
         self.results
             .iter()
             .filter(|result| !result.is_harness_result())

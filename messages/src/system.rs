@@ -104,7 +104,7 @@ impl System {
     }
 
     /// Returns the argv that runs a user-supplied command line in the system's shell.
-    pub fn shell_words(self, line: &str) -> Vec<&str> {
+    pub fn shell_argv(self, line: &str) -> Vec<&str> {
         match self {
             Self::Windows => vec![
                 "powershell",

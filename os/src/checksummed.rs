@@ -21,7 +21,7 @@ const MAX_BYTES: u64 = 512 << 20;
 /// Returns the file's body, or `None` if the file is missing or unusable. An unusable file is
 /// logged as a warning.
 pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
-    let damaged = |why: &str| {
+    let unusable = |why: &str| {
         log::warn!(
             "ignoring {}, which will be rewritten: {why}",
             path.display()
@@ -31,16 +31,16 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
     let mut bytes = match ReadRoot::default().with_limit(MAX_BYTES >> 20).read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
-        Err(error) => return damaged(&error.to_string()),
+        Err(error) => return unusable(&error.to_string()),
     };
     if !bytes.starts_with(magic) {
-        return damaged("it was written by another version or program");
+        return unusable("it was written by another version or program");
     }
     let Some((checksummed, checksum)) = bytes.split_last_chunk::<{ Digest::SIZE }>() else {
-        return damaged("it is truncated");
+        return unusable("it is truncated");
     };
     if checksummed.len() < magic.len() || Digest::from_content(checksummed).0 != *checksum {
-        return damaged("it is damaged");
+        return unusable("it is damaged");
     }
     bytes.truncate(checksummed.len());
     bytes.drain(..magic.len());

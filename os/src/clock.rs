@@ -4,9 +4,8 @@ use std::time::SystemTime;
 
 use chrono::{DateTime, Utc};
 
-/// Returns the seconds since 1970, or 0 if the clock is set earlier. Statements and histories use
-/// this rather than a monotonic clock because they record dates, even though the machine's clock
-/// may be adjusted.
+/// Returns the seconds since 1970, or 0 if the clock is set earlier. For dates that are stored or
+/// sent. Unlike a monotonic clock, it can go backwards when the machine's clock is adjusted.
 pub fn unix_seconds() -> u64 {
     SystemTime::UNIX_EPOCH
         .elapsed()

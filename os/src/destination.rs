@@ -62,7 +62,7 @@ fn resolve(path: &Path, follows: impl Fn(&Path, bool) -> bool) -> PathBuf {
     let reversed = |path: &Path| Vec::from_iter(path.iter().rev().map(OsStr::to_owned));
     let mut rest = reversed(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
     let mut reached = PathBuf::new();
-    let mut links = 0;
+    let mut link_count = 0;
     while let Some(name) = rest.pop() {
         // After a symlink that was not followed, keep `..` so that the symlink is still detected.
         if name == ".." && !reached.ancestors().any(Path::is_symlink) {
@@ -70,10 +70,10 @@ fn resolve(path: &Path, follows: impl Fn(&Path, bool) -> bool) -> PathBuf {
             continue;
         }
         let next = reached.join(&name);
-        if links == MAX_LINKS || !follows(&reached, rest.is_empty()) {
+        if link_count == MAX_LINKS || !follows(&reached, rest.is_empty()) {
             reached = next;
         } else if let Ok(target) = next.read_link() {
-            links += 1;
+            link_count += 1;
             rest.extend(reversed(&target));
         } else {
             // Windows and macOS have several spellings of one name.
@@ -118,7 +118,7 @@ impl Destination {
     ///
     /// # Errors
     /// An I/O error, including when a symlink is in the way.
-    pub fn parent(&self) -> io::Result<(WriteRoot, &Path)> {
+    pub fn open_parent(&self) -> io::Result<(WriteRoot, &Path)> {
         let (dir, name) = self
             .path
             .parent()
@@ -133,7 +133,7 @@ impl Destination {
     /// # Errors
     /// The error that writing would produce.
     pub fn check_writable(&self) -> io::Result<()> {
-        let (dir, name) = self.parent()?;
+        let (dir, name) = self.open_parent()?;
         match dir.draft_with(name, Access::Usual) {
             Err(error) if self.is_bind_mounted_file(&error) => self.open_in_place().map(drop),
             draft => draft.map(drop),
@@ -141,12 +141,12 @@ impl Destination {
     }
 
     /// Replaces the file atomically, by writing a temporary file and renaming it. A writable file
-    /// in a read-only directory is overwritten in place instead.
+    /// that is bind-mounted into a read-only file system is overwritten in place instead.
     ///
     /// # Errors
-    /// As for [`Self::parent`].
+    /// As for [`Self::open_parent`].
     pub fn replace(&self, bytes: &[u8], access: Access) -> io::Result<()> {
-        let (dir, name) = self.parent()?;
+        let (dir, name) = self.open_parent()?;
         let is_private = matches!(access, Access::Private);
         let mut draft = match dir.draft_with(name, access) {
             Err(error) if self.is_bind_mounted_file(&error) => {
@@ -165,7 +165,7 @@ impl Destination {
     }
 
     fn open_in_place(&self) -> io::Result<File> {
-        let (dir, name) = self.parent()?;
+        let (dir, name) = self.open_parent()?;
         let mut options = cap_std::fs::OpenOptions::new();
         options.write(true);
         dir.open_regular(name, options)
@@ -192,9 +192,9 @@ impl Destination {
     /// otherwise.
     ///
     /// # Errors
-    /// As for [`Self::parent`], or the destination is not a regular file.
+    /// As for [`Self::open_parent`], or the destination is not a regular file.
     pub fn open_log(&self, append: bool, access: &Access) -> io::Result<File> {
-        let (dir, name) = self.parent()?;
+        let (dir, name) = self.open_parent()?;
         let mut options = cap_std::fs::OpenOptions::new();
         options
             .write(true)
@@ -212,7 +212,7 @@ impl Destination {
     /// # Errors
     /// As for [`Self::open_log`].
     pub fn read(&self) -> io::Result<Option<(Vec<u8>, Permissions)>> {
-        let (dir, name) = self.parent()?;
+        let (dir, name) = self.open_parent()?;
         let mut options = cap_std::fs::OpenOptions::new();
         options.read(true);
         let file = match dir.open_regular(name, options) {
@@ -226,9 +226,9 @@ impl Destination {
     /// Removes the file.
     ///
     /// # Errors
-    /// As for [`Self::parent`].
+    /// As for [`Self::open_parent`].
     pub fn remove(&self) -> io::Result<()> {
-        let (dir, name) = self.parent()?;
+        let (dir, name) = self.open_parent()?;
         dir.remove(name)
     }
 }

@@ -60,7 +60,8 @@ pub(crate) fn errno(error: &io::Error) -> Option<i32> {
     }
 }
 
-/// Whether an error means that the system ran out of a resource.
+/// Whether an error means that the system ran out of a resource. A device error (`EIO`) and a
+/// program that is still open for writing (`ETXTBSY`) also count.
 pub fn is_shortage(error: &io::Error) -> bool {
     let by_kind = matches!(
         error.kind(),

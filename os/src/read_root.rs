@@ -16,7 +16,7 @@ use crate::PathExt;
 use crate::files::open_anywhere;
 
 /// The default maximum file size in bytes, which is far larger than any test's source.
-const MAX_BYTES: u64 = 64 << 20;
+const DEFAULT_MAX_BYTES: u64 = 64 << 20;
 /// The number of bytes that [`ReadRoot::read_in_pieces`] reads at a time.
 const PIECE: usize = 16 << 10;
 
@@ -66,7 +66,7 @@ impl ReadRoot {
             path: path.into(),
             fence: None,
             forbidden: Arc::default(),
-            max_bytes: MAX_BYTES,
+            max_bytes: DEFAULT_MAX_BYTES,
             writes_through_links: true,
         }
     }
@@ -99,7 +99,8 @@ impl ReadRoot {
         }
     }
 
-    /// Returns the same root, in which no symlink is followed for [writing](Self::destination).
+    /// Returns the same root, in which no symlink inside it is followed for
+    /// [writing](Self::destination).
     #[must_use]
     pub fn without_writes_through_links(self) -> Self {
         Self {

@@ -115,11 +115,11 @@ impl WriteRoot {
     /// # Errors
     /// An I/O error, including when the path already exists.
     pub fn link(&self, path: &Path, target: &Path) -> io::Result<()> {
-        files::link_below(&self.dir, target, path)
+        files::symlink_or_copy_below(&self.dir, target, path)
     }
 
     /// Writes a file atomically, so that no reader sees partial content. The file is not synced to
-    /// disk.
+    /// disk. See [`Draft::replace`] for when the write is not atomic.
     ///
     /// # Errors
     /// An I/O error.
@@ -195,7 +195,8 @@ impl Draft<'_> {
     /// The mode of a file that is not private.
     const USUAL_MODE: u32 = 0o666;
 
-    /// Moves the file into place, replacing any existing file.
+    /// Moves the file into place, replacing any existing file. If that file is bind-mounted, or
+    /// open on Windows, it is overwritten instead, which is not atomic.
     ///
     /// # Errors
     /// An I/O error.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flotilla_messages::for_tests::PlainListRunner;
 use flotilla_messages::{Cases, Judge};
-use flotilla_suites::{Listings, Options, SelectOptions, Tree, V8Options};
+use flotilla_suites::{ListingContext, Options, SelectOptions, Tree, V8Options};
 use serde_json::json;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -29,9 +29,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         outdir: outdir.into(),
         tests: tests.to_vec(),
         random_seed: 42,
-        listings: Listings {
+        listings: ListingContext {
             runner: Some(Arc::new(PlainListRunner(root.into()))),
-            ..Listings::default()
+            ..ListingContext::default()
         },
         select: SelectOptions {
             variants: Some(variants.clone()),

@@ -57,7 +57,7 @@ pub use kit::option_groups::{
     Test262Options, V8Options,
 };
 pub use kit::options::{
-    ChangedFiles, FilterFacts, Listings, NodeContext, Options, Shard, Shell, Warming,
+    ChangedFiles, FilterFacts, ListingContext, NodeContext, Options, Shard, Shell, Warming,
 };
 pub use kit::{host_arch, map_in_parallel};
 pub use node::{NodeStatus, Runtime};
@@ -66,7 +66,7 @@ pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED};
 pub use plan::instance::Listed;
 pub use plan::layout::{
-    SETTINGS_FILE, default_test_root, find_root, guide, has_suite, suite_of_file,
+    SETTINGS_FILE, default_test_root, find_root, guide_topic, has_suite, suite_of_file,
 };
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
 pub use plan::products::{EnvironmentRules, Products, ProductsError};

@@ -2,7 +2,9 @@
 
 use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
 use flotilla_daemon::DaemonEvent;
-use flotilla_messages::port::local::{Answer, Consequence, LocalMessage, PEERS_PER_PAGE, Question};
+use flotilla_messages::port::local::{
+    Answer, Consequence, LocalMessage, MAX_ANSWER_ITEMS, Question,
+};
 
 use crate::harness::{Cluster, Polls, linked};
 use crate::visitor::{Visitor, name, stranger};
@@ -56,7 +58,7 @@ async fn another_identity_is_refused_and_nothing_is_written() {
 async fn the_own_key_sees_the_daemon_and_all_peers_over_several_pages() {
     let cluster = Cluster::start(1).await;
     let mut client = cluster.client(0).await;
-    let keys: Vec<_> = (1..=PEERS_PER_PAGE as u8 + 6).map(stranger).collect();
+    let keys: Vec<_> = (1..=MAX_ANSWER_ITEMS as u8 + 6).map(stranger).collect();
     for key in &keys {
         let question = Question::Approve {
             key: key.verifying_key().to_bytes(),
@@ -115,7 +117,7 @@ async fn the_own_key_sees_the_daemon_and_all_peers_over_several_pages() {
     else {
         panic!("another answer")
     };
-    assert_eq!((page.len(), more), (PEERS_PER_PAGE, true));
+    assert_eq!((page.len(), more), (MAX_ANSWER_ITEMS, true));
     let mut names: Vec<_> = keys.iter().map(name).collect();
     names.sort();
     let seen: Vec<_> = client

@@ -113,8 +113,8 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
             },
             selection,
         )],
-        cache: home.path().join("data/inputs"),
-        bases: Some(home.path().join("bases")),
+        stat_cache_file: home.path().join("data/inputs"),
+        bases_dir: Some(home.path().join("bases")),
         env: vec![
             ("LANG".into(), "C".into()),
             ("FIXTURE".into(), root.to_string_lossy().into()),

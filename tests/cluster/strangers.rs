@@ -208,7 +208,7 @@ async fn replayed_and_forged_datagrams_change_nothing() {
         .until("heard", 0, 1, |view| view.heard.is_some())
         .await;
     let before = stored(&cluster);
-    let heard = cluster.shown(0).await.heard.unwrap();
+    let heard = cluster.shown(0).await.discovery.unwrap();
     let presence = Presence {
         boot: 1,
         sequence: 1,
@@ -248,7 +248,7 @@ async fn replayed_and_forged_datagrams_change_nothing() {
     socket.send_to(b"something else", to).unwrap();
     let mut polls = Polls::new();
     loop {
-        let now = cluster.shown(0).await.heard.unwrap();
+        let now = cluster.shown(0).await.discovery.unwrap();
         let counted = now.replayed >= heard.replayed + 3;
         if counted && now.forged > heard.forged && now.malformed > heard.malformed {
             break;

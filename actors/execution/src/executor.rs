@@ -248,7 +248,8 @@ impl LeaseResult {
     }
 
     /// Converts the result for sending to a process that already has the case. The output of a test
-    /// with an expected result is dropped unless `keep_output` is set.
+    /// with an expected result is dropped, unless `keep_output` is set or the result is expected
+    /// only because the test is marked FLAKY.
     pub fn into_ending(self, keep_output: bool) -> RemoteEnding {
         let is_tolerated = matches!(&self, Self::Judged(judged) if judged.case.tolerates_outcome(judged.run.judgement.outcome));
         let is_dropped = !keep_output && self.as_expected() == Some(true) && !is_tolerated;

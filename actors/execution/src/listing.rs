@@ -7,10 +7,10 @@ use std::{fmt, thread};
 
 use flotilla_messages::listing::WarmFiles;
 use flotilla_messages::warm::WarmError;
-use flotilla_messages::{ListCommand, ListOutput, ListRunner, Output, StartError};
+use flotilla_messages::{ListCommand, ListOutput, ListRunner, ListRunnerError, Output};
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{
-    Ended, Launch, Launcher, Limits, LongReader, Orphans, PersistentProcess, RunId, StopStage,
+    Ended, Launch, Launcher, Limits, LongOutputSink, Orphans, PersistentProcess, RunId, StopStage,
     StopSwitch, Worker,
 };
 use flotilla_os::terminal::TypedKeys;
@@ -21,7 +21,7 @@ use super::executor::LeaseId;
 /// this period, so that the result is available within the timeout.
 const TERM_BEFORE: Duration = Duration::from_secs(2);
 /// Maximum time for the reaper to start.
-const REAPER_START: Duration = Duration::from_secs(2);
+const REAPER_START_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs test-listing commands with the same safeguards as tests: each has a timeout, and none of
 /// its processes outlives it, even if this process is killed.
@@ -37,7 +37,7 @@ impl ListProcesses {
         Self { launcher, reaper }
     }
 
-    fn run_once(&self, command: &ListCommand, run: &RunId) -> Result<ListOutput, StartError> {
+    fn run_once(&self, command: &ListCommand, run: &RunId) -> Result<ListOutput, ListRunnerError> {
         let term_before = TERM_BEFORE.min(command.timeout / 4);
         let limits = Limits {
             timeout: command.timeout - term_before,
@@ -68,12 +68,12 @@ impl ListProcesses {
         Ok(output.into())
     }
 
-    fn serve(
+    fn run_in_warm_engine(
         &self,
         command: &ListCommand,
         files: WarmFiles<'_>,
         run: &RunId,
-    ) -> Result<Vec<Output>, StartError> {
+    ) -> Result<Vec<Output>, ListRunnerError> {
         let limits = Limits {
             timeout: command.timeout,
             grace: None,
@@ -87,7 +87,7 @@ impl ListProcesses {
             PersistentProcess::start(&self.launcher, launch).map_err(WarmError::from)?;
         let mut outputs = Vec::new();
         for file in files {
-            let long: [LongReader<'_>; 2] = [&mut |_| {}, &mut |_| {}];
+            let long: [LongOutputSink<'_>; 2] = [&mut |_| {}, &mut |_| {}];
             outputs.push(worker.run_warm(&mut engine, &file?, limits, long, &switch)?);
         }
         let end = worker.retire(engine, limits, &switch);
@@ -99,8 +99,8 @@ impl ListProcesses {
     /// processes that run's marker.
     fn guarded<T: Send>(
         &self,
-        work: impl FnOnce(&RunId) -> Result<T, StartError> + Send,
-    ) -> Result<T, StartError> {
+        work: impl FnOnce(&RunId) -> Result<T, ListRunnerError> + Send,
+    ) -> Result<T, ListRunnerError> {
         // `Orphans` treats every child of the main thread as an orphan. If a command were spawned
         // there, another command that finishes at the same time would reap or kill it.
         thread::scope(|scope| {
@@ -112,8 +112,8 @@ impl ListProcesses {
 
     fn with_reaper<T>(
         &self,
-        work: impl FnOnce(&RunId) -> Result<T, StartError>,
-    ) -> Result<T, StartError> {
+        work: impl FnOnce(&RunId) -> Result<T, ListRunnerError>,
+    ) -> Result<T, ListRunnerError> {
         flotilla_os::process::keep_child_status()
             .map_err(|error| format!("cannot monitor child processes: {error}"))?;
         let run = RunId::random();
@@ -123,7 +123,7 @@ impl ListProcesses {
             .inspect_err(|error| log::debug!("cannot adopt orphans: {error}"))
             .ok();
         let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None, TypedKeys::Untouched)
-            .and_then(|mut guard| guard.wait_ready(REAPER_START).map(|()| guard))
+            .and_then(|mut guard| guard.wait_ready(REAPER_START_TIMEOUT).map(|()| guard))
             .inspect_err(|error| {
                 log::warn!(
                     "a command that lists tests may keep running if this process is killed: {error}"
@@ -144,13 +144,13 @@ impl ListProcesses {
     }
 }
 
-fn new_worker() -> Result<(Worker, StopSwitch), StartError> {
+fn new_worker() -> Result<(Worker, StopSwitch), ListRunnerError> {
     let prepared = Worker::new().and_then(|worker| Ok((worker, StopSwitch::new()?)));
     Ok(prepared.map_err(|error| format!("cannot prepare for running processes: {error}"))?)
 }
 
 impl ListRunner for ListProcesses {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, ListRunnerError> {
         self.guarded(|run| self.run_once(command, run))
     }
 
@@ -158,8 +158,8 @@ impl ListRunner for ListProcesses {
         &self,
         command: &ListCommand,
         files: WarmFiles<'_>,
-    ) -> Result<Vec<Output>, StartError> {
-        self.guarded(|run| self.serve(command, files, run))
+    ) -> Result<Vec<Output>, ListRunnerError> {
+        self.guarded(|run| self.run_in_warm_engine(command, files, run))
     }
 }
 

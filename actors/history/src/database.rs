@@ -31,7 +31,7 @@ pub(super) struct Schema {
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 #[cfg(test)]
 const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
-/// The maximum number of damaged or outdated files kept next to the current one.
+/// The maximum number of damaged files, and of outdated ones, kept next to the current file.
 const MAX_MOVED_ASIDE: u32 = 9;
 
 /// Why a database cannot be used right now. The message is worded to follow "the history is not
@@ -311,14 +311,14 @@ impl Header {
 
     fn read(transaction: &Transaction<'_>) -> rusqlite::Result<Self> {
         let pragma = |name| transaction.pragma_query_value(None, name, |row| row.get(0));
-        let tables: i64 =
+        let table_count: i64 =
             transaction.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
         let application = pragma("application_id")?;
         let version = pragma("user_version")?;
         Ok(Self {
             application,
             version,
-            is_empty: tables == 0 && application == 0 && version == 0,
+            is_empty: table_count == 0 && application == 0 && version == 0,
         })
     }
 
@@ -422,7 +422,7 @@ fn lacks_locks(path: &Path) -> bool {
     lacks_them
 }
 
-/// Acquires the lock, with a short timeout because its holder only renames a file.
+/// Acquires the lock, with a short timeout because its holder only checks and renames a file.
 fn lock_with_timeout(lock: &File) -> io::Result<()> {
     const ATTEMPTS: u32 = 20;
     for _ in 0..ATTEMPTS {

@@ -124,7 +124,8 @@ fn truncate_digest(digest: &Digest) -> u64 {
     u64::from_be_bytes(*first).max(1)
 }
 
-/// Returns a file's digest, or `None` if it was written or removed after `began`.
+/// Returns a file's digest, or `None` if it was written after `began`. A missing file counts as
+/// written if its nearest existing ancestor directory has changed since then.
 fn digest_if_unchanged_since(began: i64, root: &ReadRoot, file: &str) -> Option<Digest> {
     // A missing file makes the test fail, so its absence is part of the test's content.
     const ABSENT: Digest = Digest([0; Digest::SIZE]);

@@ -215,12 +215,12 @@ impl HistoryDb {
                     after.last_run.cast_signed(),
                     after.last_change.cast_signed(),
                     after.changed_from.map(Outcome::as_str),
-                    after.flaky,
+                    after.flaky_runs,
                     after.last_flaky.cast_signed(),
                     after.flaky_last,
                     after.build.cast_signed(),
                     after.unexplained,
-                    after.content.cast_signed(),
+                    after.content_digest.cast_signed(),
                 ])?;
             }
             Ok(())
@@ -491,12 +491,12 @@ fn read_record(row: &Row<'_>) -> rusqlite::Result<Record> {
         changed_from: row
             .get::<_, Option<StoredOutcome>>(13)?
             .map(|stored| stored.0),
-        flaky: row.get(14)?,
+        flaky_runs: row.get(14)?,
         last_flaky: time(15)?,
         flaky_last: row.get(16)?,
         build: digest(17)?,
         unexplained: row.get(18)?,
-        content: digest(19)?,
+        content_digest: digest(19)?,
     })
 }
 

@@ -12,7 +12,7 @@ use flotilla_messages::Outcome;
 pub struct LastResult {
     /// The mean duration in milliseconds, if a process ever ran.
     pub(crate) millis: Option<f32>,
-    /// Whether the test failed or was flaky when it last ran.
+    /// Whether the test had an unexpected outcome or was flaky when it last ran.
     pub has_failed: bool,
     /// When the last result was recorded, in seconds since the Unix epoch.
     pub time: u64,
@@ -86,7 +86,7 @@ impl KnownResults {
         Duration::try_from_secs_f64(f64::from(millis) / 1000.0).ok()
     }
 
-    /// Returns this tree's last result for the test with this key, if it has been loaded.
+    /// Returns the last result of the test with this key, if it has been loaded.
     pub fn last(&self, history_key: u64) -> Option<LastResult> {
         self.0.results.get()?.by_key.get(&history_key).copied()
     }

@@ -21,11 +21,11 @@ pub(crate) struct NewVerdict {
     /// Whether the test failed earlier in the same run.
     pub flaky: bool,
     /// Identifies the test's content, as `TestDigests` computes it; 0 if unknown.
-    pub content: u64,
+    pub content_digest: u64,
 }
 
 impl NewVerdict {
-    /// Extracts the verdict from a test's report. `content` is filled in later.
+    /// Extracts the verdict from a test's report. `content_digest` is filled in later.
     pub(crate) fn from_report(report: &TestReport, variation: String) -> Self {
         let millis = report
             .output
@@ -42,7 +42,7 @@ impl NewVerdict {
             result,
             millis,
             flaky,
-            content: 0,
+            content_digest: 0,
         }
     }
 }
@@ -78,7 +78,7 @@ pub struct Record {
     /// The outcome before the last change; `None` if it has never changed.
     pub changed_from: Option<Outcome>,
     /// The number of runs in which the test failed and then passed.
-    pub flaky: u32,
+    pub flaky_runs: u32,
     /// The time of the last flaky run; 0 if the test has never been flaky.
     pub last_flaky: u64,
     /// Whether the test failed and then passed in the last run.
@@ -89,17 +89,18 @@ pub struct Record {
     /// and test content.
     pub unexplained: u32,
     /// Identifies the test's content, as of the last run; 0 if unknown.
-    pub content: u64,
+    pub content_digest: u64,
 }
 
 impl Record {
     /// Whether the test is flaky: it failed and then passed within one run, or its outcome changed
     /// between two runs with the same engine, command, expectation and files.
     pub fn is_flaky(&self) -> bool {
-        self.flaky > 0 || self.unexplained > 0
+        self.flaky_runs > 0 || self.unexplained > 0
     }
 
     /// Returns when the test last showed flaky behaviour. Only meaningful if it is flaky.
+    /// Unexplained changes have no timestamp, so the last change of any kind is used for them.
     pub fn last_flaky_at(&self) -> u64 {
         if self.unexplained > 0 {
             self.last_flaky.max(self.last_change)
@@ -128,17 +129,18 @@ impl Record {
             last_run: now,
             last_change: 0,
             changed_from: None,
-            flaky: 0,
+            flaky_runs: 0,
             last_flaky: 0,
             flaky_last: false,
             build,
             unexplained: 0,
-            content: new.content,
+            content_digest: new.content_digest,
         };
         let old = before.unwrap_or(first);
         let changed = before.is_some() && old.last.outcome != result.outcome;
         let is_same = |old: u64, new: u64| new != 0 && old == new;
-        let unexplained = changed && is_same(old.build, build) && is_same(old.content, new.content);
+        let unexplained =
+            changed && is_same(old.build, build) && is_same(old.content_digest, new.content_digest);
         Self {
             mean: new.millis.map_or(old.mean, |millis| old.mean.with(millis)),
             last: result,
@@ -157,12 +159,12 @@ impl Record {
             } else {
                 old.changed_from
             },
-            flaky: old.flaky.saturating_add(u32::from(new.flaky)),
+            flaky_runs: old.flaky_runs.saturating_add(u32::from(new.flaky)),
             last_flaky: if new.flaky { now } else { old.last_flaky },
             flaky_last: new.flaky,
             build,
             unexplained: old.unexplained.saturating_add(u32::from(unexplained)),
-            content: new.content,
+            content_digest: new.content_digest,
         }
     }
 }
@@ -238,7 +240,7 @@ mod tests {
             result,
             millis,
             flaky: false,
-            content: 1,
+            content_digest: 1,
         }
     }
 
@@ -281,13 +283,14 @@ mod tests {
     fn a_test_is_flaky_that_changes_while_nothing_else_does_or_within_one_run() {
         // The outcome, the engine and the test's content of each run.
         let contents = |runs: &[(Outcome, u64, u64)]| {
-            let run = |record, (time, &(outcome, build, content)): (u64, &(Outcome, u64, u64))| {
-                let noted = NewVerdict {
-                    content,
-                    ..noted(outcome, None)
+            let run =
+                |record, (time, &(outcome, build, content_digest)): (u64, &(Outcome, u64, u64))| {
+                    let noted = NewVerdict {
+                        content_digest,
+                        ..noted(outcome, None)
+                    };
+                    Some(Record::after(record, &noted, time, build))
                 };
-                Some(Record::after(record, &noted, time, build))
-            };
             (1..).zip(runs).fold(None, run).unwrap()
         };
         let runs = |runs: &[(Outcome, u64)]| {
@@ -321,7 +324,7 @@ mod tests {
         let within = Record::after(Some(runs(&[(pass, 1)])), &within, 9, 1);
         assert!(within.is_flaky() && within.failed_last());
         assert_eq!(
-            (within.flaky, within.last_flaky_at(), within.changes),
+            (within.flaky_runs, within.last_flaky_at(), within.changes),
             (1, 9, 0)
         );
         // In the same second.

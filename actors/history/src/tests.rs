@@ -64,7 +64,7 @@ fn noted(id: &str, outcome: Outcome, millis: u32) -> NewVerdict {
         result,
         millis: Some(millis),
         flaky: false,
-        content: 0,
+        content_digest: 0,
     }
 }
 

@@ -20,7 +20,8 @@ use crate::record::{NewVerdict, UnrunTest};
 
 /// The number of verdicts at which a batch is sent to the history thread.
 const BATCH_SIZE: usize = 1024;
-/// How long a verdict may wait before its batch is sent anyway.
+/// How long a verdict may wait before its batch is sent anyway. Also the minimum delay before
+/// retrying a locked file.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
 /// How long to wait for the history thread's notices if no test ran.
 const EMPTY_RUN_TIMEOUT: Duration = Duration::from_millis(10);
@@ -55,7 +56,7 @@ pub struct HistoryWriter {
     requests: Sender<WriterRequest>,
     /// Receives the thread's notices once it has written all verdicts.
     notices: Receiver<Vec<String>>,
-    /// Whether any verdict was recorded, in which case the file must be written.
+    /// Whether any verdict or unrun test was recorded, in which case the file must be written.
     has_recorded: Arc<AtomicBool>,
 }
 
@@ -105,7 +106,7 @@ impl HistoryWriter {
             has_recorded: Arc::clone(&self.has_recorded),
             batch: Vec::new(),
             from_peers: Vec::new(),
-            unrun: Box::new(|_| None),
+            find_unrun: Box::new(|_| None),
             since: None,
             verdict_count: 0,
             rewrites_expected: false,
@@ -119,9 +120,9 @@ impl HistoryWriter {
         let _ = self.requests.send(WriterRequest::Accept);
     }
 
-    /// Waits up to `timeout` for all recorded verdicts to be written. After a timeout, the thread
-    /// keeps writing until the process exits. Returns notices for the user: at most one about
-    /// reading and one about writing.
+    /// Waits up to `timeout` for all recorded verdicts to be written, and as long again for the
+    /// checkpoint. After a timeout, the thread keeps writing until the process exits. Returns
+    /// notices for the user about problems with the history.
     pub fn end(self, timeout: Duration) -> Vec<String> {
         // Durations are not needed after the run.
         self.known.stop_reading();
@@ -161,7 +162,7 @@ pub struct Recorder {
     batch: Vec<PendingVerdict>,
     /// The keys of the tests whose verdicts came from other machines.
     from_peers: Vec<u64>,
-    unrun: Box<FindUnrun>,
+    find_unrun: Box<FindUnrun>,
     /// When the batch's first verdict was recorded, relative to the start of the run.
     since: Option<Duration>,
     verdict_count: u64,
@@ -173,7 +174,7 @@ impl Recorder {
     /// a callback that lists them on the history thread.
     #[must_use]
     pub fn with_unrun(mut self, unrun: impl Fn(&RunEnd) -> Option<ListUnrun> + 'static) -> Self {
-        self.unrun = Box::new(unrun);
+        self.find_unrun = Box::new(unrun);
         self
     }
 
@@ -235,7 +236,7 @@ impl Reporter for Recorder {
                     let keys = std::mem::take(&mut self.from_peers);
                     let _ = self.requests.send(WriterRequest::Forget(keys));
                 }
-                if let Some(list) = (self.unrun)(end) {
+                if let Some(list) = (self.find_unrun)(end) {
                     self.has_recorded.store(true, Ordering::Relaxed);
                     let _ = self.requests.send(WriterRequest::RecordUnrun(list));
                 }
@@ -276,7 +277,7 @@ struct HistoryThread {
     unexpected: Vec<u64>,
     accepted: Vec<u64>,
     /// Number of verdicts that did not fit in `waiting`.
-    lost: u64,
+    lost_count: u64,
     /// When the file was last found locked.
     locked_at: Option<Instant>,
     /// Whether writing has been abandoned.
@@ -298,7 +299,7 @@ impl HistoryThread {
             invalid: Vec::new(),
             unexpected: Vec::new(),
             accepted: Vec::new(),
-            lost: 0,
+            lost_count: 0,
             locked_at: None,
             given_up: false,
             notices: Vec::new(),
@@ -326,8 +327,8 @@ impl HistoryThread {
                 .push(format!("results are not saved in the history: {error}"));
         }
         self.prune();
-        if self.lost > 0 {
-            let lost = self.lost;
+        if self.lost_count > 0 {
+            let lost = self.lost_count;
             self.notices.push(format!(
                 "{lost} results were not saved in the history: its file was locked for too long"
             ));
@@ -339,7 +340,8 @@ impl HistoryThread {
         }
     }
 
-    /// Reads the results of earlier runs. If that fails, the run continues as if there were none.
+    /// Reads the results of earlier runs. If that fails, the run continues as if there were none,
+    /// and a damaged file is moved aside.
     fn read(&mut self, known: &KnownResults) -> LastResults {
         match self.try_read(known) {
             // Leave it to the first write to move the file aside. A run that writes nothing might
@@ -395,7 +397,7 @@ impl HistoryThread {
         let batch: Vec<NewVerdict> = batch
             .into_iter()
             .map(|(verdict, content)| NewVerdict {
-                content: content.map_or(0, |content| digests.digest(&content)),
+                content_digest: content.map_or(0, |content| digests.digest(&content)),
                 ..verdict
             })
             .collect();
@@ -406,7 +408,7 @@ impl HistoryThread {
         self.unexpected
             .extend(unexpected.map(|verdict| history_key(&verdict.id)));
         let room = MAX_WAITING.saturating_sub(self.waiting.len());
-        self.lost += batch.len().saturating_sub(room) as u64;
+        self.lost_count += batch.len().saturating_sub(room) as u64;
         self.waiting.extend(batch.into_iter().take(room));
         // Back off instead of retrying on every batch, because detecting that the file is locked is
         // slow.
@@ -454,14 +456,14 @@ impl HistoryThread {
         {
             return Ok(());
         }
-        let db = opened(&mut self.db, &self.path, &self.configuration)?;
+        let db = get_or_open_db(&mut self.db, &self.path, &self.configuration)?;
         db.accept(&self.accepted)?;
         db.forget(&self.invalid, unix_seconds())?;
         db.write_unrun(&self.unrun, unix_seconds())
     }
 
     fn try_write(&mut self) -> Result<(), DatabaseError> {
-        let db = opened(&mut self.db, &self.path, &self.configuration)?;
+        let db = get_or_open_db(&mut self.db, &self.path, &self.configuration)?;
         if self.engine.stamp() != self.stamp {
             // The engine has changed, so the verdicts may be from either build. Record the build as
             // unknown.
@@ -488,7 +490,7 @@ impl HistoryThread {
 }
 
 /// Returns the history, opening or creating it if it is not open yet.
-fn opened<'a>(
+fn get_or_open_db<'a>(
     db: &'a mut Option<HistoryDb>,
     path: &Path,
     configuration: &str,

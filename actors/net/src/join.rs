@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use crate::link::{Admission, ByteStream, End, SecureListener, Tls, TlsError, dialled};
+use crate::link::{Admission, ByteStream, End, SecureListener, Tls, TlsError, dial_tls};
 use crate::trust::TrustedKeys;
 
 /// The timeout for connecting, including the handshake.
@@ -79,13 +79,13 @@ impl JoinSecret {
         Ok(Self(Digest(bytes).to_string().into()))
     }
 
-    /// Reads the secret from `file`, or else from the value of `variable`. Surrounding whitespace
-    /// is ignored.
+    /// Reads the secret from `file`, or else from `env_value`, the environment variable's value.
+    /// Surrounding whitespace is ignored.
     ///
     /// # Errors
     /// [`SecretError`]
-    pub fn find(file: Option<&Path>, variable: Option<&OsStr>) -> Result<Self, SecretError> {
-        let (text, origin) = match (file, variable) {
+    pub fn find(file: Option<&Path>, env_value: Option<&OsStr>) -> Result<Self, SecretError> {
+        let (text, origin) = match (file, env_value) {
             (Some(path), _) => (read_private(path)?, path.display().to_string()),
             // CI services pass an empty variable to pull requests from forks, so treat that as
             // unset.
@@ -222,7 +222,7 @@ async fn dial(address: &str, tls: &Tls) -> Result<Box<dyn ByteStream>, End> {
         .map_err(|error| End::Unreachable(error.to_string()))?;
     let mut last = End::Unreachable("it has no address".into());
     for address in found {
-        match dialled(address.into(), None, tls).await {
+        match dial_tls(address.into(), None, tls).await {
             Ok(secured) => return Ok(secured.stream),
             Err(end) if end.is_unknown_key() => return Err(end),
             Err(end) => last = end,

@@ -67,9 +67,9 @@ pub struct Actions {
     /// The blobs of the tree and of `runner`.
     inputs: BlobSet,
     /// How many times the inputs have been re-uploaded.
-    repairs: Cell<u32>,
+    reupload_count: Cell<u32>,
     /// Held during a re-upload.
-    repairing: Mutex<()>,
+    reupload_lock: Mutex<()>,
     /// Whether an action cache lookup has failed, which disables further lookups.
     is_cache_disabled: Cell<bool>,
 }
@@ -85,18 +85,18 @@ impl Actions {
         events: UnboundedSender<GatewayEvent>,
     ) -> Result<Self, RemoteError> {
         let function = server.function;
-        let cache = settings.digest_cache_dir.clone();
+        let cache_dir = settings.digest_cache_dir.clone();
         let hash_inputs = move || {
             let mut inputs = BlobSet::default();
-            let files = function.digest_files(&tree.files, cache.as_deref())?;
-            for ((local_digest, source), digest) in tree.files.iter().zip(files.values()) {
+            let file_digests = function.digest_files(&tree.files, cache_dir.as_deref())?;
+            for ((local_digest, source), digest) in tree.files.iter().zip(file_digests.values()) {
                 inputs.insert(digest.clone(), Content::File(*local_digest, source.clone()));
             }
             let runner = inputs.add(function, read(&program)?);
             let mut conversion = Conversion {
                 tree: &tree,
                 function,
-                digests: files,
+                digests: file_digests,
                 directories: BTreeMap::new(),
                 blobs: &mut inputs,
             };
@@ -111,8 +111,8 @@ impl Actions {
             tree,
             runner,
             inputs,
-            repairs: Cell::new(0),
-            repairing: Mutex::new(()),
+            reupload_count: Cell::new(0),
+            reupload_lock: Mutex::new(()),
             is_cache_disabled: Cell::new(false),
         };
         actions.send_inputs().await?;
@@ -135,7 +135,7 @@ impl Actions {
         may_be_cached: bool,
         watch: &Watch<'_>,
     ) -> Result<ActionEnd, RemoteError> {
-        let repairs = self.repairs.get();
+        let reupload_count = self.reupload_count.get();
         let result = self.run_once(spec, may_be_cached, watch).await;
         let Err(RemoteError::Missing(why)) = result else {
             return result;
@@ -143,11 +143,11 @@ impl Actions {
         // Servers evict blobs at any time, and all actions in flight then fail together. The first
         // to take the lock re-uploads the inputs. The others see from the counter that this has
         // happened since they started.
-        let guard = self.repairing.lock().await;
-        if self.repairs.get() == repairs {
+        let guard = self.reupload_lock.lock().await;
+        if self.reupload_count.get() == reupload_count {
             log::debug!("sending the inputs again: {why}");
             self.send_inputs().await?;
-            self.repairs.set(repairs + 1);
+            self.reupload_count.set(reupload_count + 1);
         }
         drop(guard);
         self.run_once(spec, false, watch).await

@@ -23,14 +23,14 @@ pub struct Attempts {
     pub actions: Actions,
     planner: Planner,
     /// One cell per smoke test in the packet, set once it has passed.
-    smoke_tests: Vec<OnceCell<()>>,
+    smoke_tests_passed: Vec<OnceCell<()>>,
 }
 
 impl Attempts {
     pub fn new(actions: Actions, planner: Planner) -> Self {
         Self {
             actions,
-            smoke_tests: planner
+            smoke_tests_passed: planner
                 .packet
                 .exec
                 .smoke_tests
@@ -50,8 +50,8 @@ impl Attempts {
                 .unwrap_or_default()
                 .display()
                 .to_string();
-            let spec = self.planner.probe(argv);
-            let failure = match self.output(&spec, false, watch).await {
+            let spec = self.planner.probe_spec(argv);
+            let failure = match self.run_action(&spec, false, watch).await {
                 Ok((_, output)) => {
                     probe_failure(&name, &output).map(|why| untrusted_text(why, LONG))
                 }
@@ -70,8 +70,10 @@ impl Attempts {
             }
         }
         for fingerprint in self.planner.fingerprints() {
-            let spec = self.planner.probe(self.planner.in_tree(&fingerprint.argv));
-            let (_, output) = self.output(&spec, false, watch).await?;
+            let spec = self
+                .planner
+                .probe_spec(self.planner.in_tree(&fingerprint.argv));
+            let (_, output) = self.run_action(&spec, false, watch).await?;
             let answer =
                 VersionAnswer::new(output.exit, &output.stdout.bytes, &output.stderr.bytes);
             if let Some(difference) = fingerprint.difference(&answer) {
@@ -97,7 +99,7 @@ impl Attempts {
             let reason = "it needs a service, which remote actions do not support".into();
             return Ok(RemoteEnding::ExecutorError { reason });
         }
-        let spec = match self.planner.test(&case) {
+        let spec = match self.planner.test_spec(&case) {
             Ok(spec) => spec,
             Err(error) => {
                 return Ok(RemoteEnding::Failed {
@@ -109,7 +111,8 @@ impl Attempts {
         let expected_bytes = expected.as_ref().ok().and_then(Option::as_deref);
         let run = async {
             self.run_smoke_tests_once(&case, watch).await?;
-            self.judged(&case, &spec, expected_bytes, watch).await
+            self.run_and_judge(&case, &spec, expected_bytes, watch)
+                .await
         };
         match run.await {
             Ok(run) => {
@@ -136,7 +139,7 @@ impl Attempts {
             .exec
             .smoke_tests
             .iter()
-            .zip(&self.smoke_tests)
+            .zip(&self.smoke_tests_passed)
         {
             if smoke_test.program == case.program {
                 passed
@@ -155,14 +158,14 @@ impl Attempts {
     ) -> Result<(), RemoteError> {
         let spec = self
             .planner
-            .test(&smoke_test.case_like(case))
+            .test_spec(&smoke_test.case_like(case))
             .map_err(|error| RemoteError::Failed(error.to_string()))?;
         // The run must not mistake the start of the smoke test for the start of the test.
         let silent = Watch {
-            executing: &|| (),
+            on_executing: &|| (),
             ..*watch
         };
-        let output = self.main_step_output(case, &spec, false, &silent).await?;
+        let output = self.run_main_step(case, &spec, false, &silent).await?;
         match smoke_test_failure(smoke_test, &output) {
             Some(why) => Err(RemoteError::Refused(format!(
                 "{}: {why}",
@@ -173,7 +176,7 @@ impl Attempts {
     }
 
     /// Runs a test's action until the judge reaches a verdict.
-    async fn judged(
+    async fn run_and_judge(
         &self,
         case: &TestCase,
         spec: &ActionSpec,
@@ -183,17 +186,15 @@ impl Attempts {
         let mut judging = Judging::new(&case.judge, expected);
         let mut may_be_cached = true;
         let (mut output, judgement) = loop {
-            let output = self
-                .main_step_output(case, spec, may_be_cached, watch)
-                .await?;
+            let output = self.run_main_step(case, spec, may_be_cached, watch).await?;
             may_be_cached = false;
             let judgement = judging.judge(&output, &RegexCache::default());
-            // The wrapper always exits with code 0, so the cache also holds failures. Only a cached
-            // pass is accepted; anything else is discarded and the test is executed.
+            // The wrapper always exits with code 0, so the cache also holds failures. A cached
+            // result is accepted only if it is an expected pass; otherwise the test is executed.
             if output.cached
                 && !judgement
                     .as_ref()
-                    .is_some_and(|judgement| is_pass(case, judgement))
+                    .is_some_and(|judgement| is_expected_pass(case, judgement))
             {
                 judging = Judging::new(&case.judge, expected);
                 continue;
@@ -207,7 +208,7 @@ impl Attempts {
         // If the wrapper truncated the output, the judge may have missed something in the part that
         // was cut, so the judgement is unreliable.
         let may_have_missed = judgement.outcome == Outcome::Fail || output.subtests.is_some();
-        if may_have_missed && output.stdout.cut() + output.stderr.cut() > 0 {
+        if may_have_missed && output.stdout.cut_bytes() + output.stderr.cut_bytes() > 0 {
             let limit = STREAM_LIMIT >> 20;
             return Err(RemoteError::Failed(format!(
                 "the test printed more than {limit} MiB, which cannot be judged there"
@@ -228,17 +229,17 @@ impl Attempts {
 
     /// Returns the output of the test's main command. As on a peer, a failed setup command is an
     /// executor error.
-    async fn main_step_output(
+    async fn run_main_step(
         &self,
         case: &TestCase,
         spec: &ActionSpec,
         may_be_cached: bool,
         watch: &Watch<'_>,
     ) -> Result<Output, RemoteError> {
-        let (step, output) = self.output(spec, may_be_cached, watch).await?;
+        let (step, output) = self.run_action(spec, may_be_cached, watch).await?;
         match &case.setup {
             Some(_) if step == 0 && output.cached => {
-                Box::pin(self.main_step_output(case, spec, false, watch)).await
+                Box::pin(self.run_main_step(case, spec, false, watch)).await
             }
             Some(setup) if step == 0 => Err(RemoteError::Failed(
                 SetupError::from_output(setup, &output).to_string(),
@@ -249,7 +250,7 @@ impl Attempts {
 
     /// Returns the index of the last step that ran, and its output with paths rewritten to this
     /// machine's.
-    async fn output(
+    async fn run_action(
         &self,
         spec: &ActionSpec,
         may_be_cached: bool,
@@ -263,7 +264,7 @@ impl Attempts {
         let paths = self.planner.paths(&report);
         let exit = match report.exit {
             Ok(exit) => exit,
-            Err(_) if cached => return Box::pin(self.output(spec, false, watch)).await,
+            Err(_) if cached => return Box::pin(self.run_action(spec, false, watch)).await,
             Err(reason) => {
                 return Err(RemoteError::Unstarted(untrusted_text(
                     paths.rewrite_text(reason),
@@ -286,6 +287,6 @@ impl Attempts {
     }
 }
 
-fn is_pass(case: &TestCase, judgement: &Judgement) -> bool {
+fn is_expected_pass(case: &TestCase, judgement: &Judgement) -> bool {
     judgement.outcome == Outcome::Pass && case.expectation.allows(Outcome::Pass)
 }

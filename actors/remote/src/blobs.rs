@@ -196,7 +196,7 @@ impl Server {
     /// Sends blobs, several requests at a time.
     pub async fn upload(&self, blobs: &BlobSet, progress: Progress<'_>) -> Result<(), RemoteError> {
         let (batches, large) = self.batches(blobs.0.values(), |(digest, _)| size(digest));
-        let batches =
+        let batch_uploads =
             stream::iter(&batches)
                 .map(Ok)
                 .try_for_each_concurrent(MAX_CONCURRENT, |batch| {
@@ -204,7 +204,7 @@ impl Server {
                         self.upload_batch(batch, progress)
                     })
                 });
-        let large = stream::iter(large).map(Ok).try_for_each_concurrent(
+        let large_uploads = stream::iter(large).map(Ok).try_for_each_concurrent(
             MAX_CONCURRENT,
             |(digest, content)| {
                 with_retries(timeout_for(size(digest)), move || {
@@ -212,7 +212,7 @@ impl Server {
                 })
             },
         );
-        tokio::try_join!(batches, large)?;
+        tokio::try_join!(batch_uploads, large_uploads)?;
         Ok(())
     }
 

@@ -91,7 +91,7 @@ pub struct Backoff(Option<(Instant, Duration)>);
 
 impl Backoff {
     /// Sleeps if `error` is worth retrying, and returns it otherwise.
-    pub async fn after(&mut self, error: RemoteError) -> Result<(), RemoteError> {
+    pub async fn wait_or_fail(&mut self, error: RemoteError) -> Result<(), RemoteError> {
         let (since, pause) = self.0.get_or_insert((Instant::now(), INITIAL_BACKOFF));
         if !matches!(error, RemoteError::Unavailable(_)) || since.elapsed() > RETRY_PERIOD {
             return Err(error);
@@ -113,7 +113,7 @@ pub async fn with_retries<T, F: Future<Output = Result<T, RemoteError>>>(
     loop {
         match timeout(limit, request()).await {
             Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(error)) => backoff.after(error).await?,
+            Ok(Err(error)) => backoff.wait_or_fail(error).await?,
             Err(_) => {
                 return Err(RemoteError::Unavailable(format!(
                     "no response within {} s",

@@ -134,7 +134,7 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
     // once.
     let has_started = Cell::new(false);
     let on_executing = || has_started.set(true);
-    let probed = cancellable(
+    let probing = cancellable(
         &attempts,
         until_done(&mut orders),
         &on_executing,
@@ -149,7 +149,7 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
         std::future::pending().await
     };
     let probed = tokio::select! {
-        probed = probed => probed?,
+        probed = probing => probed?,
         never = explain => never,
     };
     if probed.is_none() {
@@ -215,7 +215,7 @@ fn last_event(error: &RemoteError) -> GatewayEvent {
         RemoteError::Outdated(reason) => GatewayEvent::Outdated(reason.clone()),
         _ => GatewayEvent::Failed {
             reason: error.to_string(),
-            again: matches!(error, RemoteError::Unavailable(_)),
+            is_retryable: matches!(error, RemoteError::Unavailable(_)),
         },
     }
 }
@@ -235,11 +235,11 @@ async fn serve_lease(
         let _ = events.send(GatewayEvent::Received(WorkMessage::Updates(vec![update])));
     };
     let arrived = Instant::now();
-    let queued = Cell::new(None);
+    let queue_time = Cell::new(None);
     let name = case.name.clone();
-    let executing = || {
-        if queued.get().is_none() {
-            queued.set(Some(arrived.elapsed()));
+    let on_executing = || {
+        if queue_time.get().is_none() {
+            queue_time.set(Some(arrived.elapsed()));
             report(LeaseUpdate::Started {
                 lease,
                 name: name.clone(),
@@ -247,22 +247,22 @@ async fn serve_lease(
         }
     };
     let attempt = async |watch: &Watch<'_>| attempts.attempt(case, keep_output, watch).await;
-    let ending = cancellable(attempts, withdrawn, &executing, attempt)
+    let ending = cancellable(attempts, withdrawn, &on_executing, attempt)
         .await?
         .unwrap_or(RemoteEnding::Withdrawn);
-    let mut queued = queued.get();
+    let mut queue_time = queue_time.get();
     // Servers need not report every stage, so the start of the test may have to be inferred from
     // its result.
-    if queued.is_none()
+    if queue_time.is_none()
         && let RemoteEnding::Judged(run) = &ending
     {
-        executing();
-        queued = Some(arrived.elapsed().saturating_sub(run.output.duration));
+        on_executing();
+        queue_time = Some(arrived.elapsed().saturating_sub(run.output.duration));
     }
     report(LeaseUpdate::Finished {
         lease,
         ending,
-        queued: queued.unwrap_or_default(),
+        queued: queue_time.unwrap_or_default(),
     });
     Ok(lease)
 }
@@ -272,13 +272,13 @@ async fn serve_lease(
 async fn cancellable<T>(
     attempts: &Attempts,
     stop: impl Future,
-    executing: &dyn Fn(),
+    on_executing: &dyn Fn(),
     work: impl AsyncFnOnce(&Watch<'_>) -> Result<T, RemoteError>,
 ) -> Result<Option<T>, RemoteError> {
     let name = RefCell::default();
     let watch = Watch {
         operation_name: &name,
-        executing,
+        on_executing,
     };
     let result = tokio::select! {
         result = work(&watch) => result.map(Some),

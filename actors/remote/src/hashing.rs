@@ -79,13 +79,13 @@ impl HashFunction {
     ) -> Result<BTreeMap<LocalDigest, Digest>, RemoteError> {
         // The cache is keyed by content, so it is never stale. BLAKE3 needs no cache, because our
         // digests are already BLAKE3.
-        let cache = match dir {
+        let cache_path = match dir {
             Some(dir) if self.0 != Value::Blake3 => {
                 Some(dir.join(self.0.as_str_name().to_lowercase()))
             }
             _ => None,
         };
-        let mut cached_hashes = cache
+        let mut cached_hashes = cache_path
             .as_deref()
             .map(|path| self.load(path))
             .unwrap_or_default();
@@ -98,7 +98,7 @@ impl HashFunction {
             Ok((*local_digest, Digest { hash, size_bytes }))
         });
         let digests: BTreeMap<LocalDigest, Digest> = hashed.collect::<Result<_, SendError>>()?;
-        if let Some(path) = cache
+        if let Some(path) = cache_path
             && digests
                 .keys()
                 .any(|local_digest| !cached_hashes.contains_key(&local_digest.to_string()))

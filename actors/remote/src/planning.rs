@@ -102,7 +102,7 @@ impl Planner {
     }
 
     /// Returns the action for a probe command.
-    pub fn probe(&self, argv: Vec<String>) -> ActionSpec {
+    pub fn probe_spec(&self, argv: Vec<String>) -> ActionSpec {
         let step = Step {
             argv,
             env: self.env.clone(),
@@ -122,7 +122,7 @@ impl Planner {
 
     /// Returns the action for a test. Its setup command runs as the first step, because actions
     /// cannot see each other's effects.
-    pub fn test(&self, case: &TestCase) -> Result<ActionSpec, AssembleError> {
+    pub fn test_spec(&self, case: &TestCase) -> Result<ActionSpec, AssembleError> {
         let mut generated_files = BTreeMap::new();
         let mut links = Vec::new();
         if let Some(recipe) = &case.recipe {

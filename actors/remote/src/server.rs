@@ -49,7 +49,7 @@ pub struct Watch<'a> {
     /// The name of the operation until it is done, for [`Server::cancel`].
     pub operation_name: &'a RefCell<Option<String>>,
     /// Called whenever the server reports that a worker is executing the action.
-    pub executing: &'a dyn Fn(),
+    pub on_executing: &'a dyn Fn(),
 }
 
 /// A server that can execute actions.
@@ -178,7 +178,7 @@ impl Server {
                 watch.operation_name.take();
                 forgotten += 1;
             } else {
-                backoff.after(error).await?;
+                backoff.wait_or_fail(error).await?;
             }
         }
     }
@@ -221,7 +221,7 @@ impl Server {
             if metadata
                 .is_some_and(|metadata| metadata.stage() == execution_stage::Value::Executing)
             {
-                (watch.executing)();
+                (watch.on_executing)();
             }
         }
         Err(RemoteError::Unavailable(
@@ -310,7 +310,7 @@ fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, RemoteError> {
         .map_err(|error| RemoteError::Refused(format!("cannot set up TLS: {}", root_cause(&error))))
 }
 
-/// Reads a user-specified file.
+/// Reads a local file. A failure makes the server unusable.
 pub fn read(path: &Path) -> Result<Vec<u8>, RemoteError> {
     std::fs::read(path)
         .map_err(|error| RemoteError::Refused(format!("cannot read {}: {error}", path.display())))

@@ -36,7 +36,7 @@ pub const OPTION: &str = "--wrap-action";
 /// The second argument of the wrapper's reaper.
 const REAPER: &str = "reaper";
 /// How long to wait for the reaper to start before starting the test anyway.
-const REAPER_START: Duration = Duration::from_secs(2);
+const REAPER_START_TIMEOUT: Duration = Duration::from_secs(2);
 /// The lease id in the environment marker that identifies the test's processes.
 const LEASE: LeaseId = LeaseId(0);
 
@@ -186,7 +186,7 @@ fn run_action(plan: &str) -> io::Result<()> {
     if let Some(orphans) = &mut orphans {
         orphans.spare(&reaper);
     }
-    if let Err(error) = reaper.wait_ready(REAPER_START) {
+    if let Err(error) = reaper.wait_ready(REAPER_START_TIMEOUT) {
         log::debug!("{error}");
     }
 
@@ -276,7 +276,7 @@ impl Wrapper {
         let limits = process.limits(step.timeout, step.grace, STREAM_LIMIT);
         let never = StopSwitch::new()?;
         let ended = Worker::new()?
-            .run_plain(&launcher, process.launch(), limits, &never)
+            .run_plain(&launcher, process.as_launch(), limits, &never)
             .map_err(io::Error::other)?;
         let mut output = ended.output;
         process.check(&output).map_err(io::Error::other)?;

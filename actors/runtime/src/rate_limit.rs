@@ -73,13 +73,13 @@ impl RateLimit {
 /// one source cannot hide the others, and overall, since an attacker can have any number of
 /// addresses and keys.
 #[derive(Debug)]
-pub struct LogRateLimit<S> {
+pub struct PerSourceRateLimit<S> {
     sources: BTreeMap<S, RateLimit>,
     all: RateLimit,
     suppressed: u64,
 }
 
-impl<S> Default for LogRateLimit<S> {
+impl<S> Default for PerSourceRateLimit<S> {
     fn default() -> Self {
         Self {
             sources: BTreeMap::new(),
@@ -89,7 +89,7 @@ impl<S> Default for LogRateLimit<S> {
     }
 }
 
-impl<S: Ord> LogRateLimit<S> {
+impl<S: Ord> PerSourceRateLimit<S> {
     /// Checks one line about `source`. Returns `None` if it must be suppressed. Otherwise returns a
     /// suffix for the line, which reports the number of lines suppressed before it, if any.
     pub fn pass(&mut self, now: Instant, source: S) -> Option<String> {
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn strangers_cannot_fill_a_log() {
         let start = Instant::now();
-        let mut log = LogRateLimit::default();
+        let mut log = PerSourceRateLimit::default();
         assert_eq!(
             (0..1000).filter(|_| log.pass(start, 0).is_some()).count(),
             5,

@@ -152,18 +152,20 @@ impl Scheduler {
                 // up.
                 self.aggregator.do_send(message);
             }
-            Effect::Stuck { reason } => self.abort(format!("no executor is left: {reason}")),
+            Effect::Stuck { reason } => {
+                self.report_broken(format!("no executor is left: {reason}"));
+            }
         }
     }
 
     /// Notifies the reporters and the run's owner that the run cannot continue.
-    fn abort(&mut self, cause: String) {
+    fn report_broken(&mut self, cause: String) {
         self.aggregator
             .do_send(AggregatorMsg::Broken(cause.clone()));
         self.watch.send(RunEvent::Broken(cause));
     }
 
-    /// Logs the progress of the run.
+    /// Records the time of the last verdict, and logs the progress of the run.
     fn note(&mut self, message: &AggregatorMsg) {
         match message {
             AggregatorMsg::Event(EventKind::Listed {
@@ -273,7 +275,7 @@ impl Handler<Listing> for Scheduler {
             Listing::Found(entries) => self.handle(Input::Found(entries)),
             Listing::Ended => self.handle(Input::AllFound),
             Listing::Failed(reason) => {
-                self.abort(format!("listing tests failed: {reason}"));
+                self.report_broken(format!("listing tests failed: {reason}"));
                 self.handle(Input::Stop {
                     reason: Some(StopReason::Broken),
                     kill: true,

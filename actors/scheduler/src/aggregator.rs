@@ -143,11 +143,12 @@ pub enum AggregatorMsg {
     Broken(String),
     /// No executor could finish a test, so it is an infrastructure error and has no verdict.
     GivenUp(InfraError),
-    /// The executor that was running a test is lost. Precedes the notice about the loss.
+    /// A test has left its executor without a verdict: the executor is lost (this precedes the
+    /// notice about that), its result was dropped, or the verdict awaits the baseline check.
     Left {
         /// The test's number.
         test: CaseId,
-        /// Where the test is still running, or `None` if it will be restarted.
+        /// Where the test is still running, or `None` if it is not running anywhere.
         runs_on: Option<Place>,
     },
     /// The user has requested the list of running tests. Contains the tail of each local test's
@@ -245,9 +246,12 @@ impl Handler<Pause> for ResultAggregator {
         // No messages or ticks are handled while waiting, but a tick that is already due fires
         // before actix starts to wait. The flag suppresses it.
         self.is_paused = true;
-        context.wait(resumed.into_actor(self).map(|paused, this, context| {
+        context.wait(resumed.into_actor(self).map(|paused_for, this, context| {
             this.is_paused = false;
-            this.handle(AggregatorMsg::Resumed(paused.unwrap_or_default()), context);
+            this.handle(
+                AggregatorMsg::Resumed(paused_for.unwrap_or_default()),
+                context,
+            );
         }));
     }
 }
@@ -257,7 +261,7 @@ impl Handler<AggregatorMsg> for ResultAggregator {
 
     fn handle(&mut self, message: AggregatorMsg, _: &mut Self::Context) {
         if matches!(message, AggregatorMsg::Over { .. }) {
-            self.core.set_skipped(self.cases.skipped());
+            self.core.set_skipped(self.cases.skipped_count());
         }
         let mut events = std::mem::take(&mut self.events);
         self.core.handle(now(), message, &mut events);

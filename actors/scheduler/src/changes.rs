@@ -58,7 +58,8 @@ pub struct WatchOptions {
     pub allow_engine_changes: bool,
 }
 
-/// The watched files that a scan found to be changed or deleted. Cheap to clone.
+/// The watched files that a scan found to be changed or deleted, so that a peer that is sent that
+/// scan does not get the originals. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct SentChanges(Arc<HashSet<PathBuf>>);
 
@@ -71,7 +72,7 @@ pub struct InputWatch {
     engines: WatchedEngines,
     inputs: OnceLock<WatchedInputs>,
     /// The number of inputs that have changed.
-    changes: AtomicUsize,
+    changed_input_count: AtomicUsize,
     aggregator: Recipient<AggregatorMsg>,
     scheduler: Recipient<Stop>,
 }
@@ -100,7 +101,7 @@ impl InputWatch {
             cases,
             engines,
             inputs: OnceLock::new(),
-            changes: AtomicUsize::new(0),
+            changed_input_count: AtomicUsize::new(0),
             aggregator,
             scheduler,
         });
@@ -144,7 +145,7 @@ impl InputWatch {
             let Some(file) = engines.get(scanned.path.as_os_str()) else {
                 return true;
             };
-            if self.detect_engine_change(file, END_OF_TIME)
+            if self.detect_and_handle_engine_change(file, END_OF_TIME)
                 && file.original() != Some(scanned.digest)
             {
                 changed.insert(file.path().to_owned());
@@ -184,7 +185,7 @@ impl InputWatch {
         let case = result.case();
         let mut changed: Vec<_> = self
             .engine_files(case)
-            .filter(|file| self.detect_engine_change(file, since))
+            .filter(|file| self.detect_and_handle_engine_change(file, since))
             .collect();
         if !changed.is_empty() && !self.allow_engine_changes {
             *result = LeaseResult::Withdrawn;
@@ -208,9 +209,9 @@ impl InputWatch {
                     && file.was_written(since.saturating_sub(START_MARGIN))
             };
             let used = inputs.used(named()).into_iter();
-            changed.extend(
-                used.filter(|file| self.detect_input_change(file, since) && !may_be_output(file)),
-            );
+            changed.extend(used.filter(|file| {
+                self.detect_and_report_input_change(file, since) && !may_be_output(file)
+            }));
         }
         let mut files: Vec<_> = changed.into_iter().map(|file| self.name(file)).collect();
         files.sort();
@@ -233,7 +234,7 @@ impl InputWatch {
             .as_ref()
             .and_then(|source_path| self.inputs.get()?.get(source_path));
         let source = source
-            .filter(|file| self.detect_input_change(file, END_OF_TIME))
+            .filter(|file| self.detect_and_report_input_change(file, END_OF_TIME))
             .map(|file| self.name(file));
         let Some(case) = case else {
             return ChangedInputs {
@@ -263,7 +264,7 @@ impl InputWatch {
     /// Polls for changes that no local test would notice.
     fn poll(&self, turn: usize) {
         for file in self.engines.files(None) {
-            self.detect_engine_change(file, END_OF_TIME);
+            self.detect_and_handle_engine_change(file, END_OF_TIME);
         }
         for file in self
             .inputs
@@ -271,7 +272,7 @@ impl InputWatch {
             .into_iter()
             .flat_map(|inputs| inputs.part(turn, INPUTS_PER_POLL))
         {
-            self.detect_input_change(file, END_OF_TIME);
+            self.detect_and_report_input_change(file, END_OF_TIME);
         }
     }
 
@@ -290,7 +291,7 @@ impl InputWatch {
         self.engines.files(program.as_deref())
     }
 
-    fn detect_engine_change(&self, file: &WatchedFile, since: i64) -> bool {
+    fn detect_and_handle_engine_change(&self, file: &WatchedFile, since: i64) -> bool {
         file.has_changed(since, |what| {
             self.notice(format!("{} {what} during the run", self.name(file)));
             if !self.allow_engine_changes {
@@ -304,9 +305,9 @@ impl InputWatch {
         })
     }
 
-    fn detect_input_change(&self, file: &WatchedFile, since: i64) -> bool {
+    fn detect_and_report_input_change(&self, file: &WatchedFile, since: i64) -> bool {
         file.has_changed(since, |what| {
-            match self.changes.fetch_add(1, Ordering::Relaxed) {
+            match self.changed_input_count.fetch_add(1, Ordering::Relaxed) {
                 ..MAX_NAMED => {
                     self.notice(format!(
                         "{} {what} during the run; peers that have the original keep using it",

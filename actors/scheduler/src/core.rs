@@ -162,7 +162,7 @@ impl SchedulerCore {
             }
             self.abort_if_stuck(now, effects);
         }
-        self.release_held_failures(now, effects);
+        self.settle_baseline_check(now, effects);
         self.outbox.flush(effects);
         self.end_if_done(now, effects);
     }
@@ -183,8 +183,8 @@ impl SchedulerCore {
                 .any(|(_, executor)| executor.accepts_any_lease())
     }
 
-    /// Whether [`Input::Tick`] is needed: there are several executors, a suspect may be queued, or
-    /// the run is stopping.
+    /// Whether [`Input::Tick`] is needed: there are several executors, a rerun or a test that only
+    /// some executors may run is queued, or the run is stopping.
     pub fn wants_ticks(&self) -> bool {
         !self.over
             && (self.executors.len() > 1

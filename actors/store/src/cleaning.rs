@@ -28,7 +28,7 @@ pub struct Retention {
     /// larger.
     pub workspace_limit: u64,
     /// Minimum free disk space in bytes, capped at 5% of the disk.
-    pub free_disk: u64,
+    pub min_free_disk: u64,
 }
 
 impl Retention {
@@ -70,15 +70,15 @@ impl Retention {
 
     /// Whether a workspace could grow by this many bytes if all other inputs were removed.
     pub fn could_hold(&self, work: &Path, store: &BlobStore, bytes: u64) -> bool {
-        let shortfall = DiskSpace::measure(work, self.free_disk)
+        let shortfall = DiskSpace::measure(work, self.min_free_disk)
             .map_or(0, |disk| (bytes + disk.floor).saturating_sub(disk.free));
-        let workspaces = || {
+        let workspace_bytes = || {
             FoundWorkspace::all(work)
                 .iter()
                 .map(FoundWorkspace::size)
                 .sum::<u64>()
         };
-        shortfall == 0 || shortfall <= store.usage().used + workspaces()
+        shortfall == 0 || shortfall <= store.usage().used + workspace_bytes()
     }
 
     /// Frees the bytes that running jobs still need for their inputs, plus headroom for test
@@ -90,7 +90,7 @@ impl Retention {
     fn free_until(&self, work: &Path, store: &mut BlobStore, wanted: impl Fn(u64) -> u64) {
         let shortfall = |disk: DiskSpace| wanted(disk.floor).saturating_sub(disk.free);
         free(work, store, |path| {
-            DiskSpace::measure(path, self.free_disk).map_or(0, shortfall)
+            DiskSpace::measure(path, self.min_free_disk).map_or(0, shortfall)
         });
     }
 }
@@ -148,7 +148,7 @@ mod tests {
         blob_age: Duration::MAX,
         workspace_age: Duration::MAX,
         workspace_limit: u64::MAX,
-        free_disk: 0,
+        min_free_disk: 0,
     };
 
     /// Opens a workspace of 100 bytes that was last used this many hours ago.

@@ -17,7 +17,7 @@ pub const NO_RUNS: &str = "No active runs reported.";
 pub const NO_REFUSALS: &str = "No refused machines or connections.";
 
 /// A cluster-wide total, with its recent history.
-pub struct HourChart {
+pub struct Chart {
     /// The name of the quantity.
     pub title: &'static str,
     /// The current total.
@@ -25,13 +25,17 @@ pub struct HourChart {
     /// Context for the total, such as `of 8 slots`; may be empty.
     pub of: String,
     /// Averages over the [`period`], oldest first; `None` where no sample was taken.
-    pub hour: Vec<Option<f32>>,
+    pub history: Vec<Option<f32>>,
 }
 
-impl HourChart {
+impl Chart {
     /// The highest average, or the current value if that is higher.
     pub fn peak(&self) -> f32 {
-        self.hour.iter().flatten().copied().fold(self.now, f32::max)
+        self.history
+            .iter()
+            .flatten()
+            .copied()
+            .fold(self.now, f32::max)
     }
 }
 
@@ -52,12 +56,12 @@ pub fn period(cluster: &Cluster) -> String {
 }
 
 /// Returns the totals over all reporting machines.
-pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [HourChart; 4] {
-    let chart = |title, of, value: fn(Sample) -> f32| HourChart {
+pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [Chart; 4] {
+    let chart = |title, of, value: fn(Sample) -> f32| Chart {
         title,
         now: value(cluster.activities.sample()),
         of,
-        hour: recent(cluster)
+        history: recent(cluster)
             .iter()
             .map(|sample| sample.map(value))
             .collect(),

@@ -14,7 +14,7 @@ use crate::peerd::peers;
 use crate::peerd::status::latest_refusals;
 
 /// The maximum number of peers to show, since a trusted key can invent thousands.
-const MAX_MEMBERS: usize = 200;
+const MAX_SHOWN_PEERS: usize = 200;
 
 /// A snapshot of everything the daemon knows about the cluster.
 pub struct Cluster {
@@ -119,10 +119,10 @@ impl Cluster {
     }
 
     fn shown(&self) -> impl Iterator<Item = &PeerView> {
-        self.trusted.iter().take(MAX_MEMBERS)
+        self.trusted.iter().take(MAX_SHOWN_PEERS)
     }
 
-    /// Returns this machine, followed by up to `MAX_MEMBERS` trusted peers.
+    /// Returns this machine, followed by up to `MAX_SHOWN_PEERS` trusted peers.
     pub fn members(&self) -> Vec<Member<'_>> {
         let load = Some(self.overview.load);
         let activity = Some(&self.activities.own);
@@ -234,7 +234,7 @@ impl Cluster {
 
     /// Returns a note about the machines omitted from the lists, if any.
     pub fn omitted_note(&self) -> Option<String> {
-        let count = self.trusted.len().saturating_sub(MAX_MEMBERS)
+        let count = self.trusted.len().saturating_sub(MAX_SHOWN_PEERS)
             + self.strangers.len().saturating_sub(peers::MAX_STRANGERS);
         (count > 0).then(|| format!("Machines not shown: {count}. See `peerd peers --all`."))
     }

@@ -64,11 +64,11 @@ pub fn load(
     let file = read::<Settings>(&home.path().join(NAME))?;
     let mut layers: Vec<Table> = file.into_iter().map(|(_, table)| table).collect();
     let foreign = |name: &str| OTHER_VARIABLES.contains(&name) || name.starts_with(RUNNER_PREFIX);
-    let (variables, warnings) = environment(SECTIONS, foreign, variables, check)?;
-    layers.extend(variables);
+    let (variable_layers, warnings) = environment(SECTIONS, foreign, variables, check)?;
+    layers.extend(variable_layers);
     for Set { key, value } in options {
-        let table = key.table(value, check);
-        layers.push(table.map_err(|source| ConfigError::Option {
+        let table = key.parse_value(value, check);
+        layers.push(table.map_err(|source| ConfigError::Set {
             option: format!("{key}={value}"),
             source,
         })?);
@@ -377,7 +377,7 @@ mod tests {
             let section = SECTIONS[which];
             for option in all(section.options) {
                 let key = SettingKey { section: section.name, option, entry: Vec::new() };
-                let Ok(table) = key.table(&text, check) else { continue };
+                let Ok(table) = key.parse_value(&text, check) else { continue };
                 let mut set = Table::try_from(Settings::deserialize(table).unwrap()).unwrap();
                 let mut untouched = Table::try_from(Settings::default()).unwrap();
                 for settings in [&mut set, &mut untouched] {

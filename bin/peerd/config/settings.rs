@@ -13,7 +13,7 @@ use log::LevelFilter;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::options::{Entries, Section};
+use crate::options::{EntrySpelling, Section};
 use crate::work::Work;
 
 /// All sections of `peerd.toml`.
@@ -25,7 +25,7 @@ pub const SECTIONS: &[Section] = &[
     Section::new("trust", Trust::OPTIONS),
     Section::new("web", Web::OPTIONS),
     Section {
-        entries: Entries::Lowercase,
+        entry_spelling: EntrySpelling::Lowercase,
         ..Section::new("log", Log::OPTIONS)
     },
 ];

@@ -29,16 +29,16 @@ use crate::peerd::{config, print};
 use flotilla_net::host;
 
 /// How long a login URL is valid.
-const LOGIN_TIME: Duration = Duration::from_secs(5 * 60);
+const LOGIN_LIFETIME: Duration = Duration::from_secs(5 * 60);
 const LOGINS: &str = "data/logins";
-const COOKIE: &str = "flotilla=";
+const COOKIE_PREFIX: &str = "flotilla=";
 
 /// The secrets of a running server. Digests are compared in constant time.
 pub struct Access {
     logins: PathBuf,
     /// The key that signs scopes. It is regenerated on every start, which invalidates all sessions.
     key: [u8; 32],
-    metrics: Hash,
+    metrics_token_digest: Hash,
 }
 
 impl Access {
@@ -47,19 +47,21 @@ impl Access {
         Ok(Self {
             logins: home.path().join(LOGINS),
             key: random()?,
-            metrics: ensure_metrics_token(home, token_file)?,
+            metrics_token_digest: ensure_metrics_token(home, token_file)?,
         })
     }
 
     /// Consumes a login. Returns the `Set-Cookie` value if the login was valid.
     pub fn log_in(&self, scope: &str, query: &str) -> Option<String> {
-        let file = self.logins.join(login_file(&format!("{scope}/?{query}")));
+        let file = self
+            .logins
+            .join(login_file_name(&format!("{scope}/?{query}")));
         let is_valid = !has_expired(&file) && fs::remove_file(&file).is_ok();
         // Without `Path`, the cookie is limited to the scope as the browser sees it, even behind a
         // proxy's prefix.
         is_valid.then(|| {
             format!(
-                "{COOKIE}{}; HttpOnly; SameSite=Strict",
+                "{COOKIE_PREFIX}{}; HttpOnly; SameSite=Strict",
                 self.signature(scope)
             )
         })
@@ -71,7 +73,7 @@ impl Access {
         let signature = self.signature(scope);
         let mut values = cookies
             .split(';')
-            .filter_map(|cookie| cookie.trim().strip_prefix(COOKIE));
+            .filter_map(|cookie| cookie.trim().strip_prefix(COOKIE_PREFIX));
         values.any(|value| Hash::from_hex(value).is_ok_and(|value| value == signature))
     }
 
@@ -81,7 +83,7 @@ impl Access {
             .split_once(' ')
             .is_some_and(|(scheme, token)| {
                 scheme.eq_ignore_ascii_case("bearer")
-                    && blake3::hash(token.trim().as_bytes()) == self.metrics
+                    && blake3::hash(token.trim().as_bytes()) == self.metrics_token_digest
             })
     }
 
@@ -144,22 +146,23 @@ fn new_login(
     }
     let login = format!("{}/?token={}", random_token()?, random_token()?);
     let url = format!("{origin}/{login}");
-    let file = Path::new(LOGINS).join(login_file(&login));
+    let file = Path::new(LOGINS).join(login_file_name(&login));
     home.read_or_create_secret(&file, &content(&url))?;
     Ok((url, home.path().join(file)))
 }
 
-fn login_file(login: &str) -> String {
+fn login_file_name(login: &str) -> String {
     format!("{}.html", blake3::hash(login.as_bytes()))
 }
 
+/// Whether a login file is too old. A missing file counts as expired.
 fn has_expired(file: &Path) -> bool {
     // The clock of a file server may be a little ahead, so tolerate timestamps in the future.
     let age = |made: std::time::SystemTime| made.elapsed().unwrap_or_else(|ahead| ahead.duration());
     !file
         .metadata()
         .and_then(|file| file.modified())
-        .is_ok_and(|made| age(made) < LOGIN_TIME)
+        .is_ok_and(|made| age(made) < LOGIN_LIFETIME)
 }
 
 /// Whether a `Host` header is a loopback host. Any port is accepted, to support `ssh -L`.
@@ -195,7 +198,7 @@ pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     if supports_escapes() {
         print(&format!(
             "This URL works once and expires in {}.\n",
-            span(LOGIN_TIME.as_secs())
+            span(LOGIN_LIFETIME.as_secs())
         ))?;
     }
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());

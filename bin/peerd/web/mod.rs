@@ -228,9 +228,10 @@ fn answer(status: StatusCode, content_type: &'static str) -> HttpResponseBuilder
     answer
 }
 
-/// The time between updates.
+/// The minimum time between updates.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
-/// The sampling interval for the hourly charts while there are no readers.
+/// The sampling interval for the charts of the last hour while there are no readers. Also the
+/// maximum time between updates.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Produces the page updates for all readers.
@@ -259,11 +260,11 @@ impl Feed {
             unix_seconds(),
             overview,
             peers,
-            self.observer.activities().await?,
+            self.observer.sample_activities().await?,
         ))
     }
 
-    /// Updates the readers and the hourly samples until the daemon shuts down.
+    /// Updates the readers and samples data for the charts until the daemon shuts down.
     pub async fn run(&self) {
         while let Some(pause) = self.update().await {
             let _ = tokio::time::timeout(pause, self.first_reader.notified()).await;
@@ -273,7 +274,11 @@ impl Feed {
     /// Performs one update and returns the delay until the next.
     async fn update(&self) -> Option<Duration> {
         if self.parts.is_closed() {
-            return self.observer.activities().await.map(|_| SAMPLE_INTERVAL);
+            return self
+                .observer
+                .sample_activities()
+                .await
+                .map(|_| SAMPLE_INTERVAL);
         }
         let start = Instant::now();
         self.parts.send_replace(
@@ -312,8 +317,8 @@ impl Feed {
     }
 }
 
-fn server_sent_event(html: &str) -> Bytes {
-    format!("data: {}\n\n", html.replace(['\r', '\n'], " ")).into()
+fn server_sent_event(data: &str) -> Bytes {
+    format!("data: {}\n\n", data.replace(['\r', '\n'], " ")).into()
 }
 
 /// The maximum number of connections.

@@ -7,7 +7,7 @@ use flotilla_messages::port::activity::RunProgress;
 use flotilla_report::format::time;
 use maud::{DOCTYPE, Markup, html};
 
-use crate::peerd::cluster::display::{self, HourChart};
+use crate::peerd::cluster::display::{self, Chart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
 
 /// The full page, which also works without JavaScript. The script only accepts streams that start
@@ -110,14 +110,14 @@ fn document(title: &str, head: &Markup, body: &Markup) -> String {
     document.0
 }
 
-fn chart(chart: &HourChart, period: &str) -> Markup {
-    let (line, area) = outlines(&chart.hour, chart.peak());
-    let size = format!("0 0 {} 100", chart.hour.len());
+fn chart(chart: &Chart, period: &str) -> Markup {
+    let (line, area) = outlines(&chart.history, chart.peak());
+    let view_box = format!("0 0 {} 100", chart.history.len());
     html! {
         div.card {
             h3 { (chart.title) }
             p { strong { (display::rounded(chart.now)) } " " span.muted { (chart.of) } }
-            svg viewBox=(size) preserveAspectRatio="none" aria-hidden="true" {
+            svg viewBox=(view_box) preserveAspectRatio="none" aria-hidden="true" {
                 path.area d=(area) {}
                 path.line d=(line) {}
             }
@@ -129,19 +129,19 @@ fn chart(chart: &HourChart, period: &str) -> Markup {
 /// The SVG paths of a chart's line and of the area below it. Both have gaps where values are
 /// missing.
 fn outlines(values: &[Option<f32>], peak: f32) -> (String, String) {
-    let height = |value: &f32| 100 - (100.0 * value / peak.max(1.0)) as i32;
+    let y_of = |value: &f32| 100 - (100.0 * value / peak.max(1.0)) as i32;
     let mut line = String::new();
     let mut area = String::new();
     let mut left = 0;
     for stretch in values.split(Option::is_none) {
         if let [Some(first), ..] = stretch {
-            let mut path = format!("M{left} {}", height(first));
+            let mut path = format!("M{left} {}", y_of(first));
             path.extend(
                 stretch
                     .iter()
                     .flatten()
                     .zip(left + 1..)
-                    .map(|(value, x)| format!("L{x} {}", height(value))),
+                    .map(|(value, x)| format!("L{x} {}", y_of(value))),
             );
             line += &path;
             area += &format!("{path}V100H{left}Z");
@@ -213,7 +213,7 @@ fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
         MemberState::Unusable => "bad",
         MemberState::Spare | MemberState::Away => "neutral",
     };
-    let used = member.activity.zip(member.slots).map(|(activity, slots)| {
+    let usage_bar = member.activity.zip(member.slots).map(|(activity, slots)| {
         bar(display::fraction(
             activity.tests.running.into(),
             slots.into(),
@@ -221,7 +221,7 @@ fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
     });
     let store = member.activity.and_then(|activity| activity.store);
     let below = [
-        used,
+        usage_bar,
         None,
         None,
         None,
@@ -343,11 +343,11 @@ mod tests {
 
     #[test]
     fn the_peak_is_never_below_the_current_value() {
-        let rising = HourChart {
+        let rising = Chart {
             title: "",
             now: 8.0,
             of: String::new(),
-            hour: vec![Some(2.0)],
+            history: vec![Some(2.0)],
         };
         assert!(chart(&rising, "").0.contains("peak 8"));
     }

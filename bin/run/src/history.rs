@@ -79,7 +79,7 @@ impl History {
     /// tests that did not run because the run stopped early.
     pub fn recorder(
         &self,
-        tree: &Arc<Products>,
+        products: &Arc<Products>,
         cases: &Arc<dyn Cases>,
         keeps_unrun: bool,
         rewrites_expected: bool,
@@ -94,15 +94,15 @@ impl History {
         if !keeps_unrun || repeats.is_several() {
             return Box::new(recorder);
         }
-        let tree = Arc::clone(tree);
+        let products = Arc::clone(products);
         let cases = Arc::clone(cases);
         Box::new(recorder.with_unrun(move |end| {
-            let tree = Arc::clone(&tree);
+            let products = Arc::clone(&products);
             let cases = Arc::clone(&cases);
             let end = end.clone();
             end.summary
                 .is_partial()
-                .then(|| Box::new(move || unrun(&tree, &*cases, &end)) as _)
+                .then(|| Box::new(move || unrun(&products, &*cases, &end)) as _)
         }))
     }
 
@@ -123,12 +123,12 @@ impl History {
 
 /// Lists the tests that did not run because the run stopped early, including those not yet
 /// discovered.
-fn unrun(tree: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
-    let listed =
+fn unrun(products: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
+    let listed_count =
         end.not_run.len() + usize::try_from(end.summary.counts.finished()).unwrap_or(usize::MAX);
     let further = (!end.summary.listing_complete).then(|| {
-        tree.trees().for_each(Tree::read_ahead);
-        cases.entries().skip(listed)
+        products.trees().for_each(Tree::read_ahead);
+        cases.entries().skip(listed_count)
     });
     let further = further.into_iter().flatten();
     let ids = end
@@ -138,7 +138,7 @@ fn unrun(tree: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
         .chain(further.map(|entry| entry.id));
     let test = |id| {
         Some(UnrunTest {
-            id: tree.stable_id(id)?,
+            id: products.stable_id(id)?,
             variation: cases.name(id).variation(),
         })
     };
@@ -265,7 +265,7 @@ pub fn configuration(descriptions: &[Description], request: &Request) -> String 
     text
 }
 
-/// Formats `x64.release with d8 asan`.
+/// Returns the build's part of a configuration name, such as `x64.release with d8 asan`.
 fn build_name(description: &Description, root: &Path) -> String {
     let mut engine = description.main_engine.as_str();
     // Each build directory has a separate history, so the file name is enough.

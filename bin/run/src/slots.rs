@@ -2,7 +2,7 @@
 
 use std::num::NonZeroUsize;
 
-use flotilla_os::machine::allow_open_files;
+use flotilla_os::machine::raise_open_file_limit;
 
 use crate::request::Machines;
 
@@ -15,12 +15,13 @@ pub struct TooFewDescriptors {
 }
 
 /// Checks that a command has enough file descriptors to start and to report any other problem.
+/// Raises the soft limit if it is too low.
 ///
 /// # Errors
 /// [`TooFewDescriptors`] if the limit is too low.
-pub fn check_descriptors_to_start() -> Result<(), TooFewDescriptors> {
+pub fn ensure_descriptors_to_start() -> Result<(), TooFewDescriptors> {
     const NEEDED_TO_START: u64 = 20;
-    let limit = allow_open_files(NEEDED_TO_START);
+    let limit = raise_open_file_limit(NEEDED_TO_START);
     if limit < NEEDED_TO_START {
         let needed = descriptors_for(1);
         return Err(TooFewDescriptors { limit, needed });
@@ -60,7 +61,7 @@ const FIXED_DESCRIPTORS: u64 = 64;
 /// # Errors
 /// [`TooFewDescriptors`] if there are too few even for one slot.
 fn raise_limit_or_reduce(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
-    let available = allow_open_files(descriptors_for(jobs.get()));
+    let available = raise_open_file_limit(descriptors_for(jobs.get()));
     let affordable =
         usize::try_from(available.saturating_sub(FIXED_DESCRIPTORS) / DESCRIPTORS_PER_SLOT)
             .unwrap_or(usize::MAX);

@@ -71,7 +71,7 @@ impl Network {
         false
     }
 
-    pub async fn join(&mut self, _: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
+    pub async fn find_and_check(&mut self, _: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
         Ok(())
     }
 

@@ -37,10 +37,10 @@ Exit codes:
 
 /// Hides an option unless it is under one of these headings.
 pub fn shown_under(arg: Arg, headings: &[&str]) -> Arg {
-    let has_heading = arg
+    let is_under_heading = arg
         .get_help_heading()
         .is_some_and(|heading| headings.contains(&heading));
-    let is_shown = has_heading && !arg.is_hide_set();
+    let is_shown = is_under_heading && !arg.is_hide_set();
     arg.hide(!is_shown)
 }
 
@@ -124,7 +124,7 @@ fn is_for_layout(option: &str, layout: Layout) -> bool {
     match arg.and_then(Arg::get_help_heading) {
         Some(heading::V8 | heading::V8_BUILD) => layout == Layout::V8,
         Some(heading::NODE) => layout == Layout::Node,
-        Some(heading::OLD) => layout != Layout::Plain,
+        Some(heading::COMPATIBILITY) => layout != Layout::Plain,
         _ => true,
     }
 }

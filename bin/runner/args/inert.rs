@@ -10,21 +10,25 @@ struct InertOption {
     /// All spellings, separated by spaces. Messages use the first.
     spellings: &'static str,
     /// The value's name; empty if the option takes no value.
-    value: &'static str,
+    value_name: &'static str,
     /// What to do instead; empty if there is no advice.
     advice: &'static str,
 }
 
 /// The advice for all options of V8's `run-num-fuzzer.py`. They share one note and are hidden from
 /// the help.
-const FUZZER: &str = "--framework=num_fuzzer runs only what V8's number fuzzer runs first";
+const FUZZER_ADVICE: &str = "--framework=num_fuzzer runs only what V8's number fuzzer runs first";
 /// The only option that is rejected: ignoring it would silently run fewer tests than requested.
-const SUITE: &str = "--suite";
+const SUITE_OPTION: &str = "--suite";
 
-const fn inert(spellings: &'static str, value: &'static str, advice: &'static str) -> InertOption {
+const fn inert(
+    spellings: &'static str,
+    value_name: &'static str,
+    advice: &'static str,
+) -> InertOption {
     InertOption {
         spellings,
-        value,
+        value_name,
         advice,
     }
 }
@@ -43,25 +47,25 @@ const OPTIONS: [InertOption; 36] = [
     inert("--buildername", "NAME", ""),
     inert("--device -d", "ID", "tests run on this machine and its peers"),
     // V8's run-num-fuzzer.py.
-    inert("--tests-count", "N", FUZZER),
-    inert("--fuzzer-random-seed", "N", FUZZER),
-    inert("--allocation-offset", "N", FUZZER),
-    inert("--scavenge-chaos", "N", FUZZER),
-    inert("--stress-bytecode-budget", "N", FUZZER),
-    inert("--stress-marking", "N", FUZZER),
-    inert("--stress-scavenge", "N", FUZZER),
-    inert("--stress-compaction", "N", FUZZER),
-    inert("--stress-gc", "N", FUZZER),
-    inert("--stress-stack-size", "N", FUZZER),
-    inert("--stress-delay-tasks", "N", FUZZER),
-    inert("--stress-thread-pool-size", "N", FUZZER),
-    inert("--stress-deopt", "N", FUZZER),
-    inert("--stress-deopt-min", "N", FUZZER),
-    inert("--stress-interrupt-budget", "N", FUZZER),
-    inert("--combine-tests", "", FUZZER),
-    inert("--combine-max", "N", FUZZER),
-    inert("--combine-min", "N", FUZZER),
-    inert("--skip-rare-tests-prob", "P", FUZZER),
+    inert("--tests-count", "N", FUZZER_ADVICE),
+    inert("--fuzzer-random-seed", "N", FUZZER_ADVICE),
+    inert("--allocation-offset", "N", FUZZER_ADVICE),
+    inert("--scavenge-chaos", "N", FUZZER_ADVICE),
+    inert("--stress-bytecode-budget", "N", FUZZER_ADVICE),
+    inert("--stress-marking", "N", FUZZER_ADVICE),
+    inert("--stress-scavenge", "N", FUZZER_ADVICE),
+    inert("--stress-compaction", "N", FUZZER_ADVICE),
+    inert("--stress-gc", "N", FUZZER_ADVICE),
+    inert("--stress-stack-size", "N", FUZZER_ADVICE),
+    inert("--stress-delay-tasks", "N", FUZZER_ADVICE),
+    inert("--stress-thread-pool-size", "N", FUZZER_ADVICE),
+    inert("--stress-deopt", "N", FUZZER_ADVICE),
+    inert("--stress-deopt-min", "N", FUZZER_ADVICE),
+    inert("--stress-interrupt-budget", "N", FUZZER_ADVICE),
+    inert("--combine-tests", "", FUZZER_ADVICE),
+    inert("--combine-max", "N", FUZZER_ADVICE),
+    inert("--combine-min", "N", FUZZER_ADVICE),
+    inert("--skip-rare-tests-prob", "P", FUZZER_ADVICE),
     // Node's tools/test.py.
     inert("--suite -s", "DIR", "link the directory into test/, or pass its parent to --test-root"),
     inert("--measure-flakiness", "N", "use --retries=N, or rerun with --rerun-failed --stress=N"),
@@ -87,15 +91,15 @@ impl InertOption {
     }
 
     fn arg(&self) -> Arg {
-        let effect = if self.name() == SUITE {
+        let effect = if self.name() == SUITE_OPTION {
             "Not supported"
         } else {
             "No effect"
         };
         let mut arg = Arg::new(self.name())
             .help(self.with_advice(effect))
-            .help_heading(heading::OLD)
-            .hide(self.advice == FUZZER);
+            .help_heading(heading::COMPATIBILITY)
+            .hide(self.advice == FUZZER_ADVICE);
         for spelling in self.spellings.split(' ') {
             arg = match spelling.strip_prefix("--") {
                 Some(long) if spelling == self.name() => arg.long(long),
@@ -103,10 +107,10 @@ impl InertOption {
                 None => arg.short(spelling.chars().nth(1)),
             };
         }
-        match self.value {
+        match self.value_name {
             "" => arg.action(ArgAction::SetTrue),
-            value => arg
-                .value_name(value)
+            name => arg
+                .value_name(name)
                 .value_parser(clap::value_parser!(std::ffi::OsString)),
         }
     }
@@ -122,7 +126,9 @@ impl InertArgs {
         let mut notes = Vec::new();
         for option in &self.0 {
             let note = match option.advice {
-                FUZZER => option.with_advice("the options of V8's number fuzzer have no effect"),
+                FUZZER_ADVICE => {
+                    option.with_advice("the options of V8's number fuzzer have no effect")
+                }
                 _ => option.with_advice(&format!("{} has no effect", option.name())),
             };
             notes.push(note);
@@ -133,8 +139,8 @@ impl InertArgs {
 
     /// Returns the error message if the command line must be rejected.
     pub fn refusal(&self) -> Option<String> {
-        let suite = self.0.iter().find(|option| option.name() == SUITE)?;
-        Some(suite.with_advice(&format!("{SUITE} is not supported")))
+        let suite = self.0.iter().find(|option| option.name() == SUITE_OPTION)?;
+        Some(suite.with_advice(&format!("{SUITE_OPTION} is not supported")))
     }
 }
 

@@ -138,20 +138,20 @@ options! {
         pub node_shard: Option<Shard>,
 
         /// Print how to fetch missing test data, and then run the tests.
-        #[arg(long, help_heading = heading::OLD)]
+        #[arg(long, help_heading = heading::COMPATIBILITY)]
         pub download_data: bool,
 
         /// Same as --download-data, but run no tests.
-        #[arg(long, help_heading = heading::OLD)]
+        #[arg(long, help_heading = heading::COMPATIBILITY)]
         pub download_data_only: bool,
 
         /// Same as --variants=default,nocrankshaft.
-        #[arg(long, alias = "nostress", help_heading = heading::OLD,
+        #[arg(long, alias = "nostress", help_heading = heading::COMPATIBILITY,
               conflicts_with_all = ["stress_only", "variants", "no_variants", "exhaustive_variants", "quickcheck"])]
         pub no_stress: bool,
 
         /// Same as --variants=stress.
-        #[arg(long, conflicts_with_all = ["variants", "no_variants", "exhaustive_variants", "quickcheck"], help_heading = heading::OLD)]
+        #[arg(long, conflicts_with_all = ["variants", "no_variants", "exhaustive_variants", "quickcheck"], help_heading = heading::COMPATIBILITY)]
         pub stress_only: bool,
 
         /// The options of V8's and Node's runners that have no effect.

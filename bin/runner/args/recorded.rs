@@ -12,16 +12,16 @@ impl Args {
     /// Returns the recorded options that these arguments neither override nor clear.
     pub fn inherited_from(&self, recorded: &OptionValues) -> OptionValues {
         let given = self.given();
-        let mut missing = recorded.clone();
-        missing.remove("root");
+        let mut inherited = recorded.clone();
+        inherited.remove("root");
         for option in all(Self::OPTIONS) {
             if given.contains_key(&option.key()) {
-                missing.retain(|name, _| {
+                inherited.retain(|name, _| {
                     *name != option.key() && !option.rule.clears.contains(&name.as_str())
                 });
             }
         }
-        missing
+        inherited
     }
 
     /// Returns these arguments, extended with recorded options.

@@ -133,7 +133,7 @@ options! {
         /// Expectations from imported lists are merged into it].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "AsText::<Option<Option<PathBuf>>>")]
-        pub write_expectations: Option<Option<PathBuf>> [typed_only],
+        pub write_expectations: Option<Option<PathBuf>> [command_line_only],
 
         /// Disable GitHub Actions annotations and the job summary.
         #[arg(long, help_heading = heading::REPORTS)]

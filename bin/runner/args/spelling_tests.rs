@@ -230,7 +230,7 @@ fn help_has_every_option_under_a_task_and_the_old_ones_last() {
     }
     assert_eq!(
         headings.last(),
-        Some(&flotilla_options::heading::OLD),
+        Some(&flotilla_options::heading::COMPATIBILITY),
         "{headings:?}"
     );
 }

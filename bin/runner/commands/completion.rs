@@ -81,11 +81,17 @@ fn tests(typed: &str) -> Option<BTreeSet<String>> {
     let options = options()?;
     let (suites, _) = NameSelection::choices(&options).ok()?;
     if suites.len() > 1 && !typed.contains('/') {
-        let has_tests = |name: &str| options.test_root().join(name).is_dir();
+        let is_suite_dir = |name: &str| options.test_root().join(name).is_dir();
         return Some(
             suites
                 .into_iter()
-                .map(|name| if has_tests(&name) { name + "/" } else { name })
+                .map(|name| {
+                    if is_suite_dir(&name) {
+                        name + "/"
+                    } else {
+                        name
+                    }
+                })
                 .collect(),
         );
     }

@@ -20,10 +20,10 @@ const MAX_NAMED: usize = 5;
 #[derive(Debug, thiserror::Error)]
 enum DebuggerError {
     /// The option's value cannot be split into arguments.
-    #[error("invalid --debugger='{words}': {source}")]
+    #[error("invalid --debugger='{value}': {source}")]
     Split {
         /// The option's value.
-        words: String,
+        value: String,
         /// What is wrong.
         source: SplitError,
     },
@@ -62,7 +62,7 @@ fn words(value: &str) -> Result<Vec<String>, DebuggerError> {
         Ok(words) if words.is_empty() => Err(DebuggerError::Empty),
         Ok(words) => Ok(words),
         Err(source) => Err(DebuggerError::Split {
-            words: value.to_owned(),
+            value: value.to_owned(),
             source,
         }),
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use clap::{ArgMatches, Command, CommandFactory, Parser, ValueEnum};
 use flotilla_history::{HistoryReader, Record, TestHistory};
-use flotilla_messages::name::typed;
+use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::{ExitCode, Outcome};
 use flotilla_report::Console;
 use flotilla_report::format::counted;
@@ -126,7 +126,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
             let mut selectors = Vec::new();
             let is_wanted = wanted.matches(name.path, |text| selectors.push(text.to_owned()));
             let is_variant_wanted = printed_names.allow(name.path, &test.variation)
-                || printed_names.select_all_variants(&selectors);
+                || printed_names.any_selects_all_variants(&selectors);
             if !is_wanted || !is_variant_wanted {
                 return false;
             }
@@ -177,7 +177,7 @@ fn selectors(selection: &Selection) -> Result<Vec<String>, PlanError> {
 fn chooses_configuration(args: &Args, request: &Request) -> bool {
     let settings = &args.settings;
     let builds = &settings.builds;
-    let names = [
+    let choices = [
         &builds.arch,
         &builds.mode,
         &builds.shell,
@@ -188,7 +188,7 @@ fn chooses_configuration(args: &Args, request: &Request) -> bool {
         .configured
         .as_ref()
         .map(|configured| configured.invocation.configuration());
-    names.iter().any(|name| name.is_some())
+    choices.iter().any(|choice| choice.is_some())
         || builds.gn
         || builds.buildbot
         || request.invocation.configuration() != configured.unwrap_or_default()
@@ -205,11 +205,11 @@ fn belongs(view: HistoryView, record: &Record) -> bool {
 
 /// Returns a view's tests in display order. If two have the same name, only the most recently run
 /// is kept: their ids differ in the variant number, which depends on the run's set of variants.
-fn sorted(view: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
+fn tests_in_view(view: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
     let mut kept = Vec::from_iter(all.iter().filter(|test| belongs(view, &test.record)));
     kept.sort_by(|a, b| {
-        let names = IdParts::new(&a.id).cmp(&IdParts::new(&b.id));
-        names.then(b.record.last_run.cmp(&a.record.last_run))
+        let by_name = IdParts::new(&a.id).cmp(&IdParts::new(&b.id));
+        by_name.then(b.record.last_run.cmp(&a.record.last_run))
     });
     kept.dedup_by(|next, first| IdParts::new(&next.id) == IdParts::new(&first.id));
     kept.sort_by(|a, b| {
@@ -221,8 +221,8 @@ fn sorted(view: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
                 .millis()
                 .unwrap_or_default()
                 .total_cmp(&a.mean.millis().unwrap_or_default()),
-            HistoryView::Flaky => (b.last_flaky_at(), b.flaky + b.unexplained)
-                .cmp(&(a.last_flaky_at(), a.flaky + a.unexplained)),
+            HistoryView::Flaky => (b.last_flaky_at(), b.flaky_runs + b.unexplained)
+                .cmp(&(a.last_flaky_at(), a.flaky_runs + a.unexplained)),
             HistoryView::Changed => b.last_change.cmp(&a.last_change),
         }
     });
@@ -239,7 +239,7 @@ fn as_text(views: &[HistoryView], all: &[(String, Vec<TestHistory>)], limit: usi
                 HistoryView::Flaky => ("flaky", "no flaky tests"),
                 HistoryView::Changed => ("changed", "no changed outcomes"),
             };
-            let kept = sorted(*view, kept);
+            let kept = tests_in_view(*view, kept);
             if kept.is_empty() {
                 text.push_str(&format!("  {none}\n"));
             } else if views.len() > 1 {
@@ -283,7 +283,7 @@ fn heading(configuration: &str, all: &[(String, Vec<TestHistory>)]) -> String {
 
 fn line(view: HistoryView, test: &TestHistory) -> String {
     let record = &test.record;
-    let mut name = typed(IdParts::new(&test.id).path).into_owned();
+    let mut name = quote_if_ambiguous(IdParts::new(&test.id).path).into_owned();
     if !test.variation.is_empty() {
         name += &format!(" ({})", test.variation);
     }
@@ -303,8 +303,11 @@ fn line(view: HistoryView, test: &TestHistory) -> String {
         }
         HistoryView::Flaky => {
             let mut reasons = Vec::new();
-            if record.flaky > 0 {
-                reasons.push(format!("passed only on a retry {}", times(record.flaky)));
+            if record.flaky_runs > 0 {
+                reasons.push(format!(
+                    "passed only on a retry {}",
+                    times(record.flaky_runs)
+                ));
             }
             if record.unexplained > 0 {
                 reasons.push(format!(
@@ -313,9 +316,9 @@ fn line(view: HistoryView, test: &TestHistory) -> String {
                 ));
             }
             let reasons = reasons.join(", ");
-            let failed = record.unexpected;
+            let unexpected_runs = record.unexpected;
             format!(
-                "{}  {name}: {reasons}; {runs}, {failed} unexpected",
+                "{}  {name}: {reasons}; {runs}, {unexpected_runs} unexpected",
                 local(record.last_flaky_at())
             )
         }
@@ -342,7 +345,7 @@ fn time(seconds: u64) -> Option<DateTime<Utc>> {
     DateTime::from_timestamp(i64::try_from(seconds).ok()?, 0)
 }
 
-/// The time in the local time zone.
+/// Formats a Unix timestamp in the local time zone.
 fn local(seconds: u64) -> String {
     let time = time(seconds).map(|time| {
         time.with_timezone(&Local)
@@ -384,7 +387,7 @@ fn as_json(view: HistoryView, all: &[(String, Vec<TestHistory>)], limit: usize) 
     };
     let mut shown = Vec::new();
     for (configuration, kept) in all {
-        for test in sorted(view, kept).into_iter().take(limit) {
+        for test in tests_in_view(view, kept).into_iter().take(limit) {
             let TestHistory { id, record, .. } = test;
             shown.push(Shown {
                 configuration,
@@ -401,7 +404,7 @@ fn as_json(view: HistoryView, all: &[(String, Vec<TestHistory>)], limit: usize) 
                 changes: record.changes,
                 unexplained_changes: record.unexplained,
                 flaky: record.is_flaky(),
-                flaky_runs: record.flaky,
+                flaky_runs: record.flaky_runs,
                 last_run: utc(record.last_run),
                 last_change: utc(record.last_change),
                 last_flaky: utc(record.last_flaky_at()),

@@ -112,7 +112,7 @@ impl EngineArgs {
     }
 }
 
-/// Probes a shell, and returns its host file.
+/// Probes a shell, and returns the text of a host file for it.
 pub fn probe_host_file(
     shell: String,
     extra_flags: &[String],

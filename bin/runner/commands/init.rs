@@ -43,7 +43,7 @@ const JSC_EXPECTATIONS: [&str; 2] = [
 /// engine's shell does.
 const PREFERRED_HOSTS: [&str; 2] = ["quickjs-warm", "run-test262"];
 /// The file to which the probe's result is written.
-const HOST: &str = "host.toml";
+const HOST_FILE: &str = "host.toml";
 
 /// Inspects the project in this directory and writes its runner.toml. After that, 'runner' runs its
 /// tests.
@@ -77,7 +77,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         shell, extra_flags, ..
     } = from_matches(matches);
     let root = std::env::current_dir()?;
-    let guide = flotilla_suites::guide(&root);
+    let guide = flotilla_suites::guide_topic(&root);
     if let Some(guide) = guide
         && (Layout::at(&root, None) != Layout::Plain || is_test262(&root))
     {
@@ -101,8 +101,8 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         .filter(|shell| shell != BUILTIN)
         .map(PathBuf::from);
     let host = match shell.or(configured) {
-        Some(shell) => project.take_named_engine(shell, &root, environment)?,
-        None => project.find_engine(environment)?,
+        Some(shell) => project.set_and_probe_engine(shell, &root, environment)?,
+        None => project.find_and_probe_engine(environment)?,
     };
     // Save the probe's result. If every run probed again, an engine that broke its module support
     // would have those tests skipped, and stay green.
@@ -115,7 +115,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     if !project.needs_host() && project.gtest.is_empty() && !project.has_suites {
         return Err(CommandError::NothingFound);
     }
-    let settings = project.settings();
+    let settings = project.settings_text();
     create(Path::new(SETTINGS_FILE), &settings)?;
     match create(
         Path::new(KNOWN_FAILURES),
@@ -143,7 +143,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
             .iter()
             .any(|result| result.is_essential && result.problem.is_some())
         {
-            let step = format!("edit {HOST}, then: runner host check");
+            let step = format!("edit {HOST_FILE}, then: runner host check");
             steps.insert(0, (step, "no WPT test can pass until then".into()));
         }
     }
@@ -158,16 +158,17 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
 
 /// Writes the probe's result, unless the project already has a host file.
 fn save_host(text: &str) -> Result<(), CommandError> {
-    match create(Path::new(HOST), text) {
+    match create(Path::new(HOST_FILE), text) {
         Ok(()) => Ok(print(&format!(
-            "Wrote {HOST} with the results of probing the engine.\n"
+            "Wrote {HOST_FILE} with the results of probing the engine.\n"
         ))?),
-        Err(CommandError::Exists(_)) if Host::load(HOST).is_ok() => Ok(()),
+        Err(CommandError::Exists(_)) if Host::load(HOST_FILE).is_ok() => Ok(()),
         Err(error) => Err(error),
     }
 }
 
-/// What was found in the project's directory. Paths are relative to it, shortest first.
+/// What was found in the project's directory. Paths are relative to it. Lists other than `shells`
+/// have the shallowest path first.
 #[derive(Debug, Default)]
 struct Project {
     /// A checkout of test262, or the submodule for one.
@@ -181,7 +182,7 @@ struct Project {
     gtest: Vec<PathBuf>,
     /// Additional GoogleTest binaries whose names duplicate those in `gtest`. They may be other
     /// builds of the same programs.
-    duplicate_names: Vec<PathBuf>,
+    duplicate_gtests: Vec<PathBuf>,
     skip_lists: Vec<PathBuf>,
     expectations: Vec<PathBuf>,
     /// Whether the project has suites with a `suite.toml`.
@@ -203,11 +204,11 @@ impl Project {
             // What cannot be read cannot be tested either.
             let Ok(entry) = entry else { continue };
             let name = entry.file_name().to_string_lossy();
-            let is_foreign =
+            let is_ignored =
                 name.starts_with('.') || matches!(&*name, "node_modules" | "CMakeFiles" | "deps");
             if !entry.file_type().is_dir() {
                 paths.push(entry.into_path());
-            } else if is_foreign {
+            } else if is_ignored {
                 walk.skip_current_dir();
             } else if is_test262(entry.path()) {
                 walk.skip_current_dir();
@@ -241,9 +242,9 @@ impl Project {
         project
     }
 
-    /// Uses the engine given by `--shell`. Returns its host file if it needs a host and has been
-    /// built.
-    fn take_named_engine(
+    /// Uses the engine given by `--shell` or the settings. Returns the text of its host file if the
+    /// project needs one and the engine has been built.
+    fn set_and_probe_engine(
         &mut self,
         shell: PathBuf,
         root: &Path,
@@ -259,7 +260,10 @@ impl Project {
 
     /// Drops candidates from `shells` until the first one runs JavaScript, and returns its host
     /// file.
-    fn find_engine(&mut self, environment: &Environment) -> Result<Option<String>, CommandError> {
+    fn find_and_probe_engine(
+        &mut self,
+        environment: &Environment,
+    ) -> Result<Option<String>, CommandError> {
         while let Some(shell) = self.shells.first() {
             let path = Path::new(".").join(shell).display().to_string();
             let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
@@ -314,7 +318,7 @@ impl Project {
                     .iter()
                     .any(|known| known.file_name() == path.file_name());
                 let list = if is_duplicate {
-                    &mut self.duplicate_names
+                    &mut self.duplicate_gtests
                 } else {
                     &mut self.gtest
                 };
@@ -342,12 +346,12 @@ impl Project {
     }
 
     /// Returns the directory where test262 is, or should be, checked out.
-    fn checkout(&self) -> &Path {
+    fn test262_dir(&self) -> &Path {
         self.test262.as_deref().unwrap_or(Path::new("test262"))
     }
 
     /// Returns the text of `runner.toml`.
-    fn settings(&self) -> String {
+    fn settings_text(&self) -> String {
         // The file is shared with users on other systems, so use forward slashes and drop `.exe`.
         let quoted = |path: &Path| {
             let path = System::HOST.portable_program(path);
@@ -361,7 +365,7 @@ impl Project {
         if self.wants_test262() && !self.has_users_test262 {
             add(
                 "The checkout of test262.",
-                format!("test262 = {}", quoted(self.checkout())),
+                format!("test262 = {}", quoted(self.test262_dir())),
             );
         }
         if let Some(checkout) = &self.wpt {
@@ -393,7 +397,7 @@ impl Project {
         if self.has_host {
             add(
                 "How tests run on it; see `runner host --help`.",
-                format!("host = {HOST:?}"),
+                format!("host = {HOST_FILE:?}"),
             );
         }
         if !self.gtest.is_empty() {
@@ -421,10 +425,10 @@ impl Project {
         let mut steps = Vec::new();
         if self.wants_test262()
             && !self.has_users_test262
-            && !is_test262(&root.join(self.checkout()))
+            && !is_test262(&root.join(self.test262_dir()))
         {
             steps.push((
-                test262_fetch_command(&ReadRoot::new(root), self.checkout()),
+                test262_fetch_command(&ReadRoot::new(root), self.test262_dir()),
                 "test262 is not here yet".into(),
             ));
         }
@@ -458,13 +462,13 @@ impl Project {
                 "once the engine is built; otherwise broken features are just skipped".into(),
             ));
         }
-        for binary in &self.duplicate_names {
+        for binary in &self.duplicate_gtests {
             steps.push((
                 format!("write a suite.toml for {}", binary.display()),
                 "excluded, as another binary has the same name; see 'runner help suites'".into(),
             ));
         }
-        let (command, why) = match self.wpt {
+        let (option, why) = match self.wpt {
             Some(_) => (
                 " --conformance score.html",
                 ", and write a page with the score",
@@ -472,7 +476,7 @@ impl Project {
             None => ("", ""),
         };
         steps.push((
-            format!("runner --write-expectations{command}"),
+            format!("runner --write-expectations{option}"),
             format!("run all tests, and record those that fail{why}"),
         ));
         steps.push((
@@ -483,7 +487,8 @@ impl Project {
     }
 }
 
-/// Returns JavaScriptCore's list of failures for this system, if a checkout of test262 has one.
+/// Returns JavaScriptCore's list of failures for this system, if there is one in the `test262`
+/// directory under the checkout's parent.
 fn jsc_expectations(checkout: &Path) -> Option<PathBuf> {
     let lists = match System::HOST {
         System::Linux => &JSC_EXPECTATIONS[..],

@@ -9,7 +9,7 @@ use std::sync::mpsc;
 use std::thread;
 
 use clap::{ArgAction, ArgMatches, Command, CommandFactory};
-use flotilla_messages::name::typed;
+use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::{
     Arg, CaseId, Cases, ExitCode, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, TestCase,
     history_key,
@@ -61,7 +61,7 @@ pub fn main(listing: Listing, request: &Request) -> Result<ExitCode, CommandErro
     let plan = plan(request, Intent::List)?;
     let products = &plan.products;
     let printed = match listing {
-        Listing::Sources => sources(products),
+        Listing::Sources => print_sources(products),
         Listing::Overview(format) => {
             let console = request.outputs.console.clone().unwrap_or_default();
             let parts = HeaderParts {
@@ -69,7 +69,7 @@ pub fn main(listing: Listing, request: &Request) -> Result<ExitCode, CommandErro
                 forecast: console.report,
                 unused: console.warn_unused,
             };
-            overview(&header(products, parts), format)
+            print_overview(&header(products, parts), format)
         }
         Listing::Tests { format, is_ordered } => {
             let order = if is_ordered {
@@ -77,7 +77,7 @@ pub fn main(listing: Listing, request: &Request) -> Result<ExitCode, CommandErro
             } else {
                 None
             };
-            tests(&plan, format, order.as_deref())
+            print_tests(&plan, format, order.as_deref())
         }
     };
     printed.map_err(CommandError::List)?;
@@ -167,7 +167,7 @@ impl<'a> ListedJudge<'a> {
             ..Self::default()
         };
         match judge {
-            Judge::ExitCode | Judge::ExitCodes(_) => plain("exit code"),
+            Judge::ExitCode | Judge::ZeroOrExitCodes(_) => plain("exit code"),
             Judge::Template { fails, .. } => Self {
                 fails: Some(*fails),
                 ..plain("template")
@@ -247,26 +247,26 @@ enum Skipped<'a> {
 ///
 /// # Errors
 /// Writing to standard output failed.
-fn tests(plan: &Plan, format: ListFormat, order: Option<&[CaseId]>) -> io::Result<()> {
-    let tree = &*plan.products;
+fn print_tests(plan: &Plan, format: ListFormat, order: Option<&[CaseId]>) -> io::Result<()> {
+    let products = &*plan.products;
     let names = &plan.names;
     let rerun_keys = plan.rerun.as_ref().map(LastRun::keys);
     let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
     let wanted = |listed: &Listed| {
-        if !names.allow_id(tree, listed.id) {
+        if !names.allow_id(products, listed.id) {
             return false;
         }
         let Some(keys) = &rerun_keys else {
             return true;
         };
-        let id = match tree.listed_case(listed.id) {
+        let id = match products.listed_case(listed.id) {
             Ok(case) => case.id,
             Err(unrunnable) => unrunnable.id,
         };
         listed.skipped.is_none() && keys.contains(&history_key(&id))
     };
     let mut listing: Box<dyn Iterator<Item = Listed> + Send> =
-        Box::new(tree.listing().filter(wanted));
+        Box::new(products.listing().filter(wanted));
     if let Some(order) = order {
         let positions: HashMap<CaseId, usize> = order.iter().copied().zip(0..).collect();
         let mut all: Vec<Listed> = listing.collect();
@@ -276,11 +276,15 @@ fn tests(plan: &Plan, format: ListFormat, order: Option<&[CaseId]>) -> io::Resul
     match format {
         ListFormat::Text => {
             let mut line = String::new();
-            print_while_listing(listing, |listed| text(tree, &listed, &mut line, &mut out))?;
+            print_while_listing(listing, |listed| {
+                write_text_line(products, &listed, &mut line, &mut out)
+            })?;
         }
         // No background thread here: each case is built from the source that the listing has just
         // read.
-        ListFormat::Json => listing.try_for_each(|listed| json(tree, &listed, &mut out))?,
+        ListFormat::Json => {
+            listing.try_for_each(|listed| write_json_line(products, &listed, &mut out))?;
+        }
     }
     out.flush()
 }
@@ -292,13 +296,14 @@ fn print_while_listing(
     print: impl FnMut(Listed) -> io::Result<()>,
 ) -> io::Result<()> {
     thread::scope(|scope| {
-        let (batches, listed) = mpsc::sync_channel(4);
+        let (sender, listed) = mpsc::sync_channel(4);
         let list = move || {
-            let all = std::iter::repeat_with(|| listing.by_ref().take(BATCH).collect::<Vec<_>>());
+            let batches =
+                std::iter::repeat_with(|| listing.by_ref().take(BATCH).collect::<Vec<_>>());
             // This only fails after `print` has failed.
-            let _ = all
+            let _ = batches
                 .take_while(|batch| !batch.is_empty())
-                .try_for_each(|batch| batches.send(batch));
+                .try_for_each(|batch| sender.send(batch));
         };
         thread::Builder::new()
             .name("lister".into())
@@ -308,8 +313,8 @@ fn print_while_listing(
 }
 
 /// Prints a test's name. `line` is a reusable buffer.
-fn text(
-    tree: &Products,
+fn write_text_line(
+    products: &Products,
     listed: &Listed,
     line: &mut String,
     out: &mut impl Write,
@@ -317,7 +322,7 @@ fn text(
     if listed.skipped.is_some() {
         return Ok(());
     }
-    let Some(name) = tree.name_of(listed.id) else {
+    let Some(name) = products.name_of(listed.id) else {
         return Ok(());
     };
     line.clear();
@@ -326,7 +331,7 @@ fn text(
     out.write_all(b"\n")
 }
 
-fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()> {
+fn write_json_line(products: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()> {
     let skipped = match &listed.skipped {
         None => Skipped::No(false),
         Some(skip) => Skipped::By {
@@ -337,7 +342,7 @@ fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()
             reason: skip.reason.as_deref(),
         },
     };
-    let case = tree.listed_case(listed.id);
+    let case = products.listed_case(listed.id);
     let (name, id) = match &case {
         Ok(case) => (&case.name, &case.id),
         Err(unrunnable) => (&unrunnable.name, &unrunnable.id),
@@ -390,7 +395,7 @@ impl Default for Skipped<'_> {
 ///
 /// # Errors
 /// Writing to standard output failed.
-fn overview(header: &RunHeader, format: ListFormat) -> io::Result<()> {
+fn print_overview(header: &RunHeader, format: ListFormat) -> io::Result<()> {
     #[derive(Serialize)]
     struct Overview<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -417,22 +422,22 @@ fn overview(header: &RunHeader, format: ListFormat) -> io::Result<()> {
 ///
 /// # Errors
 /// Writing to standard output failed.
-fn sources(tree: &Products) -> io::Result<()> {
+fn print_sources(products: &Products) -> io::Result<()> {
     let mut out = BufWriter::new(io::stdout().lock());
     let mut last = None;
-    for listed in tree.listing().filter(|listed| listed.skipped.is_none()) {
-        let name = match tree.listed_case(listed.id) {
+    for listed in products.listing().filter(|listed| listed.skipped.is_none()) {
+        let name = match products.listed_case(listed.id) {
             Ok(case) => case.name.path(),
             Err(unrunnable) => unrunnable.name.path(),
         };
         // Compare the source file too, since a script and a module may share a name.
-        let source = Some((name.clone(), tree.source_file(listed.id)));
-        if std::mem::replace(&mut last, source.clone()) == source {
+        let key = Some((name.clone(), products.source_file(listed.id)));
+        if std::mem::replace(&mut last, key.clone()) == key {
             continue;
         }
-        let shown = typed(&name);
+        let shown = quote_if_ambiguous(&name);
         writeln!(out, "--- begin source: {shown} ---")?;
-        match tree.source(listed.id) {
+        match products.source(listed.id) {
             Ok(source) if io::stdout().is_terminal() => {
                 out.write_all(printable(&source, false).as_bytes())?;
             }

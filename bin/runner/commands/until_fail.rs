@@ -24,12 +24,12 @@ pub fn main(first: &Request) -> ExitCode {
             .policy
             .total_timeout
             .map(|limit| limit.saturating_sub(begun.elapsed()));
-        let is_over = time_left == Some(Duration::ZERO);
-        if record.error.is_some() && !is_over {
+        let is_time_up = time_left == Some(Duration::ZERO);
+        if record.error.is_some() && !is_time_up {
             // The error has already been printed, and explains why there are no more rounds.
             return code;
         }
-        if code != ExitCode::Success || is_over {
+        if code != ExitCode::Success || is_time_up {
             console.line(&format!(
                 "{}: {}.",
                 counted(rounds, "round"),

@@ -126,7 +126,8 @@ impl ConfigFile {
     }
 }
 
-/// Returns the uid if another user owns the file or the symlink that leads to it.
+/// Returns the owner's uid if the file, or the symlink at `path`, belongs to neither the user nor
+/// root.
 pub fn other_owner_of_path(path: &Path) -> Option<u32> {
     let found = path.symlink_metadata().ok()?;
     let target = || found.is_symlink().then(|| path.metadata().ok()).flatten();
@@ -141,21 +142,22 @@ fn may_have_credentials(text: &str) -> bool {
     lines.any(|line| line.contains("headers") || line.contains("grpc") && line.contains('@'))
 }
 
-/// Redacts all values from an error, keeping its location.
+/// Removes source excerpts and quoted values from an error in a file's content or in a `[remote]`
+/// variable, keeping its location. Other errors are returned unchanged.
 pub fn without_values(error: ConfigError) -> ConfigError {
     let cleaned = |detail: String| {
         let is_excerpt = |line: &&str| {
             line.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit())
                 .starts_with('|')
         };
-        let unquoted = |line: &str| match line.find('"').zip(line.rfind('"')) {
+        let redact_quoted = |line: &str| match line.find('"').zip(line.rfind('"')) {
             Some((first, last)) => format!("{}...{}", &line[..=first], &line[last..]),
             None => line.into(),
         };
         detail
             .lines()
             .filter(|line| !is_excerpt(line))
-            .map(unquoted)
+            .map(redact_quoted)
             .collect::<Vec<_>>()
             .join(": ")
     };
@@ -216,7 +218,7 @@ enum Refusal {
     )]
     NotPrivate,
     #[error("is not a path")]
-    NoPath(#[from] toml::de::Error),
+    NotAPath(#[from] toml::de::Error),
     #[error("must stay below the root, but {value} {how}")]
     Outside { value: String, how: &'static str },
 }
@@ -232,11 +234,12 @@ pub struct TreePermissions<'a> {
 }
 
 impl TreePermissions<'_> {
-    /// Checks the settings of the file or of one profile, and makes its paths absolute.
+    /// Checks the settings of the file or of one profile, and makes the paths that must stay below
+    /// the root absolute.
     ///
     /// # Errors
     /// Returns the rejected setting, with the reason and a suggested fix.
-    pub fn admit(self, layer: &mut Table) -> Result<(), RefusedSetting> {
+    pub fn check_and_resolve_paths(self, layer: &mut Table) -> Result<(), RefusedSetting> {
         for option in all(Settings::OPTIONS) {
             let key = option.key();
             let Some(value) = layer.get_mut(&key) else {
@@ -312,7 +315,7 @@ mod tests {
             root: Path::new("/no/tree"),
             private,
         }
-        .admit(&mut layer)
+        .check_and_resolve_paths(&mut layer)
         .ok()
         .map(|()| layer)
     }

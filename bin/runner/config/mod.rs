@@ -11,7 +11,7 @@ use flotilla_messages::{System, with_bytes_shown};
 use flotilla_options::{Declares, all, paths};
 use flotilla_os::PathExt;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
-use flotilla_suites::{SETTINGS_FILE, guide};
+use flotilla_suites::{SETTINGS_FILE, guide_topic};
 use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
@@ -19,7 +19,9 @@ use toml::{Table, Value};
 pub use self::file::{ConfigFile, other_owner_of_path};
 use self::file::{TreePermissions, without_values};
 use super::args::settings::{ALIASES, Settings};
-use crate::options::{ConfigError, Entries, Section, environment, hint_for, merge_layers, upper};
+use crate::options::{
+    ConfigError, EntrySpelling, Section, environment, hint_for, merge_layers, upper,
+};
 
 /// The file has no sections, but environment variable names treat it as one:
 /// `FLOTILLA_RUNNER__JOBS`.
@@ -28,7 +30,7 @@ const SECTION: &str = "runner";
 const SECTIONS: &[Section] = &[Section {
     name: SECTION,
     options: Settings::OPTIONS,
-    entries: Entries::Nested,
+    entry_spelling: EntrySpelling::Nested,
 }];
 /// The prefix of variables that are settings, or that look like settings and cause a warning.
 const VARIABLE_PREFIX: &str = "FLOTILLA_RUNNER";
@@ -39,9 +41,9 @@ pub const PROFILE_VARIABLE: &str = "FLOTILLA_RUNNER__PROFILE";
 pub struct Sources<'a> {
     /// The root of the tree.
     pub root: &'a Path,
-    /// Whether the user specified the root, and therefore trusts a file there regardless of its
-    /// owner.
-    pub root_given: bool,
+    /// Whether the project's file is read regardless of its owner: the user specified the root, or
+    /// this process is sandboxed.
+    pub trusts_any_owner: bool,
     /// The user's own file.
     pub user_file: UserFile<'a>,
     /// Whether `runner.toml` is read.
@@ -216,7 +218,7 @@ fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
 }
 
 /// Returns the test262 checkout that a project's `runner.toml` specifies, if the file is valid and
-/// owned by the user.
+/// owned by the user or root.
 pub fn test262_of(root: &Path) -> Option<PathBuf> {
     let file = ConfigFile::read(root.join(SETTINGS_FILE), Some("")).ok()??;
     root.join(file.settings.get("test262")?.as_str()?)
@@ -242,7 +244,7 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
     let mut user = sources.user_file.read()?;
     let remedy = "if you trust it, pass the checkout to --root; --no-config ignores it";
     let path = sources.root.join(SETTINGS_FILE);
-    let tree = ConfigFile::read(path, (!sources.root_given).then_some(remedy))?;
+    let tree = ConfigFile::read(path, (!sources.trusts_any_owner).then_some(remedy))?;
     // The user's test262 checkout must not be added to a project that has other suites.
     let names_suites = |file: &ConfigFile| {
         ["gtest", "test-root", "wpt"]
@@ -254,7 +256,8 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
         .filter(|user| user.settings.contains_key("test262"))
     {
         let given = &sources.options.suites;
-        let has_suites = guide(sources.root).is_some() || tree.as_ref().is_some_and(names_suites);
+        let has_suites =
+            guide_topic(sources.root).is_some() || tree.as_ref().is_some_and(names_suites);
         if has_suites || !given.gtest.is_empty() || given.test_root.is_some() || given.wpt.is_some()
         {
             user.settings.remove("test262");
@@ -262,7 +265,7 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
     }
     // Ignore the user's WPT checkout in a project that has suites, since it would replace them.
     if let Some(user) = &mut user
-        && guide(sources.root).is_some()
+        && guide_topic(sources.root).is_some()
     {
         user.settings.remove("wpt");
     }
@@ -276,7 +279,7 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
         };
         let layer = |settings: &Table| {
             let mut settings = settings.clone();
-            if of_tree && let Err(refused) = permissions.admit(&mut settings) {
+            if of_tree && let Err(refused) = permissions.check_and_resolve_paths(&mut settings) {
                 return Err(ConfigError::Content {
                     path: file.path.clone(),
                     detail: refused.to_string(),
@@ -475,7 +478,7 @@ mod tests {
             .collect();
         let sources = Sources {
             root: root.path(),
-            root_given: true,
+            trusts_any_owner: true,
             user_file: UserFile::In(None),
             reads_files: !args.tree.no_config,
             profile: args.tree.profile.as_deref(),
@@ -671,7 +674,7 @@ mod tests {
         std::fs::write(root.path().join(SETTINGS_FILE), "jobs = 1\n").unwrap();
         let sources = Sources {
             root: root.path(),
-            root_given: true,
+            trusts_any_owner: true,
             user_file: UserFile::In(None),
             reads_files: true,
             profile: None,

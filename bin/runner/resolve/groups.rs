@@ -437,7 +437,7 @@ impl ResolveInputs<'_> {
                 ..settings.reports.clone()
             },
             live: LiveOptions {
-                html: self.page(),
+                html: self.html_report_path(),
                 ..settings.live.clone()
             },
             opens_html: control.open,
@@ -480,7 +480,7 @@ impl ResolveInputs<'_> {
 
     /// Returns the path of the HTML report. With only `--open`, it is in the user's cache
     /// directory.
-    fn page(&self) -> Option<PathBuf> {
+    fn html_report_path(&self) -> Option<PathBuf> {
         let named = &self.settings.live.html;
         if named.is_some() || !self.args.control.open {
             return named.clone();

@@ -63,7 +63,7 @@ pub fn locate(args: &Args, environment: &Environment) -> Result<Located, Resolve
         // In a checkout, an argument without a slash is a suite name, even if that suite's binary
         // is in the current directory.
         let is_path = root.is_none() || word.to_string_lossy().contains(std::path::is_separator);
-        if is_path && let Some((binary, in_suite)) = in_binary(word) {
+        if is_path && let Some((binary, in_suite)) = split_gtest_path(word) {
             gtest.push(binary);
             tests.push(in_suite);
         } else {
@@ -149,15 +149,15 @@ fn test262_around(word: &OsStr) -> Option<PathBuf> {
 
 /// Splits an argument such as `./build/unit_tests/Parser.*` into a GoogleTest binary and a selector
 /// for its suite.
-fn in_binary(word: &OsStr) -> Option<(PathBuf, OsString)> {
+fn split_gtest_path(word: &OsStr) -> Option<(PathBuf, OsString)> {
     let binary = Path::new(word).ancestors().find(|path| {
         let file = System::HOST.program(path);
         is_loose_program(&file) && is_google_test(&file)
     })?;
     let suite = System::HOST.portable_program(binary.file_name()?.as_ref());
     let within = Path::new(word).strip_prefix(binary).ok()?;
-    let tests = PathBuf::from_iter(suite.iter().chain(within));
-    Some((binary.to_owned(), tests.into()))
+    let selector = PathBuf::from_iter(suite.iter().chain(within));
+    Some((binary.to_owned(), selector.into()))
 }
 
 /// The top-level directories that are searched for suites, builds and their rules. Checking only

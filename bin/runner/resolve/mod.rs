@@ -104,7 +104,7 @@ fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environmen
     }
     Sources {
         root: &located.root,
-        root_given: args.tree.root.is_some() || environment.sandbox.is_some(),
+        trusts_any_owner: args.tree.root.is_some() || environment.sandbox.is_some(),
         user_file: match environment.sandbox.as_deref() {
             Some(view) => UserFile::Passed(view.user_config.as_ref()),
             None => UserFile::In(environment.config_directory.as_deref()),
@@ -116,8 +116,8 @@ fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environmen
     }
 }
 
-/// Rejects a command line whose settings files could not be loaded. `root` is its checkout, if one
-/// was found.
+/// Rejects a command line whose checkout could not be located or whose settings could not be
+/// loaded. `root` is its checkout, if one was found.
 fn reject_without_settings(
     error: ResolveError,
     args: &Args,

@@ -35,7 +35,7 @@ pub enum Listing {
         /// runs.
         is_ordered: bool,
     },
-    /// The header that a run would print.
+    /// Only the output of `--report` and `--warn-unused`.
     Overview(ListFormat),
     /// The tests' sources.
     Sources,

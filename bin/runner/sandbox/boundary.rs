@@ -178,7 +178,7 @@ impl<'a> Boundary<'a> {
         Ok(boundary)
     }
 
-    /// Checks that a directory contains neither this machine's key nor the cache.
+    /// Checks that a path neither overlaps the key's directory nor contains the sandbox's cache.
     fn check_not_private(&self, dir: &Path) -> Result<(), PathProblem> {
         if let Some(key_dir) = &self.key_dir
             && (key_dir.starts_with(dir) || dir.starts_with(key_dir))
@@ -203,7 +203,7 @@ impl<'a> Boundary<'a> {
         if options.value("no-config").is_some() {
             return Ok(());
         }
-        let Some(path) = UserOptions::file(self.environment) else {
+        let Some(path) = UserOptions::file_path(self.environment) else {
             return Ok(());
         };
         if self.resolver.passes_through_checkout(&path) {
@@ -263,7 +263,7 @@ impl<'a> Boundary<'a> {
                     continue;
                 };
                 let found = self
-                    .find_input(&path)
+                    .prepare_input(&path)
                     .map_err(|problem| problem.at(&path))?;
                 if key == "inputs" && found.is_some() {
                     path.metadata()
@@ -299,7 +299,7 @@ impl<'a> Boundary<'a> {
     }
 
     /// Returns what must be mounted to make a path readable; `None` if it is already visible.
-    fn find_input(&mut self, path: &Path) -> Result<Option<PathBuf>, PathProblem> {
+    fn prepare_input(&mut self, path: &Path) -> Result<Option<PathBuf>, PathProblem> {
         match self.locate_and_pass_pipe(path) {
             Ok(Location::Outside(real)) if !is_system_path(&real) => {
                 self.check_not_private(&real)?;

@@ -25,7 +25,7 @@ use self::error::SandboxError;
 use self::options::UserOptions;
 
 /// The subcommands that open neither a checkout nor its history.
-const WITHOUT_TREE: [&str; 5] = ["worker", "completions", "man", "host list", "host show"];
+const WITHOUT_CHECKOUT: [&str; 5] = ["worker", "completions", "man", "host list", "host show"];
 
 /// The subcommands that cannot work in the sandbox, each with the reason.
 const REJECTED_SUBCOMMANDS: [(&str, &str); 2] = [
@@ -58,13 +58,13 @@ pub fn run_if_requested(name: &str, matches: &ArgMatches, environment: &Environm
         None if name == "host" => "host list".to_owned(),
         None => name.to_owned(),
     };
-    if WITHOUT_TREE.contains(&full_name.as_str()) {
+    if WITHOUT_CHECKOUT.contains(&full_name.as_str()) {
         return None;
     }
     if environment.sandbox.is_some() {
         return check_checkout(environment).err().map(report);
     }
-    let options = UserOptions::typed(&full_name, matches);
+    let options = UserOptions::from_command_line(&full_name, matches);
     if !options.asks_for_sandbox(environment) {
         return None;
     }

@@ -41,7 +41,7 @@ pub struct UserOption {
 impl UserOptions {
     /// Returns the options on the command line of the subcommand `full_name`, such as
     /// `runs export`.
-    pub fn typed(full_name: &str, matches: &ArgMatches) -> Self {
+    pub fn from_command_line(full_name: &str, matches: &ArgMatches) -> Self {
         let mut options = Self::default();
         options.add_matches(matches);
         // These commands take `[RUN] [FILE]`, and a single path is the file to write.
@@ -83,7 +83,7 @@ impl UserOptions {
     }
 
     /// Returns the path of the user's `runner.toml`, if they have one.
-    pub fn file(environment: &Environment) -> Option<PathBuf> {
+    pub fn file_path(environment: &Environment) -> Option<PathBuf> {
         let path = environment.config_directory.as_ref()?.join(SETTINGS_FILE);
         path.symlink_metadata().is_ok().then_some(path)
     }
@@ -91,7 +91,7 @@ impl UserOptions {
     /// Adds the settings of the user's `runner.toml`, and those of its selected profile.
     pub fn add_file(&mut self, file: &ConfigFile, environment: &Environment) {
         let profile = match self.value("profile") {
-            Some(typed) => typed.to_str(),
+            Some(name) => name.to_str(),
             None => environment.text(config::PROFILE_VARIABLE),
         };
         if let Some(Value::Table(layer)) = profile.and_then(|name| file.profiles.get(name)) {
@@ -140,7 +140,7 @@ impl UserOptions {
         // The user's file applies even with --no-config, which people pass to ignore an untrusted
         // project's file.
         if options.value("sandbox").is_none()
-            && let Some(path) = Self::file(environment)
+            && let Some(path) = Self::file_path(environment)
         {
             match config::read_user_file(path.clone()) {
                 Ok(Some(file)) => options.add_file(&file, environment),

@@ -65,7 +65,7 @@ pub struct Options {
     /// Whether scripts always run in strict mode.
     pub use_strict: bool,
     /// The name under which to expose the garbage collection function, if any.
-    pub gc: Option<String>,
+    pub gc_name: Option<String>,
 }
 
 /// The action requested on the command line.
@@ -148,8 +148,8 @@ fn set_flag(options: &mut Options, flag: &str) {
         "throws" => options.throws = true,
         "ignore-unhandled-promises" => options.ignore_unhandled_promises = true,
         "use-strict" => options.use_strict = true,
-        "expose-gc" => options.gc = Some("gc".into()),
-        "expose-gc-as" if !value.is_empty() => options.gc = Some(value.into()),
+        "expose-gc" => options.gc_name = Some("gc".into()),
+        "expose-gc-as" if !value.is_empty() => options.gc_name = Some(value.into()),
         "no-arguments" => options.no_arguments = true,
         "test262" => {
             options.test262 = true;
@@ -160,8 +160,7 @@ fn set_flag(options: &mut Options, flag: &str) {
     }
 }
 
-/// Whether the argument after an unknown flag is that flag's value: a number that is not also a
-/// file name.
+/// Whether the argument after a flag is that flag's value: a number that is not also a file name.
 fn is_value(word: &OsString) -> bool {
     let text = word.to_string_lossy();
     text.strip_prefix('-')
@@ -229,9 +228,9 @@ mod tests {
         let spelled =
             options("a.js --use_strict -expose_gc --no_arguments --ignore_unhandled-promises");
         assert!(spelled.use_strict && spelled.ignore_unhandled_promises && spelled.no_arguments);
-        assert_eq!(spelled.gc.as_deref(), Some("gc"));
+        assert_eq!(spelled.gc_name.as_deref(), Some("gc"));
         assert_eq!(
-            options("a.js --expose-gc-as=v8GC").gc.as_deref(),
+            options("a.js --expose-gc-as=v8GC").gc_name.as_deref(),
             Some("v8GC")
         );
     }

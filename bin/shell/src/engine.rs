@@ -29,7 +29,7 @@ const FIRST_COLLECTION_BYTES: usize = 2 << 20;
 
 /// Why execution stopped early. The error has already been reported.
 enum Stop {
-    /// A script threw an uncaught exception.
+    /// An uncaught exception, an unhandled rejection, or a test262 module that never finished.
     Threw,
     /// A file on the command line cannot be read, or a realm cannot be created.
     SetupFailed,
@@ -74,17 +74,17 @@ fn run_groups(
     for group in groups {
         let run_in_new_realm =
             || Realm::new(Rc::clone(options), Rc::clone(output)).map(|realm| realm.run(group));
-        let stop = match first
+        let result = match first
             .take()
             .map_or_else(run_in_new_realm, |realm| Ok(realm.run(group)))
         {
-            Ok(stop) => stop,
+            Ok(result) => result,
             Err(error) => {
                 print_error(&format!("runner shell: cannot start the engine: {error}"));
                 Err(Stop::SetupFailed)
             }
         };
-        match stop {
+        match result {
             Ok(()) => {}
             Err(Stop::Threw) => threw = true,
             Err(Stop::SetupFailed) => {
@@ -111,8 +111,8 @@ impl Realm {
         let runtime = ManuallyDrop::new(Runtime::new()?);
         runtime.set_max_stack_size(stack_limit());
         runtime.set_memory_limit(MEMORY_LIMIT_BYTES);
-        let files = Files(Rc::clone(&host));
-        runtime.set_loader(files.clone(), files);
+        let loader = ModuleLoader(Rc::clone(&host));
+        runtime.set_loader(loader.clone(), loader);
         let tracker = Rc::clone(&host);
         runtime.set_host_promise_rejection_tracker(Some(Box::new(
             move |ctx, promise, reason, handled| {
@@ -181,7 +181,7 @@ impl Realm {
                 Source::Module(path) => {
                     let source = self.read(path)?;
                     self.create_extra_realms(&source)?;
-                    self.run_module(&name(path), source)?;
+                    self.run_module(&module_name(path), source)?;
                 }
             }
         }
@@ -263,15 +263,15 @@ impl Realm {
     }
 
     /// Drains the queue of promise jobs.
-    fn run_jobs(&self, running: &str) -> Result<(), Stop> {
+    fn run_jobs(&self, source_name: &str) -> Result<(), Stop> {
         loop {
             match self.runtime.execute_pending_job() {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
                 Err(exception) => {
-                    exception
-                        .0
-                        .with(|ctx| exception::uncaught(&ctx, &self.host, &ctx.catch(), running));
+                    exception.0.with(|ctx| {
+                        exception::report_uncaught(&ctx, &self.host, &ctx.catch(), source_name);
+                    });
                     return Err(Stop::Threw);
                 }
             }
@@ -286,7 +286,7 @@ impl Realm {
         self.context.with(|ctx| {
             for (_, reason) in rejections {
                 if let Ok(reason) = reason.restore(&ctx) {
-                    exception::uncaught(&ctx, &self.host, &reason, "(promise)");
+                    exception::report_uncaught(&ctx, &self.host, &reason, "(promise)");
                 }
             }
         });
@@ -296,7 +296,7 @@ impl Realm {
     /// Calls `run` in the realm, and reports any exception that it throws.
     fn attempt<T>(
         &self,
-        running: &str,
+        source_name: &str,
         run: impl FnOnce(&Ctx<'_>) -> rquickjs::Result<T>,
     ) -> Result<T, Stop> {
         self.context.with(|ctx| {
@@ -307,7 +307,7 @@ impl Realm {
                 }
 
                 let exception = ctx.catch();
-                exception::uncaught(&ctx, &self.host, &exception, running);
+                exception::report_uncaught(&ctx, &self.host, &exception, source_name);
                 Stop::Threw
             })
         })
@@ -317,9 +317,9 @@ impl Realm {
 /// Resolves and loads modules. A specifier is a path relative to the importing file's directory. As
 /// in d8, `x.mjs` is equivalent to `./x.mjs`.
 #[derive(Clone)]
-pub struct Files(pub Rc<Host>);
+pub struct ModuleLoader(pub Rc<Host>);
 
-impl Resolver for Files {
+impl Resolver for ModuleLoader {
     fn resolve<'js>(
         &mut self,
         _ctx: &Ctx<'js>,
@@ -332,11 +332,11 @@ impl Resolver for Files {
             self.0.phase.set(Phase::Resolution);
         }
         let directory = Path::new(importer).parent().unwrap_or(Path::new(""));
-        Ok(name(&directory.join(specifier)))
+        Ok(module_name(&directory.join(specifier)))
     }
 }
 
-impl Loader for Files {
+impl Loader for ModuleLoader {
     fn load<'js>(
         &mut self,
         ctx: &Ctx<'js>,
@@ -367,7 +367,7 @@ fn declare<'js>(
 
 /// Returns the canonical module name for a file, so that different specifiers for it load the
 /// module only once.
-pub fn name(path: &Path) -> String {
+pub fn module_name(path: &Path) -> String {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
     normalize(&absolute).to_string_lossy().into_owned()
 }
@@ -384,8 +384,8 @@ mod tests {
 
     #[test]
     fn names_are_absolute_and_without_dots() {
-        assert_eq!(name(Path::new("/a/b/../c/./d.mjs")), "/a/c/d.mjs");
-        let relative = name(Path::new("x.mjs"));
+        assert_eq!(module_name(Path::new("/a/b/../c/./d.mjs")), "/a/c/d.mjs");
+        let relative = module_name(Path::new("x.mjs"));
         assert!(
             Path::new(&relative).is_absolute() && relative.ends_with("/x.mjs"),
             "{relative}"

@@ -28,9 +28,14 @@ struct Position {
     column: usize,
 }
 
-/// Prints an uncaught exception. `running` is the name of the current source, used if the exception
-/// has no position.
-pub fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>, running: &str) {
+/// Prints an uncaught exception. `source_name` is the name of the current source, used if the
+/// exception has no position.
+pub fn report_uncaught<'js>(
+    ctx: &Ctx<'js>,
+    host: &Host,
+    exception: &Value<'js>,
+    source_name: &str,
+) {
     if host.options.test262 {
         globals::print_uncaught(ctx, &host.output, host.phase.get(), exception);
     }
@@ -56,7 +61,7 @@ pub fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>, runnin
     host.output.write(&rendered(
         &text,
         position.as_ref(),
-        running,
+        source_name,
         source_line.as_deref(),
         stack.as_deref(),
     ));
@@ -77,13 +82,13 @@ fn stack<'js>(ctx: &Ctx<'js>, exception: &Value<'js>) -> Option<String> {
 fn rendered(
     text: &str,
     position: Option<&Position>,
-    running: &str,
+    source_name: &str,
     source_line: Option<&str>,
     stack: Option<&str>,
 ) -> String {
     let mut report = match position {
         Some(Position { file, line, .. }) => format!("{file}:{line}: {text}\n"),
-        None => format!("{running}:1: {text}\n"),
+        None => format!("{source_name}:1: {text}\n"),
     };
     if let (Some(source_line), Some(position)) = (source_line, position) {
         // Preserve tabs, so that the caret lines up regardless of the tab width.
@@ -138,7 +143,7 @@ fn frame_position(frame: &str) -> Option<Position> {
 #[derive(Default)]
 pub struct LastThrown {
     /// The last thrown value that is not an Error, and its stack trace.
-    other: RefCell<Option<(Persistent<Value<'static>>, String)>>,
+    non_error: RefCell<Option<(Persistent<Value<'static>>, String)>>,
     /// The last Error that was created while no code was running.
     parse_error: RefCell<Option<Persistent<Value<'static>>>>,
 }
@@ -146,7 +151,7 @@ pub struct LastThrown {
 impl LastThrown {
     /// Returns the stack trace of `value`, if it is the last thrown value.
     fn stack_of<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> Option<String> {
-        let (thrown, stack) = self.other.borrow().clone()?;
+        let (thrown, stack) = self.non_error.borrow().clone()?;
         (thrown.restore(ctx).ok()? == *value).then_some(stack)
     }
 
@@ -160,7 +165,7 @@ impl LastThrown {
     }
 
     fn note<'js>(&self, ctx: &Ctx<'js>, value: Value<'js>, stack: &str) {
-        *self.other.borrow_mut() = Some((Persistent::save(ctx, value), stack.to_owned()));
+        *self.non_error.borrow_mut() = Some((Persistent::save(ctx, value), stack.to_owned()));
     }
 }
 

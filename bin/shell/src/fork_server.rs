@@ -12,8 +12,9 @@ use crate::args::{self, Options, ShellCommand, Source};
 use crate::engine::{self, Realm};
 use crate::host::read_source;
 
-/// The maximum number of realms with a preloaded harness. Each one makes forking slightly slower.
-const MAX_HARNESSES: usize = 6;
+/// No more harnesses are preloaded once this many realms of any kind are cached. Each one makes
+/// forking slightly slower.
+const MAX_REALMS_FOR_PRELOAD: usize = 6;
 
 /// The maximum number of realms of any kind.
 const MAX_REALMS: usize = 12;
@@ -79,7 +80,8 @@ impl Realms {
             // until it is seen a second time.
             let is_worthwhile = match &key.1 {
                 Some(harness) => {
-                    at < MAX_HARNESSES && !self.seen.insert(self.seen.hasher().hash_one(harness))
+                    at < MAX_REALMS_FOR_PRELOAD
+                        && !self.seen.insert(self.seen.hasher().hash_one(harness))
                 }
                 None => at < MAX_REALMS,
             };

@@ -81,7 +81,7 @@ pub fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
         install_test262(ctx, host)?;
         define_print(ctx, host)?;
     }
-    if let Some(name) = &host.options.gc {
+    if let Some(name) = &host.options.gc_name {
         define(&globals, name, |ctx: Ctx<'_>| ctx.run_gc())?;
     }
     if !host.options.no_arguments {
@@ -154,7 +154,7 @@ pub fn needs_realms(source: &str) -> bool {
 /// # Errors
 /// Fails if the engine cannot create a realm.
 pub fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Result<()> {
-    if !needs_realms(source) || !host.realms.borrow().is_empty() {
+    if !needs_realms(source) || !host.spare_realms.borrow().is_empty() {
         return Ok(());
     }
     for _ in 0..MAX_REALMS {
@@ -163,7 +163,7 @@ pub fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Resul
             define_print(&ctx, host)?;
             Ok::<_, rquickjs::Error>(Persistent::save(&ctx, install_test262(&ctx, host)?))
         })?;
-        host.realms.borrow_mut().push(host_object);
+        host.spare_realms.borrow_mut().push(host_object);
         // Like the main realm, it is never freed.
         std::mem::forget(context);
     }
@@ -200,7 +200,7 @@ fn install_test262<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<Object<'js>> 
 }
 
 fn create_realm<'js>(ctx: &Ctx<'js>, host: &Host) -> Result<Object<'js>> {
-    let next = host.realms.borrow_mut().pop();
+    let next = host.spare_realms.borrow_mut().pop();
     match next {
         Some(realm) => realm.restore(ctx),
         None => Err(throw(

@@ -47,7 +47,7 @@ pub struct Host {
     /// The most recently thrown values.
     pub last_thrown: Rc<LastThrown>,
     /// The `$262` objects of realms that were created in advance for `createRealm`.
-    pub realms: RefCell<Vec<Persistent<Object<'static>>>>,
+    pub spare_realms: RefCell<Vec<Persistent<Object<'static>>>>,
     /// The engine's current phase.
     pub phase: Cell<Phase>,
     /// The code of the last `-e` that ran.
@@ -296,7 +296,7 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
 /// and at the end.
 pub struct Output {
     buffer: RefCell<BufWriter<io::Stdout>>,
-    flushed: RefCell<Instant>,
+    last_flush: RefCell<Instant>,
     /// Output held back until [`Self::release`] is called.
     held: RefCell<Option<String>>,
 }
@@ -305,7 +305,7 @@ impl Default for Output {
     fn default() -> Self {
         Self {
             buffer: RefCell::new(BufWriter::with_capacity(CAPACITY_BYTES, io::stdout())),
-            flushed: RefCell::new(Instant::now()),
+            last_flush: RefCell::new(Instant::now()),
             held: RefCell::default(),
         }
     }
@@ -321,7 +321,7 @@ impl Output {
     }
 
     pub fn release(&self) {
-        self.flushed.replace(Instant::now());
+        self.last_flush.replace(Instant::now());
         self.write(&self.held.take().unwrap_or_default());
     }
 
@@ -345,14 +345,14 @@ impl Output {
         if self.buffer.borrow_mut().flush().is_err() {
             exit_without_reader();
         }
-        *self.flushed.borrow_mut() = Instant::now();
+        *self.last_flush.borrow_mut() = Instant::now();
     }
 
     /// Flushes if output has been buffered for too long. The engine calls this periodically while a
     /// script runs.
     pub fn flush_if_late(&self) {
         let waiting = !self.buffer.borrow().buffer().is_empty();
-        if waiting && self.flushed.borrow().elapsed() > FLUSH_INTERVAL {
+        if waiting && self.last_flush.borrow().elapsed() > FLUSH_INTERVAL {
             self.flush();
         }
     }

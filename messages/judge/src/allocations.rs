@@ -35,7 +35,7 @@ impl Allocations {
     /// Records the output of a run. `hash` extracts its last hash line. Returns the judgement, or
     /// `None` if the test must run again. The exit code is ignored: a test that fails the same way
     /// every time is still predictable.
-    pub(super) fn next(
+    pub(super) fn record_run(
         &mut self,
         output: &Output,
         hash: impl FnOnce() -> CheckResult,

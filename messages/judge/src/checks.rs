@@ -39,7 +39,7 @@ pub(super) fn searched(checks: &Checks, stream: Stream) -> Vec<String> {
     if stream == Stream::Stdout
         && let Some(name) = &checks.google_test
     {
-        searched.push(google_test_passed(name));
+        searched.push(google_test_passed_pattern(name));
     }
     searched
 }
@@ -101,7 +101,7 @@ pub(super) fn failure(
     }
     if output.exit.success()
         && let Some(name) = &checks.google_test
-        && !compile(&google_test_passed(name), regexes)
+        && !compile(&google_test_passed_pattern(name), regexes)
             .map_or(Ok(false), |line| stdout.matches(&line))?
     {
         return Ok(Some(
@@ -224,12 +224,12 @@ pub(super) fn skip_reason<'t>(
 /// Extracts the skip reason from a match: its first group, or else the whole line.
 fn skip_message(found: &First<'_>) -> Option<String> {
     let whole = found.captures.get(0)?;
-    let before = found
+    let line_start = found
         .text
         .get(..whole.start())?
         .rfind('\n')
         .map_or(0, |end| end + 1);
-    let after = found
+    let line_end = found
         .text
         .get(whole.end()..)?
         .find('\n')
@@ -240,7 +240,7 @@ fn skip_message(found: &First<'_>) -> Option<String> {
         .map(|group| group.as_str().trim())
         .filter(|group| !group.is_empty());
     let text = group
-        .or_else(|| found.text.get(before..after))
+        .or_else(|| found.text.get(line_start..line_end))
         .map(str::trim)?;
     (!text.is_empty()).then(|| untrusted_text(text, SHORT))
 }
@@ -257,7 +257,7 @@ fn last_line(stream: &Captured) -> Option<String> {
 /// GoogleTest's exit code is not reliable: it is 0 if the code under test calls `exit(0)` after a
 /// failed assertion, or if no test has the requested name. The output is checked instead.
 pub fn with_google_test(mut checks: Checks, name: &str) -> Checks {
-    checks.skip.stdout.extend(google_test_skipped(name));
+    checks.skip.stdout.extend(google_test_skip_patterns(name));
     checks.stdout.forbidden.push(LATE_FAILURE.into());
     checks.google_test = Some(name.to_owned());
     checks
@@ -269,7 +269,7 @@ const COLOR: &str = r"(?:\x1b\[[0-9;]*m)?";
 
 /// Returns a pattern for the line that reports this test as passed:
 /// `[       OK ] Suite.Name (3 ms)`.
-fn google_test_passed(name: &str) -> String {
+fn google_test_passed_pattern(name: &str) -> String {
     format!(
         r"\[       OK \] {COLOR}{}(?: \(\d+ ms\))?\r?$",
         regex::escape(name)
@@ -280,7 +280,7 @@ fn google_test_passed(name: &str) -> String {
 const LATE_FAILURE: &str = r"\[       OK \] (?s:.*): Failure\r?$";
 
 /// Returns the patterns that indicate that this test was deliberately skipped.
-fn google_test_skipped(name: &str) -> Vec<String> {
+fn google_test_skip_patterns(name: &str) -> Vec<String> {
     // `GTEST_SKIP()` prints `FILE:LINE: Skipped` and its message before the SKIPPED line. Capture
     // that message as the skip reason.
     let escaped_name = regex::escape(name);

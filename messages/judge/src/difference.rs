@@ -137,18 +137,18 @@ struct DiffInput<'a> {
     /// Number of leading lines dropped from both sides.
     skipped: usize,
     /// Whether any trailing lines were dropped.
-    cut: bool,
+    has_dropped_tail: bool,
 }
 
 impl<'a> DiffInput<'a> {
     /// Compares lines literally.
     fn by_text(mut wanted: Lines<'a>, mut actual: Lines<'a>) -> Self {
-        let alike = wanted
+        let common_prefix_len = wanted
             .iter()
             .zip(&actual)
             .take_while(|(one, other)| one == other)
             .count();
-        let (skipped, cut) = trim(&mut wanted, &mut actual, alike);
+        let (skipped, has_dropped_tail) = trim(&mut wanted, &mut actual, common_prefix_len);
         let mut wanted_ids = line_ids(wanted.iter().chain(&actual));
         let actual_ids = wanted_ids.split_off(wanted.len());
         Self {
@@ -157,7 +157,7 @@ impl<'a> DiffInput<'a> {
             wanted_ids,
             actual_ids,
             skipped,
-            cut,
+            has_dropped_tail,
         }
     }
 
@@ -170,12 +170,12 @@ impl<'a> DiffInput<'a> {
         let fits = |line: &str, template: &str| {
             pattern(template).is_some_and(|pattern| pattern.is_match(line))
         };
-        let alike = wanted
+        let common_prefix_len = wanted
             .iter()
             .zip(&actual)
             .take_while(|(want, line)| fits(line, want))
             .count();
-        let (skipped, cut) = trim(&mut wanted, &mut actual, alike);
+        let (skipped, has_dropped_tail) = trim(&mut wanted, &mut actual, common_prefix_len);
         // The diff algorithm needs an equality relation, but a template line matches many strings.
         // So give each template line an id, give each output line the id of the nearest template
         // line that it matches, and diff the ids.
@@ -204,7 +204,7 @@ impl<'a> DiffInput<'a> {
             wanted_ids,
             actual_ids,
             skipped,
-            cut,
+            has_dropped_tail,
         }
     }
 
@@ -216,7 +216,7 @@ impl<'a> DiffInput<'a> {
     ) -> Option<String> {
         // Lines lost to truncation would look as if the test never printed them. Produce no diff,
         // unless the comparison stops before the truncation.
-        if captured.cut() > 0 && self.actual.len() < MAX_COMPARED_LINES {
+        if captured.cut_bytes() > 0 && self.actual.len() < MAX_COMPARED_LINES {
             return None;
         }
         let ops = capture_diff_slices(Algorithm::Myers, &self.wanted_ids, &self.actual_ids);
@@ -242,7 +242,7 @@ impl<'a> DiffInput<'a> {
                 "[... {left_out} lines of the difference omitted]\n"
             ));
         }
-        if self.cut {
+        if self.has_dropped_tail {
             text.push_str(&format!(
                 "[... compared no further than {MAX_COMPARED_LINES} lines]\n"
             ));
@@ -250,7 +250,7 @@ impl<'a> DiffInput<'a> {
         Some(text)
     }
 
-    /// The lines of one hunk, after its header.
+    /// The lines of one hunk, starting with its header.
     fn hunk(&self, ops: &[DiffOp]) -> Vec<String> {
         let (Some(first), Some(last)) = (ops.first(), ops.last()) else {
             return Vec::new();
@@ -283,34 +283,38 @@ impl<'a> DiffInput<'a> {
 
 /// Drops the common prefix, except for context, and any trailing lines over the limit. Returns the
 /// number of leading lines dropped, and whether any trailing lines were dropped.
-fn trim<'a>(wanted: &mut Lines<'a>, actual: &mut Lines<'a>, alike: usize) -> (usize, bool) {
-    let skipped = alike.saturating_sub(CONTEXT_LINES);
-    let mut cut = false;
+fn trim<'a>(
+    wanted: &mut Lines<'a>,
+    actual: &mut Lines<'a>,
+    common_prefix_len: usize,
+) -> (usize, bool) {
+    let skipped = common_prefix_len.saturating_sub(CONTEXT_LINES);
+    let mut has_dropped_tail = false;
     for side in [wanted, actual] {
         side.drain(..skipped);
-        cut |= side.len() > MAX_COMPARED_LINES;
+        has_dropped_tail |= side.len() > MAX_COMPARED_LINES;
         side.truncate(MAX_COMPARED_LINES);
     }
-    (skipped, cut)
+    (skipped, has_dropped_tail)
 }
 
 /// Prefixes each line with `sign`, truncates it, and escapes control characters, which could
 /// corrupt the terminal. If a line first differs from its counterpart in `others` beyond the
 /// visible width, it is shown from just before that point.
 fn prefixed_lines(sign: char, lines: &[Cow<'_, str>], others: &[Cow<'_, str>]) -> Vec<String> {
-    let mut signed = Vec::new();
+    let mut prefixed = Vec::new();
     for (index, line) in lines.iter().enumerate() {
         let other = others.get(index).map_or("", AsRef::as_ref);
         let pairs = line.chars().zip(other.chars());
-        let alike = pairs.take_while(|(one, other)| one == other).count();
+        let common_prefix_len = pairs.take_while(|(one, other)| one == other).count();
         let mut shown = line.to_string();
-        if alike + CONTEXT_CHARS > SHOWN_CHARS {
-            let rest = String::from_iter(line.chars().skip(alike - CONTEXT_CHARS));
+        if common_prefix_len + CONTEXT_CHARS > SHOWN_CHARS {
+            let rest = String::from_iter(line.chars().skip(common_prefix_len - CONTEXT_CHARS));
             shown = format!("...{rest}");
         }
-        signed.push(format!("{sign}{}", untrusted_lines(shown, SHOWN_CHARS)));
+        prefixed.push(format!("{sign}{}", untrusted_lines(shown, SHOWN_CHARS)));
     }
-    signed
+    prefixed
 }
 
 #[cfg(test)]

@@ -21,8 +21,9 @@ pub(super) const COMPLETE: &str = "Test262:AsyncTestComplete";
 /// What the harness prints when a test fails.
 pub(super) const FAILED: &str = "FAILED!";
 
-/// Returns the failure reason, or `None` if the output shows exactly the expected exception (or a
-/// normal exit, if none is expected). With `must_complete`, the test must also report completion.
+/// Returns the failure reason, or `None` if the output shows the expected exception (if any), the
+/// exit code is 0, and the harness reports no failure. With `must_complete`, the test must also
+/// report completion.
 pub(super) fn failure(
     exit: Exit,
     stdout: &Printed<'_>,
@@ -31,7 +32,7 @@ pub(super) fn failure(
 ) -> CheckResult {
     if let Some(expected) = expected {
         let found = stdout.first(&REPORT)?;
-        if let Some(file) = found.as_ref().and_then(broken_harness) {
+        if let Some(file) = found.as_ref().and_then(broken_harness_file) {
             return Ok(Some(format!(
                 "the harness did not load: the error is in {file}"
             )));
@@ -66,7 +67,7 @@ pub(super) fn failure(
 /// A working harness also throws when the test calls it. Such an error either has the test in its
 /// stack trace, or has no trace, like `Test262Error`. Without a trace, only a `SyntaxError` can be
 /// attributed to the harness, because it comes from the parser.
-fn broken_harness<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
+fn broken_harness_file<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
     let report = captures.get_match();
     let kind = captures.get(1)?;
     let file = harness_file(report.as_str().lines().last()?)?;

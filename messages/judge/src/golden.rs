@@ -37,11 +37,11 @@ pub(super) struct Golden<'a> {
 }
 
 impl<'a> Golden<'a> {
-    /// Returns the expected contents of `stream`, or `None` if it is not compared. `file` is the
-    /// contents of the expected file.
-    pub(super) fn new(checks: &'a Checks, file: &'a [u8], stream: Stream) -> Option<Self> {
+    /// Returns the expected contents of `stream`, or `None` if it is not compared. `expected` is
+    /// the contents of the expected file.
+    pub(super) fn new(checks: &'a Checks, expected: &'a [u8], stream: Stream) -> Option<Self> {
         let (text, by) = match checks.compare {
-            Some(compare) if compare.stream == stream => (file, compare.by),
+            Some(compare) if compare.stream == stream => (expected, compare.by),
             _ => (checks.inline.of(stream)?.as_bytes(), checks.inline.by),
         };
         Some(Self { text, by, stream })
@@ -64,7 +64,7 @@ impl<'a> Golden<'a> {
         if let Some(watched) = printed.watched()
             && !checks.compares_whole_text()
         {
-            return watched.lines.clone();
+            return watched.lines_result.clone();
         }
         let actual = match replace(&checks.replacements, printed.bytes()?) {
             Ok(actual) => actual,
@@ -105,17 +105,17 @@ fn replace_all(
     limit: usize,
 ) -> Result<Vec<u8>, ReplaceError> {
     let mut replaced = Vec::new();
-    let mut copied = 0;
+    let mut copied_to = 0;
     for found in regex.captures_iter(text) {
         let whole = found.get_match();
-        replaced.extend_from_slice(&text[copied..whole.start()]);
+        replaced.extend_from_slice(&text[copied_to..whole.start()]);
         found.expand(with.as_bytes(), &mut replaced);
-        copied = whole.end();
+        copied_to = whole.end();
         if replaced.len() > limit {
             return Err(ReplaceError::Growth);
         }
     }
-    replaced.extend_from_slice(&text[copied..]);
+    replaced.extend_from_slice(&text[copied_to..]);
     Ok(replaced)
 }
 
@@ -167,7 +167,8 @@ impl LineJudge for ExpectedLines<'_> {
     }
 }
 
-/// Splits `text` into the lines that are compared.
+/// Splits `text` into the lines that are compared. With `by_line`, trailing whitespace and trailing
+/// empty lines are dropped; otherwise every byte counts.
 pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Vec<&[u8]> {
     if !by_line {
         return text.split(|byte| *byte == b'\n').collect();

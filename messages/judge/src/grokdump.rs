@@ -28,8 +28,8 @@ impl LineJudge for DumpLines<'_> {
 pub(super) const SHIPPING: &str = "generated from a shipping build";
 pub(super) const NON_SHIPPING: &str = "generated from a non-shipping build";
 
-/// Returns the first difference, or `None` if the outputs are equal or this is not a shipping
-/// build. The exit code is ignored.
+/// Returns the first difference, or `None` if the outputs are equal or the output says that it is
+/// from a non-shipping build. The exit code is ignored.
 pub(super) fn failure(stdout: &Printed<'_>, difference: Option<String>) -> CheckResult {
     if difference.is_none() || stdout.contains(NON_SHIPPING)? {
         return Ok(None);

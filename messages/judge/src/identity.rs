@@ -114,7 +114,7 @@ fn symptoms(
     ] {
         if is_compared(case, stream) {
             // The difference may be on any line, so a truncated stream cannot identify the failure.
-            reader.symptoms.is_partial |= captured.cut() > 0 && !reader.symptoms.is_crash;
+            reader.symptoms.is_partial |= captured.cut_bytes() > 0 && !reader.symptoms.is_crash;
             if let Some(difference) = difference {
                 reader.read_difference(difference, captured);
                 continue;
@@ -144,7 +144,10 @@ fn subtest_symptoms(subtests: &Subtests, masks: &Masks) -> Symptoms {
     messages.sort_unstable();
     // The same error after a different number of subtests is a different failure.
     if !subtests.is_complete() {
-        messages.push(format!("after {} subtests", subtests.named().count()));
+        messages.push(format!(
+            "after {} subtests",
+            subtests.without_harness().count()
+        ));
     }
     let reasons = subtests
         .unexpected()
@@ -178,8 +181,8 @@ impl Reader<'_> {
         }
         // A long diff is truncated, so the omitted text is only available from the stream itself.
         if hunk_lines(difference).any(|line| line.ends_with(ELLIPSIS) || line.starts_with("[...")) {
-            let lines = stream.text();
-            let masked = lines.lines().map(|line| self.masks.apply(line));
+            let text = stream.text();
+            let masked = text.lines().map(|line| self.masks.apply(line));
             self.symptoms.hints.extend(masked);
         }
         self.symptoms.is_explained = self.exit.success();
@@ -223,7 +226,7 @@ impl Reader<'_> {
             };
             self.read_locations(&text[first_assertion.map_or(start, |first| first.min(start))..]);
             // More assertions may have failed in the truncated part.
-            if stream.cut() > 0 {
+            if stream.cut_bytes() > 0 {
                 let has_assertions = !error_report::continuing(&stream.bytes).is_empty();
                 self.symptoms.is_partial |= has_assertions;
             }
@@ -312,7 +315,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns the last lines of a stream that does not end with an error.
+    /// Returns the last lines of a stream that does not end with an error. Also records earlier
+    /// failure lines as hints, and whether truncation may have hidden any.
     fn read_last_lines(&mut self, stream: &Captured, text: &[u8]) -> Vec<String> {
         let text = String::from_utf8_lossy(text);
         let lines: Vec<&str> = text.lines().filter(|line| is_significant(line)).collect();
@@ -321,7 +325,7 @@ impl Reader<'_> {
         for line in earlier.iter().filter(|line| FAILURE_LINE.is_match(line)) {
             self.symptoms.hints.push(self.masks.apply(line));
         }
-        if stream.cut() > 0 {
+        if stream.cut_bytes() > 0 {
             let beginning = String::from_utf8_lossy(stream.parts().0);
             self.symptoms.is_partial |=
                 last.len() < LAST_LINES || FAILURE_LINE.is_match(&beginning);
@@ -413,7 +417,7 @@ fn is_compared(case: &TestCase, stream: Stream) -> bool {
 /// Returns the whole stream or, if it was truncated, the complete lines after the cut. The partial
 /// line is dropped because the position of the cut depends on the length of text that is masked.
 fn kept_end(stream: &Captured) -> Vec<u8> {
-    if stream.cut() == 0 {
+    if stream.cut_bytes() == 0 {
         return as_plain_text(&stream.bytes).into_owned();
     }
     let (_, end) = stream.parts();

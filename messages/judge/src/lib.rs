@@ -49,7 +49,7 @@ pub use crash::{is_abort, is_ambiguous_exit, is_unintended_signal};
 pub use difference::difference;
 pub use golden::{ReplaceError, replace};
 pub use identity::{identify, identify_run};
-pub use judging::{Judging, LongStream, judge, remove_reports};
+pub use judging::{Judging, LongStream, judge, strip_judge_markers};
 pub use masks::Masks;
 pub use python_regex::{PythonPattern, PythonPatternError};
 pub use reason::{
@@ -59,4 +59,4 @@ pub use reason::{
 pub use regexes::RegexCache;
 pub use subtests::{DriverError, UnexpectedSubtest, check_driver, unexpected_subtests};
 pub use template::TemplateError;
-pub use test262::{HostPatternError, check_uncaught, shows_cause};
+pub use test262::{HostPatternError, check_error_patterns, shows_cause};

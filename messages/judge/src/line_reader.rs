@@ -37,7 +37,7 @@ impl<'a> LineReader<'a> {
     /// Processes the next chunk of output.
     pub(super) fn read(&mut self, piece: &[u8]) {
         self.lines.split(piece, Keep::Start, |line, whole| {
-            self.judge.line(line, whole)
+            self.judge.line(line, whole);
         });
     }
 

@@ -14,14 +14,14 @@ use regex::{Captures, Regex};
 use crate::text::constant_regex;
 
 /// File extensions of engine source code.
-const NATIVE_SOURCE: &str = "c|cc|cpp|cxx|h|hh|hpp|inc|mm|rs|go|zig|tq|java|cs";
+const NATIVE_EXTENSIONS: &str = "c|cc|cpp|cxx|h|hh|hpp|inc|mm|rs|go|zig|tq|java|cs";
 /// Matches the remaining characters of a path, up to whitespace or punctuation.
 const PATH_REST: &str = r#"[^\s'"`:,;()<>\[\]]*"#;
 
 /// Matches a location in native code. `name` captures the file name without its directory, and
 /// `line` the line number.
 static NATIVE_LOCATION: LazyLock<Regex> = LazyLock::new(|| {
-    let name = format!(r"[0-9A-Za-z_+.-]+\.(?:{NATIVE_SOURCE})");
+    let name = format!(r"[0-9A-Za-z_+.-]+\.(?:{NATIVE_EXTENSIONS})");
     let line = r"(?::|, line )(?<line>[0-9]+)(?::[0-9]+)?";
     constant_regex(&format!(
         r"(?:(?:[A-Z]:)?{PATH_REST}[/\\])?(?<name>{name}){line}"
@@ -72,32 +72,32 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         .into()
 });
 
-/// Matches a duration or a long hexadecimal number. The `value` group matches if the context
-/// suggests that an assertion printed it.
+/// Matches a duration or a long hexadecimal number. The `value` group captures the text before it,
+/// if that text suggests that an assertion printed it.
 static DURATION_OR_ADDRESS: LazyLock<Regex> = LazyLock::new(|| {
-    let value = r#"["'`<«]|\b(?:expected|wanted|found|got|gave|received|returned|actual|was|is|be|vs\.?):? |[=!]= |^\s*[+-]\s*"#;
+    let context = r#"["'`<«]|\b(?:expected|wanted|found|got|gave|received|returned|actual|was|is|be|vs\.?):? |[=!]= |^\s*[+-]\s*"#;
     let unit = "[nuµm]?s|secs?|(?:milli|micro|nano)?seconds?";
     let duration = format!(r"(?:[0-9]+m)?[0-9]+(?:\.[0-9]+)? ?(?:{unit})");
     let address = "0x0*[1-9a-fA-F][0-9a-fA-F]{8,14}";
     constant_regex(&format!(
-        r"(?<value>(?i:{value}))?\b(?:{duration}|{address})\b"
+        r"(?<value>(?i:{context}))?\b(?:{duration}|{address})\b"
     ))
 });
 
 /// Matches a long hexadecimal number or a temporary path that an assertion compared, and captures
 /// it as `value`.
 static ASSERTED_VALUE: LazyLock<Regex> = LazyLock::new(|| {
-    let sign =
+    let context =
         r"\b(?i:expected|wanted|found|got|gave|received|returned|actual|was):? +|^\s*[+-]\s*";
     let value = format!(r"0x[0-9a-fA-F]{{9,}}|(?:/var)?/tmp/{PATH_REST}");
-    constant_regex(&format!(r#"(?m)(?:{sign})["'`<«]?(?<value>{value})"#))
+    constant_regex(&format!(r#"(?m)(?:{context})["'`<«]?(?<value>{value})"#))
 });
 
 /// The masks for the failures of one run.
 #[derive(Clone, Debug)]
 pub struct Masks {
-    /// Patterns for this run's paths and their replacements, applied in order.
-    paths: Vec<(Regex, &'static str)>,
+    /// Patterns for this run's paths and engine names, with their replacements, applied in order.
+    run_rules: Vec<(Regex, &'static str)>,
 }
 
 impl Masks {
@@ -138,14 +138,14 @@ impl Masks {
         let prefix = format!(r"^[ #]*(?:{names})(?:\[[0-9]+\])?:(?: line [0-9]+:|[0-9]+:?)?");
         patterns.push((prefix, "<engine>:"));
 
-        let mut paths = Vec::new();
+        let mut run_rules = Vec::new();
         for (pattern, replacement) in patterns {
             match Regex::new(&pattern) {
-                Ok(pattern) => paths.push((pattern, replacement)),
+                Ok(pattern) => run_rules.push((pattern, replacement)),
                 Err(error) => log::debug!("cannot mask a path: {error}"),
             }
         }
-        Self { paths }
+        Self { run_rules }
     }
 
     /// Masks one line.
@@ -155,18 +155,18 @@ impl Masks {
         let mut line = NATIVE_LOCATION
             .replace_all(line.trim_end(), "$name:N")
             .into_owned();
-        for (pattern, replacement) in self.paths.iter().chain(RULES.iter()) {
+        for (pattern, replacement) in self.run_rules.iter().chain(RULES.iter()) {
             if let Cow::Owned(masked) = pattern.replace_all(&line, *replacement) {
                 line = masked;
             }
         }
         DURATION_OR_ADDRESS
-            .replace_all(&line, unless_value)
+            .replace_all(&line, mask_unless_asserted)
             .into_owned()
     }
 }
 
-fn unless_value(found: &Captures<'_>) -> String {
+fn mask_unless_asserted(found: &Captures<'_>) -> String {
     if found.name("value").is_some() {
         found[0].to_owned()
     } else {

@@ -10,7 +10,7 @@ use regex::Regex;
 use crate::judging::exit_failure;
 use crate::line_reader::{Comparison, OUTPUT_LABEL};
 use crate::printed::{CheckResult, Printed, TooLong};
-use crate::template::{TemplateError, interpolate, wildcards};
+use crate::template::{TemplateError, interpolate, wildcard_regex};
 use crate::text::{constant_regex, quoted, rstrip, split_lines, strip};
 
 /// Matches the line that `common.skip` prints, but not `node:test` lines such as `# skipped 0`.
@@ -83,7 +83,7 @@ fn deopt(judge: &NodeJudge, stdout: &Printed<'_>) -> CheckResult {
 
 /// Returns the text to compare with the template, or `None` if the output was truncated.
 pub fn compared_text(template: &NodeTemplate, output: &Output) -> Option<Vec<u8>> {
-    if output.stdout.cut() > 0 || output.stderr.cut() > 0 {
+    if output.stdout.cut_bytes() > 0 || output.stderr.cut_bytes() > 0 {
         return None;
     }
     let mut text = [&output.stdout.bytes[..], &output.stderr.bytes].concat();
@@ -120,7 +120,7 @@ pub fn template_line(line: &str, root: &str) -> String {
 /// # Errors
 /// Fails if the line contains an unescaped `%`.
 pub fn line_pattern(template: &NodeTemplate, line: &str) -> Result<Regex, TemplateError> {
-    wildcards(&interpolate(line, &template.basename)?, &[])
+    wildcard_regex(&interpolate(line, &template.basename)?, &[])
 }
 
 /// The lines of a template that an output must match.

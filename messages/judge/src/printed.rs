@@ -28,7 +28,7 @@ pub(super) struct Printed<'t> {
 /// The results that a [`Watcher`] collected.
 pub(super) struct Watched {
     /// The result of judging the stream's lines.
-    pub(super) lines: CheckResult,
+    pub(super) lines_result: CheckResult,
     pub(super) searches: Searches,
     /// Whether the stream contains the word that the judge looks for.
     pub(super) has_word: bool,
@@ -47,7 +47,7 @@ impl<'t> Printed<'t> {
 
     /// Returns the stream's bytes, or an error if it was truncated.
     pub(super) fn bytes(&self) -> Result<&'t [u8], TooLong> {
-        match self.captured.cut() {
+        match self.captured.cut_bytes() {
             0 => Ok(&self.captured.bytes),
             _ => Err(TooLong("only a part of it was kept".into())),
         }
@@ -178,7 +178,7 @@ impl<'a> Watcher<'a> {
         self.read_text(&rest);
         self.searches.finish();
         Watched {
-            lines: self.lines.map_or(Ok(None), LineReader::finish),
+            lines_result: self.lines.map_or(Ok(None), LineReader::finish),
             searches: self.searches,
             has_word: self.word.is_some_and(WordSearch::finish),
             blank: self.blank,

@@ -55,7 +55,7 @@ impl PythonPattern {
 
     /// Python's `re.match`: whether the pattern matches at the start of `text`. `None` if that
     /// takes too long to decide.
-    pub fn matches(&self, text: &str) -> Option<bool> {
+    pub fn matches_at_start(&self, text: &str) -> Option<bool> {
         let found = self.search(RegexInput::new(text).anchored(true)).ok()?;
         Some(found.is_some())
     }
@@ -249,8 +249,8 @@ mod tests {
     #[test]
     fn a_name_is_matched_from_its_start() {
         let pattern = PythonPattern::new("b").unwrap();
-        assert_eq!(pattern.matches("ba"), Some(true));
-        assert_eq!(pattern.matches("ab"), Some(false));
+        assert_eq!(pattern.matches_at_start("ba"), Some(true));
+        assert_eq!(pattern.matches_at_start("ab"), Some(false));
     }
 
     #[test]

@@ -250,12 +250,13 @@ impl FailedAttempt<'_> {
             });
         }
         // The diff's line numbers only count the lines that the judge compares.
-        let skips_comments = matches!(
+        let skips_comments_and_blanks = matches!(
             self.case.judge,
             Judge::Template { .. } | Judge::Lines(LineRules { comments: true, .. })
         );
-        let is_compared =
-            |text: &str| !(skips_comments && (text.trim().is_empty() || text.starts_with('#')));
+        let is_compared = |text: &str| {
+            !(skips_comments_and_blanks && (text.trim().is_empty() || text.starts_with('#')))
+        };
         let expected = String::from_utf8_lossy(self.expected);
         let (line, _) = (1..)
             .zip(expected.lines())
@@ -356,10 +357,10 @@ fn top_frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
 /// Whether the process printed a symbolised native stack trace, in which case no debugger is
 /// needed.
 pub fn has_native_stack(output: &Output) -> bool {
-    static SANITIZER: LazyLock<regex::Regex> = LazyLock::new(|| constant_regex(r"(?m)^ +#0 "));
-    [&output.stderr, &output.stdout]
-        .into_iter()
-        .any(|stream| top_frames(&stream.bytes).is_some() || SANITIZER.is_match(&stream.text()))
+    static TOP_FRAME_LINE: LazyLock<regex::Regex> = LazyLock::new(|| constant_regex(r"(?m)^ +#0 "));
+    [&output.stderr, &output.stdout].into_iter().any(|stream| {
+        top_frames(&stream.bytes).is_some() || TOP_FRAME_LINE.is_match(&stream.text())
+    })
 }
 
 #[cfg(test)]

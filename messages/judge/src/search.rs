@@ -88,12 +88,12 @@ impl Searches {
 
     /// Whether the pattern matches anywhere.
     pub(super) fn matches(&self, pattern: &str) -> Result<bool, TooLong> {
-        Ok(self.decided(pattern)?.end.is_some())
+        Ok(self.searchable(pattern)?.end.is_some())
     }
 
     /// The first match of the pattern.
     pub(super) fn first(&self, regex: &Regex) -> Result<Option<First<'_>>, TooLong> {
-        let search = self.decided(&pattern_of(regex))?;
+        let search = self.searchable(&pattern_of(regex))?;
         if search.end.is_none() {
             return Ok(None);
         }
@@ -111,15 +111,16 @@ impl Searches {
         found.map(Some).ok_or_else(too_long)
     }
 
-    fn decided(&self, pattern: &str) -> Result<&Search, TooLong> {
+    /// Returns the search for `pattern`, or an error if it could not be run on this input.
+    fn searchable(&self, pattern: &str) -> Result<&Search, TooLong> {
         let search = self
             .searches
             .iter()
             .find(|search| search.pattern == pattern);
-        let unreadable = || TooLong(format!("{pattern:?} needs the full output"));
+        let unsearchable = || TooLong(format!("{pattern:?} needs the full output"));
         search
-            .filter(|search| search.status != Status::Unreadable)
-            .ok_or_else(unreadable)
+            .filter(|search| search.status != Status::Unsearchable)
+            .ok_or_else(unsearchable)
     }
 }
 
@@ -146,7 +147,7 @@ enum Status {
     Open,
     Decided,
     /// Neither the automaton nor the fallback can search this input.
-    Unreadable,
+    Unsearchable,
 }
 
 impl Search {
@@ -202,7 +203,7 @@ impl Search {
         }
         // The automaton quits when a pattern with `\b` meets a non-ASCII character. Nothing is
         // decided yet, so switch to the window search and rescan the buffered text.
-        if self.status == Status::Unreadable
+        if self.status == Status::Unsearchable
             && let Some(window) =
                 WindowSearch::new(&self.pattern, self.multi_line, recent, recent_at == 0)
         {
@@ -227,7 +228,7 @@ impl Search {
         {
             let found = window.search(true).ok();
             if window.may_have_missed {
-                self.status = Status::Unreadable;
+                self.status = Status::Unsearchable;
             }
             self.record_window_match(found, end);
         } else if self.status == Status::Open {
@@ -245,7 +246,7 @@ impl Search {
                 self.end = Some(at);
             }
             Some(state) if state.is_dead() => self.status = Status::Decided,
-            _ => self.status = Status::Unreadable,
+            _ => self.status = Status::Unsearchable,
         }
     }
 
@@ -322,11 +323,12 @@ impl WindowSearch {
             stretch: 0,
             may_have_missed: false,
         };
-        search.measure(text);
+        search.track_stretch(text);
         Some(search)
     }
 
-    fn measure(&mut self, piece: &str) {
+    /// Updates `stretch` and `may_have_missed` for the next chunk.
+    fn track_stretch(&mut self, piece: &str) {
         let Some(alphabet) = &self.alphabet else {
             return;
         };
@@ -345,7 +347,7 @@ impl WindowSearch {
     /// Processes the next chunk. Once the first match is final, returns an excerpt and the offset
     /// of the match's end within it.
     fn read(&mut self, piece: &str) -> Option<(String, usize)> {
-        self.measure(piece);
+        self.track_stretch(piece);
         self.text.push_str(piece);
         if self.text.len() < self.searched + BYTES_BEFORE_MATCH {
             return None;

@@ -20,10 +20,9 @@ pub enum TemplateError {
     Pattern(#[from] regex::Error),
 }
 
-/// Returns a failure reason if the exit status is wrong. `fails` indicates whether the test must
-/// fail.
-pub(super) fn wrong_exit(exit: Exit, fails: bool) -> Option<String> {
-    match (exit_failure(exit), fails) {
+/// Returns a failure reason if the exit status is wrong.
+pub(super) fn wrong_exit(exit: Exit, must_fail: bool) -> Option<String> {
+    match (exit_failure(exit), must_fail) {
         (Some(why), false) => Some(why),
         (None, true) => Some("exited with code 0, but must fail".into()),
         _ => None,
@@ -40,7 +39,7 @@ pub(super) struct TemplateLines<'a> {
     basename: &'a str,
     rules: &'a TemplateRules,
     /// The number of the first line that was too long to buffer, and so cannot be matched.
-    too_long: Option<usize>,
+    overlong_line_number: Option<usize>,
 }
 
 impl<'a> TemplateLines<'a> {
@@ -50,32 +49,35 @@ impl<'a> TemplateLines<'a> {
             comparison,
             basename,
             rules,
-            too_long: None,
+            overlong_line_number: None,
         }
     }
 }
 
 impl LineJudge for TemplateLines<'_> {
     fn line(&mut self, line: &[u8], whole: bool) {
-        if is_ignored(line, self.rules) || self.too_long.is_some() || self.comparison.differs() {
+        if is_ignored(line, self.rules)
+            || self.overlong_line_number.is_some()
+            || self.comparison.differs()
+        {
             return;
         }
         let text = String::from_utf8_lossy(line);
-        self.comparison.line(line, |template| {
+        self.comparison.line(line, |template_line| {
             Ok(pattern(
-                &String::from_utf8_lossy(template),
+                &String::from_utf8_lossy(template_line),
                 self.basename,
                 self.rules,
             )?
             .is_match(&text))
         });
         if !whole {
-            self.too_long = Some(self.comparison.number());
+            self.overlong_line_number = Some(self.comparison.number());
         }
     }
 
     fn finish(self: Box<Self>) -> CheckResult {
-        match self.too_long {
+        match self.overlong_line_number {
             Some(number) => Err(TooLong(format!(
                 "its line {number} is too long for a template"
             ))),
@@ -109,12 +111,12 @@ pub(super) fn pattern(
     if rules.addresses {
         placeholders.push(("{ADDRESS}", "(0x)?[0-9A-Fa-f]+"));
     }
-    wildcards(&text, &placeholders)
+    wildcard_regex(&text, &placeholders)
 }
 
 /// Builds an anchored regular expression for `text`, in which `*` matches anything. `more` maps
 /// additional placeholders to their patterns.
-pub(super) fn wildcards(text: &str, more: &[(&str, &str)]) -> Result<Regex, TemplateError> {
+pub(super) fn wildcard_regex(text: &str, more: &[(&str, &str)]) -> Result<Regex, TemplateError> {
     // As in V8 and Node, wildcards are recognised in the escaped text.
     let source = regex::escape(text).replace(r"\*", ".*");
     let source = more.iter().fold(source, |source, (word, with)| {

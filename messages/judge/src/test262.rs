@@ -90,7 +90,7 @@ struct ReportedError {
 ///
 /// # Errors
 /// Fails if a pattern is invalid, or if there is no `type` group.
-pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), HostPatternError> {
+pub fn check_error_patterns(uncaught: &Uncaught) -> Result<(), HostPatternError> {
     let regexes = RegexCache::default();
     if let Some(phases) = &uncaught.phases {
         phase_from_patterns(phases, "", &regexes)?;
@@ -566,7 +566,7 @@ mod tests {
         let shown = |text: &str| {
             let mut stdout = Captured::whole(text);
             remove_mark(&mut stdout, HARNESS_LOADED);
-            assert_eq!(stdout.cut(), 0);
+            assert_eq!(stdout.cut_bytes(), 0);
             stdout.text().into_owned()
         };
         assert_eq!(shown("a\nTest262:HarnessLoaded\nb\n"), "a\nb\n");

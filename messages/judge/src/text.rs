@@ -78,9 +78,9 @@ pub(super) fn output_regex(pattern: &str) -> regex::RegexBuilder {
 /// pattern is returned unchanged.
 pub(super) fn with_any_line_end(pattern: &str) -> String {
     /// The offsets of the anchors `$`.
-    struct LineEnds(Vec<usize>);
+    struct DollarOffsets(Vec<usize>);
 
-    impl ast::Visitor for LineEnds {
+    impl ast::Visitor for DollarOffsets {
         type Output = Vec<usize>;
         type Err = Infallible;
 
@@ -100,7 +100,7 @@ pub(super) fn with_any_line_end(pattern: &str) -> String {
 
     let mut changed = pattern.to_owned();
     if let Ok(tree) = ast::parse::Parser::new().parse(pattern) {
-        let Ok(offsets) = ast::visit(&tree, LineEnds(Vec::new()));
+        let Ok(offsets) = ast::visit(&tree, DollarOffsets(Vec::new()));
         for at in offsets.into_iter().rev() {
             changed.replace_range(at..=at, ANY_LINE_END);
         }

@@ -22,7 +22,7 @@ pub struct Rule {
     /// Can only be set in files and environment variables, not on the command line.
     pub key_only: bool,
     /// Can only be set on the command line.
-    pub typed_only: bool,
+    pub command_line_only: bool,
     /// The value is a path, given relative to the current directory. It is stored as an absolute
     /// path, and printed in its shortest form.
     pub path: bool,
@@ -50,7 +50,7 @@ impl Rule {
         append: false,
         table: false,
         key_only: false,
-        typed_only: false,
+        command_line_only: false,
         path: false,
         name_or_path: false,
         below_root: false,
@@ -107,7 +107,7 @@ pub fn all(items: &[Item]) -> Vec<Declared> {
 /// Like [`all`], but returns only the options that files and environment variables can set.
 pub fn in_files(items: &[Item]) -> Vec<Declared> {
     let mut options = all(items);
-    options.retain(|option| !option.rule.typed_only);
+    options.retain(|option| !option.rule.command_line_only);
     options
 }
 

@@ -614,8 +614,8 @@ pub enum Supplied {
 /// references.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TestContent {
-    /// A digest of everything except the files and the run's seed. A test that depends on the seed
-    /// is considered flaky.
+    /// A digest of the arguments, environment, judge and expectation. It excludes the program, the
+    /// files' contents and the run's seed: a test that depends on the seed is considered flaky.
     pub digest: Digest,
     /// The files, relative to the root, in a fixed order. Other files that the test reads are not
     /// known.

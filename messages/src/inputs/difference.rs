@@ -69,9 +69,9 @@ pub fn max_difference_size(blob_size: u64) -> u64 {
 /// # Errors
 /// Fails if there is not enough memory.
 pub fn difference(base: &[u8], blob: &[u8]) -> io::Result<Vec<u8>> {
-    let window = base.len().max(blob.len()).next_power_of_two().ilog2();
+    let window_log = base.len().max(blob.len()).next_power_of_two().ilog2();
     let mut encoder = Encoder::with_ref_prefix(Vec::new(), Effort::Medium as i32, base)?;
-    encoder.window_log(window.clamp(MIN_WINDOW_LOG, MAX_WINDOW_LOG))?;
+    encoder.window_log(window_log.clamp(MIN_WINDOW_LOG, MAX_WINDOW_LOG))?;
     encoder.long_distance_matching(true)?;
     encoder.set_pledged_src_size(Some(blob.len() as u64))?;
     encoder.write_all(blob)?;

@@ -256,7 +256,7 @@ impl DirectoryEntry {
     }
 
     fn encoded_size(&self) -> usize {
-        let node = match &self.node {
+        let node_size = match &self.node {
             EntryKind::File { mode, .. } if file_kind(*mode) == FILE_WITH_MODE => {
                 8 + Digest::SIZE + 2
             }
@@ -264,7 +264,7 @@ impl DirectoryEntry {
             EntryKind::Directory { .. } => Digest::SIZE,
             EntryKind::Symlink { target } => 2 + target.as_bytes().len(),
         };
-        2 + self.name.as_bytes().len() + node
+        2 + self.name.as_bytes().len() + node_size
     }
 }
 

@@ -26,7 +26,7 @@ pub struct TreeLimits {
 
 impl Default for TreeLimits {
     /// A million entries (all of V8's tests with test262 are about 80,000), a depth of 64, 64 GiB
-    /// of files, 3 KiB per path and 64 MiB for all paths.
+    /// of files, 3 KiB per path and 64 MiB for all directory paths.
     fn default() -> Self {
         Self {
             entries: 1_000_000,
@@ -192,8 +192,8 @@ pub fn take_inventory<E: From<InventoryError>>(
     Ok(found)
 }
 
-fn check_limit(what: &'static str, size: u64, limit: u64) -> Result<(), InventoryError> {
-    if size > limit {
+fn check_limit(what: &'static str, amount: u64, limit: u64) -> Result<(), InventoryError> {
+    if amount > limit {
         Err(InventoryError::TooMuch { what, limit })
     } else {
         Ok(())

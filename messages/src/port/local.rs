@@ -11,9 +11,9 @@ use super::status::Load;
 use crate::pairing::PairingCode;
 use crate::{Fingerprint, TestCase};
 
-/// The maximum number of peers on one page.
-pub const PEERS_PER_PAGE: usize = 64;
-/// The maximum length of a reason, in bytes.
+/// The maximum number of peers, consequences or pairing events in one [`Answer`].
+pub const MAX_ANSWER_ITEMS: usize = 64;
+/// The maximum length of a reason, in characters.
 pub const MAX_TEXT_LENGTH: usize = 1024;
 
 /// A message on the Local port.
@@ -215,7 +215,7 @@ pub enum Answer {
     Activities(Box<Activities>),
     /// To [`Question::Peers`].
     Peers {
-        /// At most [`PEERS_PER_PAGE`].
+        /// At most [`MAX_ANSWER_ITEMS`].
         page: Vec<PeerView>,
         /// Whether more pages follow.
         more: bool,
@@ -227,7 +227,7 @@ pub enum Answer {
         changed: bool,
         /// The key that was approved or revoked.
         key: Fingerprint,
-        /// The consequences for other keys; at most [`PEERS_PER_PAGE`].
+        /// The consequences for other keys; at most [`MAX_ANSWER_ITEMS`].
         follows: Vec<Consequence>,
     },
     /// To [`Question::ClaimSlots`].
@@ -239,7 +239,7 @@ pub enum Answer {
     },
     /// To [`Question::ClaimPermits`]: the tests that may run. Poll again for the others.
     Permits(Vec<u64>),
-    /// To [`Question::PairingEvents`]: the next events, at most [`PEERS_PER_PAGE`].
+    /// To [`Question::PairingEvents`]: the next events, at most [`MAX_ANSWER_ITEMS`].
     Pairing(Vec<PairingEvent>),
     /// To [`Question::DrainAndShutdown`], if there are jobs to wait for.
     Draining {

@@ -116,7 +116,7 @@ impl StatusMessage {
             Self::Serials(serials) => serials.len() <= MAX_ISSUERS,
             Self::Want(issuers) => issuers.len() <= MAX_ISSUERS,
             Self::Hint(HintMessage::Hints(hints)) => hints.len() <= MAX_HINTS,
-            Self::Hint(HintMessage::Want(issuers)) => issuers.len() <= MAX_HINTS,
+            Self::Hint(HintMessage::Want(serials)) => serials.len() <= MAX_HINTS,
             Self::Hint(HintMessage::SeenAt(_)) => true,
             // Statements are not checked here, because their length is checked when they are
             // parsed.

@@ -32,7 +32,7 @@ fn messages() -> Vec<WorkMessage> {
         unset_env: vec!["B".into()],
         timeout: Duration::from_millis(60_500),
         term_grace: Some(Duration::from_secs(2)),
-        judge: crate::Judge::ExitCodes(vec![0, 255]),
+        judge: crate::Judge::ZeroOrExitCodes(vec![0, 255]),
         expected_file: None,
         expectation: Expectation::pass(),
         slow: true,

@@ -140,7 +140,7 @@ pub fn is_pipe(file: fs::FileType) -> bool {
 }
 
 /// Whether this is a terminal, or a device such as `/dev/null`.
-pub fn is_device(file: fs::FileType) -> bool {
+pub fn is_char_device(file: fs::FileType) -> bool {
     file.is_char_device()
 }
 
@@ -196,12 +196,16 @@ pub(crate) fn is_own(file: &Metadata) -> bool {
 ///
 /// # Errors
 /// An I/O error.
-pub fn symlink(target: &Path, link: &Path) -> io::Result<()> {
+pub fn symlink_or_copy(target: &Path, link: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(target, link)
 }
 
 /// Creates a symbolic link to a file, below a directory.
-pub(crate) fn link_below(dir: &cap_std::fs::Dir, target: &Path, link: &Path) -> io::Result<()> {
+pub(crate) fn symlink_or_copy_below(
+    dir: &cap_std::fs::Dir,
+    target: &Path,
+    link: &Path,
+) -> io::Result<()> {
     dir.symlink_contents(target, link)
 }
 
@@ -283,8 +287,8 @@ pub fn is_being_written(file: &File) -> bool {
     matches!(locked, Err(TryLockError::WouldBlock))
 }
 
-/// Whether the file system of a file lacks the locks that SQLite uses. Closing the file afterwards
-/// releases all such locks that this process has on it.
+/// Whether the file system of a file lacks the locks that SQLite uses. Tests this by trying to take
+/// an exclusive lock. Closing the file releases all such locks that this process has on it.
 pub fn lacks_record_locks(file: &File) -> bool {
     let locked = rustix::fs::fcntl_lock(file, FlockOperation::NonBlockingLockExclusive);
     locked.is_err_and(|error| means_no_locks(&error.into()))

@@ -121,7 +121,7 @@ pub fn is_pipe(_: fs::FileType) -> bool {
 }
 
 /// Returns false: Windows directories contain no devices.
-pub fn is_device(_: fs::FileType) -> bool {
+pub fn is_char_device(_: fs::FileType) -> bool {
     false
 }
 
@@ -167,12 +167,16 @@ pub(crate) fn is_own(_: &Metadata) -> bool {
 ///
 /// # Errors
 /// An I/O error.
-pub fn symlink(target: &Path, link: &Path) -> io::Result<()> {
+pub fn symlink_or_copy(target: &Path, link: &Path) -> io::Result<()> {
     fs::copy(target, link).map(drop)
 }
 
 /// Copies a file to a path below a directory.
-pub(crate) fn link_below(dir: &cap_std::fs::Dir, target: &Path, link: &Path) -> io::Result<()> {
+pub(crate) fn symlink_or_copy_below(
+    dir: &cap_std::fs::Dir,
+    target: &Path,
+    link: &Path,
+) -> io::Result<()> {
     dir.write(link, fs::read(target)?)
 }
 

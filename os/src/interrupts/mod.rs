@@ -66,16 +66,16 @@ impl InterruptWatch {
         let state = Arc::clone(&watch.0);
         std::thread::Builder::new()
             .name("signals".into())
-            .spawn(move || state.wait(waiting, &end))?;
+            .spawn(move || state.exit_on_signal(waiting, &end))?;
         Ok(watch)
     }
 
-    /// Makes signals terminate the program, including one received since the last run.
+    /// Makes signals terminate the program, including one that is already pending.
     pub fn arm(&self) {
         self.0.change(EndingSignals::All);
     }
 
-    /// Stops SIGINT from terminating the program.
+    /// Makes every termination signal except SIGINT terminate the program.
     pub fn stop_exiting_on_sigint(&self) {
         self.0.change(EndingSignals::Termination);
     }
@@ -93,7 +93,7 @@ impl InterruptWatch {
 }
 
 impl WatchState {
-    fn wait(&self, mut waiting: PipeReader, end: &dyn Fn(StopReason) -> ExitCode) {
+    fn exit_on_signal(&self, mut waiting: PipeReader, end: &dyn Fn(StopReason) -> ExitCode) {
         while waiting.read(&mut [0; 64]).is_ok_and(|count| count > 0) {
             let ending = self.ending();
             if let Some(reason) = self.received(*ending) {

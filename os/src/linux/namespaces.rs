@@ -57,7 +57,7 @@ pub fn enter_user_namespace() -> io::Result<()> {
 /// The process is not root, or the file system does not support this, as overlayfs and NFS do not.
 pub fn mount_owned_by(path: &Path, id: u32) -> io::Result<OwnedFd> {
     let owner = path.metadata()?;
-    let users = namespace_mapping(owner.uid(), owner.gid(), id)?;
+    let user_namespace = namespace_mapping(owner.uid(), owner.gid(), id)?;
     let flags = OpenTreeFlags::OPEN_TREE_CLONE
         | OpenTreeFlags::OPEN_TREE_CLOEXEC
         | OpenTreeFlags::AT_RECURSIVE;
@@ -66,7 +66,7 @@ pub fn mount_owned_by(path: &Path, id: u32) -> io::Result<OwnedFd> {
         attr_set: libc::MOUNT_ATTR_IDMAP,
         attr_clr: 0,
         propagation: 0,
-        userns_fd: users.as_raw_fd().cast_unsigned().into(),
+        userns_fd: user_namespace.as_raw_fd().cast_unsigned().into(),
     };
     // SAFETY: Both pointers are valid for the duration of the call, which only reads them, and the
     // size is the structure's.

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use rustix::process::Pid;
 
-/// Returns the children of the thread whose `/proc` directory is `thread`, oldest first.
-pub fn children(thread: &Path) -> Vec<Pid> {
-    pids(&fs::read(thread.join("children")).unwrap_or_default()).collect()
+/// Returns the children of the thread whose `/proc` directory is `thread_dir`, oldest first.
+pub fn children(thread_dir: &Path) -> Vec<Pid> {
+    pids(&fs::read(thread_dir.join("children")).unwrap_or_default()).collect()
 }
 
 /// Returns this thread's children. For a subreaper's main thread, they include adopted orphans.

@@ -85,10 +85,10 @@ impl Trash {
     }
 
     /// Unlinks a file, or moves a directory into the trash, to be deleted later.
-    pub fn take(&mut self, from: BorrowedFd<'_>, name: &[u8]) -> Result<(), Errno> {
+    pub fn discard(&mut self, from: BorrowedFd<'_>, name: &[u8]) -> Result<(), Errno> {
         match fs::unlinkat(from, name, AtFlags::empty()) {
             // The errors that Linux and POSIX, respectively, return for a directory.
-            Err(Errno::ISDIR | Errno::PERM) => self.take_directory(from, name),
+            Err(Errno::ISDIR | Errno::PERM) => self.discard_directory(from, name),
             Err(Errno::NOENT) => Ok(()),
             removed => removed,
         }
@@ -121,12 +121,12 @@ impl Trash {
         let inner = force_open_directory(&self.directory, name)?;
         set_directory_mode(&inner)?;
         for name in names(&inner)? {
-            self.take(inner.as_fd(), &name)?;
+            self.discard(inner.as_fd(), &name)?;
         }
         fs::unlinkat(&self.directory, name, AtFlags::REMOVEDIR)
     }
 
-    fn take_directory(&mut self, from: BorrowedFd<'_>, name: &[u8]) -> Result<(), Errno> {
+    fn discard_directory(&mut self, from: BorrowedFd<'_>, name: &[u8]) -> Result<(), Errno> {
         // Renaming a directory needs write permission on it.
         set_directory_mode(force_open_directory(from, name)?)?;
         loop {

@@ -22,7 +22,7 @@ pub fn max_file_size() -> u64 {
 
 /// Tries to raise the soft limit on open files to `needed`. Returns the resulting limit, capped at
 /// `needed`.
-pub fn allow_open_files(needed: u64) -> u64 {
+pub fn raise_open_file_limit(needed: u64) -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let Some(current) = limit.current.filter(|current| *current < needed) else {
         return needed;

@@ -22,6 +22,6 @@ pub fn max_file_size() -> u64 {
 }
 
 /// Returns `needed`: a process may have millions of open files.
-pub fn allow_open_files(needed: u64) -> u64 {
+pub fn raise_open_file_limit(needed: u64) -> u64 {
     needed
 }

@@ -28,8 +28,8 @@ pub struct Launch<'a> {
     pub unset: &'a [String],
     /// The value of the marker variable.
     pub marker: &'a str,
-    /// Tracks the processes that the command leaves behind. They are recognised by the lease id in
-    /// `marker`, the value of an environment variable that they inherit. Without a tracker,
+    /// Tracks the processes that the command leaves behind. They inherit the marker variable, and
+    /// are recognised by the lease id in it. Without a tracker,
     /// [`Output::left_behind`](flotilla_messages::Output::left_behind) stays empty.
     pub orphans: Option<(&'a Orphans, LeaseId)>,
     /// What its standard streams are connected to.
@@ -99,9 +99,10 @@ pub enum ProcessError {
         /// The probable cause. Either empty, or begins with a space.
         hint: &'static str,
     },
-    /// [Preparing](crate::process::preparation) the process failed, for this reason.
+    /// Opening the process's input or output failed, or a
+    /// [preparation](crate::process::preparation) step did.
     #[error("{0}")]
-    Prepare(String),
+    Setup(String),
     /// The process started, but could not be monitored until it exited. It has been killed.
     #[error("cannot watch process {}: {source}", program.display())]
     Follow {
@@ -162,7 +163,7 @@ impl ProcessError {
                 _ => true,
             },
             Self::Follow { source, .. } => is_shortage(source),
-            Self::Prepare(_) | Self::NotInPath(_) => true,
+            Self::Setup(_) | Self::NotInPath(_) => true,
             Self::Empty => false,
         }
     }
@@ -173,7 +174,7 @@ impl ProcessError {
 pub struct Launcher {
     root: ReadRoot,
     env: Vec<(OsString, OsString)>,
-    path: Option<OsString>,
+    search_path: Option<OsString>,
     /// Whether `root` is the working directory of this process.
     #[cfg_attr(windows, expect(dead_code))]
     pub(super) entered: bool,
@@ -186,14 +187,14 @@ impl Launcher {
     pub fn new(root: ReadRoot, mut env: Vec<(OsString, OsString)>) -> Self {
         // A runner that is itself running as a test has a marker, which must not be inherited.
         env.retain(|(name, _)| name != marker::VARIABLE);
-        let path = env
+        let search_path = env
             .iter()
             .find(|(name, _)| System::HOST.is_same_variable(name, "PATH"))
             .map(|(_, value)| value.clone());
         Self {
             root,
             env,
-            path,
+            search_path,
             entered: false,
             umask: OnceLock::new(),
         }
@@ -265,7 +266,7 @@ impl Launcher {
             return Ok(None);
         };
         let file = self.root.open(path).map_err(|error| {
-            ProcessError::Prepare(format!("cannot read {}: {error}", path.display()))
+            ProcessError::Setup(format!("cannot read {}: {error}", path.display()))
         })?;
         Ok(Some(file))
     }
@@ -281,7 +282,7 @@ impl Launcher {
             return Ok(self.root.join(path));
         }
         let found = self
-            .path
+            .search_path
             .as_deref()
             .and_then(|dirs| which::which_in(path, Some(dirs), &self.root).ok());
         found.ok_or_else(|| ProcessError::NotInPath(word.to_string_lossy().into_owned()))

@@ -20,7 +20,7 @@ const MAX_FILE_BACKLOG: u64 = 4 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg(unix)]
 pub(super) enum PipeRead {
-    /// Data was read; more may be available.
+    /// Data was read, or the read was interrupted; more may be available.
     Some,
     /// No data is available right now.
     Nothing,
@@ -30,7 +30,7 @@ pub(super) enum PipeRead {
 
 /// A callback that receives all of a stream that exceeds the cap, chunk by chunk from the first
 /// byte. Never called for shorter streams.
-pub type LongReader<'a> = &'a mut dyn FnMut(&[u8]);
+pub type LongOutputSink<'a> = &'a mut dyn FnMut(&[u8]);
 
 /// The captured part of a stream: everything if it fits the cap, otherwise half the cap from its
 /// start and half from its end.
@@ -53,14 +53,14 @@ impl KeptOutput {
     }
 
     fn add(&mut self, piece: &[u8], long: &mut dyn FnMut(&[u8])) {
-        let fits = self.total <= self.cap as u64;
+        let fitted_before = self.total <= self.cap as u64;
         self.total += piece.len() as u64;
         if self.total <= self.cap as u64 {
             self.bytes.extend_from_slice(piece);
             return;
         }
-        // The long reader must see every byte, so first replay what was captured so far.
-        if fits {
+        // The sink must see every byte, so first replay what was captured so far.
+        if fitted_before {
             long(&self.bytes);
         }
         long(piece);
@@ -72,9 +72,9 @@ impl KeptOutput {
         let ring = self.cap / 2;
         last = &last[last.len().saturating_sub(ring)..];
         while !last.is_empty() {
-            let (now, rest) = last.split_at(last.len().min(self.cap - self.next));
-            self.bytes[self.next..][..now.len()].copy_from_slice(now);
-            self.next += now.len();
+            let (chunk, rest) = last.split_at(last.len().min(self.cap - self.next));
+            self.bytes[self.next..][..chunk.len()].copy_from_slice(chunk);
+            self.next += chunk.len();
             if self.next == self.cap {
                 self.next = self.cap - ring;
             }
@@ -126,7 +126,7 @@ pub(super) enum OutputSource {
 pub(super) struct Stream<'a> {
     source: OutputSource,
     kept: KeptOutput,
-    long: LongReader<'a>,
+    long: LongOutputSink<'a>,
     /// Where to publish live output, and which stream this is.
     live: Option<(&'a LiveOutput, PrintedTo)>,
     #[cfg(unix)]
@@ -135,7 +135,7 @@ pub(super) struct Stream<'a> {
 
 impl<'a> Stream<'a> {
     /// Creates a stream that keeps at most `cap` bytes.
-    pub(super) fn new(source: OutputSource, cap: usize, long: LongReader<'a>) -> Self {
+    pub(super) fn new(source: OutputSource, cap: usize, long: LongOutputSink<'a>) -> Self {
         Self {
             source,
             kept: KeptOutput::new(cap),
@@ -154,7 +154,7 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Reads newly appended data from a file. Does nothing for a pipe.
+    /// Reads newly appended data from a file, and frees its disk space. Does nothing for a pipe.
     ///
     /// Unlike a pipe, a file applies no backpressure. If the writer is ahead by more than
     /// [`MAX_FILE_BACKLOG`] plus the cap, the bytes in between are counted but not read, so that

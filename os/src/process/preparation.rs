@@ -17,9 +17,9 @@ use super::system::preparation::{execute, take_step};
 /// The first argument that makes a program call [`main`].
 pub const OPTION: &str = "--prepare-test";
 /// The exit code if the test's command was not executed.
-const FAILED: u8 = 125;
+const FAILURE_EXIT_CODE: u8 = 125;
 /// The prefix of the message that explains why the command was not executed.
-const REPORT: &str = "flotilla: cannot prepare the test: ";
+const FAILURE_PREFIX: &str = "flotilla: cannot prepare the test: ";
 
 /// Why a process cannot be prepared.
 #[derive(Debug, thiserror::Error)]
@@ -113,8 +113,8 @@ pub fn command(program: &OsStr, steps: &[PrepareStep], argv: Vec<OsString>) -> V
 
 /// Returns the reason if a [`command`] failed before executing the test.
 pub fn failure(output: &Output) -> Option<String> {
-    let reason = |text: &str| Some(text.split_once(REPORT)?.1.trim_end().to_owned());
-    if output.exit != Exit::Code(FAILED.into()) {
+    let reason = |text: &str| Some(text.split_once(FAILURE_PREFIX)?.1.trim_end().to_owned());
+    if output.exit != Exit::Code(FAILURE_EXIT_CODE.into()) {
         return None;
     }
     reason(&output.stderr.text()).or_else(|| reason(&output.stdout.text()))
@@ -134,7 +134,7 @@ pub fn check_isolation(program: &OsStr) -> Result<(), PrepareError> {
     }
     let stderr = String::from_utf8_lossy(&output.stderr);
     Err(PrepareError::Reported(
-        stderr.trim().trim_start_matches(REPORT).to_owned(),
+        stderr.trim().trim_start_matches(FAILURE_PREFIX).to_owned(),
     ))
 }
 
@@ -158,8 +158,8 @@ pub fn main(words: &[OsString]) -> ExitCode {
             ProcessError::from_spawn(program.as_ref(), ".".as_ref(), error).to_string()
         }
     };
-    let _ = writeln!(io::stderr(), "{REPORT}{reason}");
-    ExitCode::from(FAILED)
+    let _ = writeln!(io::stderr(), "{FAILURE_PREFIX}{reason}");
+    ExitCode::from(FAILURE_EXIT_CODE)
 }
 
 #[cfg(test)]

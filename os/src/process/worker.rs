@@ -47,7 +47,7 @@ impl Worker {
     /// Sets whether to measure the memory use of processes.
     #[must_use]
     pub fn measuring(mut self, wanted: bool) -> Self {
-        self.measures = wanted;
+        self.measures_memory = wanted;
         self
     }
 

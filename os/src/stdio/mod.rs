@@ -9,7 +9,7 @@ use std::path::Path;
 pub use self::system::*;
 
 /// Whether a path is a special name for an open stream, such as `/dev/stdout`, which may resolve to
-/// any file.
+/// any file. Every path below `/proc` counts as one.
 pub fn names_stream(path: &Path) -> bool {
     ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
         .iter()

@@ -46,7 +46,7 @@ pub fn set_inherited_cloexec() {
 ///
 /// # Errors
 /// The descriptor is not open.
-pub fn inherit_descriptor(descriptor: RawFd) -> io::Result<()> {
+pub fn make_inheritable(descriptor: RawFd) -> io::Result<()> {
     // SAFETY: The call takes no pointer and closes nothing. If the descriptor is not open, it only
     // fails.
     if unsafe { libc::fcntl(descriptor, libc::F_SETFD, 0) } != 0 {
@@ -106,7 +106,7 @@ pub fn take_stdout() -> io::Result<File> {
 ///
 /// # Errors
 /// An I/O error.
-pub fn open_pipe_if_read(path: &Path) -> io::Result<Option<File>> {
+pub fn open_pipe_if_has_reader(path: &Path) -> io::Result<Option<File>> {
     let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
     match rustix::fs::open(path, flags, Mode::empty()) {
         Ok(pipe) => Ok(Some(pipe.into())),
@@ -124,8 +124,8 @@ pub fn wait_for_room(pipe: &File, timeout: Duration) -> io::Result<bool> {
     Ok(poll(&mut [PollFd::new(pipe, PollFlags::OUT)], timeout.as_ref())? > 0)
 }
 
-/// Writes all bytes to a pipe from [`open_pipe_if_read`]. Returns false if its reader stalls for
-/// longer than `timeout`.
+/// Writes all bytes to a pipe from [`open_pipe_if_has_reader`]. Returns false if its reader stalls
+/// for longer than `timeout`.
 ///
 /// # Errors
 /// An I/O error.

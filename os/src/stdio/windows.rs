@@ -45,7 +45,7 @@ pub fn take_stdout() -> io::Result<File> {
 ///
 /// # Errors
 /// Always.
-pub fn open_pipe_if_read(_: &Path) -> io::Result<Option<File>> {
+pub fn open_pipe_if_has_reader(_: &Path) -> io::Result<Option<File>> {
     Err(ErrorKind::Unsupported.into())
 }
 

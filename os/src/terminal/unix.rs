@@ -45,7 +45,8 @@ fn is_controlling(terminal: impl AsFd) -> bool {
 
 fn is_foreground_of(terminal: impl AsFd) -> bool {
     match tcgetpgrp(terminal) {
-        // Unlike rustix, nix accepts a group whose ID is 0 in this namespace.
+        // Our group's ID is 0 if it was created outside this PID namespace, which nix can represent
+        // but rustix cannot.
         Ok(group) => group.as_raw_nonzero().get() == nix::unistd::getpgrp().as_raw(),
         Err(GROUP_HAS_NO_ID) => may_read_terminal().unwrap_or(false),
         Err(_) => false,
@@ -135,8 +136,8 @@ impl TerminalModes {
         self.discard_keys()
     }
 
-    /// Returns the keys typed since the last call. Returns nothing in the background, or if ICANON
-    /// is on.
+    /// Returns the keys typed since the last call. Returns nothing in the background, or unless the
+    /// run uses `TypedKeys::Read`.
     pub(crate) fn read_keys(&mut self) -> Vec<u8> {
         let mut buffer = [0; 256];
         let reads = self.unwanted.contains(LocalModes::ICANON) && self.in_foreground();

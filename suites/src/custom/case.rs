@@ -57,24 +57,24 @@ impl Values {
 }
 
 /// Returns the file to use as a test's standard input, if the suite configures one and it exists.
-pub fn input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
-    let file = named_input(suite, test)?;
+pub fn stdin_file(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
+    let file = configured_stdin_file(suite, test)?;
     may_exist(Path::new(&file.resolve(suite.run.root()))).then_some(file)
 }
 
 /// Returns the standard input files that are configured but do not exist, relative to the root.
-pub fn absent_inputs(suite: &CustomSuite) -> Vec<PathBuf> {
+pub fn absent_stdin_files(suite: &CustomSuite) -> Vec<PathBuf> {
     let without = suite
         .listed
         .iter()
-        .filter(|test| input(suite, test).is_none());
-    let files = without.filter_map(|test| named_input(suite, test));
+        .filter(|test| stdin_file(suite, test).is_none());
+    let files = without.filter_map(|test| configured_stdin_file(suite, test));
     files.map(|file| file.relative().into()).collect()
 }
 
-fn named_input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
+fn configured_stdin_file(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
     let stdin = suite.config.stdin.as_ref()?;
-    // Every placeholder that is allowed in `stdin` always has a value.
+    // Only `{file}` can lack a value, in a record without a file. That test gets no input.
     suite.placeholder_values.of_test(test).path(stdin).ok()?
 }
 
@@ -110,7 +110,7 @@ impl CustomPrepared {
         let read_error = ReadError::at(path);
         let of_records = test.records.iter().flat_map(|record| &*record.judges);
         let mut judges = of_records.chain([&config.judge]);
-        if config.directives.is_none() && !judges.any(JudgeConfig::reads_source) {
+        if config.directive_prefix.is_none() && !judges.any(JudgeConfig::reads_source) {
             // Check that the file can be opened anyway. Given a pipe, the program would block until
             // its timeout. Given an unreadable file, it would fail, which could be mistaken for the
             // expected outcome.
@@ -118,8 +118,8 @@ impl CustomPrepared {
             return Ok(prepared);
         }
         prepared.source = root.read(path).map_err(read_error)?;
-        if let Some(comment) = &config.directives {
-            let found = super::directives::read(&prepared.source, comment);
+        if let Some(prefix) = &config.directive_prefix {
+            let found = super::directives::read(&prepared.source, prefix);
             prepared.directives = found.map_err(|error| invalid_source(test, error))?;
         }
         Ok(prepared)
@@ -164,7 +164,7 @@ impl CustomPrepared {
     /// pass variant flags to the engine.
     fn expectation(&self, context: &CaseContext<'_>) -> Expectation {
         let config = &self.suite.config;
-        if !config.variants {
+        if !config.uses_variants {
             return context.expectation(Some(TestFlags::default()));
         }
         let file_flags = [
@@ -199,7 +199,7 @@ impl CustomPrepared {
         if judge.test262 {
             let fields = frontmatter::read(&self.source, Quirks::CUSTOM);
             negative = fields
-                .map_err(|error| invalid_source(test, error.sentence()))?
+                .map_err(|error| invalid_source(test, error.to_clause()))?
                 .negative;
         }
         let exit_code = self
@@ -283,7 +283,7 @@ impl PreparedTest for CustomPrepared {
             takes_flags: command.args.has(Placeholder::Flags),
             env: config.env.clone(),
             process: ProcessSetup {
-                input: input(suite, test),
+                input: stdin_file(suite, test),
                 fresh_dir: config.fresh_dir,
                 ..ProcessSetup::default()
             },
@@ -357,7 +357,7 @@ impl PreparedTest for CustomPrepared {
             unset_env: config.unset_env.clone(),
             expected_file,
             process: (start.process != ProcessSetup::default()).then(|| Box::new(start.process)),
-            reason_patterns: judge.reasons.clone(),
+            reason_patterns: judge.reason_patterns.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),
             service: suite.service.clone().map(Box::new),

@@ -36,12 +36,12 @@ pub struct Config {
     /// The `[[override]]` tables.
     pub overrides: Vec<Override>,
     /// The directory of the tests, relative to the suite's directory.
-    pub dir: String,
+    pub test_dir: String,
     /// Flags for every test.
     pub flags: Vec<String>,
-    /// Environment variables for the tests, and for the command that lists them.
+    /// Environment variables for the tests, the list command, setup commands and the service.
     pub env: BTreeMap<String, String>,
-    /// Environment variables to remove for the tests and the list command.
+    /// Environment variables to remove for the same commands as `env`.
     pub unset_env: Vec<String>,
     /// The timeout for each test, which replaces the run's timeout.
     pub timeout: Option<Duration>,
@@ -54,12 +54,12 @@ pub struct Config {
     /// The timeout for each of the suite's setup commands, and for starting its service.
     pub setup_timeout: Duration,
     /// Whether the tests run in all selected variants, rather than only in `default`.
-    pub variants: bool,
+    pub uses_variants: bool,
     /// Files and directories that the tests need on other machines. All are inside the root and
     /// relative to it.
     pub inputs: Vec<PathBuf>,
     /// The comment prefix that introduces a directive, such as `//`.
-    pub directives: Option<String>,
+    pub directive_prefix: Option<String>,
     /// How outputs are judged.
     pub judge: JudgeConfig,
     /// The raw `[judge]` table, which provides the defaults for the judges of records.
@@ -108,7 +108,7 @@ pub enum CustomKind {
         /// The command and its arguments.
         list: Template,
         /// Whether the command prints JSON records instead of names.
-        records: bool,
+        has_records: bool,
     },
 }
 
@@ -140,7 +140,7 @@ pub struct JudgeConfig {
     /// Whether a test fails when it leaves processes behind.
     pub leaks_fail: bool,
     /// Patterns that extract the reason for a failure from the output.
-    pub reasons: Vec<String>,
+    pub reason_patterns: Vec<String>,
     /// Whether standard output is TAP.
     pub is_tap: bool,
 }
@@ -210,14 +210,14 @@ const PROGRAM_PLACEHOLDERS: Allowed = &[
     Placeholder::Dir,
     Placeholder::Build,
 ];
-const EXPECTED_OF_FILES: Allowed = &[
+const FILES_PATH_PLACEHOLDERS: Allowed = &[
     Placeholder::File,
     Placeholder::Name,
     Placeholder::Root,
     Placeholder::Suite,
     Placeholder::Dir,
 ];
-const EXPECTED_PLACEHOLDERS: Allowed = &[
+const PATH_PLACEHOLDERS: Allowed = &[
     Placeholder::Name,
     Placeholder::Root,
     Placeholder::Suite,
@@ -257,8 +257,8 @@ impl Config {
             .chain(&raw.setup)
             .chain(&raw.service)
             .chain(of_tests);
-        let operators = commands.flat_map(|command| operator_warnings(text, command));
-        let warnings = operators.map(|problem| {
+        let problems = commands.flat_map(|command| operator_warnings(text, command));
+        let warnings = problems.map(|problem| {
             let Diagnostic { line, message, .. } = problem.located(path, text);
             format!("{}:{line}: {message}", path.display())
         });
@@ -280,7 +280,13 @@ impl Config {
 
     /// Whether the list command prints records.
     pub fn has_records(&self) -> bool {
-        matches!(self.kind, CustomKind::List { records: true, .. })
+        matches!(
+            self.kind,
+            CustomKind::List {
+                has_records: true,
+                ..
+            }
+        )
     }
 
     /// Whether any test or list command uses `{build}`.
@@ -335,23 +341,25 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     }
     let list_line = line_finder(text)(raw.list.as_ref().map_or(0, OneOrMany::start));
     let mut keys: toml::Table = toml::from_str(text).unwrap_or_default();
-    let records = raw.has_records();
+    let has_records = raw.has_records();
     let missing = |key: &str, kind: &str| {
         Problem::new(
             0,
             format!("missing key `{key}`, which is required for kind = \"{kind}\""),
         )
     };
-    let (allowed, default, expected_placeholders) = match raw.kind {
-        RawKind::Files => (FILES_PLACEHOLDERS, Some(FILE_COMMAND), EXPECTED_OF_FILES),
-        RawKind::Gtest => (
-            GTEST_PLACEHOLDERS,
-            Some(GTEST_COMMAND),
-            EXPECTED_PLACEHOLDERS,
+    let (allowed, default, path_placeholders) = match raw.kind {
+        RawKind::Files => (
+            FILES_PLACEHOLDERS,
+            Some(FILE_COMMAND),
+            FILES_PATH_PLACEHOLDERS,
         ),
+        RawKind::Gtest => (GTEST_PLACEHOLDERS, Some(GTEST_COMMAND), PATH_PLACEHOLDERS),
         // Each record has its own command. This stand-in only marks the program as varying by test.
-        RawKind::List if records => (LIST_PLACEHOLDERS, Some("{flags}"), EXPECTED_OF_FILES),
-        RawKind::List => (LIST_PLACEHOLDERS, None, EXPECTED_PLACEHOLDERS),
+        RawKind::List if has_records => {
+            (LIST_PLACEHOLDERS, Some("{flags}"), FILES_PATH_PLACEHOLDERS)
+        }
+        RawKind::List => (LIST_PLACEHOLDERS, None, PATH_PLACEHOLDERS),
     };
     let kind = match raw.kind {
         RawKind::Files => CustomKind::Files {
@@ -376,7 +384,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             let list = raw.list.as_ref().ok_or_else(|| missing("list", "list"))?;
             CustomKind::List {
                 list: parse_command(text, list, SUITE_PLACEHOLDERS)?,
-                records,
+                has_records,
             }
         }
     };
@@ -391,17 +399,17 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         }
         (None, None) => return Err(missing("command", "list")),
     };
-    let key = match raw.kind {
+    let test_placeholder = match raw.kind {
         RawKind::Files => Placeholder::File,
         RawKind::Gtest | RawKind::List => Placeholder::Name,
     };
     let stdin = raw
         .stdin
         .as_ref()
-        .map(|path| parse_path(text, path, expected_placeholders));
+        .map(|path| parse_path(text, path, path_placeholders));
     let stdin = stdin.transpose()?;
     if let Some(written) = &raw.command {
-        check_identifies_test(written, &command, stdin.as_ref(), key)?;
+        check_identifies_test(written, &command, stdin.as_ref(), test_placeholder)?;
     }
     if let Some(factor) = raw
         .timeout_factor
@@ -419,20 +427,20 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             "use only one of `timeout` and `timeout-factor`",
         ));
     }
-    if let Some(sign) = raw
+    if let Some(prefix) = raw
         .directives
         .as_ref()
-        .filter(|sign| sign.get_ref().trim().is_empty())
+        .filter(|prefix| prefix.get_ref().trim().is_empty())
     {
         return Err(Problem::in_value(
-            sign,
+            prefix,
             "expected the start of a comment, such as \"//\" or \"#\"",
         ));
     }
     for (name, value) in &raw.env {
         check_variable(name.get_ref(), value).map_err(|why| Problem::in_value(name, why))?;
     }
-    let judge = judge(text, raw.judge, expected_placeholders)?;
+    let judge = judge(text, raw.judge, path_placeholders)?;
     let overrides = raw
         .overrides
         .iter()
@@ -444,7 +452,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         stdin,
         fresh_dir: raw.fresh_dir,
         overrides,
-        dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
+        test_dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
         flags: raw.flags,
         env: raw
             .env
@@ -464,11 +472,11 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             .setup_timeout
             .as_ref()
             .map_or(Ok(SETUP_TIMEOUT), seconds)?,
-        variants: raw.variants,
+        uses_variants: raw.variants,
         inputs: raw.inputs.iter().map(input).collect::<Result<_, _>>()?,
-        directives: raw
+        directive_prefix: raw
             .directives
-            .map(|sign| sign.into_inner().trim().to_owned()),
+            .map(|prefix| prefix.into_inner().trim().to_owned()),
         judge,
         judge_keys: keys
             .remove("judge")
@@ -502,26 +510,27 @@ pub fn judge_of_record(config: &Config, own: &toml::Table) -> Result<JudgeConfig
     let text = keys.to_string();
     let raw = toml::from_str(&text).map_err(|error| toml_problem(&error).message)?;
     check_contradictions(&raw, None)
-        .and_then(|()| judge(&text, raw, EXPECTED_OF_FILES))
+        .and_then(|()| judge(&text, raw, FILES_PATH_PLACEHOLDERS))
         .map_err(|problem| problem.message)
 }
 
-/// Checks that the command or its standard input identifies the test. `key` is the placeholder that
-/// normally does so.
+/// Checks that the command or its standard input identifies the test. `test_placeholder` is the
+/// placeholder that normally does so.
 fn check_identifies_test(
     written: &OneOrMany,
     command: &Template,
     stdin: Option<&Template>,
-    key: Placeholder,
+    test_placeholder: Placeholder,
 ) -> Result<(), Problem> {
     // The command of a `files` suite may also locate the file by the test's name.
-    let names_test = |template: &Template| template.has(key) || template.has(Placeholder::Name);
+    let names_test =
+        |template: &Template| template.has(test_placeholder) || template.has(Placeholder::Name);
     if names_test(command) || stdin.is_some_and(names_test) {
         return Ok(());
     }
     let message = format!(
         "the command lacks {{{}}}, so every test would run the same command",
-        key.name()
+        test_placeholder.name()
     );
     Err(Problem::new(written.start(), message))
 }
@@ -717,7 +726,7 @@ fn judge(text: &str, raw: RawJudge, placeholders: Allowed) -> Result<JudgeConfig
             stderr: expressions(&raw.skip_stderr)?,
         },
         leaks_fail: raw.leak == RawLeak::Fail,
-        reasons: expressions(&raw.reasons)?,
+        reason_patterns: expressions(&raw.reasons)?,
         is_tap: raw.subtests.is_some(),
     })
 }
@@ -728,7 +737,7 @@ fn skip_exit_code(value: &Spanned<i64>, exit: ExitRule) -> Result<i32, Problem> 
     let code = u8::try_from(*value.get_ref())
         .map_err(|_| problem("expected an exit code from 0 to 255"))?;
     match exit {
-        ExitRule::Code(passes) if passes == i32::from(code) => {
+        ExitRule::Code(passing_code) if passing_code == i32::from(code) => {
             Err(problem("this exit code already means that a test passes"))
         }
         _ => Ok(code.into()),
@@ -840,7 +849,9 @@ mod tests {
     #[test]
     fn missing_keys_have_defaults() {
         let files = read("kind = 'files'\nfiles = '*.js'\n").unwrap();
-        assert!(files.command.has(Placeholder::File) && !files.needs_build() && !files.variants);
+        assert!(
+            files.command.has(Placeholder::File) && !files.needs_build() && !files.uses_variants
+        );
         assert_eq!(
             (files.timeout_factor, files.judge.exit),
             (1.0, ExitRule::Code(0))

@@ -49,18 +49,18 @@ pub enum DirectiveError {
 
 /// Parses the directives in a source file.
 ///
-/// A directive is a line that starts with the `comment` prefix, after optional whitespace. Its
+/// A directive is a line that starts with `comment_prefix`, after optional whitespace. Its
 /// value is the rest of the line, split into arguments with shell-style quoting.
 ///
 /// # Errors
 /// An invalid directive, with its line.
-pub fn read(source: &[u8], comment: &str) -> Result<CustomDirectives, DirectiveError> {
+pub fn read(source: &[u8], comment_prefix: &str) -> Result<CustomDirectives, DirectiveError> {
     // Some editors start a file with a byte order mark.
     let source = source.strip_prefix("\u{feff}".as_bytes()).unwrap_or(source);
     let mut found = CustomDirectives::default();
     for (number, line) in (1..).zip(source.split(|byte| *byte == b'\n')) {
         let line = with_bytes_shown(line);
-        let Some(text) = line.trim_start().strip_prefix(comment) else {
+        let Some(text) = line.trim_start().strip_prefix(comment_prefix) else {
             continue;
         };
         let Some((key, value)) = text.trim().split_once(':') else {

@@ -18,7 +18,7 @@ use crate::files::select::NameFilter;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::Source;
 use crate::kit::error::{ListError, OpenError};
-use crate::kit::options::Listings;
+use crate::kit::options::ListingContext;
 
 /// The environment variable that tells a list command which records are needed, as one name prefix
 /// per line.
@@ -77,7 +77,7 @@ impl CustomOpening<'_> {
                     .unwrap_or_default();
                 let mut disabled =
                     EntryFile::new(Path::new(&path), Naming::Within(self.name.clone()));
-                disabled.literal = true;
+                disabled.trailing_wildcard_only = true;
                 let names = found
                     .listed
                     .iter()
@@ -92,11 +92,11 @@ impl CustomOpening<'_> {
                 found.disabled = Some(disabled);
                 Ok(found)
             }
-            CustomKind::List { list, records } => {
+            CustomKind::List { list, has_records } => {
                 let command = self.list_argv(list)?;
-                if *records {
+                if *has_records {
                     return self.run_list_command(command, |list_command, listings| {
-                        self.records(list_command, listings, filter)
+                        self.list_records(list_command, listings, filter)
                     });
                 }
                 let names = self.run_list_command(command, |list_command, listings| {
@@ -108,10 +108,10 @@ impl CustomOpening<'_> {
     }
 
     /// Runs a command that prints records.
-    fn records(
+    fn list_records(
         &self,
         mut list_command: ListingCommand,
-        listings: &Listings,
+        listings: &ListingContext,
         filter: &NameFilter,
     ) -> Result<FoundTests, ListError> {
         let mut prefixes = Vec::from_iter(filter.prefixes()).join("\n");
@@ -153,7 +153,7 @@ impl CustomOpening<'_> {
     fn run_list_command<T>(
         &self,
         argv: Vec<OsString>,
-        run: impl FnOnce(ListingCommand, &Listings) -> Result<T, ListError>,
+        run: impl FnOnce(ListingCommand, &ListingContext) -> Result<T, ListError>,
     ) -> Result<T, OpenError> {
         let Config { env, unset_env, .. } = &self.config;
         let command = shell_words::command_in(self.run.root(), env, unset_env, &argv);
@@ -196,7 +196,10 @@ impl CustomOpening<'_> {
             if !include.is_match(path) {
                 // Judging by its name, the broken link pointed to a directory, whose tests are now
                 // missing.
-                if file.dangles && include.may_match_in(path) && !exclude.match_all_in(path) {
+                if file.is_broken_dir_link
+                    && include.may_match_in(path)
+                    && !exclude.match_all_in(path)
+                {
                     dangling.get_or_insert_with(|| path.to_owned());
                 }
                 return;
@@ -222,7 +225,7 @@ impl CustomOpening<'_> {
         };
         // Files with any extension may be tests, so leave the filtering to the suite's patterns.
         let rules = WalkRules {
-            hidden_dirs: include.hidden_names().to_vec(),
+            walked_hidden_dirs: include.hidden_names().to_vec(),
             ..WalkRules::all_files()
         };
         walk(
@@ -276,9 +279,9 @@ impl CustomOpening<'_> {
 /// Removes the file extension from a path. A leading dot in the file name does not start an
 /// extension.
 pub fn stem(path: &str) -> &str {
-    let file = path.rfind('/').map_or(0, |slash| slash + 1);
-    match path[file..].rfind('.') {
-        Some(dot) if dot > 0 => &path[..file + dot],
+    let name_start = path.rfind('/').map_or(0, |slash| slash + 1);
+    match path[name_start..].rfind('.') {
+        Some(dot) if dot > 0 => &path[..name_start + dot],
         _ => path,
     }
 }

@@ -328,8 +328,8 @@ pub struct RawExit(pub ExitRule);
 
 impl<'de> Deserialize<'de> for RawExit {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct ExpectRule;
-        impl serde::de::Visitor<'_> for ExpectRule {
+        struct ExitRuleVisitor;
+        impl serde::de::Visitor<'_> for ExitRuleVisitor {
             type Value = ExitRule;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -353,7 +353,7 @@ impl<'de> Deserialize<'de> for RawExit {
                 }
             }
         }
-        deserializer.deserialize_any(ExpectRule).map(Self)
+        deserializer.deserialize_any(ExitRuleVisitor).map(Self)
     }
 }
 

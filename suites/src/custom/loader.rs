@@ -58,7 +58,9 @@ pub fn has_test_file(dir: &Path, file: &Path) -> bool {
     let Ok((config, _)) = config(&ReadRoot::default(), dir) else {
         return false;
     };
-    let inside = file.strip_prefix(normalize(&dir.join(&config.dir))).ok();
+    let inside = file
+        .strip_prefix(normalize(&dir.join(&config.test_dir)))
+        .ok();
     inside
         .and_then(Path::to_str)
         .is_some_and(|inside| config.has_test_file(inside))
@@ -105,10 +107,12 @@ impl Loader for CustomLoader {
             } => keep_extensions,
             // Tests from records are usually named after their files, minus the extension, so map a
             // typed path that way. A typed name may not be a path at all, so leave it alone.
-            CustomKind::List { records: true, .. } if !is_name => false,
+            CustomKind::List {
+                has_records: true, ..
+            } if !is_name => false,
             _ => return None,
         };
-        let tests = normalize(&dir.join(&config.dir));
+        let tests = normalize(&dir.join(&config.test_dir));
         // A test's name may coincide with the path of a directory or of another test. The name
         // takes precedence.
         let has_name = |file: String| {
@@ -133,7 +137,7 @@ impl Loader for CustomLoader {
         path.is_dir().then(|| Pattern::from_path(name, true))
     }
 
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
+    fn candidate(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         let run = &self.run;
         let root = run.root();
         let binary = self.binary(name);
@@ -143,7 +147,7 @@ impl Loader for CustomLoader {
         };
         let dir = binary.map_or(dir, |binary| binary.dir().to_owned());
         let suite_dir = ArgDir::new(root, &dir);
-        let test_dir = ArgDir::new(root, &suite_dir.join(&config.dir));
+        let test_dir = ArgDir::new(root, &suite_dir.join(&config.test_dir));
 
         let below = |path: &Path| Arg::below(root, &normalize(path));
         let placeholder_values = Values {
@@ -266,7 +270,7 @@ pub fn program_named(root: &Path, text: &str) -> Program {
     if text.contains(std::path::is_separator) {
         program_at(root, text.as_ref())
     } else {
-        Program::Shell(Arg::Text(crate::kit::on_path(text)))
+        Program::Shell(Arg::Text(crate::kit::resolve_in_path(text)))
     }
 }
 
@@ -284,7 +288,7 @@ pub fn config(root: &ReadRoot, dir: &Path) -> Result<(Config, String), OpenError
 }
 
 impl Open for CustomOpening<'_> {
-    fn named_variants(&mut self, filter: &NameFilter) -> Result<Vec<String>, OpenError> {
+    fn declared_variants(&mut self, filter: &NameFilter) -> Result<Vec<String>, OpenError> {
         if !self.config.has_records() {
             return Ok(Vec::new());
         }
@@ -326,13 +330,13 @@ impl Open for CustomOpening<'_> {
 
         let status = self.status(opening.reading)?;
         let naming = || Naming::Within(self.name.clone());
-        let setup = config.setup.as_ref().map(|setup| self.setup(setup));
+        let setup = config.setup.as_ref().map(|setup| self.setup_command(setup));
         let setup = setup.transpose().map_err(no_value)?;
         let service = self.service().map_err(no_value)?;
         let parse_test_setup = |text: &str, command: &OneOrMany| {
             let at = command.start();
             let template = parse_command(text, command, SUITE_PLACEHOLDERS)?;
-            let setup = self.setup(&template);
+            let setup = self.setup_command(&template);
             setup.map_err(|placeholder| Problem::new(at, no_value_message(placeholder)))
         };
         let tables = table::entries(
@@ -346,7 +350,7 @@ impl Open for CustomOpening<'_> {
         let mut own_files = vec![tables.map_err(|problem| problem.located(&file, text))?];
         own_files.extend(self.expect_file(naming(), opening.reading, &parse_test_setup)?);
         let mut own_entries = own_files.iter().flat_map(|file| &file.entries);
-        let setups = setup
+        let setup_and_service_commands = setup
             .iter()
             .chain(
                 own_entries
@@ -386,7 +390,7 @@ impl Open for CustomOpening<'_> {
         if opening.is_whole {
             let names = listed.iter().map(|test| test.name.as_str());
             for file in &own_files {
-                warnings.extend(file.unmatched(&self.name, names.clone()));
+                warnings.extend(file.unmatched_warnings(&self.name, names.clone()));
             }
         }
         let mut of_records = EntryFile::new(&file, naming());
@@ -402,7 +406,7 @@ impl Open for CustomOpening<'_> {
         let passes_engine = match &config.kind {
             CustomKind::List {
                 list,
-                records: true,
+                has_records: true,
             } => list.has(Placeholder::Shell),
             _ => commands.any(|command| command.args.has(Placeholder::Shell)),
         };
@@ -413,7 +417,7 @@ impl Open for CustomOpening<'_> {
             engine,
             setup,
             service,
-            setups,
+            setup_and_service_commands,
             listed,
             records,
             is_partial,
@@ -458,7 +462,7 @@ impl CustomOpening<'_> {
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn setup(&self, command: &Template) -> Result<SetupCommand, Placeholder> {
+    fn setup_command(&self, command: &Template) -> Result<SetupCommand, Placeholder> {
         let config = &self.config;
         let (first, rest) = command.split_first();
         Ok(SetupCommand {
@@ -479,7 +483,7 @@ impl CustomOpening<'_> {
             return Ok(None);
         };
         let (first, _) = template.split_first();
-        let mut command = self.setup(template)?;
+        let mut command = self.setup_command(template)?;
         // A server depends on its machine's libraries, so keep the bare name rather than shipping
         // the binary like an engine.
         if let Some(name) = first

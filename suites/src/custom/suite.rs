@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flotilla_messages::{Arg, Program, Service, SetupCommand};
 use flotilla_os::PathExt;
 
-use super::case::{CustomPrepared, absent_inputs, input};
+use super::case::{CustomPrepared, absent_stdin_files, stdin_file};
 use super::config::{Config, Override};
 use super::find::CustomTest;
 use super::records::{RecordRef, Records};
@@ -49,7 +49,7 @@ pub struct CustomSuite {
     /// The server that the tests need.
     pub service: Option<Service>,
     /// All setup commands of the suite, and the command of its service.
-    pub setups: Vec<SetupCommand>,
+    pub setup_and_service_commands: Vec<SetupCommand>,
     /// The facts that all tests of the run share.
     pub run: Arc<RunFacts>,
     /// Whether the suite has a directory of its own. A standalone GoogleTest binary does not.
@@ -143,7 +143,10 @@ impl CustomSuite {
         }
         if config.stdin.is_some()
             && !self.is_partial
-            && !self.listed.iter().any(|test| input(self, test).is_some())
+            && !self
+                .listed
+                .iter()
+                .any(|test| stdin_file(self, test).is_some())
         {
             return Err(Problem::new(
                 offset_of("stdin"),
@@ -194,7 +197,10 @@ impl CustomSuite {
                 .fill(&self.placeholder_values)
                 .unwrap_or_default()
         });
-        let of_setups = self.setups.iter().flat_map(|setup| setup.args.clone());
+        let of_setups = self
+            .setup_and_service_commands
+            .iter()
+            .flat_map(|setup| setup.args.clone());
         // The engine is sent to the other machine, but its path is rewritten only where it is the
         // program of a command.
         if let Some(shell @ Arg::Text(path)) = &self.placeholder_values.shell
@@ -220,7 +226,7 @@ impl CustomSuite {
 impl SuiteKind for Arc<CustomSuite> {
     fn info(&self) -> SuiteInfo {
         SuiteInfo {
-            variants: if self.config.variants {
+            variants: if self.config.uses_variants {
                 VariantChoice::default()
             } else {
                 VariantChoice::only_default()
@@ -229,12 +235,12 @@ impl SuiteKind for Arc<CustomSuite> {
             directories: self.directories(),
             // Include the missing stdin files: no test refers to them, but creating one could
             // change a test's outcome.
-            inputs: [self.config.inputs.clone(), absent_inputs(self)].concat(),
-            has_setup: !self.setups.is_empty(),
+            inputs: [self.config.inputs.clone(), absent_stdin_files(self)].concat(),
+            has_setup: !self.setup_and_service_commands.is_empty(),
             keeps_lang: true,
             looks_in_path: true,
             omits_variant: self.run.rules.layout == Layout::Plain
-                && (!self.config.variants || self.run.variants.all.len() == 1),
+                && (!self.config.uses_variants || self.run.variants.all.len() == 1),
             is_partial: self.is_partial,
             skipped: self.run.build.why_other_suites_are_skipped(),
             // A `suite.toml` may redefine one of V8's suites, which may need external data.
@@ -307,7 +313,7 @@ impl SuiteKind for Arc<CustomSuite> {
         // they run.
         let exists = |program: &&Program| matches!(program, Program::Shell(path) if Path::new(&path.resolve(self.run.root())).is_file());
         let setups = self
-            .setups
+            .setup_and_service_commands
             .iter()
             .map(|setup| &setup.program)
             .filter(exists);

@@ -171,13 +171,13 @@ pub struct EntryFile {
     /// Whether the file is in the format of an engine's upstream runner.
     pub is_imported: bool,
     /// Whether the only wildcard is a trailing `*`, as in V8's status files.
-    pub literal: bool,
+    pub trailing_wildcard_only: bool,
     /// The file's entries, in the file's order.
     pub entries: Vec<Entry>,
     /// Whether directory names do not need a trailing slash.
     pub allows_bare_directories: bool,
-    /// Skip tests that use these test262 features.
-    pub features: SkippedFeatures,
+    /// The test262 features whose tests are skipped.
+    pub skipped_features: SkippedFeatures,
     /// Pairs of a test262 feature and a flag to pass to its tests.
     pub feature_flags: Vec<(String, String)>,
     /// The entry for tests that no other entry matches.
@@ -215,18 +215,18 @@ impl EntryFile {
     /// Resolves entries that are file paths, such as `test/s/a.sh`, to tests. `test_of` maps a path
     /// to the full name of its test. JavaScript files are matched by name and need no resolving.
     pub fn resolve_files(&mut self, test_of: impl Fn(&str) -> Option<String>) {
-        let is_file = |text: &str| {
+        let is_non_js_file = |text: &str| {
             let name = text.rsplit('/').next().unwrap_or_default();
             !text.contains('*')
                 && name
                     .rsplit_once('.')
                     .is_some_and(|(_, extension)| !matches!(extension, "js" | "mjs"))
         };
-        if self.naming == Naming::Across && !self.literal {
+        if self.naming == Naming::Across && !self.trailing_wildcard_only {
             for entry in self
                 .entries
                 .iter_mut()
-                .filter(|entry| !entry.quoted && is_file(&entry.text))
+                .filter(|entry| !entry.quoted && is_non_js_file(&entry.text))
             {
                 entry.test = test_of(&entry.text);
             }
@@ -236,7 +236,7 @@ impl EntryFile {
     /// Converts a status file.
     pub fn from_status(status: &StatusFile, naming: Naming) -> Self {
         let mut file = Self::new(&status.path, naming);
-        file.literal = true;
+        file.trailing_wildcard_only = true;
         file.warnings = status.warnings.clone();
         // An entry cannot be marked as uncertain, so rules whose conditions could not be evaluated
         // (in trees newer than the supported versions) are dropped with a warning.
@@ -283,9 +283,9 @@ impl EntryFile {
                 index.exact.entry(name.into()).or_default().push(i);
                 continue;
             }
-            index.add(i, name, self.literal);
+            index.add(i, name, self.trailing_wildcard_only);
             if self.allows_bare_directories && !name.ends_with('/') && entry.extension().is_none() {
-                index.add(i, &format!("{name}/"), self.literal);
+                index.add(i, &format!("{name}/"), self.trailing_wildcard_only);
             }
             // Users write file names, but test names have no extension.
             if self.naming == Naming::Across
@@ -293,7 +293,7 @@ impl EntryFile {
                     .extension()
                     .and_then(|extension| name.strip_suffix(extension))
             {
-                index.add(i, bare, self.literal);
+                index.add(i, bare, self.trailing_wildcard_only);
                 // A WPT file matches all of its variants.
                 if suite == WPT && !entry.is_pattern() {
                     index
@@ -306,17 +306,21 @@ impl EntryFile {
     }
 
     /// Returns a message for each entry that matches none of a suite's tests.
-    pub fn unmatched<'a>(&self, suite: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
+    pub fn unmatched_warnings<'a>(
+        &self,
+        suite: &str,
+        names: impl Iterator<Item = &'a str>,
+    ) -> Vec<String> {
         let mut used = vec![false; self.entries.len()];
         let index = self.index(suite);
         for entry in names.flat_map(|name| index.find(name)) {
             used[entry] = true;
         }
-        self.unused(&used)
+        self.unused_warnings(&used)
     }
 
     /// Returns a message for each entry that is not marked as used.
-    pub fn unused(&self, used: &[bool]) -> Vec<String> {
+    pub fn unused_warnings(&self, used: &[bool]) -> Vec<String> {
         let mut seen = BTreeSet::new();
         let unused = self
             .entries
@@ -416,51 +420,51 @@ pub struct Index {
 /// zero directories, as users expect. A pattern with more than 4 occurrences is returned unchanged.
 fn expand_globstars(name: &str) -> Vec<String> {
     const DEEP: &str = "**/";
-    const MAX_DEEP_PARTS: usize = 4;
+    const MAX_GLOBSTARS: usize = 4;
     let parts: Vec<&str> = name.split(DEEP).collect();
-    let deep = parts.len() - 1;
-    if deep == 0 || deep > MAX_DEEP_PARTS {
+    let globstar_count = parts.len() - 1;
+    if globstar_count == 0 || globstar_count > MAX_GLOBSTARS {
         return vec![name.into()];
     }
-    let spelling = |omitted: usize| {
+    let spelling = |omitted_mask: usize| {
         let mut text = String::with_capacity(name.len());
         for (i, part) in parts.iter().enumerate() {
-            if i > 0 && omitted >> (i - 1) & 1 == 0 {
+            if i > 0 && omitted_mask >> (i - 1) & 1 == 0 {
                 text.push_str(DEEP);
             }
             text.push_str(part);
         }
         text
     };
-    (0..1 << deep).map(spelling).collect()
+    (0..1 << globstar_count).map(spelling).collect()
 }
 
 impl Index {
-    fn add(&mut self, entry: usize, name: &str, literal: bool) {
-        if literal {
-            self.add_one(entry, name, literal);
+    fn add(&mut self, entry: usize, name: &str, trailing_wildcard_only: bool) {
+        if trailing_wildcard_only {
+            self.add_one(entry, name, trailing_wildcard_only);
         } else {
             for name in expand_globstars(name) {
-                self.add_one(entry, &name, literal);
+                self.add_one(entry, &name, trailing_wildcard_only);
             }
         }
     }
 
-    fn add_one(&mut self, entry: usize, name: &str, literal: bool) {
+    fn add_one(&mut self, entry: usize, name: &str, trailing_wildcard_only: bool) {
         // A directory matches everything below it, and the bare suite name matches all of its
         // tests.
-        let is_directory = name.is_empty() || !literal && name.ends_with('/');
+        let is_directory = name.is_empty() || !trailing_wildcard_only && name.ends_with('/');
         let below = if is_directory {
             format!("{name}*")
         } else {
             String::new()
         };
         let name = if is_directory { below.as_str() } else { name };
-        let is_plain = |start: &str| literal || !start.contains(['*', '?', '[']);
-        let start = name.strip_suffix('*').filter(|start| is_plain(start));
+        let is_literal = |start: &str| trailing_wildcard_only || !start.contains(['*', '?', '[']);
+        let start = name.strip_suffix('*').filter(|start| is_literal(start));
         if let Some(start) = start {
             self.prefixes.push((start.into(), entry));
-        } else if !literal && name.contains('*') {
+        } else if !trailing_wildcard_only && name.contains('*') {
             // As on the command line, `?` and `[` are special only in a pattern that also contains
             // `*`.
             let glob = Glob::new(name);
@@ -547,7 +551,7 @@ impl Layer {
     }
 
     /// Returns whether any entry applies to only some variants or modes of a test.
-    pub fn is_specific(&self, test: Subject<'_>) -> bool {
+    pub fn has_specific_entry(&self, test: Subject<'_>) -> bool {
         self.entries_of(test)
             .filter_map(|i| self.file.entries.get(i))
             .any(|entry| !entry.is_general())
@@ -643,7 +647,9 @@ mod tests {
     #[test]
     fn entries_that_match_no_test_are_found() {
         let layer = layer("s", &["s/a", "s/b", "s/d/*", "s/e/*", "s/*/x", "s/*/y"]);
-        let unmatched = layer.file.unmatched("s", ["a", "d/x", "f"].into_iter());
+        let unmatched = layer
+            .file
+            .unmatched_warnings("s", ["a", "d/x", "f"].into_iter());
         assert_eq!(
             unmatched,
             ["s/b", "s/e/*", "s/*/y"].map(|text| format!("f:1: '{text}' matches no test"))
@@ -685,7 +691,7 @@ mod tests {
         let count = |part| layer.matching(Subject::named("a"), part).count();
         assert_eq!((count(None), count(Some((0, false)))), (0, 0));
         assert_eq!((count(Some((0, true))), count(Some((1, true)))), (1, 2));
-        assert!(layer.is_specific(Subject::named("a")));
+        assert!(layer.has_specific_entry(Subject::named("a")));
     }
 
     proptest! {
@@ -710,8 +716,8 @@ mod tests {
                 };
                 for name in &names {
                     prop_assert!(finds(&name) || !plainly(name), "{} should match {}", pattern, name);
-                    let deep = pattern.contains("**/") || pattern.ends_with('/');
-                    prop_assert!(deep || !finds(&name) || plainly(name), "{} should not match {}", pattern, name);
+                    let globstar_count = pattern.contains("**/") || pattern.ends_with('/');
+                    prop_assert!(globstar_count || !finds(&name) || plainly(name), "{} should not match {}", pattern, name);
                 }
             }
         }

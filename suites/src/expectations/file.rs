@@ -109,8 +109,8 @@ impl StatusFile {
         Some((rule, rule.unknown.as_deref().unwrap_or_default()))
     }
 
-    /// Returns the combined outcomes of all rules that may apply to a test.
-    pub fn possible_outcomes(&self, test: &str, variant: Option<usize>) -> Outcomes {
+    /// Returns the combined outcomes of the uncertain rules that match a test.
+    pub fn uncertain_outcomes(&self, test: &str, variant: Option<usize>) -> Outcomes {
         union(self.uncertain.matching(test, variant))
     }
 

@@ -11,7 +11,7 @@ use crate::syntax::python::{Diagnostic, Problem};
 /// For a shell killed by a signal, JSC's runner records this value plus the signal number.
 const SIGNAL_EXIT_BASE: u32 = 128;
 /// The exit code recorded when the shell could not run the test or timed out.
-const NOT_RUN: u32 = 1;
+const NOT_RUN_OR_TIMED_OUT: u32 = 1;
 
 /// Parses a JavaScriptCore expectations file.
 ///
@@ -63,7 +63,7 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
 /// Returns the outcomes for a result: an exit code or, in older files, the shell's output.
 fn outcomes(result: &str) -> Outcomes {
     match result.parse() {
-        Ok(NOT_RUN) => Outcomes::FAIL | Outcomes::TIMEOUT,
+        Ok(NOT_RUN_OR_TIMED_OUT) => Outcomes::FAIL | Outcomes::TIMEOUT,
         Ok(code) if code > SIGNAL_EXIT_BASE => Outcomes::CRASH,
         _ => Outcomes::FAIL,
     }

@@ -67,7 +67,7 @@ impl Reader {
                     for item in value.items()? {
                         let feature = item.text()?;
                         self.file
-                            .features
+                            .skipped_features
                             .add(feature, feature_entry(feature, item.line));
                     }
                 }
@@ -141,7 +141,10 @@ mod tests {
         let file = read(Path::new("c.yaml"), text).unwrap();
         let flag = ("Temporal".to_owned(), "--useTemporal=1".to_owned());
         assert_eq!(file.feature_flags, [flag]);
-        assert_eq!(file.features.entry_for("decorators").unwrap().line, 5);
+        assert_eq!(
+            file.skipped_features.entry_for("decorators").unwrap().line,
+            5
+        );
         let entries: Vec<_> = file
             .entries
             .iter()

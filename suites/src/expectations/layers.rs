@@ -61,7 +61,12 @@ impl Expectations {
         let mut outcomes = self.layered(test, base, None);
         // A layer may remove the SKIP for one variant or mode, so the test must not be skipped as a
         // whole.
-        if outcomes.has(Outcomes::SKIP) && self.layers.iter().any(|layer| layer.is_specific(test)) {
+        if outcomes.has(Outcomes::SKIP)
+            && self
+                .layers
+                .iter()
+                .any(|layer| layer.has_specific_entry(test))
+        {
             outcomes = outcomes.difference(Outcomes::SKIP);
         }
         outcomes
@@ -105,7 +110,7 @@ impl Expectations {
     pub fn skips_features(&self) -> bool {
         self.layers
             .iter()
-            .any(|layer| !layer.file.features.is_empty())
+            .any(|layer| !layer.file.skipped_features.is_empty())
     }
 
     /// Returns the rule that skips a test with these features, if there is one.
@@ -114,7 +119,7 @@ impl Expectations {
             let file = &layer.file;
             let entry = features
                 .iter()
-                .find_map(|feature| file.features.entry_for(feature))?;
+                .find_map(|feature| file.skipped_features.entry_for(feature))?;
             Some(AppliedRule::from_entry(entry, &file.path))
         })
     }
@@ -229,16 +234,16 @@ fn layer_outcomes(
     test: Subject<'_>,
     variant_and_mode: Option<(usize, bool)>,
 ) -> Outcomes {
-    let mut all = Outcomes::default();
+    let mut general = Outcomes::default();
     let mut of_variant = Outcomes::default();
     for entry in layer.matching(test, variant_and_mode) {
         if entry.variant_name.is_some() {
             of_variant |= entry.outcomes;
         } else {
-            all |= entry.outcomes;
+            general |= entry.outcomes;
         }
     }
-    of_variant.over(all)
+    of_variant.over(general)
 }
 
 impl<'a> AppliedRule<'a> {

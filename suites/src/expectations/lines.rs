@@ -130,6 +130,7 @@ enum LineExprKind {
     Variable(String),
     Both(Box<LineExpr>, Box<LineExpr>),
     Either(Box<LineExpr>, Box<LineExpr>),
+    /// `==` if the flag is true, otherwise `!=`.
     Equal(Box<LineExpr>, Box<LineExpr>, bool),
     If(Box<LineExpr>, Box<LineExpr>),
 }

@@ -17,7 +17,7 @@ bitflags::bitflags! {
         const CRASH = 1 << 2;
         /// The test does not run.
         const SKIP = 1 << 3;
-        /// The test is slow: it starts first, and its timeout is four times as long.
+        /// The test is slow: it starts first, and most trees give it a longer timeout.
         const SLOW = 1 << 4;
         /// The test needs a lot of memory or many threads, so only a few such tests run
         /// concurrently.
@@ -37,7 +37,7 @@ bitflags::bitflags! {
         const OKAY = 1 << 11;
         /// The test runs only in the variants `default` and `turbofan`, with special flags.
         const FAST_VARIANTS = 1 << 12;
-        /// The test is unreliable (V8 3.19 to 5.1). Affects only `--flaky-tests`.
+        /// The test is unreliable (V8 3.19 to 5.1, Node.js and Deno). See `--flaky-tests`.
         const FLAKY = 1 << 13;
         /// The number fuzzer should rarely choose the test (V8 13.8). Informational only.
         const FUZZ_RARE = 1 << 14;
@@ -134,8 +134,8 @@ impl Outcomes {
         self.intersects(other)
     }
 
-    /// Returns whether V8 calls the test "flaky": PASS and FAIL, without CRASH. FAIL_OK does not
-    /// count as FAIL.
+    /// Returns whether V8 calls the test "flaky": PASS and FAIL, without CRASH or OKAY. FAIL_OK
+    /// does not count as FAIL.
     pub fn is_pass_or_fail(self) -> bool {
         self.has(Self::PASS) && self.has(Self::FAIL) && !self.has(Self::CRASH | Self::OKAY)
     }

@@ -143,7 +143,7 @@ fn read_with(
                 Some(_) if entry.outcomes != Outcomes::SKIP || entry.strictness.is_some() => {
                     return Err(Problem::new(start, ONLY_SKIP).located(path, text));
                 }
-                Some(feature) => file.features.add(feature, entry.clone()),
+                Some(feature) => file.skipped_features.add(feature, entry.clone()),
                 None => file.entries.push(entry),
             }
         }
@@ -242,7 +242,7 @@ fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem>
         return Ok(None);
     };
     let inner = inner.split_once(')').map(|(inner, _)| inner);
-    let is_known = |inner: &&str| {
+    let is_well_formed = |inner: &&str| {
         let mut parts = inner.split(',').map(str::trim);
         parts.next().is_some_and(|variant| !variant.is_empty())
             && matches!((parts.next(), parts.next()), (None | Some("strict"), None))
@@ -250,7 +250,7 @@ fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem>
     let expected =
         "expected a variant in parentheses, as reports print it: (stress) or (default, strict)";
     let inner = inner
-        .filter(is_known)
+        .filter(is_well_formed)
         .ok_or_else(|| Problem::new(at, expected))?;
     Ok(Some((inner, at + inner.len() + 2)))
 }
@@ -280,26 +280,30 @@ pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
         !part.is_empty() && !word(part).is_some_and(|set| set.has(Outcomes::DECIDING))
     };
     let mut text = name.to_owned();
-    let mut done = 0;
+    let mut copied_up_to = 0;
     let mut new = Some(outcomes);
     for (at, word_text) in words(rest) {
         let end = at + word_text.len();
         if word_text.split(',').all(|part| stays(&part)) {
-            text.push_str(&rest[done..end]);
+            text.push_str(&rest[copied_up_to..end]);
         } else {
             let kept: Vec<&str> = new
                 .take()
                 .into_iter()
                 .chain(word_text.split(',').filter(stays))
                 .collect();
-            text.push_str(if kept.is_empty() { "" } else { &rest[done..at] });
+            text.push_str(if kept.is_empty() {
+                ""
+            } else {
+                &rest[copied_up_to..at]
+            });
             text.push_str(&kept.join(" "));
         }
-        done = end;
+        copied_up_to = end;
     }
     // If the line had no outcomes (an implicit FAIL), append the new ones.
     text.extend(new.into_iter().flat_map(|new| [" ", new]));
-    text.push_str(&rest[done..]);
+    text.push_str(&rest[copied_up_to..]);
     Some(text)
 }
 
@@ -350,7 +354,7 @@ fn is_wpt_file(entry: &Entry) -> bool {
 }
 
 /// Returns whether a line is blank, or gives one outcome for one test or subtest and nothing else.
-/// A single run can reproduce such a line, but not a comment, pattern, marker or flaky outcome.
+/// A single run can reproduce such a line, but not a comment, pattern, modifier or flaky outcome.
 pub fn is_plain_result(line: &str) -> bool {
     let entry = match entry(line, 0) {
         Ok(Some(entry)) => entry,
@@ -389,9 +393,9 @@ pub struct ListLines {
     /// The subset of `tried` for which the run is conclusive: either the entry specifies the
     /// variant, or the default variant ran.
     settled: BTreeSet<usize>,
-    /// The entries that match a test that was skipped, or that ran only in other variants and
-    /// modes.
-    untried: BTreeSet<usize>,
+    /// The entries that match a skipped test, or a test in a variant and mode that does not settle
+    /// them. May overlap with `tried` and `settled`.
+    inconclusive: BTreeSet<usize>,
 }
 
 impl ListLines {
@@ -403,7 +407,7 @@ impl ListLines {
             layers: BTreeMap::new(),
             tried: BTreeSet::new(),
             settled: BTreeSet::new(),
-            untried: BTreeSet::new(),
+            inconclusive: BTreeSet::new(),
         })
     }
 
@@ -418,7 +422,7 @@ impl ListLines {
             if is_covered && (entry.variant_name.is_some() || variant == crate::kind::DEFAULT) {
                 self.settled.insert(index);
             } else {
-                self.untried.insert(index);
+                self.inconclusive.insert(index);
             }
         }
     }
@@ -435,7 +439,7 @@ impl ListLines {
     /// Records that a test was skipped.
     pub fn record_skip(&mut self, test: &str) {
         let entries = self.entries_of(test);
-        self.untried.extend(entries);
+        self.inconclusive.extend(entries);
     }
 
     /// Returns the 1-based numbers of the lines that the run does not replace.
@@ -445,7 +449,7 @@ impl ListLines {
     pub fn remaining(&self, is_narrowed: bool) -> BTreeSet<usize> {
         let stays = |(index, entry): &(usize, &Entry)| {
             let is_settled = self.settled.contains(index) && !is_wpt_file(entry);
-            !is_settled && (is_narrowed || self.untried.contains(index))
+            !is_settled && (is_narrowed || self.inconclusive.contains(index))
         };
         self.file
             .entries

@@ -35,7 +35,7 @@ struct Parsed {
     /// The flags that the rule adds.
     flags: Vec<String>,
     /// The conditions in its outcome list that are true.
-    held: Vec<String>,
+    inner_conditions: Vec<String>,
     /// Additional outcomes that may apply. `unknown` holds the reason for the uncertainty.
     uncertain: Outcomes,
     unknown: Option<String>,
@@ -73,7 +73,7 @@ impl Reader<'_> {
         let Some(text) = word(condition) else {
             return Err(condition.problem("expected the section's condition: ALWAYS or a string"));
         };
-        let Kind::Dict(rules_of) = &rules.kind else {
+        let Kind::Dict(rule_pairs) = &rules.kind else {
             return Err(rules.problem("expected the section's rules: {rule: outcomes}"));
         };
         // Most conditions do not depend on the variant. One that does is evaluated again for each
@@ -81,11 +81,11 @@ impl Reader<'_> {
         // as in V8.
         let truth = self.evaluate(condition, text, None)?;
         if truth != Truth::NeedsVariant {
-            return self.rules_if(truth, rules_of, text, None);
+            return self.rules_if(truth, rule_pairs, text, None);
         }
         for variant in self.reading.all_variants {
             let truth = self.evaluate(condition, text, Some(variant))?;
-            self.rules_if(truth, rules_of, text, Some(variant))?;
+            self.rules_if(truth, rule_pairs, text, Some(variant))?;
         }
         Ok(())
     }
@@ -191,7 +191,7 @@ impl Reader<'_> {
             }
             let line = (self.line_of)(key.at);
             let mut source = SourceRule {
-                inner_conditions: parsed.held,
+                inner_conditions: parsed.inner_conditions,
                 flags: parsed.flags,
                 unknown: section.unknown.clone(),
                 ..SourceRule::new(text, section.condition, line, parsed.outcomes)
@@ -293,7 +293,7 @@ impl Reader<'_> {
         match self.evaluate(condition, text, section.variant)? {
             Truth::Known(false) => {}
             Truth::Known(true) => {
-                parsed.held.push(text.to_owned());
+                parsed.inner_conditions.push(text.to_owned());
                 for outcome in outcomes {
                     self.outcome(outcome, parsed)?;
                 }

@@ -42,7 +42,7 @@ impl SkippedFeatures {
     }
 
     /// Returns a warning for each entry of a plain list that matches none of the `known` features.
-    pub fn misspelt(&self, path: &Path, known: &[&str]) -> Vec<String> {
+    pub fn unknown_feature_warnings(&self, path: &Path, known: &[&str]) -> Vec<String> {
         let unknown = self.rules.iter().filter(|(glob, _)| {
             !known.is_empty() && !known.iter().any(|feature| glob.matches(feature))
         });
@@ -63,8 +63,8 @@ impl SkippedFeatures {
         if let Some((_, entry)) = self.rules.iter().find(|(glob, _)| glob.matches(feature)) {
             return Some(entry);
         }
-        let (running, others) = self.all_but.as_ref()?;
-        (!running.contains(feature)).then_some(others)
+        let (enabled_features, others) = self.all_but.as_ref()?;
+        (!enabled_features.contains(feature)).then_some(others)
     }
 }
 
@@ -118,10 +118,10 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
     let mut file = imported(path);
     let mut section = "";
     let mut tests_dir = "test262/test";
-    let mut running = BTreeSet::new();
+    let mut enabled_features = BTreeSet::new();
     let mut features_line = None;
     let mut included = Vec::new();
-    let mut ignored_keys = Vec::new();
+    let mut unsupported_keys = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         // As upstream, only whole lines can be comments. In `Atomics=!tcc # why` (from quickjs-ng's
         // file), the `# why` is part of the value, so Atomics is skipped.
@@ -145,13 +145,14 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
             | ("[config]", "style", "new")
             | ("[config]", "mode", "all" | "both")
             | ("[config]", "harnessdir" | "verbose" | "errorfile" | "reportfile", _) => {}
-            ("[config]", key, _) => ignored_keys.push((key.to_owned(), number)),
+            ("[config]", key, _) => unsupported_keys.push((key.to_owned(), number)),
             // quickjs-ng runs `!tcc` features unless it was compiled with tcc.
             ("[features]", feature, "yes" | "!tcc") => {
-                running.insert(feature.to_owned());
+                enabled_features.insert(feature.to_owned());
             }
             ("[features]", feature, _) => {
-                file.features.add(feature, feature_entry(feature, number));
+                file.skipped_features
+                    .add(feature, feature_entry(feature, number));
             }
             ("[exclude]", written, _) => {
                 let test = written.trim_start_matches('!');
@@ -166,10 +167,10 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
                         .push(Entry::new(format!("test/{name}"), number, Outcomes::SKIP));
                 }
             }
-            _ => ignored_keys.push((section.to_owned(), number)),
+            _ => unsupported_keys.push((section.to_owned(), number)),
         }
     }
-    warn_about_ignored_keys(&mut file, &ignored_keys);
+    warn_about_ignored_keys(&mut file, &unsupported_keys);
     // A `!` line re-includes tests below an excluded directory, so record it as an exception.
     for entry in file
         .entries
@@ -179,12 +180,12 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
         let is_below = |dir: &&String| format!("test/{dir}").starts_with(&entry.text);
         entry.except = included.iter().filter(is_below).cloned().collect();
     }
-    file.features.all_but = features_line.map(|line| {
+    file.skipped_features.all_but = features_line.map(|line| {
         let others = Entry {
             reason: Some("it needs a feature that is not listed there".into()),
             ..Entry::new("[features]", line, Outcomes::SKIP)
         };
-        (running, others)
+        (enabled_features, others)
     });
     file
 }
@@ -210,33 +211,33 @@ pub fn boa(path: &Path, text: &str) -> Result<EntryFile, Problem> {
     let mut file = imported(path);
     for feature in &ignored.features {
         let entry = feature_entry(feature.get_ref(), line_of(feature.span().start));
-        file.features.add(feature.get_ref(), entry.clone());
+        file.skipped_features.add(feature.get_ref(), entry.clone());
         // `Intl` also covers `Intl.Locale`.
-        file.features.add(&format!("{feature}.*"), entry);
+        file.skipped_features.add(&format!("{feature}.*"), entry);
     }
     for test in &ignored.tests {
         file.entries
             .push(part_entry(test.get_ref(), line_of(test.span().start)));
     }
     let all = DeTable::parse(text).map_err(|error| toml_problem(&error))?;
-    let mut ignored_keys = Vec::new();
+    let mut all_keys = Vec::new();
     for (key, value) in all.get_ref() {
         match value.get_ref().as_table() {
-            Some(ignored) if key.get_ref() == "ignored" => ignored_keys.extend(ignored),
-            _ => ignored_keys.push((key, value)),
+            Some(ignored) if key.get_ref() == "ignored" => all_keys.extend(ignored),
+            _ => all_keys.push((key, value)),
         }
     }
-    let mut keys = Vec::new();
-    for (key, value) in ignored_keys {
+    let mut unsupported_keys = Vec::new();
+    for (key, value) in all_keys {
         let is_empty = value
             .get_ref()
             .as_array()
             .is_some_and(|list| list.is_empty());
         if !is_empty && !["features", "tests"].contains(&&**key.get_ref()) {
-            keys.push((key.get_ref().to_string(), line_of(key.span().start)));
+            unsupported_keys.push((key.get_ref().to_string(), line_of(key.span().start)));
         }
     }
-    warn_about_ignored_keys(&mut file, &keys);
+    warn_about_ignored_keys(&mut file, &unsupported_keys);
     Ok(file)
 }
 
@@ -271,7 +272,7 @@ pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
         System::Windows => "win32",
         _ => "darwin",
     };
-    let mut ignored_keys = Vec::new();
+    let mut unsupported_keys = Vec::new();
     for list in &all.properties {
         let key = list.name.as_str();
         let mut paths = Vec::new();
@@ -283,10 +284,11 @@ pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
         } else if HERMES_FEATURE_KEYS.contains(&key) {
             for feature in strings(&list.value) {
                 let entry = feature_entry(&feature.value, line_of(feature.start()));
-                file.features.add(&format!("*{}*", feature.value), entry);
+                file.skipped_features
+                    .add(&format!("*{}*", feature.value), entry);
             }
         } else {
-            ignored_keys.push((key.to_owned(), line_of(list.start())));
+            unsupported_keys.push((key.to_owned(), line_of(list.start())));
         }
         for path in paths {
             if !HERMES_SUITES
@@ -298,7 +300,7 @@ pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
             }
         }
     }
-    warn_about_ignored_keys(&mut file, &ignored_keys);
+    warn_about_ignored_keys(&mut file, &unsupported_keys);
     Ok(file)
 }
 

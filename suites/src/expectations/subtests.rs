@@ -21,13 +21,13 @@ pub struct SubtestLine<'a> {
     pub comment: &'a str,
 }
 
-/// Parses what follows the test's name, which ends at byte offset `after`. Returns `None` if the
-/// line is not a subtest expectation.
+/// Parses what follows the test's name, which ends at byte offset `name_end`. Returns `None` if
+/// the line is not a subtest expectation.
 ///
 /// # Errors
 /// A malformed name, or an unknown status.
-pub fn read(line: &str, after: usize) -> Result<Option<SubtestLine<'_>>, Problem> {
-    let Some(rest) = line[after..].trim_start().strip_prefix(SEPARATOR) else {
+pub fn read(line: &str, name_end: usize) -> Result<Option<SubtestLine<'_>>, Problem> {
+    let Some(rest) = line[name_end..].trim_start().strip_prefix(SEPARATOR) else {
         return Ok(None);
     };
     let offset = |rest: &str| line.len() - rest.len();

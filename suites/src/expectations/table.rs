@@ -61,7 +61,7 @@ impl Expect {
         self.setup.as_ref()
     }
 
-    fn settings(&self, setup: ReadSetup<'_>) -> Result<TestSettings, Problem> {
+    fn settings(&self, read_setup: ReadSetup<'_>) -> Result<TestSettings, Problem> {
         if let Some(group) = self
             .group
             .as_ref()
@@ -73,7 +73,7 @@ impl Expect {
             timeout: self.timeout.as_ref().map(seconds).transpose()?,
             retries: self.retries,
             group: self.group.as_ref().map(|group| group.get_ref().clone()),
-            setup: self.setup.as_ref().map(setup).transpose()?,
+            setup: self.setup.as_ref().map(read_setup).transpose()?,
             ..TestSettings::default()
         })
     }
@@ -234,10 +234,11 @@ pub fn read(
     text: &str,
     naming: Naming,
     reading: Reading<'_>,
-    setup: ReadSetup<'_>,
+    read_setup: ReadSetup<'_>,
 ) -> Result<EntryFile, Diagnostic> {
     let tables = toml::from_str::<File>(text).map_err(|error| toml_problem(&error));
-    let read = tables.and_then(|file| entries(path, text, naming, &file.expect, reading, setup));
+    let read =
+        tables.and_then(|file| entries(path, text, naming, &file.expect, reading, read_setup));
     read.map_err(|problem| problem.located(path, text))
 }
 
@@ -251,7 +252,7 @@ pub fn entries(
     naming: Naming,
     tables: &[Spanned<Expect>],
     reading: Reading<'_>,
-    setup: ReadSetup<'_>,
+    read_setup: ReadSetup<'_>,
 ) -> Result<EntryFile, Problem> {
     let line_of = line_finder(text);
     let mut file = EntryFile::new(path, naming);
@@ -265,7 +266,7 @@ pub fn entries(
             let unknown = || Problem::in_value(text, unknown_word(text.get_ref()));
             outcomes |= word(text.get_ref()).ok_or_else(unknown)?;
         }
-        let settings = table.settings(setup)?;
+        let settings = table.settings(read_setup)?;
         if outcomes.is_empty() && table.flags.is_empty() && settings.is_empty() {
             outcomes = Outcomes::FAIL;
         }
@@ -283,7 +284,7 @@ pub fn entries(
                     reason: table.reason.clone(),
                     ..feature_entry(feature.get_ref(), line_of(at))
                 };
-                file.features.add(feature.get_ref(), entry);
+                file.skipped_features.add(feature.get_ref(), entry);
             }
         }
         let tests = table.tests.iter().flat_map(|tests| &tests.texts);

@@ -9,7 +9,7 @@ use std::time::Instant;
 use flotilla_messages::{ListCommand, ListOutput, with_bytes_shown};
 
 use crate::kit::error::ListError;
-use crate::kit::options::Listings;
+use crate::kit::options::ListingContext;
 
 /// The maximum number of attempts to list a binary's tests (V8 9.2 uses the same number).
 const ATTEMPTS: usize = 3;
@@ -52,7 +52,7 @@ pub fn list(
     format: Format,
     prefix: &[String],
     extra: &[String],
-    listings: &Listings,
+    listings: &ListingContext,
 ) -> Result<Vec<String>, ListError> {
     let mut argv: Vec<OsString> = prefix.iter().map(OsString::from).collect();
     argv.push(binary.into());
@@ -120,7 +120,7 @@ impl ListingCommand {
     /// [`ListError`]
     pub fn names(
         self,
-        listings: &Listings,
+        listings: &ListingContext,
         read: impl FnOnce(&[u8]) -> Result<Vec<String>, ListError>,
     ) -> Result<Vec<String>, ListError> {
         let output = self.output(listings, MAX_OUTPUT)?;
@@ -135,9 +135,13 @@ impl ListingCommand {
     ///
     /// # Errors
     /// [`ListError`]
-    pub fn output(self, listings: &Listings, max_output: usize) -> Result<ListOutput, ListError> {
+    pub fn output(
+        self,
+        listings: &ListingContext,
+        max_output: usize,
+    ) -> Result<ListOutput, ListError> {
         let begun = Instant::now();
-        let (timeout, limit) = listings.limit(begun);
+        let (timeout, timeout_description) = listings.limit(begun);
         let mut command = ListCommand {
             argv: self.argv,
             env: self.env,
@@ -149,7 +153,9 @@ impl ListingCommand {
         loop {
             attempt += 1;
             let output = listings.run(&command)?;
-            let Some(error) = ListError::from_output(&output, max_output, &limit, printed) else {
+            let Some(error) =
+                ListError::from_output(&output, max_output, &timeout_description, printed)
+            else {
                 return Ok(output);
             };
             // All attempts share one timeout.
@@ -237,11 +243,11 @@ fn text(name: &str, is_escaped: bool) -> Result<String, ListError> {
 
 /// Formats the command's output as indented lines below a message.
 pub fn printed(output: &ListOutput) -> String {
-    let (bytes, lines) = SHOWN;
+    let (max_bytes, max_lines) = SHOWN;
     let mut shown = String::new();
     for (what, stream) in [("stdout", &output.stdout), ("stderr", &output.stderr)] {
-        let text = with_bytes_shown(&stream[..stream.len().min(bytes)]);
-        for line in text.trim_end().lines().take(lines) {
+        let text = with_bytes_shown(&stream[..stream.len().min(max_bytes)]);
+        for line in text.trim_end().lines().take(max_lines) {
             shown.push_str(&format!("\n    {what}: {line}"));
         }
     }
@@ -267,9 +273,9 @@ mod tests {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
         // Runs through a shell, because a child process of another test may still hold open a
         // script that was just written.
-        let listings = Listings {
+        let listings = ListingContext {
             runner: Some(Arc::new(PlainListRunner(root.path().to_owned()))),
-            ..Listings::default()
+            ..ListingContext::default()
         };
         list(
             &path,
@@ -371,7 +377,7 @@ mod tests {
             Format::Words,
             &[],
             &[],
-            &Listings::default(),
+            &ListingContext::default(),
         );
         assert!(matches!(missing, Err(ListError::Start(_))));
     }
@@ -387,7 +393,7 @@ mod tests {
     struct Fixed(ListOutput);
 
     impl ListRunner for Fixed {
-        fn run(&self, _: &ListCommand) -> Result<ListOutput, flotilla_messages::StartError> {
+        fn run(&self, _: &ListCommand) -> Result<ListOutput, flotilla_messages::ListRunnerError> {
             Ok(self.0.clone())
         }
     }
@@ -402,7 +408,7 @@ mod tests {
             stderr: Vec::new(),
         };
         let error = |output: ListOutput| {
-            let listings = Listings {
+            let listings = ListingContext {
                 runner: Some(Arc::new(Fixed(output))),
                 timeout: Duration::from_secs(60),
                 end: None,

@@ -9,7 +9,7 @@ use flotilla_messages::{ListCommand, ListOutput, System};
 use serde::de::DeserializeOwned;
 
 use crate::kit::error::ListError;
-use crate::kit::options::Listings;
+use crate::kit::options::ListingContext;
 
 /// The prefix of each line of results. The tree's code, or a wrapper around Python, may print other
 /// lines.
@@ -45,7 +45,11 @@ impl PythonScript {
     ///
     /// # Errors
     /// Python fails to start, exits with an error, times out or exceeds the output limit.
-    pub fn run(&self, args: Vec<OsString>, listings: &Listings) -> Result<ScriptOutput, ListError> {
+    pub fn run(
+        &self,
+        args: Vec<OsString>,
+        listings: &ListingContext,
+    ) -> Result<ScriptOutput, ListError> {
         let code = format!(
             "import os; exec(os.environ.pop(\"{SOURCE_VARIABLE}\"))  # {}",
             self.purpose
@@ -55,11 +59,11 @@ impl PythonScript {
             .to_vec();
         argv.extend(args);
         let env = BTreeMap::from([(SOURCE_VARIABLE.into(), self.source.into())]);
-        let scaled = Listings {
+        let scaled = ListingContext {
             timeout: listings.timeout.saturating_mul(self.timeout_factor),
             ..listings.clone()
         };
-        let (timeout, limit) = scaled.limit(Instant::now());
+        let (timeout, timeout_description) = scaled.limit(Instant::now());
         let command = ListCommand {
             argv,
             env,
@@ -68,7 +72,7 @@ impl PythonScript {
             max_output: self.max_output,
         };
         let output = listings.run(&command)?;
-        match ListError::from_output(&output, self.max_output, &limit, last_lines) {
+        match ListError::from_output(&output, self.max_output, &timeout_description, last_lines) {
             Some(error) => Err(error),
             None => Ok(ScriptOutput(output.stdout)),
         }
@@ -79,7 +83,7 @@ impl PythonScript {
 ///
 /// # Errors
 /// See [`PythonScript::run`].
-pub fn check(listings: &Listings) -> Result<(), ListError> {
+pub fn check(listings: &ListingContext) -> Result<(), ListError> {
     let script = PythonScript {
         purpose: "checks that this is Python 3",
         source: "import sys; sys.exit(sys.version_info[0] < 3)",

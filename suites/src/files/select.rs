@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use flotilla_messages::name::typed;
+use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::nearest::nearest;
 
 use crate::syntax::glob::Glob;
@@ -45,7 +45,7 @@ pub enum Pattern {
     /// A glob pattern.
     Glob(Glob),
     /// A glob pattern for the full name, including the suite: `mjs*/array*`.
-    Whole(Glob),
+    FullNameGlob(Glob),
     /// A pattern in the syntax of Node's runner, for a suite whose tests only that runner can list.
     Components(Arc<PathPattern>),
 }
@@ -150,9 +150,9 @@ impl NameFilter {
                 Pattern::Exact(name) => filter.exact.entry(name.clone()).or_default().push(i),
                 Pattern::Below(dir) => filter.below.push((format!("{dir}/"), i)),
                 Pattern::Components(pattern) => filter.components.push((Arc::clone(pattern), i)),
-                Pattern::Glob(glob) | Pattern::Whole(glob) => {
+                Pattern::Glob(glob) | Pattern::FullNameGlob(glob) => {
                     let before = match selector.pattern {
-                        Pattern::Whole(_) => format!("{}/", selector.suite),
+                        Pattern::FullNameGlob(_) => format!("{}/", selector.suite),
                         _ => String::new(),
                     };
                     let start = glob
@@ -284,14 +284,14 @@ pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
         .iter()
         .find(|name| **name == bare || &name[..stem_len(name)] == path);
     if let Some(name) = alike {
-        return Some(typed(&format!("{suite}/{name}")).into_owned());
+        return Some(quote_if_ambiguous(&format!("{suite}/{name}")).into_owned());
     }
     let directory = format!("{path}/");
     if names.iter().any(|name| name.starts_with(&directory)) {
         return Some(format!("{suite}/{directory}*"));
     }
     if let Some(name) = nearest(bare, names.iter().copied()) {
-        return Some(typed(&format!("{suite}/{name}")).into_owned());
+        return Some(quote_if_ambiguous(&format!("{suite}/{name}")).into_owned());
     }
     let directories: BTreeSet<&str> = names.iter().flat_map(|name| directories(name)).collect();
     if let Some(directory) = nearest(path, directories) {
@@ -302,7 +302,7 @@ pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
     let elsewhere = names
         .iter()
         .find(|name| name.rsplit('/').next() == Some(last))?;
-    Some(typed(&format!("{suite}/{elsewhere}")).into_owned())
+    Some(quote_if_ambiguous(&format!("{suite}/{elsewhere}")).into_owned())
 }
 
 /// Returns a test's ancestor directories, innermost first.
@@ -370,7 +370,7 @@ mod tests {
     #[test]
     fn a_pattern_for_whole_names_sees_the_suite() {
         let of = |suite: &str, pattern: &str| {
-            let pattern = Pattern::Whole(Glob::new(pattern));
+            let pattern = Pattern::FullNameGlob(Glob::new(pattern));
             Selector {
                 pattern,
                 ..Selector::new(suite, Origin::Pattern)

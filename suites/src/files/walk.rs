@@ -24,7 +24,7 @@ pub struct WalkRules {
     /// If not empty, the only top-level directories that contain tests.
     pub top_dirs: Vec<String>,
     /// Names of hidden directories that are walked anyway.
-    pub hidden_dirs: Vec<String>,
+    pub walked_hidden_dirs: Vec<String>,
 }
 
 impl WalkRules {
@@ -40,7 +40,7 @@ impl WalkRules {
     fn walks(&self, name: &OsStr) -> bool {
         let is_among = |names: &[String]| names.iter().any(|other| name == other.as_str());
         !is_among(&self.excluded_dirs)
-            && (!name.as_encoded_bytes().starts_with(b".") || is_among(&self.hidden_dirs))
+            && (!name.as_encoded_bytes().starts_with(b".") || is_among(&self.walked_hidden_dirs))
     }
 }
 
@@ -54,7 +54,7 @@ pub struct FoundFile<'a> {
     /// Whether the path is valid UTF-8.
     pub utf8: bool,
     /// Whether this is a broken symbolic link whose name suggests that it pointed to a directory.
-    pub dangles: bool,
+    pub is_broken_dir_link: bool,
 }
 
 /// The location of a test file. Packed into a number, it serves as the key of a file-based test.
@@ -88,9 +88,9 @@ impl FileKey {
 /// Walks a directory in V8's order: each directory's files in byte order, then its subdirectories
 /// in byte order.
 ///
-/// Hidden directories are skipped. Symbolic links are followed unless they point to an ancestor,
-/// which Python's `os.walk(followlinks=True)` would follow until the path gets too long. A broken
-/// link is treated as a file.
+/// Hidden directories are skipped unless `rules` lists them. Symbolic links are followed unless
+/// they point to an ancestor, which Python's `os.walk(followlinks=True)` would follow until the
+/// path gets too long. A broken link is treated as a file.
 ///
 /// `enter` returns whether a directory, given as a prefix of names (`a/b/`), can contain relevant
 /// tests. Messages for the user are added to `warnings`. A root that does not exist contains no
@@ -143,9 +143,9 @@ pub fn walk(
         // would otherwise silently omit all of them.
         for (file, dangles) in &files {
             let text = text_of(file);
-            let dangles = *dangles && !has_extension(&text) && rules.walks(file);
+            let is_broken_dir_link = *dangles && !has_extension(&text) && rules.walks(file);
             let Some((stem, extension)) = test_name(&text, rules) else {
-                if dangles && enter(&format!("{}{text}/", directory.prefix)) {
+                if is_broken_dir_link && enter(&format!("{}{text}/", directory.prefix)) {
                     let source = std::io::Error::other("it is a broken link");
                     return Err(ReadError {
                         path: directory.path.join(file),
@@ -176,7 +176,7 @@ pub fn walk(
                 name: &name,
                 extension,
                 utf8,
-                dangles,
+                is_broken_dir_link,
             });
         }
         subdirectories.retain(|(name, _)| rules.walks(name));

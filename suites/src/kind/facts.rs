@@ -257,7 +257,7 @@ pub struct TreeRules {
     pub filters_before_variants: bool,
     /// Whether the tree contains V8's runner, which requires a build and ignores directories that
     /// it cannot use.
-    pub has_runner: bool,
+    pub has_v8_runner: bool,
     /// Whether the build's architecture and mode are meaningful to the tests.
     pub has_product: bool,
     /// Whether the tree is newer than all known versions. If so, anything that is not understood
@@ -283,7 +283,7 @@ impl TreeRules {
             heavy_first: false,
             skips_slow: false,
             filters_before_variants: true,
-            has_runner: false,
+            has_v8_runner: false,
             has_product: false,
             is_newer: false,
             conventions: Conventions::PASSES_SEED,
@@ -417,7 +417,7 @@ pub struct Variants {
     pub fast: Vec<Variant>,
     /// The names that stand for several variants.
     pub aliases: Lists,
-    /// A variant that is treated as an alias when it is the only name in a list, and that alias.
+    /// `(name, alias)`: a `--variants` list that consists only of `name` means `alias`.
     pub sole_alias: Option<(&'static str, &'static str)>,
     /// The file that defines the variants, relative to the root; empty if they are built in.
     pub file: &'static str,
@@ -465,7 +465,7 @@ impl Variants {
         of_tests: &[String],
     ) -> Result<Vec<Variant>, OpenError> {
         if self.are_unknown {
-            return Err(OpenError::NoTables(self.warnings.clone()));
+            return Err(OpenError::TablesNotUnderstood(self.warnings.clone()));
         }
         let list = match list {
             None | Some("") => "dev",

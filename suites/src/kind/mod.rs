@@ -46,7 +46,7 @@ pub trait Loader: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// An error in the files that describe the suite.
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError>;
+    fn candidate(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError>;
 
     /// Returns the selectors for a TESTS argument that uses syntax specific to this kind. `suites`
     /// are the tree's suites.
@@ -69,10 +69,10 @@ pub trait Loader: fmt::Debug + Send + Sync {
     }
 }
 
-/// Returns whether `is_suite` holds for any entry in the directory `suites`. It is called with the
-/// entry's path and name.
-pub fn any_suite(suites: &Path, is_suite: impl Fn(&Path, &str) -> bool) -> bool {
-    let mut entries = fs::read_dir(suites).into_iter().flatten().flatten();
+/// Returns whether `is_suite` holds for any entry in the directory `test_root`. It is called with
+/// the entry's path and name.
+pub fn any_suite(test_root: &Path, is_suite: impl Fn(&Path, &str) -> bool) -> bool {
+    let mut entries = fs::read_dir(test_root).into_iter().flatten().flatten();
     entries.any(|entry| is_suite(&entry.path(), &entry.file_name().to_string_lossy()))
 }
 
@@ -97,7 +97,7 @@ pub trait Open {
     ///
     /// # Errors
     /// The tests cannot be listed.
-    fn named_variants(&mut self, _filter: &NameFilter) -> Result<Vec<String>, OpenError> {
+    fn declared_variants(&mut self, _filter: &NameFilter) -> Result<Vec<String>, OpenError> {
         Ok(Vec::new())
     }
 
@@ -137,8 +137,8 @@ pub struct OpenContext<'a> {
     pub dir: ArgDir,
     /// The context in which the suite's expectations are read.
     pub reading: Reading<'a>,
-    /// Whether the suite was selected only through groups, not by name. Tests whose programs are
-    /// not built are then skipped.
+    /// Whether the suite was selected only through groups or patterns, not by name. Tests whose
+    /// programs are not built are then skipped.
     pub by_group: bool,
     /// Whether all tests of the suite were requested.
     pub is_whole: bool,

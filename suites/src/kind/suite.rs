@@ -142,7 +142,7 @@ pub struct SuiteInfo {
     /// Whether the suite may need data that V8's `DEPS` fetches and a checkout alone lacks.
     pub may_lack_data: bool,
     /// Whether the upstream runner may list an instance twice.
-    pub is_listed_twice: bool,
+    pub may_be_listed_twice: bool,
 }
 
 /// A test's file, for suites in which the test name alone does not identify the file.
@@ -195,7 +195,7 @@ pub trait PreparedTest: fmt::Debug + Send + Sync {
     }
 
     /// Whether a predictable build can compare the allocations of an instance.
-    fn is_predictable(&self, _context: &CaseContext<'_>) -> bool {
+    fn runs_in_predictable_build(&self, _context: &CaseContext<'_>) -> bool {
         true
     }
 

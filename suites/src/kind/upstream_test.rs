@@ -11,8 +11,8 @@ use serde_json::Value;
 use crate::expectations::Outcomes;
 use crate::kit::text_arg;
 
-/// A test as the upstream runner would run it. Deserialized from the output of the `upstream_listing.py`
-/// scripts.
+/// A test as the upstream runner would run it. Deserialized from the output of the
+/// `upstream_listing.py` scripts.
 #[derive(Clone, Debug, Deserialize)]
 pub struct UpstreamTest {
     /// The test's full name, such as `mjsunit/array-sort`.

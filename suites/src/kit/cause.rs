@@ -38,9 +38,9 @@ impl Cause {
         }
     }
 
-    /// Sets the cause's location to the first line of a file that contains `marker` and `word` and
-    /// is not a Python or TOML comment. If there is no such line, the word is built in or computed,
-    /// and the cause is unchanged.
+    /// Sets the cause's location to the first line of a file that contains `marker` and `word`. If
+    /// `marker` is empty, `#` comment lines are ignored. If there is no such line, the word is
+    /// built in or computed, and the cause is unchanged.
     pub(crate) fn found_in(self, root: &ReadRoot, file: &Path, marker: &str, word: &str) -> Self {
         let text = root.read(file).unwrap_or_default();
         match line_of(&String::from_utf8_lossy(&text), marker, word) {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::listing::StartError;
+use flotilla_messages::listing::ListRunnerError;
 use flotilla_messages::nearest::hint;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Exit, ExitCode, ListOutput, with_bytes_shown};
@@ -174,7 +174,7 @@ pub enum OpenError {
     },
     /// The tables of a tree newer than V8 13.8 do not specify which variants or suites to run.
     #[error("cannot tell which tests to run from the checkout's tables{}", lines(.0))]
-    NoTables(Vec<String>),
+    TablesNotUnderstood(Vec<String>),
     /// The build's configuration is invalid.
     #[error("the build configuration {}: {source}", .file.display())]
     BuildConfig {
@@ -234,7 +234,7 @@ pub enum OpenError {
     NoWpt(PathBuf),
     /// The directory is not a test262 checkout.
     #[error("there is no checkout of test262 in {}{}\nhelp: fetch it with:\n  {command}", .dir.display(), if *.is_submodule { ", which is a submodule" } else { "" })]
-    NoCheckout {
+    NoTest262 {
         /// The directory, relative to the root.
         dir: PathBuf,
         /// Whether the directory is listed in `.gitmodules`.
@@ -303,7 +303,7 @@ impl OpenError {
             | Self::NothingLeft { .. }
             | Self::NothingFailed
             | Self::Host(
-                HostError::Cold(_)
+                HostError::NoWarmSupport(_)
                 | HostError::Unknown { .. }
                 | HostError::Read { .. }
                 | HostError::Content { .. },
@@ -320,7 +320,7 @@ impl OpenError {
             | Self::Suite { .. }
             | Self::Syntax(_)
             | Self::Table { .. }
-            | Self::NoTables(_)
+            | Self::TablesNotUnderstood(_)
             | Self::BuildConfig { .. }
             | Self::NothingBuilt { .. }
             | Self::NoBinary(_)
@@ -329,7 +329,7 @@ impl OpenError {
             | Self::Refused(_)
             | Self::NoHarness(_)
             | Self::NoWpt(_)
-            | Self::NoCheckout { .. }
+            | Self::NoTest262 { .. }
             | Self::Format(_)
             | Self::Host(HostError::Probe { .. })
             | Self::NoUniqueBuild { .. }
@@ -391,7 +391,7 @@ impl ReadError {
 pub enum ListError {
     /// The program could not be spawned.
     #[error("{0}")]
-    Start(#[source] StartError),
+    Start(#[source] ListRunnerError),
     /// The program failed.
     #[error("it {}{printed}", .exit.verb_phrase())]
     Failed {
@@ -451,12 +451,12 @@ impl ListError {
     /// Returns the error for a command that printed too much, timed out or failed, or `None` if it
     /// succeeded.
     ///
-    /// `max_output` is the output limit in bytes, and `limit` describes the timeout. `printed`
-    /// formats the part of the output that the error shows.
+    /// `max_output` is the output limit in bytes. `printed` formats the part of the output that the
+    /// error shows.
     pub(crate) fn from_output(
         output: &ListOutput,
         max_output: usize,
-        limit: &str,
+        timeout_description: &str,
         printed: fn(&ListOutput) -> String,
     ) -> Option<Self> {
         if output.too_long {
@@ -466,7 +466,7 @@ impl ListError {
             })
         } else if output.timed_out {
             Some(Self::TimedOut {
-                limit: limit.to_owned(),
+                limit: timeout_description.to_owned(),
                 printed: printed(output),
             })
         } else if !output.exit.success() {
@@ -487,7 +487,7 @@ pub enum HostError {
     #[error(
         "cannot use --warm: the host {0} has no [warm] section\nhelp: choose another with --host; bun, d8, deno, node, quickjs-warm, rhino and sm have one, and the built-in shell needs none"
     )]
-    Cold(String),
+    NoWarmSupport(String),
     /// Probing the shell did not produce a host.
     #[error("cannot run test262 on {shell}: {source}")]
     Probe {

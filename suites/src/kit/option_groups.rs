@@ -129,21 +129,21 @@ option_group! {
 
         /// V8 runner to emulate.
         #[arg(long, value_name = "NAME", default_value = "standard_runner")]
-        pub framework: Framework [typed_only history],
+        pub framework: Framework [command_line_only history],
 
         /// Write V8's sanitizer coverage data to this existing directory. Requires a build with
         /// sanitizer coverage.
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
-        pub sancov_dir: Option<PathBuf> [typed_only path],
+        pub sancov_dir: Option<PathBuf> [command_line_only path],
 
         /// The build is for ARM without VFP3.
         #[arg(long)]
-        pub novfp3: bool [typed_only],
+        pub novfp3: bool [command_line_only],
 
         /// Also run tests that status files skip for being too slow on CPU simulators.
         #[arg(long)]
-        pub dont_skip_slow_simulator_tests: bool [typed_only],
+        pub dont_skip_slow_simulator_tests: bool [command_line_only],
 
         /// How the build was configured.
         #[command(flatten)] #[serde(flatten)]
@@ -170,44 +170,44 @@ option_group! {
     pub struct BuildFlags {
         /// The build has AddressSanitizer enabled.
         #[arg(long)]
-        pub asan: bool [typed_only],
+        pub asan: bool [command_line_only],
 
         /// The build has MemorySanitizer enabled.
         #[arg(long)]
-        pub msan: bool [typed_only],
+        pub msan: bool [command_line_only],
 
         /// The build has ThreadSanitizer enabled.
         #[arg(long)]
-        pub tsan: bool [typed_only],
+        pub tsan: bool [command_line_only],
 
         /// The build has UndefinedBehaviorSanitizer's vptr checks enabled.
         #[arg(long)]
-        pub ubsan_vptr: bool [typed_only],
+        pub ubsan_vptr: bool [command_line_only],
 
         /// The build has control-flow integrity checks enabled.
         #[arg(long)]
-        pub cfi_vptr: bool [typed_only],
+        pub cfi_vptr: bool [command_line_only],
 
         /// The build has no internationalization support.
         #[arg(long, alias = "noi18n")]
-        pub no_i18n: bool [typed_only],
+        pub no_i18n: bool [command_line_only],
 
         /// The build has no startup snapshot.
         #[arg(long, alias = "nosnap")]
-        pub no_snap: bool [typed_only],
+        pub no_snap: bool [command_line_only],
 
         /// The build has DCHECKs enabled in release mode.
         #[arg(long)]
-        pub dcheck_always_on: bool [typed_only],
+        pub dcheck_always_on: bool [command_line_only],
 
         /// The build has V8's predictable-execution checks enabled.
         #[arg(long)]
-        pub predictable: bool [typed_only],
+        pub predictable: bool [command_line_only],
 
         /// The build measures coverage with gcov. This only selects rules in status files; it does
         /// not turn coverage on.
         #[arg(long)]
-        pub gcov_coverage: bool [typed_only],
+        pub gcov_coverage: bool [command_line_only],
     }
 }
 
@@ -239,7 +239,7 @@ option_group! {
 
         /// Skip tests whose absolute path contains one of these strings, separated by commas.
         #[arg(long, value_name = "LIST")]
-        pub skip_tests: Option<String> [typed_only selects],
+        pub skip_tests: Option<String> [command_line_only selects],
 
         /// An argument to pass to node before the test file. Can be repeated.
         #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
@@ -299,16 +299,16 @@ option_group! {
         /// Run only tests with these features (+NAME) or without them (-NAME), separated by commas.
         /// Can be repeated.
         #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
-        pub features: Vec<String> [typed_only selects],
+        pub features: Vec<String> [command_line_only selects],
 
         /// Run each file once, using strict mode only if the test requires it.
         #[arg(long)]
-        pub one_mode: bool [typed_only selects],
+        pub one_mode: bool [command_line_only selects],
 
         /// Save time by running up to N tests in one engine process, each with a new global object.
         /// A test with an unexpected result is rerun in a fresh process [default N: 500].
         #[arg(long, value_name = "N", overrides_with = "no_warm",
-              value_parser = warm_tests, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
+              value_parser = parse_warm, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
         pub warm: Option<Warm> [clears "no-warm"],
 
         /// Run each test in a fresh process, even if runner.toml sets `warm`.
@@ -352,7 +352,7 @@ impl Test262Options {
     }
 }
 
-fn warm_tests(text: &str) -> Result<Warm, &'static str> {
+fn parse_warm(text: &str) -> Result<Warm, &'static str> {
     let count = text
         .parse()
         .map_err(|_| "expected a number of tests, at least 1")?;
@@ -382,11 +382,11 @@ pub enum Filter {
 }
 
 impl Filter {
-    /// Returns whether a test is excluded. `is_of_kind` is true if the test belongs to the class.
-    pub(crate) fn excludes(self, is_of_kind: bool) -> bool {
+    /// Returns whether a test is excluded. `is_in_class` is true if the test belongs to the class.
+    pub(crate) fn excludes(self, is_in_class: bool) -> bool {
         match self {
-            Self::Run => !is_of_kind,
-            Self::Skip => is_of_kind,
+            Self::Run => !is_in_class,
+            Self::Skip => is_in_class,
             Self::DontCare => false,
         }
     }

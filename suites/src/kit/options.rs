@@ -80,7 +80,7 @@ pub struct Options {
     /// (`--no-sorting`).
     pub no_sorting: bool,
     /// How commands that list tests are run.
-    pub listings: Listings,
+    pub listings: ListingContext,
     /// The engine that runs the tests.
     pub shell: Shell,
     /// For test262 without V8: how tests run in warm engines (`--warm`), if they do.
@@ -151,7 +151,7 @@ impl Default for Options {
             timeout: None,
             expects_passes: false,
             no_sorting: false,
-            listings: Listings::default(),
+            listings: ListingContext::default(),
             shell: Shell::default(),
             warm: None,
             cache: None,
@@ -162,7 +162,7 @@ impl Default for Options {
 
 /// How commands that list tests are run.
 #[derive(Clone, Debug)]
-pub struct Listings {
+pub struct ListingContext {
     /// Runs the commands. With `None`, suites that need a command to list their tests cannot be
     /// opened.
     pub runner: Option<Arc<dyn ListRunner>>,
@@ -172,7 +172,7 @@ pub struct Listings {
     pub end: Option<Instant>,
 }
 
-impl Listings {
+impl ListingContext {
     /// Runs a command.
     pub(crate) fn run(&self, command: &ListCommand) -> Result<ListOutput, ListError> {
         let runner = self
@@ -202,7 +202,7 @@ impl Listings {
     }
 }
 
-impl Default for Listings {
+impl Default for ListingContext {
     fn default() -> Self {
         Self {
             runner: None,
@@ -220,7 +220,7 @@ pub enum Shell {
     FromTree,
     /// The built-in shell.
     Builtin,
-    /// This program, relative to the root, wherever a suite requires `d8`.
+    /// This program, relative to the root, in place of the tree's engine (`d8` or `node`).
     Path(PathBuf),
 }
 
@@ -288,7 +288,7 @@ pub enum Sharding {
 #[derive(Clone, Debug)]
 pub struct Warming {
     /// The number of tests per process.
-    pub tests: NonZeroU32,
+    pub tests_per_process: NonZeroU32,
     /// The option, if any, that publishes the verdicts in a file that others rely on. Tests may
     /// then share a process only if each has a new runtime.
     pub published_by: Option<&'static str>,
@@ -302,9 +302,9 @@ pub struct Warming {
 impl Warming {
     /// `checked_fraction` is the fraction of warm results, from 0 to 1, that are verified by a
     /// rerun in a fresh process.
-    pub fn new(tests: NonZeroU32, checked_fraction: f64) -> Self {
+    pub fn new(tests_per_process: NonZeroU32, checked_fraction: f64) -> Self {
         Self {
-            tests,
+            tests_per_process,
             published_by: None,
             is_typed: false,
             checked_fraction,
@@ -323,7 +323,7 @@ impl Warming {
     }
 
     /// Whether the test with this id is in the verification sample for this seed.
-    pub(crate) fn checks(&self, id: &str, seed: i64) -> bool {
+    pub(crate) fn is_in_check_sample(&self, id: &str, seed: i64) -> bool {
         let mut hasher = DefaultHasher::new();
         (id, seed).hash(&mut hasher);
         f64::from(hasher.finish() as u32) < self.checked_fraction * 2_f64.powi(32)
@@ -380,7 +380,7 @@ mod tests {
         let sample = |share, seed| {
             let warming = Warming::new(NonZeroU32::MIN, share);
             (0..10_000)
-                .filter(|number| warming.checks(&format!("t{number}"), seed))
+                .filter(|number| warming.is_in_check_sample(&format!("t{number}"), seed))
                 .collect::<Vec<_>>()
         };
         assert!((60..140).contains(&sample(0.01, 1).len()));

@@ -210,7 +210,7 @@ impl NodePrepared {
             input,
             address_space,
             no_core: has_core_files && (class == SuiteClass::Abort || address_space.is_some()),
-            ..plain_process(suite)
+            ..base_process(suite)
         }
     }
 
@@ -218,7 +218,7 @@ impl NodePrepared {
     /// affect the factor.
     fn timeout_factor(&self) -> f64 {
         let is_slow_machine = ["arm", "aarch64", "riscv64"].contains(&std::env::consts::ARCH);
-        let of_build = match (
+        let base_factor = match (
             self.suite.checkout.run.build.mode == Mode::Debug,
             is_slow_machine,
         ) {
@@ -228,15 +228,15 @@ impl NodePrepared {
             (true, true) => 8.0,
         };
         match &*self.suite.config.section {
-            "pummel" | "benchmark" => of_build * 6.0,
-            "wpt" => of_build * 12.0,
-            _ => of_build,
+            "pummel" | "benchmark" => base_factor * 6.0,
+            "wpt" => base_factor * 12.0,
+            _ => base_factor,
         }
     }
 }
 
 /// Returns the process setup for an ordinary test.
-fn plain_process(suite: &NodeSuite) -> ProcessSetup {
+fn base_process(suite: &NodeSuite) -> ProcessSetup {
     let supplied = [
         ("TEST_SERIAL_ID", Supplied::LeaseNumber),
         ("TEST_THREAD_ID", Supplied::SlotNumber),
@@ -273,7 +273,7 @@ fn check_built(suite: &NodeSuite, name: &str) -> Result<(), TestError> {
 
 /// Builds a case from the options and the status files. `args` are either assembled by this module
 /// or taken from the upstream runner's listing.
-fn plain_case(
+fn base_case(
     suite: &NodeSuite,
     context: CaseContext<'_>,
     args: Vec<Arg>,
@@ -362,21 +362,21 @@ pub fn case_from_upstream(
     } = &*suite.checkout;
     let root = run.root();
     let file = upstream.file.clone().unwrap_or_default();
-    let binary = binary_index(suite, upstream).ok_or(FileError::NoSuchTest)?;
+    let binary_at = binary_index(suite, upstream).ok_or(FileError::NoSuchTest)?;
     // Flags must precede the script, which is the test file unless `--worker` inserts a wrapper
     // before it.
-    let words = &upstream.argv[binary + 1..];
-    let mut script = words
+    let words = &upstream.argv[binary_at + 1..];
+    let mut script_at = words
         .iter()
         .position(|word| Path::new(word) == file)
         .unwrap_or(0);
-    if words[..script]
+    if words[..script_at]
         .last()
         .is_some_and(|word| word.ends_with("run-worker.js"))
     {
-        script -= 1;
+        script_at -= 1;
     }
-    let (flags, scripts) = words.split_at(script);
+    let (flags, scripts) = words.split_at(script_at);
     let words = [
         flags,
         &context.status_flags,
@@ -404,9 +404,9 @@ pub fn case_from_upstream(
         input,
         address_space: upstream.facts.get("address space").and_then(Value::as_u64),
         no_core: upstream.is_true("core dumps disabled"),
-        ..plain_process(suite)
+        ..base_process(suite)
     };
-    let mut case = plain_case(
+    let mut case = base_case(
         suite,
         context,
         args,
@@ -414,7 +414,7 @@ pub fn case_from_upstream(
         upstream.is_true("inverted outcome"),
         template,
     )?;
-    case.prefix.extend_from_slice(&upstream.argv[..binary]);
+    case.prefix.extend_from_slice(&upstream.argv[..binary_at]);
     case.env.clone_from(&runtime.env);
     case.serial = upstream.is_true("serial execution");
     case.process = Some(Box::new(process));
@@ -487,7 +487,7 @@ impl PreparedTest for NodePrepared {
             expected_file: template.is_some().then(|| self.beside("out").1),
             serial: *serial,
             process: Some(Box::new(self.process())),
-            ..plain_case(
+            ..base_case(
                 &self.suite,
                 context,
                 args,

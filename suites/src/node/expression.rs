@@ -38,7 +38,7 @@ struct StatusTokens<'a> {
     end: usize,
 }
 
-fn is_word(c: char) -> bool {
+fn is_word_char(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
@@ -53,7 +53,9 @@ impl<'a> StatusTokens<'a> {
                 .find(|operator| rest.starts_with(**operator))
             {
                 Some(sign) => sign.len(),
-                None if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
+                None if is_word_char(first) => {
+                    rest.find(|c| !is_word_char(c)).unwrap_or(rest.len())
+                }
                 None => return Err(Problem::new(at, format!("unexpected character {first:?}"))),
             };
             if remaining.len() == MAX_TOKENS {
@@ -98,7 +100,9 @@ impl<'a> StatusTokens<'a> {
         let term = match token {
             "true" | "false" => StatusTerm::Constant(token == "true"),
             "$" => match self.next() {
-                (_, name) if name.starts_with(is_word) => StatusTerm::Variable(name.to_lowercase()),
+                (_, name) if name.starts_with(is_word_char) => {
+                    StatusTerm::Variable(name.to_lowercase())
+                }
                 (at, _) => return Err(Problem::new(at, "expected the name of a variable")),
             },
             "(" => {
@@ -108,7 +112,7 @@ impl<'a> StatusTokens<'a> {
                     (at, _) => Err(Problem::new(at, "expected ')'")),
                 };
             }
-            word if word.starts_with(is_word) => StatusTerm::Word(word.to_lowercase()),
+            word if word.starts_with(is_word_char) => StatusTerm::Word(word.to_lowercase()),
             _ => return Err(Problem::new(at, "expected a word, a variable or '('")),
         };
         Ok(StatusExpr { at, term })
@@ -183,7 +187,7 @@ impl StatusExpr {
     /// # Errors
     /// A definition is recursive.
     pub fn holds(&self, scope: &StatusScope<'_>) -> Result<bool, Problem> {
-        self.truth(scope, &mut 0)
+        self.eval_bool(scope, &mut 0)
             .ok_or_else(|| self.recursion_error())
     }
 
@@ -192,7 +196,7 @@ impl StatusExpr {
     /// # Errors
     /// A definition is recursive.
     pub fn words(&self, scope: &StatusScope<'_>) -> Result<BTreeSet<String>, Problem> {
-        self.set(scope, &mut 0)
+        self.eval_set(scope, &mut 0)
             .ok_or_else(|| self.recursion_error())
     }
 
@@ -205,23 +209,23 @@ impl StatusExpr {
         )
     }
 
-    fn truth(&self, scope: &StatusScope<'_>, expanded: &mut u32) -> Option<bool> {
+    fn eval_bool(&self, scope: &StatusScope<'_>, expansions: &mut u32) -> Option<bool> {
         let (left, operator, right) = match &self.term {
             StatusTerm::Binary(left, operator, right) => (left, *operator, right),
             term => return Some(matches!(term, StatusTerm::Constant(true))),
         };
         Some(match operator {
             "==" => !left
-                .set(scope, expanded)?
-                .is_disjoint(&right.set(scope, expanded)?),
-            "!=" => left.set(scope, expanded)? != right.set(scope, expanded)?,
-            "&&" => left.truth(scope, expanded)? && right.truth(scope, expanded)?,
+                .eval_set(scope, expansions)?
+                .is_disjoint(&right.eval_set(scope, expansions)?),
+            "!=" => left.eval_set(scope, expansions)? != right.eval_set(scope, expansions)?,
+            "&&" => left.eval_bool(scope, expansions)? && right.eval_bool(scope, expansions)?,
             "if" => false,
-            _ => left.truth(scope, expanded)? || right.truth(scope, expanded)?,
+            _ => left.eval_bool(scope, expansions)? || right.eval_bool(scope, expansions)?,
         })
     }
 
-    fn set(&self, scope: &StatusScope<'_>, expanded: &mut u32) -> Option<BTreeSet<String>> {
+    fn eval_set(&self, scope: &StatusScope<'_>, expansions: &mut u32) -> Option<BTreeSet<String>> {
         Some(match &self.term {
             StatusTerm::Constant(_) => BTreeSet::new(),
             StatusTerm::Variable(name) => scope
@@ -231,25 +235,25 @@ impl StatusExpr {
                 .into_iter()
                 .collect(),
             StatusTerm::Word(word) => match scope.definitions.get(&**word) {
-                Some(_) if *expanded == MAX_EXPANSIONS => return None,
+                Some(_) if *expansions == MAX_EXPANSIONS => return None,
                 Some(definition) => {
-                    *expanded += 1;
-                    definition.set(scope, expanded)?
+                    *expansions += 1;
+                    definition.eval_set(scope, expansions)?
                 }
                 None => BTreeSet::from([word.clone()]),
             },
             StatusTerm::Binary(left, "if", right) => {
-                if right.truth(scope, expanded)? {
-                    left.set(scope, expanded)?
+                if right.eval_bool(scope, expansions)? {
+                    left.eval_set(scope, expansions)?
                 } else {
                     BTreeSet::new()
                 }
             }
             StatusTerm::Binary(left, "&&", right) => {
-                &left.set(scope, expanded)? & &right.set(scope, expanded)?
+                &left.eval_set(scope, expansions)? & &right.eval_set(scope, expansions)?
             }
             StatusTerm::Binary(left, _, right) => {
-                &left.set(scope, expanded)? | &right.set(scope, expanded)?
+                &left.eval_set(scope, expansions)? | &right.eval_set(scope, expansions)?
             }
         })
     }

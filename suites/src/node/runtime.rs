@@ -15,7 +15,7 @@ use flotilla_messages::{ListCommand, ListOutput};
 use serde::Deserialize;
 
 use crate::kit::error::{HostError, ListError};
-use crate::kit::options::Listings;
+use crate::kit::options::ListingContext;
 use crate::syntax::glob::Glob;
 
 /// The built-in host files. The first also applies to shells with unknown names, which are treated
@@ -295,7 +295,7 @@ impl BinaryFacts {
     pub fn probe(
         binary: &Path,
         runtime: &Runtime,
-        listings: &Listings,
+        listings: &ListingContext,
     ) -> Result<Self, ProbeError> {
         let words = runtime
             .eval
@@ -303,7 +303,7 @@ impl BinaryFacts {
             .map(String::as_str)
             .chain([SCRIPT])
             .map(OsString::from);
-        let (timeout, limit) = listings.limit(Instant::now());
+        let (timeout, timeout_description) = listings.limit(Instant::now());
         let command = ListCommand {
             argv: [binary.into()].into_iter().chain(words).collect(),
             env: runtime.env.clone(),
@@ -323,7 +323,7 @@ impl BinaryFacts {
             .find_map(|line| serde_json::from_slice(line).ok());
         answer.ok_or_else(|| {
             let how = match (timed_out, exit.success()) {
-                (true, _) => format!("it did not finish {limit}"),
+                (true, _) => format!("it did not finish {timeout_description}"),
                 (false, true) => "it printed no answer".into(),
                 (false, false) => format!("it {}", exit.verb_phrase()),
             };

@@ -35,12 +35,12 @@ pub fn check(
                 Err(OpenError::option("TESTS", text, reason.to_string()))
             }
             _ => Ok(
-                (text.starts_with("test/") && is_other_file(path, test_root))
+                (text.starts_with("test/") && is_non_test_entry(path, test_root))
                     .then(|| format!("{text} is ignored: it is not a test")),
             ),
         };
     }
-    Ok((is_other_entry(text, test_root, suites)
+    Ok((is_non_suite_entry(text, test_root, suites)
         && matching(text, test_root, suites, &|_| false).is_none())
     .then(|| format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")))
 }
@@ -64,7 +64,7 @@ pub fn suggestion(word: &str, test_root: &ReadRoot, suites: &[String]) -> Option
 }
 
 /// Whether `text` refers to a file or directory in `test/` that is not a suite.
-fn is_other_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
+fn is_non_suite_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
     let name = text
         .strip_prefix("test/")
         .unwrap_or(text)
@@ -75,7 +75,7 @@ fn is_other_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
 
 /// Whether a path in `test/` refers to a direct child of a suite that cannot be a test. Expanding
 /// `test/parallel/*` produces such paths.
-fn is_other_file(path: &str, test_root: &ReadRoot) -> bool {
+fn is_non_test_entry(path: &str, test_root: &ReadRoot) -> bool {
     let Some((_, name)) = path.split_once('/').filter(|(_, name)| !name.contains('/')) else {
         return false;
     };
@@ -108,12 +108,12 @@ pub fn selectors(
 ) -> Option<Vec<Selector>> {
     if text
         .strip_prefix("test/")
-        .is_some_and(|path| is_other_file(path, test_root))
+        .is_some_and(|path| is_non_test_entry(path, test_root))
     {
         return Some(Vec::new());
     }
     matching(text, test_root, suites, is_listed_upstream)
-        .or_else(|| is_other_entry(text, test_root, suites).then(Vec::new))
+        .or_else(|| is_non_suite_entry(text, test_root, suites).then(Vec::new))
 }
 
 fn matching(

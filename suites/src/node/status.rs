@@ -213,11 +213,11 @@ impl RuleTarget<'_> {
             // expressions. To keep that fast, a binary search finds the tests whose names start
             // with the rule's literal prefix, and only those are matched.
             let matches_suite = rule.pattern.matches_suite(self.name);
-            let start = rule.pattern.name_prefix();
+            let name_prefix = rule.pattern.name_prefix();
             let stem = if self.allow_file_names {
-                start.split('.').next().unwrap_or(start)
+                name_prefix.split('.').next().unwrap_or(name_prefix)
             } else {
-                start
+                name_prefix
             };
             let from = &self.tests[self.tests.partition_point(|test| test.name() < stem)..];
             let matches = |test: &&NodeTest| {

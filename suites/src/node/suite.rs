@@ -69,7 +69,7 @@ pub fn is_serial(class: SuiteClass, checkout: &NodeCheckout) -> bool {
 }
 
 /// Whether the temporary directory has room for three copies of the binary per processor (Node 22
-/// `sea/testcfg.py`).
+/// `sea/testcfg.py`). Returns `None` if the size of the binary or the free space is unknown.
 fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Option<bool> {
     let Program::Shell(binary) = program else {
         return None;

@@ -114,33 +114,35 @@ impl Testcfg {
         // `testpy.KINDTestConfiguration(context, root, SECTION)`. A suite whose tests must fail
         // first copies the context and sets `expect_fail` in it. Any other line could change which
         // tests run, so such a file is rejected.
-        let (context, last, more) = match &rest.collect::<Vec<_>>()[..] {
+        let (context, return_line, extra_line) = match &rest.collect::<Vec<_>>()[..] {
             &[
                 FUNCTION,
                 "myContext = copy.copy(context)",
                 "myContext.expect_fail = 1",
-                last,
+                return_line,
                 ref more @ ..,
-            ] => ("myContext", last, more.first().copied()),
-            &[FUNCTION, last, ref more @ ..] => ("context", last, more.first().copied()),
+            ] => ("myContext", return_line, more.first().copied()),
+            &[FUNCTION, return_line, ref more @ ..] => {
+                ("context", return_line, more.first().copied())
+            }
             &[] | &[FUNCTION] => return Err(TestcfgError::NoKind),
             &[other, ..] => return Err(differs(other)),
         };
-        let call = last
+        let call = return_line
             .strip_prefix("return testpy.")
             .and_then(|call| call.strip_suffix("')"));
         let parts =
             call.and_then(|call| call.split_once(&format!("TestConfiguration({context}, root, '")));
         let (class, section) = parts
             .filter(|(_, section)| !section.contains(['\'', '/']))
-            .ok_or(differs(last))?;
+            .ok_or(differs(return_line))?;
         let class = match class {
             "Parallel" => SuiteClass::Parallel,
             "Simple" => SuiteClass::Simple,
             "Abort" => SuiteClass::Abort,
             "WasmAllocation" => SuiteClass::WasmAllocation,
             "Addon" => SuiteClass::Addon,
-            _ => return Err(differs(last)),
+            _ => return Err(differs(return_line)),
         };
         let negative = context != "context";
         let read = Self {
@@ -150,7 +152,7 @@ impl Testcfg {
             reads_env: false,
             is_exact: true,
         };
-        more.map_or(Ok(read), |line| Err(differs(line)))
+        extra_line.map_or(Ok(read), |line| Err(differs(line)))
     }
 
     fn from_program(lines: &[String]) -> Option<Self> {

@@ -68,7 +68,10 @@ impl NodeTree {
                 || self.run.root().join(RUNNER).is_file() && !is_exact())
     }
 
-    fn checkout(&self, warnings: &mut Vec<String>) -> Result<&Arc<NodeCheckout>, OpenError> {
+    fn get_or_open_checkout(
+        &self,
+        warnings: &mut Vec<String>,
+    ) -> Result<&Arc<NodeCheckout>, OpenError> {
         if let Some(checkout) = self.checkout.get() {
             return Ok(checkout);
         }
@@ -92,7 +95,7 @@ impl NodeTree {
         }
         let config = config.unwrap_or_else(|_| Testcfg::guess(name));
         let mut warnings = Vec::new();
-        let checkout = Arc::clone(self.checkout(&mut warnings)?);
+        let checkout = Arc::clone(self.get_or_open_checkout(&mut warnings)?);
         // The upstream runner can report how tests are started, but not how their output is judged,
         // so warn if an unrecognised `testcfg.py` may define its own output check.
         let may_judge = || {
@@ -124,11 +127,11 @@ impl NodeTree {
             tests: &tests,
             allow_file_names: config.class == SuiteClass::Message,
         };
-        let (status, unknown_words) = target.status(
+        let (status, outcome_warnings) = target.status(
             &checkout.rules()?,
             &self.run.options.node_context.known_flaky,
         );
-        warnings.extend(unknown_words);
+        warnings.extend(outcome_warnings);
         let suite = NodeSuite {
             name: (*name).into(),
             dir: dir.clone(),
@@ -205,7 +208,7 @@ impl Loader for NodeTree {
         path.is_dir().then(|| Pattern::from_path(inside, true))
     }
 
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
+    fn candidate(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         Ok(Candidate {
             name: name.to_owned(),
             dir,

@@ -106,28 +106,32 @@ impl<'a> SelectionContext<'a> {
             previous_tests,
             ..
         } = &self.run.options;
-        let is_all = tests.is_empty() || tests.iter().any(|text| self.path_resolver().is_all(text));
-        let mut ignored = Vec::new();
-        if is_all && previous_tests.is_empty() {
-            self.check_all()?;
-            ignored = self.nested_suite_warnings();
+        let is_default_or_all =
+            tests.is_empty() || tests.iter().any(|text| self.path_resolver().is_all(text));
+        let mut notes = Vec::new();
+        if is_default_or_all && previous_tests.is_empty() {
+            self.check_suite_directories()?;
+            notes = self.nested_suite_warnings();
             let [usual, other] = ["test", "tests"].map(|name| self.run.root().join(name));
             let has_file = |dir: &Path, _: &str| dir.join(SUITE_FILE).exists();
             if self.test_root == usual && (has_file(&other, "") || any_suite(&other, has_file)) {
-                ignored.push("the suites in tests are ignored, because test also has suites; choose with --test-root".into());
+                notes.push("the suites in tests are ignored, because test also has suites; choose with --test-root".into());
             }
             if self.test_root == other && has_file(&usual, "") {
-                ignored.push(format!(
+                notes.push(format!(
                     "test/{SUITE_FILE} is ignored, because tests has suites"
                 ));
             }
         }
         for text in tests {
             for loader in self.project.loaders() {
-                ignored.extend(loader.check_typed(text, &self.known_suites)?);
+                notes.extend(loader.check_typed(text, &self.known_suites)?);
             }
         }
-        if let Some(pattern) = tests.iter().find(|text| self.matches_nothing(text)) {
+        if let Some(pattern) = tests
+            .iter()
+            .find(|text| self.is_pattern_matching_no_suite(text))
+        {
             return Err(OpenError::NoMatch {
                 pattern: pattern.clone(),
                 known: self.known_suites.clone(),
@@ -142,24 +146,24 @@ impl<'a> SelectionContext<'a> {
         } = skipped;
         if !without_shell.is_empty() {
             let names = without_shell.join(" ");
-            ignored.insert(
+            notes.insert(
                 0,
                 format!("skipped, because there is no build with their shell: {names}"),
             );
         }
-        // The ignored suites are warnings if anything runs, and otherwise explain the error.
+        // The notes are warnings if anything runs, and otherwise explain the error.
         if suites.is_empty() {
-            ignored.extend(
+            notes.extend(
                 unsupported
                     .iter()
                     .map(|suite| format!("the suite {suite} is not supported")),
             );
             return Err(OpenError::NoSuites {
-                why: ignored,
+                why: notes,
                 known: self.known_suites.clone(),
             });
         }
-        warnings.extend(ignored);
+        warnings.extend(notes);
         let exclusions = self.exclusions()?;
         Ok(Selected {
             name_part: self.name_part().map(String::from),
@@ -229,7 +233,7 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns whether `text` is a pattern over full names that cannot match any suite.
-    fn matches_nothing(&self, text: &str) -> bool {
+    fn is_pattern_matching_no_suite(&self, text: &str) -> bool {
         text.contains('*')
             && !self.path_resolver().is_all(text)
             && self.run.group(text).is_none()
@@ -295,7 +299,7 @@ impl<'a> SelectionContext<'a> {
         skipped: &mut SkippedSuites,
     ) -> Result<Vec<Candidate<'a>>, OpenError> {
         let mut suites: Vec<Candidate<'a>> = Vec::new();
-        // Without a build, there is no program but the engine.
+        // Without a build, suites that need one of its programs cannot run.
         let lacks_build = self.run.custom_build_dir().is_none();
         for selector in selectors {
             let exists = self.directories.contains(&selector.suite);
@@ -328,7 +332,7 @@ impl<'a> SelectionContext<'a> {
     fn candidate(&self, name: &str) -> Result<Option<Candidate<'a>>, OpenError> {
         let dir = self.test_root.join(name);
         let loader = self.project.loader(&dir, name);
-        loader.map(|loader| loader.choose(dir, name)).transpose()
+        loader.map(|loader| loader.candidate(dir, name)).transpose()
     }
 
     /// Returns the names of the directories that may be suites.
@@ -343,13 +347,13 @@ impl<'a> SelectionContext<'a> {
             .filter(is_dir)
             .filter_map(|entry| entry.file_name().into_string().ok());
         let names = names.filter(|name| !name.starts_with('.'));
-        Ok(names.chain(self.project.named_suites.clone()).collect())
+        Ok(names.chain(self.project.option_suites.clone()).collect())
     }
 
     /// Returns the entries of the test root.
     fn entries(&self) -> Result<Vec<DirEntry>, OpenError> {
         let test_root = self.test_root;
-        if !test_root.exists() && !self.project.named_suites.is_empty() {
+        if !test_root.exists() && !self.project.option_suites.is_empty() {
             return Ok(Vec::new());
         }
         let to_error = |source| {
@@ -370,8 +374,8 @@ impl<'a> SelectionContext<'a> {
 
     /// For a run of all suites, checks that none is silently skipped because of an unusable name or
     /// directory. A tree with an upstream runner is not checked, to match that runner's listing.
-    fn check_all(&self) -> Result<(), OpenError> {
-        if self.run.rules.has_runner {
+    fn check_suite_directories(&self) -> Result<(), OpenError> {
+        if self.run.rules.has_v8_runner {
             return Ok(());
         }
         for path in self.entries()?.iter().map(DirEntry::path) {
@@ -401,11 +405,11 @@ impl<'a> SelectionContext<'a> {
             .filter(|name| !self.known_suites.contains(name));
         let mut below: Vec<PathBuf> = others.map(|name| self.test_root.join(name)).collect();
         let mut found = Vec::new();
-        let mut seen = 0;
+        let mut scanned_count = 0;
         while let Some(dir) = below.pop() {
             for entry in entries(self.run.root(), &dir) {
-                seen += 1;
-                if seen > MAX_ENTRIES {
+                scanned_count += 1;
+                if scanned_count > MAX_ENTRIES {
                     return found;
                 }
                 let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
@@ -453,7 +457,7 @@ impl<'a> SelectionContext<'a> {
             .group(DEFAULT)
             .unwrap_or(&self.known_suites)
             .to_vec();
-        for name in &self.project.named_suites {
+        for name in &self.project.option_suites {
             if !suites.contains(name) {
                 suites.push(name.clone());
             }
@@ -529,7 +533,7 @@ impl<'a> SelectionContext<'a> {
         }
         if let Some(selector) = path_resolver
             .selector(text)
-            .or_else(|| self.missing_file(text))
+            .or_else(|| self.missing_file_selector(text))
         {
             return vec![selector];
         }
@@ -546,7 +550,7 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns the selector for a file that does not exist, such as `test/mjsunit/arra-sort.js`.
-    fn missing_file(&self, text: &str) -> Option<Selector> {
+    fn missing_file_selector(&self, text: &str) -> Option<Selector> {
         let path = Path::new(text);
         let inside = path
             .strip_prefix(self.run.relative(self.test_root))
@@ -580,7 +584,7 @@ impl<'a> SelectionContext<'a> {
             .map(|suite| Selector {
                 text: text.to_owned(),
                 suite: suite.clone(),
-                pattern: Pattern::Whole(pattern.clone()),
+                pattern: Pattern::FullNameGlob(pattern.clone()),
                 origin: Origin::Pattern,
             })
             .collect()
@@ -688,14 +692,14 @@ impl NameSelection {
             return true;
         }
         let (suite, name) = test.split_once('/').unwrap_or((test, ""));
-        let mut taken = false;
+        let mut is_selected = false;
         for (selector, filter) in self.selectors.iter().zip(&self.filters) {
             if selector.suite == suite && filter.matches(name, |_| ()) {
                 matched(&selector.text);
-                taken = true;
+                is_selected = true;
             }
         }
-        taken
+        is_selected
     }
 
     /// Returns the arguments as typed, in order and without duplicates. Group names are omitted.

@@ -24,7 +24,7 @@ impl Tree {
         }
         // In a tree with an upstream runner, never fall back to another engine unless the user asks
         // for it.
-        if run.rules.has_runner
+        if run.rules.has_v8_runner
             && run.build.dir.is_none()
             && run.options.uses_tree_engine()
             && programs
@@ -39,7 +39,7 @@ impl Tree {
             self.tests().any(|test| {
                 test.suite.name == suite.name
                     && suite.kind.runs(test.key, program)
-                    && !test.is_excluded()
+                    && !test.is_fully_skipped()
             })
         });
         check(run, &programs)
@@ -78,11 +78,11 @@ fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineEr
                 Err(e) => format!("cannot be used: {e}"),
             }
         };
-        let needed = programs
+        let dependents = programs
             .iter()
             .filter(|(_, other)| other == program)
             .map(|(suite, _)| suite);
-        let mut suites: Vec<String> = needed.map(|suite| suite.name.clone()).collect();
+        let mut suites: Vec<String> = dependents.map(|suite| suite.name.clone()).collect();
         suites.dedup();
         return Err(EngineError::Unusable {
             path,

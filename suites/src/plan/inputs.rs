@@ -19,7 +19,8 @@ const LOADED: [&str; 3] = ["bin", "dat", "so"];
 pub const RESERVED: &str = ".flotilla";
 /// The directory below [`RESERVED`] that holds engines from outside the tree.
 const ENGINES: &str = "engine";
-/// The inputs that another machine needs to run the selected tests: paths relative to the root.
+/// The inputs that another machine needs to run the selected tests. Paths are relative to the
+/// root unless stated otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inputs {
     /// Directories and files, with everything below them.
@@ -36,7 +37,7 @@ pub struct Inputs {
     /// Commands that check whether the engines run. The first argument of each is a path relative
     /// to the root.
     pub probes: Vec<Vec<String>>,
-    /// Whether any test needs an engine other than the built-in shell.
+    /// Whether any test needs native code other than the built-in shell, such as an engine.
     pub native: bool,
     /// The absolute paths of the build directories.
     pub builds: Vec<PathBuf>,
@@ -148,8 +149,8 @@ impl Inputs {
         // here: an engine only finds its libraries and data next to itself.
         let moved = |place: &Path| -> PathBuf {
             let name = place.file_name().unwrap_or_default();
-            let source = outside.iter().find(|outside| outside.place == place);
-            let dir = source.and_then(|outside| outside.source.parent());
+            let file = outside.iter().find(|outside| outside.place == place);
+            let dir = file.and_then(|outside| outside.source.parent());
             let known = self
                 .outside
                 .iter()
@@ -347,7 +348,7 @@ mod tests {
     use super::*;
     use crate::SuiteOptions;
     use crate::kind::EMPTY_SCRIPT;
-    use crate::kit::options::{Listings, Options, Shell};
+    use crate::kit::options::{ListingContext, Options, Shell};
 
     fn tree() -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
@@ -532,9 +533,9 @@ mod tests {
             root: root.into(),
             tests: vec![suite.into()],
             shell,
-            listings: Listings {
+            listings: ListingContext {
                 runner,
-                ..Listings::default()
+                ..ListingContext::default()
             },
             ..Options::default()
         };

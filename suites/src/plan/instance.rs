@@ -77,7 +77,7 @@ impl InstanceKey {
     }
 }
 
-/// A selected test that exists, and the reason if it is skipped.
+/// An instance of a selected test in a listing, and the reason if it is skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     /// Identifies the test. [`Cases::case`](flotilla_messages::Cases::case) also builds cases for
@@ -103,9 +103,9 @@ pub enum SkipReason {
     PassFail,
     /// The option `--flaky-tests`.
     Flaky,
-    /// test262 only: the host, or `--features`.
+    /// The host cannot run it, or an option such as `--features` or `--skip-tests` skips it.
     SourceSkip,
-    /// The build cannot run any test in the suite.
+    /// The build or the operating system cannot run any test in the suite.
     Build,
 }
 
@@ -150,7 +150,7 @@ impl<'a> Instance<'a> {
         };
         let mut fast = self.test.tree.run.variants.fast.iter();
         match fast.find(|fast| fast.name == variant.name) {
-            Some(fast) if self.test.is_fast() => fast.flags.clone(),
+            Some(fast) if self.test.only_fast_variants() => fast.flags.clone(),
             _ => variant.flags.clone(),
         }
     }
@@ -166,7 +166,8 @@ impl<'a> Instance<'a> {
             flags.drain(..status.base.flags(test.name, key.variant).len());
         }
         if status.has_feature_flags() {
-            let of_features = test.with_source(|source| status.feature_flags(source.features()));
+            let of_features =
+                test.with_prepared(|prepared| status.feature_flags(prepared.features()));
             flags.extend(of_features.unwrap_or_default());
         }
         flags
@@ -291,7 +292,7 @@ impl<'a> Instance<'a> {
         // In a tree that is newer than the known versions, some rules have conditions that cannot
         // be evaluated. If such a rule might give the test the outcomes that an option selects, the
         // test runs: too many tests are better than too few.
-        let possible = self.outcomes | suite.status.base.possible_outcomes(name, self.key.variant);
+        let possible = self.outcomes | suite.status.base.uncertain_outcomes(name, self.key.variant);
         let options = &tree.run.options;
         let may_be_selected = match reason {
             SkipReason::Slow => options.select.slow() == Filter::Run && tree.is_slow(possible),
@@ -416,7 +417,9 @@ impl<'a> Instance<'a> {
         let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
         !test.suite.info.is_unpredictable
             && test
-                .with_source(|source| source.is_predictable(&self.context(&expects)))
+                .with_prepared(|prepared| {
+                    prepared.runs_in_predictable_build(&self.context(&expects))
+                })
                 .unwrap_or(true)
     }
 

@@ -148,7 +148,7 @@ impl Checkout {
 
 /// Returns the `runner help` topic for the suites that a tree has without any settings, or `None`
 /// if it has none.
-pub fn guide(root: &Path) -> Option<&'static str> {
+pub fn guide_topic(root: &Path) -> Option<&'static str> {
     match Layout::at(root, None) {
         Layout::Node => Some("node"),
         Layout::V8 => Some("v8"),
@@ -162,14 +162,15 @@ pub fn guide(root: &Path) -> Option<&'static str> {
 /// Returns the nearest directory, from `start` upwards, that contains a [`SETTINGS_FILE`] or suites
 /// of any kind.
 pub fn find_root(start: &Path) -> Option<PathBuf> {
-    let is_root =
-        |dir: &&Path| dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || guide(dir).is_some();
+    let is_root = |dir: &&Path| {
+        dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || guide_topic(dir).is_some()
+    };
     start.ancestors().find(is_root).map(Path::to_path_buf)
 }
 
 /// Returns a tree's test root, relative to its root. This is `test`, unless that contains no suite
 /// and `tests` contains a custom one. If neither contains a suite but one of them is itself a
-/// custom suite, it is the root.
+/// custom suite, the test root is the tree's root (`""`).
 pub fn default_test_root(root: &Path) -> &'static str {
     let is_custom_suite = |name| custom::is_suite(&root.join(name), name);
     let other = if any_suite(&root.join("tests"), custom::is_suite) {
@@ -324,8 +325,11 @@ mod tests {
                 && v8.may_lack_data("mozilla")
                 && !v8.may_lack_data("test262")
         );
-        let ignored =
-            |products: &Products| !products.unused_options(&["features".into()]).is_empty();
+        let ignored = |products: &Products| {
+            !products
+                .unused_option_warnings(&["features".into()])
+                .is_empty()
+        };
         assert!(ignored(&v8));
 
         let test262 = opened(&[

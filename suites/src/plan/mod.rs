@@ -6,7 +6,7 @@
 //! [`upstream_suite`].
 //!
 //! The result is a [`Tree`](tree::Tree). On first use, it walks its suites to build a compact table
-//! ([`test_files`]), without the tests that [`narrow`] removes. Each row of that table is a
+//! ([`test_table`]), without the tests that [`narrow`] removes. Each row of that table is a
 //! [`test`](mod@test), which has an [`instance`] for each variant and mode. Instances are what a
 //! [`shard`] selects, and each one becomes a test case. [`products`] combines the trees of several
 //! builds, and [`repeats`] repeats their tests.
@@ -37,7 +37,7 @@ pub mod repeats;
 mod shard;
 pub mod sources;
 mod test;
-mod test_files;
+mod test_table;
 pub mod tree;
 mod unused;
 pub mod upstream_listing;

@@ -350,7 +350,7 @@ impl Tree {
             .filter(|(i, selector)| {
                 let is_refused =
                     !self.gaps.refused.is_empty() && self.suite(&selector.suite).is_none();
-                self.test_files().matched.contains(i)
+                self.test_table().matched.contains(i)
                     || is_refused
                     || self.narrowing.is_dropped(&selector.suite)
             })
@@ -416,7 +416,7 @@ impl Tree {
                     && self.tests().any(|test| exclusion.names_test(test))
             }
             None => {
-                self.test_files().excluding.contains(&index)
+                self.test_table().excluding.contains(&index)
                     || self.narrowing.is_dropped(&exclusion.selector.suite)
             }
         }

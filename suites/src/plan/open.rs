@@ -73,7 +73,7 @@ impl Tree {
                 Some(_) => NameFilter::default(),
                 None => NameFilter::new(selectors_of(&selectors, &suite.name)),
             };
-            let declared = suite.open.named_variants(&filter)?;
+            let declared = suite.open.declared_variants(&filter)?;
             if !declared.is_empty() {
                 with_declared_variants.push(suite.name.clone());
             }
@@ -176,7 +176,7 @@ impl Tree {
             directories,
             gaps,
             warnings,
-            test_files: OnceLock::new(),
+            test_table: OnceLock::new(),
             cache: Cache::default(),
             shard_members: OnceLock::new(),
             skipped: Skipped::default(),
@@ -309,8 +309,8 @@ fn resolve_unknown_code(
     querier: &UpstreamQuerier<'_>,
     notes: &mut Notes,
 ) -> Vec<Suite> {
-    let to_query = opened.iter().filter(|open| open.unknown.is_some());
-    let to_query: Vec<&Suite> = to_query.map(|open| &open.suite).collect();
+    let to_query = opened.iter().filter(|pending| pending.unknown.is_some());
+    let to_query: Vec<&Suite> = to_query.map(|pending| &pending.suite).collect();
     let mut upstream_suites = querier.query(&to_query).into_iter();
     let mut suites_by_problem: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut mark_unreliable = |suite: &mut Suite, problem: String| {
@@ -512,7 +512,7 @@ fn expectations(
         )?;
         // Do not check imported lists for unknown features: they often mention removed ones, and
         // belong to other projects.
-        if !file.is_imported && !file.features.is_empty() {
+        if !file.is_imported && !file.skipped_features.is_empty() {
             let features = run
                 .root()
                 .text(
@@ -524,10 +524,11 @@ fn expectations(
                         .join("features.txt"),
                 )
                 .unwrap_or_default();
-            file.warnings.extend(
-                file.features
-                    .misspelt(&file.path, &Vec::from_iter(features.split_whitespace())),
-            );
+            file.warnings
+                .extend(file.skipped_features.unknown_feature_warnings(
+                    &file.path,
+                    &Vec::from_iter(features.split_whitespace()),
+                ));
         }
         file.test262_dirs = context.project.test262_dirs();
         file.resolve_files(|path| context.test_of_file(path));

@@ -148,7 +148,7 @@ mod tests {
             Pattern::All => format!("{}: all", selector.suite),
             Pattern::Exact(name) => format!("{}: {name}", selector.suite),
             Pattern::Below(dir) => format!("{}: {dir}/", selector.suite),
-            Pattern::Glob(_) | Pattern::Whole(_) | Pattern::Components(_) => {
+            Pattern::Glob(_) | Pattern::FullNameGlob(_) | Pattern::Components(_) => {
                 format!("{}: glob", selector.suite)
             }
         })

@@ -220,9 +220,9 @@ impl Products {
     }
 
     /// Returns the tests that were requested by name but are skipped entirely, without duplicates.
-    pub fn skipped_by_name(&self) -> Vec<SkippedTest> {
+    pub fn named_but_skipped(&self) -> Vec<SkippedTest> {
         self.trees()
-            .flat_map(Tree::skipped_by_name)
+            .flat_map(Tree::named_but_skipped)
             .filter_map(skipped_test)
             .collect()
     }
@@ -362,7 +362,7 @@ impl Products {
     }
 
     /// Returns a warning for each suite-specific option in `typed` that no selected suite uses.
-    pub fn unused_options(&self, typed: &[String]) -> Vec<String> {
+    pub fn unused_option_warnings(&self, typed: &[String]) -> Vec<String> {
         let groups = [
             (keys::<V8Options>(), "V8's tests"),
             (keys::<NodeOptions>(), "Node's tests"),
@@ -391,10 +391,10 @@ impl Products {
         deduplicated(self.trees().flat_map(Tree::warnings))
     }
 
-    /// Returns messages about expectations that have no effect in any product, without duplicates;
-    /// see [`Tree::unused_rules`].
-    pub fn unused_rules(&self) -> Vec<String> {
-        deduplicated(self.trees().flat_map(Tree::unused_rules))
+    /// Returns the messages of all products about expectations without effect, deduplicated;
+    /// see [`Tree::unused_expectation_warnings`].
+    pub fn unused_expectation_warnings(&self) -> Vec<String> {
+        deduplicated(self.trees().flat_map(Tree::unused_expectation_warnings))
     }
 
     /// Checks that each shell that the selected suites need exists and can be executed; see
@@ -435,10 +435,10 @@ impl Products {
 
     /// Returns how the environment of tests differs from the caller's.
     pub fn environment_rules(&self) -> EnvironmentRules {
-        let is_strict = |tree: &Tree| tree.run.rules.crashes != CrashRule::V8;
+        let halts_ubsan = |tree: &Tree| tree.run.rules.crashes != CrashRule::V8;
         EnvironmentRules {
             keeps_lang: self.trees().all(Tree::keeps_lang),
-            halts_ubsan: self.trees().all(is_strict),
+            halts_ubsan: self.trees().all(halts_ubsan),
         }
     }
 
@@ -528,7 +528,7 @@ impl Products {
     /// Yields entries round by round and, within a round, product by product in V8's order. A run
     /// that stops early has therefore run all tests about the same number of times.
     fn in_order(&self) -> impl Iterator<Item = Entry> + Send {
-        let round = move |round: u32| {
+        let entries_of_round = move |round: u32| {
             (0..).zip(self.trees()).flat_map(move |(product, tree)| {
                 let index = round * self.count() + product;
                 tree.entries()
@@ -536,20 +536,22 @@ impl Products {
             })
         };
         let mut later_rounds = 1..self.repeats.rounds(self.count());
-        let mut current = round(0);
-        let mut listed = 0;
+        let mut current = entries_of_round(0);
+        let mut listed_count = 0;
         std::iter::from_fn(move || {
             let entry = match current.next() {
                 Some(entry) => entry,
                 // The limit is checked only between rounds, so that no round is cut short.
-                None if self.repeats.is_endless() && listed >= MAX_ENDLESS_TESTS => return None,
+                None if self.repeats.is_endless() && listed_count >= MAX_ENDLESS_TESTS => {
+                    return None;
+                }
                 None => {
-                    current = round(later_rounds.next()?);
+                    current = entries_of_round(later_rounds.next()?);
                     // If a whole round has no tests, no later round has any.
                     current.next()?
                 }
             };
-            listed += 1;
+            listed_count += 1;
             Some(entry)
         })
         .fuse()
@@ -619,7 +621,7 @@ impl Cases for Products {
         tree.source_file(local_id)
     }
 
-    fn skipped(&self) -> u64 {
+    fn skipped_count(&self) -> u64 {
         self.trees().map(|tree| tree.skipped.count()).sum()
     }
 

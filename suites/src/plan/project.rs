@@ -25,9 +25,9 @@ pub struct Project {
     /// The layout, with its build.
     pub checkout: Checkout,
     /// The suites that are defined by options. They need no directory in the test root.
-    pub named_suites: Vec<String>,
-    /// A warning for each of the checkout's suites that a suite in `named_suites` replaces, and for
-    /// a test262 checkout that no option selects.
+    pub option_suites: Vec<String>,
+    /// A warning for each of the checkout's suites that a suite in `option_suites` replaces, and
+    /// for a test262 checkout that no option selects.
     pub warnings: Vec<String>,
     custom: CustomLoader,
     test262: Option<Test262Loader>,
@@ -59,27 +59,27 @@ impl Project {
             custom: CustomLoader::new(Arc::clone(&run)),
             test262: Test262Loader::new(&run),
             wpt: WptLoader::new(&run),
-            named_suites: Vec::new(),
+            option_suites: Vec::new(),
             warnings: Vec::new(),
             checkout,
             run,
         };
         if project.test262.is_some() {
-            project.add_named_suite(test262::SUITE, "--test262")?;
+            project.add_option_suite(test262::SUITE, "--test262")?;
         } else {
-            project.warn_of_unnamed_test262();
+            project.warn_of_unselected_test262();
         }
         if project.wpt.is_some() {
-            project.add_named_suite(wpt::SUITE, "--wpt")?;
+            project.add_option_suite(wpt::SUITE, "--wpt")?;
         }
         for name in project.custom.binary_names() {
-            project.add_named_suite(&name, GTEST)?;
+            project.add_option_suite(&name, GTEST)?;
         }
         Ok(project)
     }
 
     /// Warns if a run of all suites would ignore a test262 checkout in the test root.
-    fn warn_of_unnamed_test262(&mut self) {
+    fn warn_of_unselected_test262(&mut self) {
         let dir = self.run.test_root.join(test262::SUITE);
         if self.run.options.tests.is_empty()
             && test262::is_root(&dir)
@@ -93,7 +93,7 @@ impl Project {
     }
 
     /// Adds the suite that an option defines.
-    fn add_named_suite(&mut self, name: &str, option: &'static str) -> Result<(), OpenError> {
+    fn add_option_suite(&mut self, name: &str, option: &'static str) -> Result<(), OpenError> {
         let dir = self.run.test_root.join(name);
         let shown = self.run.relative(&dir);
         let checkout_loader = self.checkout.loader();
@@ -104,7 +104,7 @@ impl Project {
             option,
             other,
         };
-        if self.named_suites.iter().any(|known| known == name) {
+        if self.option_suites.iter().any(|known| known == name) {
             return Err(clash("another option".into()));
         }
         // If TESTS are given along with a binary, they refer to the binary's tests, so it may
@@ -120,7 +120,7 @@ impl Project {
             let line = format!("{option} replaces the suite in {}", shown.display());
             self.warnings.push(line);
         }
-        self.named_suites.push(name.to_owned());
+        self.option_suites.push(name.to_owned());
         Ok(())
     }
 
@@ -146,8 +146,8 @@ impl Project {
         self.run.rules.layout == Layout::Plain && self.test262.is_none() && self.wpt.is_none()
     }
 
-    /// Returns the top-level directories of the project's test262, which list entries may start
-    /// with.
+    /// Returns the top-level directories of the project's test262. Entries in expectation files
+    /// may start with them.
     pub fn test262_dirs(&self) -> Vec<String> {
         self.test262.iter().flat_map(Test262Loader::dirs).collect()
     }

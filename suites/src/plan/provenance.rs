@@ -141,7 +141,7 @@ impl Explainer<'_> {
         let has_variants =
             excluded.is_none() && listed.iter().all(|instance| instance.variant().is_some());
         Provenance {
-            source: self.source(),
+            source: self.source_path(),
             excluded,
             not_by_default: self.not_by_default(),
             instances: listed
@@ -160,7 +160,7 @@ impl Explainer<'_> {
     fn not_by_default(&self) -> Option<String> {
         let tree = self.0.tree;
         let suite = &self.0.suite.name;
-        if tree.project.named_suites.contains(suite)
+        if tree.project.option_suites.contains(suite)
             || tree
                 .run
                 .group(DEFAULT)?
@@ -178,7 +178,7 @@ impl Explainer<'_> {
         ))
     }
 
-    fn source(&self) -> Option<String> {
+    fn source_path(&self) -> Option<String> {
         match self.0.source() {
             Source::File(path) => Some(Arg::below(self.0.tree.run.root(), &path).relative()),
             Source::Text(_) => None,
@@ -186,7 +186,7 @@ impl Explainer<'_> {
     }
 
     fn source_skip_cause(&self) -> Option<Cause> {
-        self.0.with_source(|source| source.skip_cause())?
+        self.0.with_prepared(|prepared| prepared.skip_cause())?
     }
 
     fn instance(&self, instance: Instance<'_>) -> InstanceProvenance {
@@ -225,7 +225,7 @@ impl Explainer<'_> {
                 let mut causes = rules.iter().map(|matched| &matched.rule);
                 let is_skip_rule = |cause: &&Cause| {
                     (cause.file.as_deref(), cause.line) == (file.to_str(), Some(*line))
-                        && cause.what.starts_with(&rule(&skip.rule, &[]).what)
+                        && cause.what.starts_with(&rule_cause(&skip.rule, &[]).what)
                 };
                 causes.find(is_skip_rule).cloned()
             }
@@ -241,7 +241,7 @@ impl Explainer<'_> {
             tree, suite, name, ..
         } = self.0;
         let status_file = &suite.status.base;
-        let sources = status_file
+        let source_indices = status_file
             .matching(name, instance.key.variant)
             .flat_map(|rule| &rule.sources);
         let of_source = |source: &SourceRule| {
@@ -255,12 +255,13 @@ impl Explainer<'_> {
                 .read(status_file.path_of(source))
                 .unwrap_or_default();
             MatchedRule {
-                rule: rule(&source.rule, &conditions).at(status_file.path_of(source), source.line),
+                rule: rule_cause(&source.rule, &conditions)
+                    .at(status_file.path_of(source), source.line),
                 says: rule_terms(source.outcomes, &source.flags),
                 comment: comment_above(&String::from_utf8_lossy(&text), source.line),
             }
         };
-        let mut rules: Vec<_> = sources
+        let mut rules: Vec<_> = source_indices
             .filter_map(|at| status_file.sources.get(*at))
             .map(of_source)
             .collect();
@@ -282,7 +283,7 @@ impl Explainer<'_> {
                 .extract_if(.., |entry| entry.subtests.is_some())
                 .collect();
             rules.extend(of_subtests.first().map(|first| MatchedRule {
-                rule: rule(&first.text, &[]).at(&layer.file.path, first.line),
+                rule: rule_cause(&first.text, &[]).at(&layer.file.path, first.line),
                 says: vec![format!(
                     "lines about subtests: {}, the first",
                     of_subtests.len()
@@ -291,7 +292,8 @@ impl Explainer<'_> {
             }));
             rules.extend(entries.into_iter().map(|entry| {
                 MatchedRule {
-                    rule: rule(&entry.text, &[&entry.condition]).at(&layer.file.path, entry.line),
+                    rule: rule_cause(&entry.text, &[&entry.condition])
+                        .at(&layer.file.path, entry.line),
                     says: [
                         rule_terms(entry.outcomes, &entry.flags),
                         entry.settings.described(),
@@ -315,7 +317,7 @@ impl Explainer<'_> {
         let root = tree.run.root();
         let kind_flags = self
             .0
-            .with_source(|source| source.kind_flags())
+            .with_prepared(|prepared| prepared.kind_flags())
             .unwrap_or_default();
         let argv = case.relative_argv();
         let mut all: Vec<GivenFlags> = Vec::new();
@@ -332,7 +334,7 @@ impl Explainer<'_> {
                 }
             }
         };
-        let source = self.source().unwrap_or_default();
+        let source = self.source_path().unwrap_or_default();
         add(
             &kind_flags.from_source,
             &|flag| match Cause::new("the test").found_in(root, Path::new(&source), "Flags:", flag)
@@ -426,8 +428,8 @@ impl Explainer<'_> {
     }
 }
 
-/// `rule 'a*' if arch == arm`.
-fn rule(text: &str, conditions: &[&String]) -> Cause {
+/// Returns the cause that describes a rule, such as `rule 'a*' if arch == arm`.
+fn rule_cause(text: &str, conditions: &[&String]) -> Cause {
     let conditions = conditions
         .iter()
         .filter(|condition| !matches!(condition.as_str(), "" | "ALWAYS"));

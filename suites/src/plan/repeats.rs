@@ -44,13 +44,13 @@ impl Repeats {
     }
 
     /// Whether each round has a different seed.
-    pub fn has_seeds(self) -> bool {
+    pub fn varies_seed(self) -> bool {
         matches!(self, Self::Seeds(_) | Self::Endless)
     }
 
     /// Returns the seed of a round. `first` is the run's seed.
     pub(crate) fn seed(self, first: i64, round: u32) -> i64 {
-        if self.has_seeds() {
+        if self.varies_seed() {
             seed_of(first, round)
         } else {
             first
@@ -114,7 +114,7 @@ pub(crate) fn mixed(number: u64) -> u64 {
     mixed ^ mixed >> 31
 }
 
-/// Replaces the run's seed with another one, wherever the tree has put it in a case.
+/// Replaces the run's seed with another one in a case's seed flags and its `random_seed`.
 pub fn reseed(case: &mut TestCase, from: i64, to: i64) {
     for arg in &mut case.args {
         if let Arg::Text(text) = arg
@@ -133,20 +133,20 @@ pub fn reseed(case: &mut TestCase, from: i64, to: i64) {
 ///
 /// A test's position depends on the seed, the round and the test's id, but not on the other tests,
 /// so two tests keep their relative order if others are excluded. A test that fails only after
-/// another one can therefore be found by bisection. `round` returns the round of an entry; the
+/// another one can therefore be found by bisection. `round_of` returns an entry's round; the
 /// entries of a round must be consecutive.
 pub fn shuffled<'a>(
     entries: impl Iterator<Item = Entry> + Send + 'a,
     seed: u32,
-    round: impl Fn(&Entry) -> u32 + Send + 'a,
+    round_of: impl Fn(&Entry) -> u32 + Send + 'a,
 ) -> impl Iterator<Item = Entry> + Send + 'a {
     let mut entries = entries.peekable();
     let rounds = std::iter::from_fn(move || {
         let first = entries.next()?;
-        let number = round(&first);
+        let number = round_of(&first);
         let salt = mixed(u64::from(seed) << 32 | u64::from(number));
         let mut all = vec![first];
-        while let Some(entry) = entries.next_if(|entry| round(entry) == number) {
+        while let Some(entry) = entries.next_if(|entry| round_of(entry) == number) {
             all.push(entry);
         }
         all.sort_unstable_by_key(|entry| (mixed(entry.history_key ^ salt), entry.id));

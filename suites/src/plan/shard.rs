@@ -19,14 +19,14 @@ impl Instance<'_> {
         let Some(shard) = tree.run.options.shard else {
             return true;
         };
-        let deal = match tree.run.rules.sharding {
+        let deal_members = match tree.run.rules.sharding {
             Sharding::Hash => return is_in_shard_by_hash(shard, &self.id_up_to_variant()),
             Sharding::Tests => deal_tests,
             Sharding::Instances => deal_instances_by_suite,
             Sharding::Files => deal_instances_by_file,
         };
         tree.shard_members
-            .get_or_init(|| deal(tree, shard))
+            .get_or_init(|| deal_members(tree, shard))
             .contains(&self.id())
     }
 }
@@ -34,7 +34,7 @@ impl Instance<'_> {
 impl Tree {
     /// Returns the ids of the instances that are divided among the shards.
     pub(super) fn divided_ids(&self) -> impl Iterator<Item = String> {
-        let instances = self.tests().filter_map(Test::to_divide).flatten();
+        let instances = self.tests().filter_map(Test::instances_to_shard).flatten();
         instances.map(Instance::id_up_to_variant)
     }
 }
@@ -45,9 +45,9 @@ impl<'a> Test<'a> {
     ///
     /// The history is ignored, because each CI shard has a different one and all shards must divide
     /// the same list.
-    fn to_divide(mut self) -> Option<Vec<Instance<'a>>> {
+    fn instances_to_shard(mut self) -> Option<Vec<Instance<'a>>> {
         self.outcomes = self.outcomes.without_history();
-        if self.is_excluded() {
+        if self.is_fully_skipped() {
             return None;
         }
         let mut instances = self.instances(HistoryUse::Ignored);
@@ -63,7 +63,7 @@ impl<'a> Test<'a> {
         // Other shards have a different history and do not know that this test is skipped, so the
         // shard that would have run it reports it.
         if self.outcomes.has(Outcomes::FLAKY_IN_HISTORY)
-            && let Some(first) = self.to_divide().unwrap_or_default().first()
+            && let Some(first) = self.instances_to_shard().unwrap_or_default().first()
         {
             return first.is_in_shard();
         }
@@ -90,7 +90,7 @@ fn deal<T>(shard: Shard, items: impl IntoIterator<Item = T>) -> impl Iterator<It
 
 /// Distributes whole tests. A test takes up a position even if all of its instances are skipped.
 fn deal_tests(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
-    deal(shard, tree.tests().filter_map(Test::to_divide))
+    deal(shard, tree.tests().filter_map(Test::instances_to_shard))
         .flatten()
         .map(Instance::id)
         .collect()
@@ -99,13 +99,13 @@ fn deal_tests(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
 /// Distributes instances, restarting at the first shard for each suite.
 fn deal_instances_by_suite(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
     // These runners move slow tests to the front only after sharding, so use the discovery order.
-    let mut rows: Vec<_> = tree.test_files().iter().collect();
+    let mut rows: Vec<_> = tree.test_table().iter().collect();
     rows.sort_by_key(|(_, row)| (row.suite, row.discovery_order()));
     let mut members = HashSet::new();
-    for suite in rows.chunk_by(|(_, one), (_, next)| one.suite == next.suite) {
-        let instances = suite
+    for suite_rows in rows.chunk_by(|(_, one), (_, next)| one.suite == next.suite) {
+        let instances = suite_rows
             .iter()
-            .filter_map(|(index, _)| tree.test(*index)?.to_divide());
+            .filter_map(|(index, _)| tree.test(*index)?.instances_to_shard());
         members.extend(deal(shard, instances.flatten()).map(Instance::id));
     }
     members
@@ -115,7 +115,7 @@ fn deal_instances_by_suite(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
 fn deal_instances_by_file(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
     let mut ids: Vec<CaseId> = tree
         .tests()
-        .filter_map(Test::to_divide)
+        .filter_map(Test::instances_to_shard)
         .flatten()
         .map(Instance::id)
         .collect();

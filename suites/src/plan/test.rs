@@ -15,7 +15,7 @@ use crate::kind::{
 };
 
 /// The variant, besides `default`, in which tests marked FAST_VARIANTS run.
-const FAST: &str = "turbofan";
+const FAST_VARIANT: &str = "turbofan";
 
 /// A selected test before variants are applied, with the tree and the suite that it belongs to.
 #[derive(Clone, Copy)]
@@ -67,15 +67,15 @@ impl<'a> Test<'a> {
 
     /// Calls `query` with the prepared test. Returns `None` if the source cannot be read; the test
     /// reports that error when it runs.
-    pub fn with_source<T>(self, query: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
+    pub fn with_prepared<T>(self, query: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
         self.prepared().as_deref().ok().map(query)
     }
 
-    /// Like [`Self::with_source`], but returns `None` without reading the source if the suite's
+    /// Like [`Self::with_prepared`], but returns `None` without reading the source if the suite's
     /// sources do not affect which instances exist.
-    fn with_source_if_needed<T>(self, query: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
+    fn with_prepared_if_needed<T>(self, query: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
         if self.suite.info.instances_depend_on_source {
-            self.with_source(query)
+            self.with_prepared(query)
         } else {
             None
         }
@@ -84,19 +84,20 @@ impl<'a> Test<'a> {
     /// Returns the test's labels; `None` in a suite without labels, and if the test cannot be read.
     pub fn labels(self) -> Option<Labels> {
         self.suite.info.scoring?;
-        self.with_source(|source| source.labels(self.name))?
+        self.with_prepared(|prepared| prepared.labels(self.name))?
     }
 
     /// Returns the modes that the test runs in.
     pub fn strictness(self) -> Strictness {
-        self.with_source_if_needed(|source| source.strictness())
+        self.with_prepared_if_needed(|prepared| prepared.strictness())
             .unwrap_or_default()
     }
 
     /// Returns the modes that the test runs in, or `None` if its source gives it no instances.
     pub fn running_strictness(self) -> Option<Strictness> {
-        let is_withheld =
-            self.with_source_if_needed(|source| source.is_excluded() || source.skipped().is_some());
+        let is_withheld = self.with_prepared_if_needed(|prepared| {
+            prepared.is_excluded() || prepared.skipped().is_some()
+        });
         if is_withheld == Some(true) {
             None
         } else {
@@ -106,7 +107,7 @@ impl<'a> Test<'a> {
 
     /// Returns why the test is skipped because of its source, whatever its status.
     pub fn source_skip(self) -> Option<SourceSkip> {
-        self.with_source_if_needed(|source| source.skipped().cloned())?
+        self.with_prepared_if_needed(|prepared| prepared.skipped().cloned())?
     }
 
     /// Returns the rule that skips one of the test's features. Reads its source only if there are
@@ -116,7 +117,7 @@ impl<'a> Test<'a> {
         if self.tree.run.options.select.run_skipped || !status.skips_features() {
             return None;
         }
-        self.with_source_if_needed(|source| status.feature_rule(source.features()))?
+        self.with_prepared_if_needed(|prepared| status.feature_rule(prepared.features()))?
     }
 
     /// Returns why the rules, the options or the build skip the test before variants are applied.
@@ -133,14 +134,14 @@ impl<'a> Test<'a> {
     }
 
     /// Whether none of the test's instances runs, regardless of what its host supports.
-    pub fn is_excluded(self) -> bool {
+    pub fn is_fully_skipped(self) -> bool {
         // A rule that skips the test as a whole also skips each of its variants.
         self.tree.skip_reason(self.outcomes) == Some(SkipReason::Rule)
             || self.skipped_before_variants().is_some()
     }
 
     /// Whether the test runs only in the fast variants, which have different flags.
-    pub fn is_fast(self) -> bool {
+    pub fn only_fast_variants(self) -> bool {
         self.suite.info.variants.fast
             || self.outcomes.has(Outcomes::FAST_VARIANTS)
                 && !self.outcomes.has(Outcomes::NO_VARIANTS)
@@ -154,7 +155,7 @@ impl<'a> Test<'a> {
         } else if !only.is_empty() {
             only.iter().any(|only| only == variant)
         } else {
-            !self.is_fast() || [DEFAULT, FAST].contains(&variant)
+            !self.only_fast_variants() || [DEFAULT, FAST_VARIANT].contains(&variant)
         }
     }
 
@@ -252,7 +253,7 @@ impl<'a> Test<'a> {
         // reports its error when it runs.
         let has_phases = self.outcomes.has(Outcomes::FAIL_PHASE_ONLY)
             && strictness != Strictness::Module
-            && self.with_source_if_needed(|_| ()).is_some();
+            && self.with_prepared_if_needed(|_| ()).is_some();
         let phases: &[bool] = if has_phases { &[false, true] } else { &[false] };
 
         // These loops are nested in the same order as V8's generator, because instance ids and
@@ -288,7 +289,7 @@ impl<'a> Test<'a> {
     /// Returns the instances to run, and records the skipped ones for the summary.
     pub fn entries_noting_skips(self) -> Vec<Entry> {
         // Check the status first, so that the source of a test that a rule skips is never read.
-        let unsupported = if self.is_excluded() {
+        let unsupported = if self.is_fully_skipped() {
             self.suite.info.skipped.map(String::from)
         } else if let Some(skipped) = self.source_skip() {
             skipped.by_host.then_some(skipped.reason)

@@ -11,7 +11,7 @@ use super::narrow::Narrowing;
 use super::open::names;
 use super::project::Project;
 use super::test::{Cache, Skipped, Test};
-use super::test_files::{StartOrder, TestFiles};
+use super::test_table::{StartOrder, TestTable};
 use super::upstream_suite::{UpstreamInstance, UpstreamSuite};
 use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
@@ -49,7 +49,7 @@ pub struct Tree {
     pub(super) directories: BTreeSet<String>,
     pub(super) gaps: Gaps,
     pub(super) warnings: Vec<String>,
-    pub(super) test_files: OnceLock<TestFiles>,
+    pub(super) test_table: OnceLock<TestTable>,
     pub(super) cache: Cache,
     /// The instances in the run's shard, for round-robin sharding.
     pub(super) shard_members: OnceLock<HashSet<CaseId>>,
@@ -80,7 +80,7 @@ impl Tree {
     /// Returns the non-fatal warnings, including those from test discovery once it has run.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.warnings.clone();
-        if let Some(found) = self.test_files.get() {
+        if let Some(found) = self.test_table.get() {
             warnings.extend_from_slice(&found.warnings);
         }
         warnings
@@ -111,7 +111,7 @@ impl Tree {
     /// # Errors
     /// Fails if a directory cannot be read, since the run would then be smaller than requested.
     pub fn find_tests(&self) -> Result<(), &ReadError> {
-        self.test_files().unreadable.as_ref().map_or(Ok(()), Err)
+        self.test_table().unreadable.as_ref().map_or(Ok(()), Err)
     }
 
     /// Returns all selected tests including skipped ones, in the order they start.
@@ -144,7 +144,7 @@ impl Tree {
     }
 
     /// Returns one instance of each test that was requested by name but is skipped entirely.
-    pub(super) fn skipped_by_name(&self) -> Vec<Instance<'_>> {
+    pub(super) fn named_but_skipped(&self) -> Vec<Instance<'_>> {
         let mut named = HashSet::new();
         for selector in &self.selectors {
             if selector.origin == Origin::Named
@@ -171,7 +171,7 @@ impl Tree {
     /// first place.
     pub(super) fn nothing_left(&self) -> Option<OpenError> {
         let Self { narrowing, run, .. } = self;
-        let found = self.test_files();
+        let found = self.test_table();
         let any_selected = found.selected_count > 0 || !narrowing.dropped.is_empty();
         if narrowing.is_empty() || !any_selected {
             return None;
@@ -186,8 +186,8 @@ impl Tree {
     }
 
     /// Returns the table of selected tests, discovering them on first use.
-    pub(super) fn test_files(&self) -> &TestFiles {
-        self.test_files.get_or_init(|| {
+    pub(super) fn test_table(&self) -> &TestTable {
+        self.test_table.get_or_init(|| {
             let order = if self.run.options.no_sorting {
                 StartOrder::Found
             } else if self.run.rules.heavy_first {
@@ -195,7 +195,7 @@ impl Tree {
             } else {
                 StartOrder::First(self.slow_outcomes())
             };
-            TestFiles::find(&self.suites, &self.narrowing, order)
+            TestTable::find(&self.suites, &self.narrowing, order)
         })
     }
 
@@ -206,7 +206,7 @@ impl Tree {
 
     /// Returns the test with this number.
     pub(super) fn test(&self, index: u32) -> Option<Test<'_>> {
-        let found = self.test_files();
+        let found = self.test_table();
         let row = found.get(index)?;
         Some(Test {
             tree: self,

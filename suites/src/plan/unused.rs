@@ -17,7 +17,7 @@ impl Tree {
     /// Returns a message with a location for each expectation that has no effect in this run: rules
     /// and entries that match no test on disk, and keywords that are not outcomes. Covers the
     /// selected suites' status files and the layers above them.
-    pub fn unused_rules(&self) -> Vec<String> {
+    pub fn unused_expectation_warnings(&self) -> Vec<String> {
         let mut unused = Vec::new();
         let mut files: Vec<&Arc<EntryFile>> = self.expectation_files.iter().collect();
         for suite in &self.suites {
@@ -35,7 +35,7 @@ impl Tree {
         for file in files {
             unused.extend_from_slice(&file.warnings);
             let elsewhere = elsewhere(file, &self.suites, &self.directories);
-            unused.extend(unmatched(file, &self.suites, elsewhere));
+            unused.extend(unmatched_warnings(file, &self.suites, elsewhere));
         }
         unused
     }
@@ -65,22 +65,22 @@ pub fn file_warnings(
     }
     // Count entries the same way as the unmatched ones, where an entry for several variants is
     // counted once.
-    let all = file.unused(&elsewhere).len();
-    if all < MIN_ENTRIES {
+    let entry_count = file.unused_warnings(&elsewhere).len();
+    if entry_count < MIN_ENTRIES {
         return warnings;
     }
-    let unmatched = unmatched(file, suites, elsewhere).len();
-    if 2 * unmatched > all {
+    let unmatched = unmatched_warnings(file, suites, elsewhere).len();
+    if 2 * unmatched > entry_count {
         let path = file.path.display();
         warnings.push(format!(
-            "{path}: {unmatched} of {all} lines match no test; --warn-unused lists them"
+            "{path}: {unmatched} of {entry_count} lines match no test; --warn-unused lists them"
         ));
     }
     warnings
 }
 
 /// Returns a warning that lists the `known` suites that have expectations in `file` but are not in
-/// this run. Without it, all of the list's tests would appear to be checked.
+/// this run. Without it, all tests in the file would appear to be checked.
 pub fn other_suites_warning(
     file: &EntryFile,
     suites: &[Suite],
@@ -123,7 +123,7 @@ fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>)
 
 /// Returns a message for each entry that is not marked as `used` yet and matches no test of the
 /// suites, selected or not.
-fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Vec<String> {
+fn unmatched_warnings(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Vec<String> {
     for suite in suites {
         let Some(layer) = suite
             .status
@@ -139,7 +139,7 @@ fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Ve
             }
         });
     }
-    file.unused(&used)
+    file.unused_warnings(&used)
 }
 
 /// Adds the parts of a status file that have no effect. `names` are the sorted names of all tests

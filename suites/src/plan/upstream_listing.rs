@@ -64,7 +64,7 @@ impl Tree {
         let custom = names.filter(|name| self.run.test_root.join(name).join(SUITE_FILE).exists());
         let custom =
             custom.map(|name| (name.clone(), "it has a suite.toml, which only runner reads"));
-        let named = self.project.named_suites.iter();
+        let named = self.project.option_suites.iter();
         named
             .map(|name| (name.clone(), "it is defined by an option"))
             .chain(custom)

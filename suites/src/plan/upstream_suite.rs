@@ -136,7 +136,7 @@ fn is_known_to_repeat(suite: &Suite, keys: &[TestKey], upstream: &UpstreamTest) 
             .is_some_and(|file| file.with_extension(extension).is_file())
     };
     let has_module_siblings = keys.iter().any(|key| suite.file(*key).shares_name);
-    suite.info.is_listed_twice
+    suite.info.may_be_listed_twice
         || !has_module_siblings && (keys.len() > 1 || has("js") && has("mjs"))
 }
 

@@ -9,8 +9,8 @@ pub struct Glob {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum GlobPart {
-    Any,
-    One,
+    AnySequence,
+    AnyChar,
     Char(char),
     Set {
         negated: bool,
@@ -21,8 +21,8 @@ enum GlobPart {
 impl GlobPart {
     fn matches(&self, c: char) -> bool {
         match self {
-            Self::Any => false,
-            Self::One => true,
+            Self::AnySequence => false,
+            Self::AnyChar => true,
             Self::Char(literal) => *literal == c,
             Self::Set { negated, ranges } => {
                 ranges.iter().any(|(from, to)| (*from..=*to).contains(&c)) != *negated
@@ -40,9 +40,9 @@ impl Glob {
         while let Some(&c) = chars.get(at) {
             at += 1;
             let part = match c {
-                '*' if parts.last() == Some(&GlobPart::Any) => continue,
-                '*' => GlobPart::Any,
-                '?' => GlobPart::One,
+                '*' if parts.last() == Some(&GlobPart::AnySequence) => continue,
+                '*' => GlobPart::AnySequence,
+                '?' => GlobPart::AnyChar,
                 '[' => match set(&chars[at..]) {
                     Some((part, len)) => {
                         at += len;
@@ -71,7 +71,7 @@ impl Glob {
         loop {
             let here = rest.clone();
             match (self.parts.get(part), rest.next()) {
-                (Some(GlobPart::Any), _) => {
+                (Some(GlobPart::AnySequence), _) => {
                     part += 1;
                     rest = here;
                     retry = Some((part, rest.clone()));

@@ -2,8 +2,8 @@
 //! [globs](glob) and [shell arguments](shlex) as in Python's standard library, Node's [path
 //! patterns](path_pattern), test262's [`frontmatter`], and [`--filter`](filter) expressions.
 //!
-//! Every input is either parsed or rejected with a position, and all recursion is bounded by a
-//! fixed limit.
+//! Every input is either parsed or rejected with an error, and all recursion is bounded by a fixed
+//! limit.
 
 pub mod filter;
 pub mod frontmatter;

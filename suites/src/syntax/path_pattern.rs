@@ -10,7 +10,7 @@ pub struct ComponentPattern {
     /// The pattern as written.
     text: String,
     /// The literal prefix of every match.
-    start: String,
+    literal_prefix: String,
     /// `None` if the pattern is just a literal, as most are.
     regex: Option<PythonPattern>,
     /// Whether the pattern is `*`.
@@ -23,7 +23,7 @@ impl ComponentPattern {
         else {
             return Ok(Self {
                 text: text.into(),
-                start: text.into(),
+                literal_prefix: text.into(),
                 regex: None,
                 is_any: false,
             });
@@ -34,7 +34,7 @@ impl ComponentPattern {
         let is_fixed = text[special..].starts_with(['*', '.']) && !text.contains('|');
         Ok(Self {
             text: text.into(),
-            start: if is_fixed {
+            literal_prefix: if is_fixed {
                 text[..special].into()
             } else {
                 String::new()
@@ -48,9 +48,10 @@ impl ComponentPattern {
     /// mismatch.
     pub fn matches(&self, component: &str) -> bool {
         match &self.regex {
-            None => component == self.start,
+            None => component == self.literal_prefix,
             Some(regex) => {
-                component.starts_with(&self.start) && regex.matches(component) == Some(true)
+                component.starts_with(&self.literal_prefix)
+                    && regex.matches_at_start(component) == Some(true)
             }
         }
     }
@@ -112,7 +113,7 @@ impl PathPattern {
 
     /// Returns a prefix of every matching name.
     pub fn name_prefix(&self) -> &str {
-        self.0.get(1).map_or("", |pattern| &pattern.start)
+        self.0.get(1).map_or("", |pattern| &pattern.literal_prefix)
     }
 }
 

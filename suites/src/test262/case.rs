@@ -8,7 +8,7 @@ use flotilla_messages::{Arg, Judge, Labels, Phase, Recipe, TestCase, Uncaught, W
 use flotilla_os::{PathExt, ReadRoot};
 
 use super::TIMEOUT;
-use super::choice::imports;
+use super::choice::importable_files;
 use super::error_tag::{ErrorTag, ErrorType, UnprovableError};
 use super::frontmatter::Frontmatter;
 use super::host::{Goal, Host};
@@ -21,13 +21,13 @@ use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
 
 /// The harness directory, relative to the checkout.
-const HARNESS: &str = "harness";
-/// Harness files for every test that is not `raw`. Asynchronous tests also need `BEFORE_ASYNC`.
-const BEFORE_ALL: [&str; 2] = ["assert.js", "sta.js"];
-const BEFORE_ASYNC: &str = "doneprintHandle.js";
+const HARNESS_DIR: &str = "harness";
+/// Harness files for every test that is not `raw`. Asynchronous tests also need `ASYNC_INCLUDE`.
+const DEFAULT_INCLUDES: [&str; 2] = ["assert.js", "sta.js"];
+const ASYNC_INCLUDE: &str = "doneprintHandle.js";
 
-/// Strings that indicate imports: the keyword, and the specifier of a file imported by other means
-/// (ShadowRealm).
+/// Strings that suggest that a test imports something: the keyword, and part of the name of a
+/// fixture, which may be imported by other means (ShadowRealm).
 const IMPORT_MARKERS: [&str; 2] = ["import", "_FIXTURE"];
 
 /// Flags that slow down V8's shell, with their timeout factors.
@@ -48,9 +48,9 @@ pub struct TestSource {
     /// The checkout's directory, relative to the root.
     pub checkout: PathBuf,
     /// Whether the test may import anything.
-    pub imports: bool,
+    pub may_import: bool,
     /// Whether the test needs a process to itself, and so cannot run warm.
-    pub needs_process: bool,
+    pub needs_own_process: bool,
     /// Whether the test expects a runtime error and contains code that can bypass an [`ErrorTag`].
     pub may_bypass_tag: bool,
 }
@@ -78,7 +78,7 @@ impl TestSource {
     /// Creates a test from its source `text`, assuming that the checkout is the root.
     pub fn new(host: &Host, name: &str, file: String, matter: Frontmatter, text: &[u8]) -> Self {
         let mentions = |word: &str| memchr::memmem::find(text, word.as_bytes()).is_some();
-        let needs_process = COLD_ONLY_WORDS.into_iter().any(mentions)
+        let needs_own_process = COLD_ONLY_WORDS.into_iter().any(mentions)
             || host.flags(&matter).next().is_some()
             || host
                 .warm
@@ -89,8 +89,8 @@ impl TestSource {
             matter,
             file,
             checkout: PathBuf::new(),
-            imports: IMPORT_MARKERS.into_iter().any(mentions),
-            needs_process,
+            may_import: IMPORT_MARKERS.into_iter().any(mentions),
+            needs_own_process,
             may_bypass_tag,
         }
     }
@@ -118,10 +118,13 @@ impl TestSource {
             return Ok(Vec::new());
         }
         self.matter.check_includes()?;
-        let async_harness = self.matter.has_flag("async").then_some(BEFORE_ASYNC);
+        let async_harness = self.matter.has_flag("async").then_some(ASYNC_INCLUDE);
         let includes = self.matter.includes.iter().map(String::as_str);
-        let names = BEFORE_ALL.into_iter().chain(async_harness).chain(includes);
-        let dir = self.checkout.join(HARNESS);
+        let names = DEFAULT_INCLUDES
+            .into_iter()
+            .chain(async_harness)
+            .chain(includes);
+        let dir = self.checkout.join(HARNESS_DIR);
         Ok(names
             .map(|name| format!("{}/{name}", dir.display()))
             .collect())
@@ -131,7 +134,7 @@ impl TestSource {
     /// escapes too, the whole tree consists of symlinks, like Bazel's runfiles, and their targets
     /// are meaningless.
     fn check_links(&self, root: &Path) -> Result<(), IncludeError> {
-        let dir = root.join(&self.checkout).join(HARNESS);
+        let dir = root.join(&self.checkout).join(HARNESS_DIR);
         let escapes = |name: &str| {
             // Resolving a path costs a system call per directory, so do it only for the few
             // includes that are nested or are symlinks.
@@ -140,7 +143,7 @@ impl TestSource {
                 && matches!((file.real_path(), dir.real_path()), (Ok(file), Ok(dir)) if !file.starts_with(&dir))
         };
         match self.matter.includes.iter().find(|name| escapes(name)) {
-            Some(name) if !escapes(BEFORE_ALL[0]) => Err(IncludeError::Link(name.clone())),
+            Some(name) if !escapes(DEFAULT_INCLUDES[0]) => Err(IncludeError::Link(name.clone())),
             _ => Ok(()),
         }
     }
@@ -206,8 +209,8 @@ impl TestSource {
             self.check_links(root)?;
         }
         let substitutions = host.substitutions(strict, &harness, marks, &self.file);
-        let beside = if self.imports && goal.imports_beside {
-            imports(root, &self.file)
+        let beside = if self.may_import && goal.imports_beside {
+            importable_files(root, &self.file)
         } else {
             Vec::new()
         };
@@ -276,15 +279,15 @@ pub struct Test262Prepared {
 
 impl Test262Prepared {
     /// Returns the strings that [`Self::new`] searches for in a source.
-    pub fn texts(host: &Host) -> Vec<&str> {
+    pub fn search_strings(host: &Host) -> Vec<&str> {
         host.mentions()
             .chain(IMPORT_MARKERS)
             .chain(COLD_ONLY_WORDS)
             .collect()
     }
 
-    /// Creates a test. Only the occurrences of [these strings](Self::texts) in `source` matter,
-    /// unless the test expects a runtime error.
+    /// Creates a test. Only the occurrences of [these strings](Self::search_strings) in `source`
+    /// matter, unless the test expects a runtime error.
     pub fn new(
         suite: &Arc<Test262Suite>,
         name: &str,
@@ -337,8 +340,8 @@ impl Test262Prepared {
         Some(Box::new(WarmRun {
             args: flags.map(Arg::Text).chain(host_args).collect(),
             recipe,
-            tests: warming.tests,
-            checked: warming.checks(&context.id, context.run.options.random_seed),
+            tests: warming.tests_per_process,
+            checked: warming.is_in_check_sample(&context.id, context.run.options.random_seed),
         }))
     }
 }
@@ -413,7 +416,7 @@ impl PreparedTest for Test262Prepared {
         Ok(TestCase {
             warm: self.warm(&context),
             env: run.build.env.clone(),
-            reason_patterns: self.suite.host.reasons.clone(),
+            reason_patterns: self.suite.host.reason_patterns.clone(),
             recipe,
             random_seed: None,
             ..context.into_case(
@@ -474,9 +477,9 @@ mod tests {
             },
             checkout: PathBuf::new(),
             file: "test/a.js".into(),
-            imports: false,
+            may_import: false,
             may_bypass_tag: false,
-            needs_process: false,
+            needs_own_process: false,
         }
     }
 

@@ -143,7 +143,7 @@ pub const MODULE_END: HostCheck = passes(
     "assert(true);",
 );
 
-/// All checks, the basic ones first.
+/// All checks except those of a [warm engine](WARM), the basic ones first.
 pub const ALL: &[HostCheck] = &[
     SCRIPT,
     SCRIPT_END,
@@ -256,8 +256,8 @@ pub const WARM: [(HostCheck, &[HostCheck]); 3] = [
 /// The number of checks that share a warm engine. Some shells can create only a few realms.
 pub const WARM_GROUP_SIZE: usize = 4;
 
-/// Tests that leave state behind, each followed within the same [group](WARM_GROUP_SIZE) by tests that
-/// would observe it.
+/// Tests that leave state behind, each followed within the same [group](WARM_GROUP_SIZE) by tests
+/// that would observe it.
 const ISOLATION_CHECKS: [HostCheck; 10] = [
     passes(
         "a test modifies everything that it can reach",

@@ -14,7 +14,7 @@ use crate::kit::error::OpenError;
 use crate::syntax::glob::Glob;
 
 /// The file that lists all features, relative to the checkout.
-const FEATURES: &str = "features.txt";
+const FEATURES_FILE: &str = "features.txt";
 /// Parses a selection from the command line: the path of a test with or without `test/`, `test262/`
 /// and `.js`, the path of a directory for all tests below it, or a pattern. A test's name as shown
 /// in reports (`test262/...`) selects the test even if a directory has the same name.
@@ -126,7 +126,7 @@ impl FeatureFilter {
         if words().next().is_none() {
             return Ok(filter);
         }
-        let text = read_text(root, &root.join(FEATURES))?;
+        let text = read_text(root, &root.join(FEATURES_FILE))?;
         let known: Vec<&str> = known_features(text.lines()).collect();
         for word in words() {
             let (list, feature) = match word.strip_prefix('-') {
@@ -138,7 +138,7 @@ impl FeatureFilter {
                 return Err(OpenError::option(
                     "--features",
                     feature,
-                    format!("{FEATURES} lists no such feature{hint}"),
+                    format!("{FEATURES_FILE} lists no such feature{hint}"),
                 ));
             }
             list.push(feature.to_owned());
@@ -175,7 +175,7 @@ const FIXTURE: &str = "_FIXTURE";
 
 /// Returns the files that a test may import: the fixtures in its directory, and itself. Paths are
 /// relative to the root.
-pub(crate) fn imports(root: &ReadRoot, test: &str) -> Vec<String> {
+pub(crate) fn importable_files(root: &ReadRoot, test: &str) -> Vec<String> {
     let Some((dir, _)) = test.rsplit_once('/') else {
         return Vec::new();
     };
@@ -308,7 +308,7 @@ mod tests {
     fn a_test_may_import_fixtures_and_itself() {
         let root = tree();
         assert_eq!(
-            imports(&root.path().into(), "test/built-ins/Array/length.js"),
+            importable_files(&root.path().into(), "test/built-ins/Array/length.js"),
             [
                 "test/built-ins/Array/b_FIXTURE.js",
                 "test/built-ins/Array/length.js"

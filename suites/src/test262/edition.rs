@@ -89,8 +89,8 @@ impl Edition {
 }
 
 /// Returns the features that a `features.txt` lists above its heading for standard features.
-pub fn proposed(features: &str) -> Vec<String> {
-    let before = features
+pub fn proposed(features_text: &str) -> Vec<String> {
+    let before = features_text
         .lines()
         .take_while(|line| !line.starts_with("## Standard"));
     known_features(before).map(String::from).collect()

@@ -91,7 +91,7 @@ pub struct Host {
     /// How to run the Web Platform Tests.
     pub wpt: WptHost,
     /// Patterns that extract the reason for a failure.
-    pub reasons: Vec<String>,
+    pub reason_patterns: Vec<String>,
     /// The pattern that finds an uncaught error in the shell's output.
     pub(super) uncaught: Uncaught,
     /// Where the shell gets the type that it reports for an error, if known.
@@ -309,7 +309,7 @@ impl Host {
             host.uncaught.aborts = abort == RawAbort::Fail;
         }
         host.can_block = file.can_block.unwrap_or(host.can_block);
-        host.reasons.extend(file.reasons);
+        host.reason_patterns.extend(file.reasons);
         host.flags.extend(file.flags);
         let line_of = line_finder(text);
         let is_users = !Self::is_kind(name) && name != PROBED;
@@ -318,10 +318,10 @@ impl Host {
             host.skip.push((line, rule.into_inner()));
         }
 
-        flotilla_judge::check_uncaught(&host.uncaught)
+        flotilla_judge::check_error_patterns(&host.uncaught)
             .map_err(|error| content_error(name, error))?;
         let mut problems = host
-            .reasons
+            .reason_patterns
             .iter()
             .filter_map(|pattern| flotilla_judge::pattern_problem(pattern));
         if let Some(why) = problems.next() {
@@ -347,7 +347,7 @@ impl Host {
             imported_module: None,
             warm: None,
             wpt: WptHost::default(),
-            reasons: Vec::new(),
+            reason_patterns: Vec::new(),
             uncaught: Uncaught {
                 pattern: file.error.clone().ok_or_else(|| missing("error"))?,
                 phases: None,
@@ -444,14 +444,14 @@ impl Host {
         if matter.has_flag("module") && self.module.is_none() {
             return Some(("the host does not support modules", None));
         }
-        let lacks = |flag| matter.has_flag(flag) && !self.flags.contains_key(flag);
-        if lacks("CanBlockIsFalse") && self.can_block {
+        let has_unmapped_flag = |flag| matter.has_flag(flag) && !self.flags.contains_key(flag);
+        if has_unmapped_flag("CanBlockIsFalse") && self.can_block {
             return Some((
                 "it allows Atomics.wait in its main thread (CanBlockIsFalse)",
                 None,
             ));
         }
-        if lacks("CanBlockIsTrue") && !self.can_block {
+        if has_unmapped_flag("CanBlockIsTrue") && !self.can_block {
             return Some((
                 "it does not allow Atomics.wait in its main thread (CanBlockIsTrue)",
                 None,
@@ -545,7 +545,7 @@ impl Goal {
         let pieces = pieces(&file.file)?;
         // A compiled file that inlines the test is in a different directory from the test. Imports
         // are then resolved there, unless the file also contains the test's path.
-        let imports_beside = pieces.contains(&Piece::Test) && !pieces.contains(&Piece::Path);
+        let imports_beside = pieces.contains(&Piece::Test) && !pieces.contains(&Piece::QuotedPath);
         let args: Vec<Arg> = file
             .args
             .iter()
@@ -611,10 +611,10 @@ impl Goal {
         if !(must_not_parse && self.is_one_program()) {
             return Cow::Borrowed(&self.file);
         }
-        let others = [Piece::Prelude, Piece::Harness];
+        let omitted = [Piece::Prelude, Piece::Harness];
         self.file
             .iter()
-            .filter(|piece| !others.contains(piece))
+            .filter(|piece| !omitted.contains(piece))
             .cloned()
             .collect()
     }

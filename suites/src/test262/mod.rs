@@ -93,7 +93,7 @@ impl Test262Loader {
         }
         let dir = self.run.relative(&self.checkout);
 
-        Err(OpenError::NoCheckout {
+        Err(OpenError::NoTest262 {
             dir: dir.to_owned(),
             is_submodule: submodule(self.run.root()).is_some_and(|path| path == dir),
             command: fetch_command(self.run.root(), dir),
@@ -148,7 +148,7 @@ impl Test262Loader {
 /// Returns a warning if `--warm` has no effect.
 ///
 /// # Errors
-/// [`HostError::Cold`]
+/// [`HostError::NoWarmSupport`]: the host has no warm mode and is not the built-in shell.
 fn why_not_warm(
     warming: &Warming,
     host: &Host,
@@ -158,7 +158,7 @@ fn why_not_warm(
         (None, _) if *program == Program::Builtin => Ok(Some(
             "--warm has no effect: the built-in shell already starts each test without reloading the engine".into(),
         )),
-        (None, _) => Err(HostError::Cold(host.kind.clone())),
+        (None, _) => Err(HostError::NoWarmSupport(host.kind.clone())),
         (Some(warm), Some(option)) if !warm.has_new_runtime => Ok(Some(format!(
             "--warm has no effect with {option}: the host {} does not give each test a new runtime",
             host.kind
@@ -188,7 +188,7 @@ impl Loader for Test262Loader {
         Some(self.selector(typed.inside).pattern)
     }
 
-    fn choose(&self, _: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
+    fn candidate(&self, _: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         self.check_fetched()?;
         Ok(Candidate {
             name: name.to_owned(),
@@ -230,16 +230,17 @@ pub fn submodule(root: &ReadRoot) -> Option<PathBuf> {
 }
 
 /// A harness file that exists in every checkout.
-const HARNESS: &str = "harness/assert.js";
+const HARNESS_FILE: &str = "harness/assert.js";
 
 /// Whether a directory is a checkout of test262, with or without its harness.
 pub fn is_root(root: &Path) -> bool {
-    let dir = |name: &str| root.join(name).is_dir();
-    !dir("tools/testrunner")
-        && ((has_harness(root) && dir("test")) || (dir("test/language") && dir("test/built-ins")))
+    let has_dir = |name: &str| root.join(name).is_dir();
+    !has_dir("tools/testrunner")
+        && ((has_harness(root) && has_dir("test"))
+            || (has_dir("test/language") && has_dir("test/built-ins")))
 }
 
 /// Whether a checkout of test262 has its harness.
 pub fn has_harness(root: &Path) -> bool {
-    root.join(HARNESS).is_file()
+    root.join(HARNESS_FILE).is_file()
 }

@@ -26,7 +26,7 @@ use super::frontmatter::Frontmatter;
 use super::host::{Host, PROBED};
 use crate::kind::RunFacts;
 use crate::kit::error::{HostError, OpenError, ProbeError};
-use crate::kit::options::{Listings, Options};
+use crate::kit::options::{ListingContext, Options};
 use crate::kit::text_arg;
 use crate::plain;
 
@@ -60,7 +60,7 @@ const ERROR_TYPES: [&str; 2] = ["name", "constructor"];
 /// The pattern for a shell that fails after an unhandled rejection.
 const REJECTION_PATTERN: &str = r"(?P<rejection>(?i:unhandled.*reject|uncaught \(in promise\)))";
 /// The checks that a shipped host must pass to be considered a match for a shell.
-const ESSENTIALS: [HostCheck; 2] = [checks::SCRIPT_END, checks::FAILURE];
+const MATCH_CHECKS: [HostCheck; 2] = [checks::SCRIPT_END, checks::FAILURE];
 /// The options that shells use to run a module.
 const MODULE_OPTIONS: [&str; 2] = ["--module", "-m"];
 /// The members of `$262` that need engine support, each with the features and harness files that
@@ -107,9 +107,9 @@ pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
         }
         Finding::Shipped { kind, .. } => Ok((Host::named(kind)?, None)),
         Finding::Drafted(draft) => {
-            let lacks = draft.lacks();
-            let note = (!lacks.is_empty()).then(|| {
-                format!("tests are skipped if they need features that a probe did not find in {shell}: {}\nhelp: run 'runner host init' to save the result in a file that you can edit", lacks.join(", "))
+            let missing_capabilities = draft.missing_capabilities();
+            let note = (!missing_capabilities.is_empty()).then(|| {
+                format!("tests are skipped if they need features that a probe did not find in {shell}: {}\nhelp: run 'runner host init' to save the result in a file that you can edit", missing_capabilities.join(", "))
             });
             Ok((draft.host()?, note))
         }
@@ -137,7 +137,7 @@ struct Draft {
     /// The script that runs before each test.
     prelude: &'static str,
     /// The pattern for uncaught errors, without flags.
-    error: String,
+    error_pattern: String,
     /// Whether the shell aborts after an uncaught error.
     aborts: bool,
     /// The `error-type` setting that lets the pattern verify the type of a runtime error, or `None`
@@ -147,7 +147,7 @@ struct Draft {
     names_syntax_errors: bool,
     /// The sections for modules, if modules can run.
     module: Option<String>,
-    /// The names of the features detected in the shell.
+    /// The names of the detected features, and of the shipped hosts whose expressions are true.
     facts: Vec<String>,
 }
 
@@ -157,23 +157,23 @@ impl Draft {
     }
 
     /// Returns the missing capabilities that cause tests to be skipped.
-    fn lacks(&self) -> Vec<String> {
-        let mut lacks = Vec::new();
+    fn missing_capabilities(&self) -> Vec<String> {
+        let mut missing_capabilities = Vec::new();
         if self.module.is_none() {
-            lacks.push("modules".into());
+            missing_capabilities.push("modules".into());
         }
         if !self.has("Intl") {
-            lacks.push("Intl".into());
+            missing_capabilities.push("Intl".into());
         }
         if self.error_type.is_none() || !self.names_syntax_errors {
-            lacks.push("error names".into());
+            missing_capabilities.push("error names".into());
         }
         for (member, ..) in MEMBERS {
             if !self.has(member) {
-                lacks.push(format!("$262.{member}"));
+                missing_capabilities.push(format!("$262.{member}"));
             }
         }
-        lacks
+        missing_capabilities
     }
 
     fn host(&self) -> Result<Host, HostError> {
@@ -185,7 +185,7 @@ impl Draft {
         let mut text = format!(
             include_str!("../../../conf/hosts/probed.toml.in"),
             can_block = !self.has("cannot-block"),
-            error = self.error,
+            error = self.error_pattern,
             error_type = match self.error_type {
                 Some(value) => format!("error-type = \"{value}\""),
                 None => "# The probe found neither, so tests that expect an error at run time are skipped.".to_owned(),
@@ -258,12 +258,12 @@ pub struct ShellProbe {
     shell: String,
     /// The start of the command, before the host's arguments.
     command: Vec<OsString>,
-    command_runner: Listings,
-    /// A stand-in for a checkout.
+    command_runner: ListingContext,
+    /// A temporary directory that stands in for a test262 checkout.
     dir: TempDir,
     /// Files are written to `dir` through this root, because a confined shell may leave links
     /// there.
-    files: WriteRoot,
+    write_root: WriteRoot,
     /// The cached output of each attempt. Drafts that differ only in their patterns share the same
     /// attempts.
     outputs: RefCell<HashMap<Attempt, Output>>,
@@ -344,7 +344,7 @@ impl ShellProbe {
         Ok(results.into_iter().map(result).collect())
     }
 
-    /// Runs a smoke test, whose arguments start with the run's extra flags.
+    /// Runs a smoke test. Its leading extra flags are skipped, as `command` already has them.
     pub(crate) fn run_smoke_test(
         &self,
         run: &RunFacts,
@@ -365,7 +365,7 @@ impl ShellProbe {
         let mut command: Vec<OsString> = run.prefix.iter().map(OsString::from).collect();
         command.push(program.resolve(run.root()));
         command.extend(run.build.extra_flags.iter().map(OsString::from));
-        let (dir, files) = create_files().map_err(|error| HostError::Probe {
+        let (dir, write_root) = create_checkout().map_err(|error| HostError::Probe {
             shell: shell.clone(),
             source: error.into(),
         })?;
@@ -374,7 +374,7 @@ impl ShellProbe {
             command,
             command_runner: run.options.listings.clone(),
             dir,
-            files,
+            write_root,
             outputs: RefCell::default(),
         })
     }
@@ -403,12 +403,12 @@ impl ShellProbe {
                 return Ok(finding);
             }
         }
-        self.find_errors(&mut draft)?;
+        self.choose_error_pattern(&mut draft)?;
         if draft.has("Promise") {
-            self.find_rejections(&mut draft)?;
+            self.add_rejection_pattern_if_needed(&mut draft)?;
         }
         if draft.has("Symbol") {
-            self.find_modules(&mut draft)?;
+            self.choose_module_sections(&mut draft)?;
         }
         Ok(Finding::Drafted(draft))
     }
@@ -422,7 +422,7 @@ impl ShellProbe {
                 let draft = Draft {
                     subcommand,
                     prelude,
-                    error: ERROR_PATTERNS[0].into(),
+                    error_pattern: ERROR_PATTERNS[0].into(),
                     error_type: Some(ERROR_TYPES[0]),
                     ..Draft::default()
                 };
@@ -441,12 +441,12 @@ impl ShellProbe {
         Err(errors.swap_remove(0))
     }
 
-    /// Returns a shipped host, if it fits the shell.
+    /// Returns the finding for a shipped host, if the shell passes [`MATCH_CHECKS`] with it.
     fn try_shipped(&self, kind: &'static str) -> Result<Option<Finding>, HostError> {
         let mut host = Host::named(kind)?;
         let aborts = self.aborts(&host)?;
         host.uncaught.aborts = aborts;
-        let fits = self.works(&host, &ESSENTIALS)?;
+        let fits = self.works(&host, &MATCH_CHECKS)?;
         Ok(fits.then_some(Finding::Shipped { kind, aborts }))
     }
 
@@ -464,20 +464,20 @@ impl ShellProbe {
         host_probes: &[(&str, String)],
     ) -> Result<Vec<String>, HostError> {
         const MARK: &str = "Flotilla:Has:";
-        let mut facts = host_probes.to_vec();
-        facts.extend(
+        let mut probes = host_probes.to_vec();
+        probes.extend(
             ["Intl", "Promise", "Symbol"]
                 .map(|name| (name, format!("typeof {name} !== 'undefined'"))),
         );
-        facts.extend(MEMBERS.map(|(member, ..)| (member, format!("$262.{member} !== undefined"))));
-        facts.extend([
+        probes.extend(MEMBERS.map(|(member, ..)| (member, format!("$262.{member} !== undefined"))));
+        probes.extend([
             ("cannot-block", CANNOT_BLOCK.into()),
             ("end", "true".into()),
         ]);
         let mut script = draft.prelude.to_owned();
-        for (name, holds) in &facts {
+        for (name, condition) in &probes {
             script.push_str(&format!(
-                "try {{ if ({holds}) print('{MARK}{name}'); }} catch (error) {{}}\n"
+                "try {{ if ({condition}) print('{MARK}{name}'); }} catch (error) {{}}\n"
             ));
         }
 
@@ -509,7 +509,7 @@ impl ShellProbe {
 
     /// Checks that errors are reflected in the exit code, and chooses the pattern that recognises
     /// the most errors.
-    fn find_errors(&self, draft: &mut Draft) -> Result<(), HostError> {
+    fn choose_error_pattern(&self, draft: &mut Draft) -> Result<(), HostError> {
         draft.aborts = self.aborts(&draft.host()?)?;
         for (check, what) in [
             (checks::HARNESS_ERROR, "an uncaught exception"),
@@ -526,7 +526,7 @@ impl ShellProbe {
         let mut drafts = Vec::new();
         for pattern in ERROR_PATTERNS {
             let mut tried = Draft {
-                error: pattern.into(),
+                error_pattern: pattern.into(),
                 ..draft.clone()
             };
             tried.names_syntax_errors = self.works(&tried.host()?, &[checks::SYNTAX_ERROR])?;
@@ -557,12 +557,12 @@ impl ShellProbe {
 
     /// Adds the pattern for unhandled rejections if the shell needs it, and if it does not hide
     /// other errors.
-    fn find_rejections(&self, draft: &mut Draft) -> Result<(), HostError> {
+    fn add_rejection_pattern_if_needed(&self, draft: &mut Draft) -> Result<(), HostError> {
         if self.works(&draft.host()?, &[checks::REJECTION])? {
             return Ok(());
         }
         let tried = Draft {
-            error: format!("{REJECTION_PATTERN}|{}", draft.error),
+            error_pattern: format!("{REJECTION_PATTERN}|{}", draft.error_pattern),
             ..draft.clone()
         };
         if self.works(&tried.host()?, &[checks::REJECTION, checks::FAILURE])? {
@@ -572,7 +572,7 @@ impl ShellProbe {
     }
 
     /// Adds the first way to run modules that works.
-    fn find_modules(&self, draft: &mut Draft) -> Result<(), HostError> {
+    fn choose_module_sections(&self, draft: &mut Draft) -> Result<(), HostError> {
         for section in module_sections() {
             let tried = Draft {
                 module: Some(section),
@@ -698,7 +698,7 @@ impl ShellProbe {
 
     /// Writes a file in the stand-in checkout.
     fn write(&self, path: impl AsRef<Path>, bytes: &[u8]) -> Result<(), HostError> {
-        let written = self.files.replace(path.as_ref(), bytes);
+        let written = self.write_root.replace(path.as_ref(), bytes);
         written.map_err(|error| self.error(error))
     }
 
@@ -749,15 +749,15 @@ impl ShellProbe {
 }
 
 /// Creates the stand-in checkout for the checks.
-fn create_files() -> std::io::Result<(TempDir, WriteRoot)> {
+fn create_checkout() -> std::io::Result<(TempDir, WriteRoot)> {
     let dir = TempDir::with_prefix(".flotilla-probe-")?;
-    let files = WriteRoot::open(dir.path())?;
-    files.create_dirs("harness".as_ref())?;
-    files.create_dirs("test".as_ref())?;
+    let write_root = WriteRoot::open(dir.path())?;
+    write_root.create_dirs("harness".as_ref())?;
+    write_root.create_dirs("test".as_ref())?;
     for (name, text) in checks::FILES {
-        files.replace(name.as_ref(), text.as_bytes())?;
+        write_root.replace(name.as_ref(), text.as_bytes())?;
     }
-    Ok((dir, files))
+    Ok((dir, write_root))
 }
 
 /// Returns the first few lines of a shell's output, indented.

@@ -2,7 +2,7 @@
 //! listing.
 //!
 //! The [checksummed] file contains one line per test: its name, its file stamp if available, and
-//! its facts.
+//! its facts: its frontmatter and the search strings that it contains.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -27,7 +27,7 @@ const THREADS: usize = 12;
 /// The number of tests that a thread takes per batch.
 const BATCH_SIZE: usize = 64;
 /// Separates the items of a list.
-const ITEM: &str = "\x1f";
+const ITEM_SEPARATOR: &str = "\x1f";
 
 /// The prefetched facts, one line per test.
 #[derive(Debug, Default)]
@@ -164,7 +164,7 @@ impl OpenDirectory {
     }
 }
 
-/// Returns a hash that is stable across runs, but not across builds.
+/// Returns a hash that is stable across runs, but may change with the Rust version.
 fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
@@ -191,7 +191,10 @@ fn facts<'a>(
         .copied()
         .filter(|text| memchr::memmem::find(&source, text.as_bytes()).is_some())
         .collect();
-    let facts = encode(&Frontmatter::read(&source).ok()?, &found.join(ITEM))?;
+    let facts = encode(
+        &Frontmatter::read(&source).ok()?,
+        &found.join(ITEM_SEPARATOR),
+    )?;
     Some(format!("{}\t{facts}", stamp.unwrap_or_default()).into())
 }
 
@@ -209,9 +212,9 @@ fn encode(matter: &Frontmatter, found: &str) -> Option<String> {
     } = matter;
     let negative = negative
         .as_ref()
-        .map(|negative| format!("{}{ITEM}{}", negative.phase, negative.kind));
+        .map(|negative| format!("{}{ITEM_SEPARATOR}{}", negative.phase, negative.kind));
     let lists = [flags, features, includes]
-        .map(|list| list.join(ITEM))
+        .map(|list| list.join(ITEM_SEPARATOR))
         .join("\t");
     let others = [&negative, esid, es5id, es6id]
         .map(|text| text.as_deref().unwrap_or_default())

@@ -78,8 +78,8 @@ impl SuiteKind for Arc<Test262Suite> {
             options: [keys::<Test262Options>(), vec!["host".into()]].concat(),
             smoke_tests: self.smoke_tests(),
             skipped: self.run.build.why_other_suites_are_skipped(),
-            // The tests quote the specification and each other, while their paths say exactly what
-            // they test.
+            // The tests quote the specification and each other, so their paths are a better guide
+            // to what they test than their sources.
             has_similar_sources: true,
             instances_depend_on_source: true,
             allows_many_failures: true,
@@ -129,7 +129,7 @@ impl SuiteKind for Arc<Test262Suite> {
             .cache
             .as_ref()
             .map(|cache| cache.join("frontmatter"));
-        let texts = Test262Prepared::texts(&self.host);
+        let texts = Test262Prepared::search_strings(&self.host);
         self.ahead.get_or_init(|| {
             ReadAhead::new(
                 &self.run.root().at(self.tests_dir()),
@@ -153,7 +153,7 @@ impl SuiteKind for Arc<Test262Suite> {
         // bypass an error tag.
         let source;
         let (matter, text) = match self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
-            Some((matter, texts)) if matter.runtime_error().is_none() => (matter, texts.as_bytes()),
+            Some((matter, found)) if matter.runtime_error().is_none() => (matter, found.as_bytes()),
             _ => {
                 source = read(self.run.root(), &self.run.root().join(&file))?;
                 let matter = Frontmatter::read(&source)

@@ -3,7 +3,7 @@
 use std::slice;
 
 use flotilla_messages::case::{COMPILED, HARNESS};
-use flotilla_messages::recipe::quoted;
+use flotilla_messages::recipe::escape_js_string;
 use flotilla_messages::{Arg, Part, Recipe};
 
 use super::marks::Marks;
@@ -25,7 +25,7 @@ pub enum Piece {
     /// The statement that prints the end mark, if the test needs one.
     Mark,
     /// The absolute path of the test's file, escaped for a double-quoted JavaScript string.
-    Path,
+    QuotedPath,
     /// Another piece, escaped for a double-quoted JavaScript string.
     Quoted(Box<Piece>),
 }
@@ -91,7 +91,7 @@ fn piece(name: &str) -> Option<Piece> {
         "harness" => Piece::Harness,
         "test" => Piece::Test,
         "mark" => Piece::Mark,
-        "quoted-path" => Piece::Path,
+        "quoted-path" => Piece::QuotedPath,
         name => {
             let inner = name
                 .strip_prefix("quoted-")
@@ -115,12 +115,12 @@ pub fn with_mark(mut pieces: Vec<Piece>) -> Result<Vec<Piece>, GoalError> {
         return Ok(pieces);
     }
     let is_test = |piece: &Piece| has_piece(slice::from_ref(piece), Piece::Test);
-    let test = pieces.iter().rposition(is_test).ok_or(GoalError::NoMark)?;
-    let mark = match pieces[test] {
+    let at = pieces.iter().rposition(is_test).ok_or(GoalError::NoMark)?;
+    let mark = match pieces[at] {
         Piece::Test => Piece::Mark,
         _ => Piece::Quoted(Box::new(Piece::Mark)),
     };
-    pieces.insert(test + 1, mark);
+    pieces.insert(at + 1, mark);
     Ok(pieces)
 }
 
@@ -195,7 +195,7 @@ impl Substitutions<'_> {
                 return;
             }
             let text = if in_quotes {
-                String::from_utf8_lossy(&quoted(text.as_bytes())).into_owned()
+                String::from_utf8_lossy(&escape_js_string(text.as_bytes())).into_owned()
             } else {
                 text.to_owned()
             };
@@ -211,20 +211,20 @@ impl Substitutions<'_> {
             Piece::Strict => {}
             Piece::Harness => {
                 for file in self.harness {
-                    self.file(file, in_quotes, parts);
+                    self.add_file(file, in_quotes, parts);
                     // The file might not end in a newline, so add one.
                     self.add(&Piece::Text("\n".to_owned()), in_quotes, parts);
                 }
                 self.add(&Piece::Text(self.marks.after_harness()), in_quotes, parts);
             }
             Piece::Mark => text(&self.marks.after_test()),
-            Piece::Test => self.file(self.test, in_quotes, parts),
-            Piece::Path => parts.push(Part::QuotedPath(self.test.to_owned())),
+            Piece::Test => self.add_file(self.test, in_quotes, parts),
+            Piece::QuotedPath => parts.push(Part::QuotedPath(self.test.to_owned())),
             Piece::Quoted(inner) => self.add(inner, true, parts),
         }
     }
 
-    fn file(&self, path: &str, in_quotes: bool, parts: &mut Vec<Part>) {
+    fn add_file(&self, path: &str, in_quotes: bool, parts: &mut Vec<Part>) {
         let path = path.to_owned();
         parts.push(if in_quotes {
             Part::QuotedFile(path)

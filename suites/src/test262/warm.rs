@@ -72,7 +72,7 @@ impl WarmHost {
 
     /// Returns how to run a test warm, or `None` if it needs a separate process.
     pub fn goal(&self, test: &TestSource, has_modules: bool) -> Option<&Goal> {
-        if test.needs_process || test.matter.has_flag("raw") {
+        if test.needs_own_process || test.matter.has_flag("raw") {
             return None;
         }
         if test.matter.has_flag("module") {
@@ -80,6 +80,6 @@ impl WarmHost {
         }
         // A script that imports needs a warm engine that can load modules. The exception is a host
         // with no module support at all, where imports would not work in a separate process either.
-        (!test.imports || self.module.is_some() || !has_modules).then_some(&self.script)
+        (!test.may_import || self.module.is_some() || !has_modules).then_some(&self.script)
     }
 }

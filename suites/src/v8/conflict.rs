@@ -11,7 +11,7 @@ use crate::kind::{TestFlags, Variant};
 /// A table entry: the flags that contradict a variant, a build or an extra flag.
 #[derive(Clone, Debug)]
 struct RuleEntry {
-    /// The table's entry, such as `INCOMPATIBLE_FLAGS_PER_VARIANT["stress"]`.
+    /// The entry's name in messages, such as `INCOMPATIBLE_FLAGS_PER_VARIANT["stress"]`.
     rule: String,
     /// The variant that the flags contradict, if any.
     variant: Option<String>,
@@ -27,7 +27,7 @@ struct Flag {
     /// The normalised flag, without any trailing `*`.
     normal: String,
     /// Whether the flag had a trailing `*`, which matches any suffix.
-    prefix: bool,
+    is_prefix: bool,
 }
 
 /// Normalises the spelling of a flag. V8's shell accepts `_` for `-`, and `--no-x` for `--nox`.
@@ -58,14 +58,14 @@ impl Flag {
         Self {
             text: text.into(),
             normal: start.unwrap_or(&normal).into(),
-            prefix: start.is_some(),
+            is_prefix: start.is_some(),
         }
     }
 
     /// Returns the first of the normalised `flags` that this flag matches.
     fn find<'a>(&self, flags: &'a [Cow<'a, str>]) -> Option<&'a str> {
         let matches = |flag: &&Cow<'_, str>| {
-            if self.prefix {
+            if self.is_prefix {
                 flag.starts_with(&self.normal)
             } else {
                 **flag == self.normal
@@ -136,7 +136,7 @@ impl Conflicts {
         // Until V8 13.1, the tables are checked only against the test's flags. Later versions check
         // the whole command line, except that an extra flag is never checked against the other
         // extra flags.
-        let all = self.relevant(if self.rules.whole_command {
+        let checked = self.relevant(if self.rules.whole_command {
             flags.all
         } else {
             flags.file
@@ -154,7 +154,7 @@ impl Conflicts {
                 return None;
             }
             let (among, extra_flag) = match &entry.extra_flag {
-                None => (&all, None),
+                None => (&checked, None),
                 Some(key) => (&without_extra, Some(key.find(&extra)?)),
             };
             let contradicts = |flag: &&Flag| match flag.find(among) {
@@ -166,7 +166,7 @@ impl Conflicts {
         });
         let (rule, flag) = match by_tables {
             Some(found) => found,
-            None => ("Flag negations", self.negation(variant, all, extra)?),
+            None => ("Flag negations", self.negation(variant, checked, extra)?),
         };
         Some(format!(
             "Rule {rule} in {VARIANTS_FILE} expected a flag contradiction error with {flag}."
@@ -176,10 +176,10 @@ impl Conflicts {
     /// Returns the flags that take part in the check, normalised. From V8 9.3 on, arguments that
     /// are not flags are dropped.
     fn relevant<'a>(&self, flags: &'a [String]) -> Vec<Cow<'a, str>> {
-        let is_flag = |flag: &&String| !self.rules.negations || flag.starts_with("--");
+        let is_relevant = |flag: &&String| !self.rules.negations || flag.starts_with("--");
         let mut relevant: Vec<Cow<'_, str>> = flags
             .iter()
-            .filter(is_flag)
+            .filter(is_relevant)
             .map(|flag| normalize(flag))
             .collect();
         if self.rules.whole_command {
@@ -192,7 +192,7 @@ impl Conflicts {
     fn negation<'a>(
         &'a self,
         variant: Option<&str>,
-        mut all: Vec<Cow<'a, str>>,
+        mut flags: Vec<Cow<'a, str>>,
         extra: Vec<Cow<'a, str>>,
     ) -> Option<String> {
         if !self.rules.negations {
@@ -200,18 +200,18 @@ impl Conflicts {
         }
         if !self.rules.whole_command {
             // Before V8 13.2, negations are checked only once a variant is applied.
-            all.extend(extra);
+            flags.extend(extra);
             let variant = self
                 .variants
                 .iter()
                 .find(|known| Some(known.name.as_str()) == variant)?;
-            all.extend(self.relevant(&variant.flags));
+            flags.extend(self.relevant(&variant.flags));
         }
         if self.rules.values_lack_negation {
-            all.retain(|flag| !flag.contains('='));
+            flags.retain(|flag| !flag.contains('='));
         }
-        let opposite = |flag: &Cow<'_, str>| all.iter().find(|other| are_opposite(flag, other));
-        let found = all.iter().rev().find_map(opposite)?;
+        let opposite = |flag: &Cow<'_, str>| flags.iter().find(|other| are_opposite(flag, other));
+        let found = flags.iter().rev().find_map(opposite)?;
         Some(match found.strip_prefix("--no") {
             // The negation function in these versions of V8 also spells negations differently.
             Some(name) if self.rules.values_lack_negation => format!("--no-{name}"),
@@ -250,7 +250,7 @@ mod tests {
 
     use super::*;
     use crate::kit::option_groups::Framework;
-    use crate::v8::dialect::{NEWEST, V9_2};
+    use crate::v8::dialect::{NEWEST_NUMBERED_DIALECT, V9_2};
 
     fn tables() -> Tables {
         let list = |pairs: &[(&str, &[&str])]| {
@@ -309,7 +309,7 @@ mod tests {
         same_flag_agrees: true,
         ..V9_3
     };
-    const V13_2: Contradictions = NEWEST.contradictions;
+    const V13_2: Contradictions = NEWEST_NUMBERED_DIALECT.contradictions;
 
     /// Returns why a test with these flags in its source is expected to fail.
     fn why_in(

@@ -218,7 +218,7 @@ impl TableReader {
     fn variants(&mut self) -> Option<Vec<Variant>> {
         let all = self.approximate(VARIANTS_FILE, "ALL_VARIANT_FLAGS", &VARIANTS)?;
         let list = |name| self.optional_strings(VARIANTS_FILE, name);
-        // This list is sorted by code, so it is available only if Python evaluated the module.
+        // This list is computed by code, so it is available only if Python evaluated the module.
         let order = list("ALL_VARIANTS");
         if order.is_empty() {
             return Some(in_order(

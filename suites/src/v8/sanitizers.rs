@@ -19,8 +19,8 @@ pub const SYMBOLIZER: &str = "third_party/llvm-build/Release+Asserts/bin/llvm-sy
 /// The suppressions for V8's known data races.
 const TSAN_SUPPRESSIONS: &str = "tools/sanitizers/tsan_suppressions.txt";
 
-/// Returns the environment variables for a build's tests. Any value from the caller's environment
-/// is appended last, so that it takes precedence.
+/// Returns the environment variables for a build's tests. Sanitizer options from the caller's
+/// environment are appended last, so that they take precedence.
 pub fn environment(
     build: &V8Build,
     options: &Options,

@@ -18,8 +18,8 @@ use crate::syntax::python::ModuleValue;
 /// The tables of variants, groups and flags of a tree.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tables {
-    /// All variants in the order they run: slow ones first, `default` last, otherwise in source
-    /// order.
+    /// All variants in the order they run: slow ones first, fast ones such as `default` last,
+    /// otherwise in source order.
     pub variants: Vec<Variant>,
     /// The variants whose flags are different for tests marked FAST_VARIANTS, with these flags.
     pub fast: Vec<Variant>,
@@ -57,7 +57,7 @@ pub struct Tables {
     pub order: Vec<Part>,
     /// Environment variables that make a run quiet (V8 15.6: AI_AGENT_ENV_VARS).
     pub quiet_variables: Vec<String>,
-    /// Problems with the tables. Only trees after V8 13.8 have any: in older trees they are errors.
+    /// Problems with the tables of a tree after V8 13.8. In older trees, a problem is an error.
     pub problems: TableProblems,
 }
 
@@ -117,15 +117,18 @@ impl Tables {
             return Self::read_classic(root, dialect);
         }
         let open = |name| TableFile::open(root, name);
-        let variants = open(VARIANTS_FILE)?;
+        let variants_file = open(VARIANTS_FILE)?;
         let standard = open(STANDARD_RUNNER)?;
         let base = open(BASE_RUNNER)?;
         let build = open(BUILD_CONFIG)?;
-        let all = variants
+        let all = variants_file
             .table("ALL_VARIANT_FLAGS", &VARIANTS)?
             .unwrap_or_else(|| dialect_variants(dialect));
-        let slow = or(variants.strings("SLOW_VARIANTS")?, dialect.slow_variants);
-        let fast = or(variants.strings("FAST_VARIANTS")?, &["default"]);
+        let slow = or(
+            variants_file.strings("SLOW_VARIANTS")?,
+            dialect.slow_variants,
+        );
+        let fast = or(variants_file.strings("FAST_VARIANTS")?, &["default"]);
 
         Ok(Self {
             variants: in_order(all, &slow, &fast),
@@ -138,13 +141,13 @@ impl Tables {
                     .collect(),
             },
             groups: base.lists("TEST_MAP")?,
-            per_variant: variants
+            per_variant: variants_file
                 .lists("INCOMPATIBLE_FLAGS_PER_VARIANT")?
                 .unwrap_or_default(),
-            per_build: variants
+            per_build: variants_file
                 .lists("INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE")?
                 .unwrap_or_default(),
-            per_extra_flag: variants
+            per_extra_flag: variants_file
                 .lists("INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG")?
                 .unwrap_or_default(),
             gc_stress_flags: or(
@@ -173,7 +176,7 @@ impl Tables {
     /// Reads the tables of a tree of V8 3 to 6.5. They are in `run-tests.py`. Variants are in
     /// `testsuite.py` from 2014 on, and in `variants.py` from 2016 on.
     fn read_classic(root: &ReadRoot, dialect: &Dialect) -> Result<Self, OpenError> {
-        let variants = match TableFile::open(root, VARIANTS_FILE)? {
+        let variants_file = match TableFile::open(root, VARIANTS_FILE)? {
             file if file.exists => file,
             _ => TableFile::open(root, TEST_SUITE)?,
         };
@@ -185,9 +188,9 @@ impl Tables {
 
         // Each table moved or changed its form several times in those years. Try the newest
         // location first, then the older ones, and finally the dialect.
-        let all = match variants.table("ALL_VARIANT_FLAGS", &VARIANTS)? {
+        let all = match variants_file.table("ALL_VARIANT_FLAGS", &VARIANTS)? {
             Some(all) => all,
-            None => match variants.table("VARIANT_FLAGS", &CLASSIC_VARIANTS)? {
+            None => match variants_file.table("VARIANT_FLAGS", &CLASSIC_VARIANTS)? {
                 Some(table) => table,
                 None => runner
                     .table("VARIANT_FLAGS", &CLASSIC_VARIANTS)?
@@ -229,7 +232,7 @@ impl Tables {
         Ok(Self {
             // In 2015 this table was computed by code and cannot be read. Ignoring the error is
             // safe, because its flags were the same as those of the variants.
-            fast: variants
+            fast: variants_file
                 .table("FAST_VARIANT_FLAGS", &VARIANTS)
                 .ok()
                 .flatten()
@@ -309,7 +312,7 @@ fn runner_flags(
 fn dialect_factors(dialect: &Dialect) -> Vec<(String, f64)> {
     dialect
         .timeouts
-        .builds
+        .build_factors
         .iter()
         .map(|(name, factor)| ((*name).to_owned(), *factor))
         .collect()

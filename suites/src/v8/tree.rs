@@ -16,7 +16,7 @@ use crate::files::select::Selector;
 use crate::kind::{Build, Conventions, DEFAULT, Missing, Mode, RunFacts, RunnerQuery, TreeRules};
 use crate::kit::error::{OpenError, UpstreamRunnerError};
 use crate::kit::options::Options;
-use crate::kit::{on_path, owned};
+use crate::kit::{owned, resolve_in_path};
 
 /// The shell that the built-in shell stands in for.
 pub const D8: &str = "d8";
@@ -56,10 +56,10 @@ impl V8Tree {
     /// A problem with the build's configuration, the tree's tables or the options.
     pub fn read(options: Options) -> Result<Self, OpenError> {
         let root = &options.root;
-        let has_runner =
+        let has_v8_runner =
             root.join("tools/testrunner").is_dir() || root.join("tools/run-tests.py").is_file();
         // Without a runner in the tree, the build's configuration may reveal the version.
-        let config = if has_runner {
+        let config = if has_v8_runner {
             None
         } else {
             config_of(&options)
@@ -67,7 +67,7 @@ impl V8Tree {
         let detected = detect(root, config.as_deref());
         let dialect = &detected.dialect;
         let build = V8Build::read(&options, dialect, detected.newer)?;
-        let tables = if detected.newer && has_runner {
+        let tables = if detected.newer && has_v8_runner {
             newer_tables::read(&options, dialect, build.mode)
         } else {
             Tables::read(root, dialect, options.v8.framework)?
@@ -79,7 +79,7 @@ impl V8Tree {
                 members.retain(|suite| suite != "intl");
             }
         }
-        let rules = rules(&detected, &build, has_runner);
+        let rules = rules(&detected, &build, has_v8_runner);
         let build_facts = build_facts(&options, &detected, &build, &tables)?;
         let conflicts = Conflicts::new(&tables, dialect.contradictions, |name| {
             build_facts.variables.holds(name)
@@ -115,7 +115,7 @@ impl V8Tree {
     /// Resolves a shell's name to a program.
     pub(super) fn program(&self, shell: &str) -> Program {
         if shell == PYTHON {
-            Program::Shell(Arg::Text(on_path(System::HOST.python())))
+            Program::Shell(Arg::Text(resolve_in_path(System::HOST.python())))
         } else {
             self.run.program(shell)
         }
@@ -174,8 +174,8 @@ impl V8Tree {
         .concat())
     }
 
-    /// Returns why a suite that the tree lists in the `default` group is excluded from it for this
-    /// build.
+    /// Returns why a suite that is missing from this run's `default` group was removed from it, or
+    /// `None` if the tree does not list it in that group.
     pub fn why_not_by_default(&self, suite: &str) -> Option<&'static str> {
         let (_, written) = self
             .tables
@@ -197,7 +197,7 @@ impl V8Tree {
         Ok(upstream_listing::query(self, selectors))
     }
 
-    /// Returns the query whose result replaces our own listing of the suites of `selectors`.
+    /// Returns the query whose result replaces our own listing of the tests of `selectors`.
     pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
         if self.build.config.is_none() {
             return Err("that requires a build");
@@ -216,11 +216,11 @@ fn version(detected: &Detected, rules: &TreeRules) -> Option<String> {
 }
 
 /// Returns the rules of a version that matter for planning a run.
-fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
+fn rules(detected: &Detected, build: &V8Build, has_v8_runner: bool) -> TreeRules {
     let dialect = &detected.dialect;
     // A tree without any sign of V8, such as the demo, is read by V8's rules but does not adopt its
     // conventions for seeds, flaky tests and timeouts.
-    let is_v8 = has_runner || detected.version.is_some() || build.config.is_some();
+    let is_v8 = has_v8_runner || detected.version.is_some() || build.config.is_some();
     let mut conventions = Conventions::empty();
     conventions.set(Conventions::PASSES_SEED, dialect.passes_seed);
     conventions.set(Conventions::WRITES_LOGS, dialect.writes_logs);
@@ -233,7 +233,7 @@ fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
         layout: crate::kind::Layout::V8,
         shell: D8,
         timeout: dialect.timeouts.default,
-        slow_factor: dialect.timeouts.slow,
+        slow_factor: dialect.timeouts.slow_factor,
         crashes: if is_v8 {
             CrashRule::V8
         } else {
@@ -246,7 +246,7 @@ fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
         heavy_first: dialect.heavy_first,
         skips_slow: dialect.skips_slow,
         filters_before_variants: dialect.filters_before_variants,
-        has_runner,
+        has_v8_runner,
         has_product: is_v8,
         is_newer: detected.newer,
         conventions,
@@ -341,12 +341,12 @@ fn extra_flags(
 /// Returns the product of the timeout factors that apply to all tests of a build.
 fn timeout_factor(build: &V8Build, tables: &Tables, dialect: &Dialect) -> f64 {
     let timeouts = &dialect.timeouts;
-    let mut product = timeouts.always
+    let mut product = timeouts.overall_factor
         * tables
             .mode_factor
-            .unwrap_or(build.mode.timeout_factor(timeouts.debug));
+            .unwrap_or(build.mode.timeout_factor(timeouts.debug_factor));
     if tables.slow_archs.contains(&build.arch) {
-        product *= timeouts.slow_arch;
+        product *= timeouts.slow_arch_factor;
     }
     for (variable, factor) in &tables.factors {
         if build.is(variable) {

@@ -29,8 +29,8 @@ const CORE_MODULES: [&str; 7] = [
     "objects/testcase",
     "testproc/variant",
 ];
-/// The maximum number of selectors to pass to the upstream runner, since the length of a command
-/// line is limited.
+/// The maximum number of selectors that [`listing_query`] passes individually. With more, it lists
+/// their whole suites, since the length of a command line is limited.
 const MAX_NAMED: usize = 100;
 
 /// Returns the query that lists the tests of these selectors.
@@ -78,7 +78,8 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     }
 }
 
-/// Returns the query that lists the suites of these selectors.
+/// Returns the query whose result replaces our own listing. It may list more tests than these
+/// selectors select, and ignores sharding and the filters for slow and pass-fail tests.
 pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     let run = &tree.run;
     let mut selections = BTreeSet::new();
@@ -115,9 +116,9 @@ pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
 
 /// Returns the known versions of V8's code, if the suite with this `testcfg.py` has an upstream
 /// runner that can be queried.
-fn known_code(tree: &V8Tree, config: &Path) -> Option<KnownCode> {
+fn known_code(tree: &V8Tree, config_file: &Path) -> Option<KnownCode> {
     let runner = tree.run.root().join("tools/testrunner/standard_runner.py");
-    if !runner.is_file() || !config.is_file() || tree.detected.needs_python2() {
+    if !runner.is_file() || !config_file.is_file() || tree.detected.needs_python2() {
         return None;
     }
     Some(KnownCode {
@@ -131,9 +132,9 @@ fn known_code(tree: &V8Tree, config: &Path) -> Option<KnownCode> {
 
 /// Returns the path of a module that judges the output of a suite's tests and matches no known
 /// version, if any.
-pub fn unknown_judging(tree: &V8Tree, suite: &str, config: &Path) -> Option<String> {
+pub fn unknown_judging(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<String> {
     let root = tree.run.root();
-    let known = known_code(tree, config)?;
+    let known = known_code(tree, config_file)?;
     // A suite-specific judge is named after the suite.
     ["base", suite].into_iter().find_map(|module| {
         let name = format!("outproc/{module}");
@@ -145,11 +146,11 @@ pub fn unknown_judging(tree: &V8Tree, suite: &str, config: &Path) -> Option<Stri
 
 /// Returns the path of any unknown Python code that determines a suite's tests, if the upstream
 /// runner can be queried instead.
-pub fn unknown_code(tree: &V8Tree, suite: &str, config: &Path) -> Option<PathBuf> {
+pub fn unknown_code(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<PathBuf> {
     let root = tree.run.root();
-    let known = known_code(tree, config)?;
-    if !known.has(suite, root, &[config]) {
-        return Some(tree.run.relative(config).into());
+    let known = known_code(tree, config_file)?;
+    if !known.has(suite, root, &[config_file]) {
+        return Some(tree.run.relative(config_file).into());
     }
     let files = CORE_MODULES.map(|name| format!("tools/testrunner/{name}.py"));
     (!known.has("testrunner", root, &files)).then(|| "tools/testrunner".into())
@@ -227,6 +228,6 @@ fn selection(selector: &Selector) -> Option<String> {
         Pattern::Glob(_) if selector.text.starts_with(&format!("{suite}/")) => {
             Some(selector.text.clone())
         }
-        Pattern::Glob(_) | Pattern::Whole(_) | Pattern::Components(_) => None,
+        Pattern::Glob(_) | Pattern::FullNameGlob(_) | Pattern::Components(_) => None,
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::hash::hash;
-use flotilla_messages::recipe::quoted;
+use flotilla_messages::recipe::escape_js_string;
 use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{Arg, Judge, Labels, Part, Recipe, SmokeTest, SmokeTestKind, TestCase};
 use flotilla_os::PathExt;
@@ -42,7 +42,7 @@ struct Script {
     /// The file, below the checkout.
     path: String,
     /// The URL to fetch the script from, if the server must fill in its templates.
-    served: Option<String>,
+    served_url: Option<String>,
 }
 
 /// A test whose source has been read.
@@ -136,11 +136,11 @@ impl WptPrepared {
     }
 
     fn add_script(&mut self, path: String, query: &str) {
-        let served = Some(format!("/{path}{query}")).filter(|url| is_template(url));
-        if served.is_some() {
+        let served_url = Some(format!("/{path}{query}")).filter(|url| is_template(url));
+        if served_url.is_some() {
             self.need = self.need.max(Need::Server);
         }
-        self.scripts.push(Script { path, served });
+        self.scripts.push(Script { path, served_url });
     }
 
     fn is_https(&self) -> bool {
@@ -157,10 +157,13 @@ impl WptPrepared {
 
     /// Whether to make the runtime trust the server's certificate, which slows down startup for
     /// some runtimes.
-    fn uses_tls(&self) -> bool {
+    fn may_use_tls(&self) -> bool {
         // A shared template exposes all ports to the test, which may use the TLS ones unless it has
         // a separate variant for TLS.
-        let has_template = self.scripts.iter().any(|script| script.served.is_some());
+        let has_template = self
+            .scripts
+            .iter()
+            .any(|script| script.served_url.is_some());
         let mut parameters = self
             .meta
             .variants
@@ -182,7 +185,7 @@ impl WptPrepared {
         }
     }
 
-    /// Returns why the test cannot run, regardless of the runtime's capabilities.
+    /// Returns why the test cannot run with this checkout and host, if it cannot.
     fn skip_reason(&self) -> Option<String> {
         let Some(scope) = self.scope else {
             return Some("HTML needs a browser".into());
@@ -212,7 +215,7 @@ impl WptPrepared {
 
     /// Returns the recipe for the file that the runtime runs. `url` is the page's URL.
     fn recipe(&self, url: &str) -> Recipe {
-        let mut keys = format!(
+        let mut plan_properties = format!(
             "scope: {}, title: {}, hasServer: {}, ports: [{}], problem: {}",
             literal(self.scope.map(Scope::as_str)),
             literal(self.meta.title.as_deref()),
@@ -220,29 +223,29 @@ impl WptPrepared {
             self.server().map(Server::port_pairs).unwrap_or_default(),
             literal(self.problem.as_deref()),
         );
-        if self.uses_tls()
+        if self.may_use_tls()
             && let Some((server, reason)) = self.server().zip(self.why_no_tls())
         {
             let (ports, reason) = (server.tls_ports(), literal(Some(reason)));
-            keys.push_str(&format!(
+            plan_properties.push_str(&format!(
                 ", untrusted: {{ports: [{ports}], reason: {reason}}}"
             ));
         }
         let mut scripts = Vec::new();
-        for Script { path, served } in &self.scripts {
-            scripts.extend(script_object(&self.suite, path, served.as_deref()));
+        for Script { path, served_url } in &self.scripts {
+            scripts.extend(script_object(&self.suite, path, served_url.as_deref()));
         }
-        driver_recipe(&self.suite, url, &keys, scripts)
+        driver_recipe(&self.suite, url, &plan_properties, scripts)
     }
 }
 
 /// Returns the JavaScript object that passes one of the checkout's scripts to the driver, followed
 /// by a comma.
-fn script_object(suite: &WptSuite, path: &str, served: Option<&str>) -> [Part; 3] {
+fn script_object(suite: &WptSuite, path: &str, served_url: Option<&str>) -> [Part; 3] {
     let url = literal(Some(&format!("/{path}")));
-    let served = literal(served);
+    let served_url = literal(served_url);
     [
-        Part::Text(format!("\n{{path: {url}, served: {served}, text: \"")),
+        Part::Text(format!("\n{{path: {url}, served: {served_url}, text: \"")),
         Part::QuotedFile(suite.recipe_path(path)),
         Part::Text("\"}, ".into()),
     ]
@@ -270,20 +273,23 @@ fn url_without_server(page: &str, is_https: bool) -> String {
 /// Returns a JavaScript string literal, or `null`.
 fn literal(text: Option<&str>) -> String {
     match text {
-        Some(text) => format!("\"{}\"", String::from_utf8_lossy(&quoted(text.as_bytes()))),
+        Some(text) => format!(
+            "\"{}\"",
+            String::from_utf8_lossy(&escape_js_string(text.as_bytes()))
+        ),
         None => "null".into(),
     }
 }
 
-/// Returns the file that calls the driver with the plan for the page `url`. `keys` are additional
-/// properties of the plan.
-fn driver_recipe(suite: &WptSuite, url: &str, keys: &str, scripts: Vec<Part>) -> Recipe {
+/// Returns the recipe for the file that calls the driver with the plan for the page `url`.
+/// `plan_properties` are additional properties of the plan.
+fn driver_recipe(suite: &WptSuite, url: &str, plan_properties: &str, scripts: Vec<Part>) -> Recipe {
     let functions = &suite.host.wpt.functions;
     let url = literal(Some(url));
     let mut parts = vec![
         Part::Text(format!("{}({functions}\n, {{root: \"", DRIVER.trim_end())),
         Part::QuotedPath(suite.recipe_path(".")),
-        Part::Text(format!("\", url: {url}, {keys}, harness: ")),
+        Part::Text(format!("\", url: {url}, {plan_properties}, harness: ")),
     ];
     parts.extend(script_object(suite, HARNESS, None));
     parts.push(Part::Text("scripts: [".into()));
@@ -308,11 +314,11 @@ fn args(suite: &WptSuite, flags: &[String], url: &str) -> Vec<Arg> {
 pub fn smoke_test(suite: &WptSuite) -> SmokeTest {
     let url = url_without_server("/", false);
     let script = format!("{{path: \"/smoke-test.js\", text: \"{SMOKE_TEST}\"}}");
-    let keys = "isSmokeTest: true, ports: []";
+    let plan_properties = "isSmokeTest: true, ports: []";
     SmokeTest {
         program: suite.program.clone(),
         args: args(suite, &[], &url),
-        recipe: driver_recipe(suite, &url, keys, vec![Part::Text(script)]),
+        recipe: driver_recipe(suite, &url, plan_properties, vec![Part::Text(script)]),
         kind: SmokeTestKind::Subtests,
         failure: format!(
             "the driver for WPT does not run on this shell with the host {}",
@@ -351,7 +357,7 @@ impl PreparedTest for WptPrepared {
             url = server::origin(self.is_https()) + &page;
             env.extend(["no_proxy", "NO_PROXY"].map(|name| (name.into(), NO_PROXY.into())));
         }
-        if self.uses_tls() {
+        if self.may_use_tls() {
             env.extend(suite.host.wpt.tls_env.clone());
         }
 

@@ -185,7 +185,7 @@ impl Loader for WptLoader {
         None
     }
 
-    fn choose(&self, _: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
+    fn candidate(&self, _: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         self.check_checkout()?;
         Ok(Candidate {
             name: name.to_owned(),

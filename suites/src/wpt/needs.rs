@@ -30,8 +30,8 @@ pub enum Need {
     Subdomains,
 }
 
-/// The patterns that indicate each need in a source. The one for [`Need::Files`] applies only to
-/// network tests.
+/// The patterns that indicate each need in a source, highest first. The one for [`Need::Files`]
+/// matches any request, which means [`Need::Server`] for a test in [`ABOUT_NETWORK`].
 static NEED_PATTERNS: LazyLock<[(Need, Regex); 4]> = LazyLock::new(|| {
     let signs = [
         (

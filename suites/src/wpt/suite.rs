@@ -21,7 +21,7 @@ use crate::test262::{Host, Scope};
 /// The directories that never contain tests, at any depth (WPT's `tools/manifest/sourcefile.py`).
 const HELPER_DIRS: [&str; 4] = ["common", "resources", "support", "tools"];
 /// The extensions of pages, which are listed as skipped.
-const PAGES: [&str; 3] = [".html", ".htm", ".xhtml"];
+const PAGE_EXTENSIONS: [&str; 3] = [".html", ".htm", ".xhtml"];
 
 /// A checkout of WPT as a suite.
 #[derive(Debug)]
@@ -91,7 +91,9 @@ impl SuiteKind for Arc<WptSuite> {
                     visit(&format!("{stem}{variant}"), TestKey::default());
                 }
             }
-            None if PAGES.iter().any(|end| name.ends_with(end)) => visit(name, TestKey::default()),
+            None if PAGE_EXTENSIONS.iter().any(|end| name.ends_with(end)) => {
+                visit(name, TestKey::default());
+            }
             _ => {}
         };
         let rules = WalkRules {

@@ -199,9 +199,9 @@ fn the_preparser_suite_is_generated() {
     let first = found.entries().next().unwrap();
     assert_eq!(found.source(first.id).unwrap(), b"var a;\n");
     assert!(
-        found.unmatched().is_empty() && found.unused_rules().is_empty(),
+        found.unmatched().is_empty() && found.unused_expectation_warnings().is_empty(),
         "{:?}",
-        found.unused_rules()
+        found.unused_expectation_warnings()
     );
     let only = Tree::open(options(&root, &["preparser/t/b"])).unwrap();
     assert_eq!(running(&only), ["preparser/t/b default"]);

@@ -235,7 +235,7 @@ fn rules_that_match_no_test_are_named() {
     })
     .unwrap();
     assert_eq!(
-        found.unused_rules(),
+        found.unused_expectation_warnings(),
         [
             "test/mjsunit/mjsunit.status:4: 'b' (ALWAYS) matches no test",
             "test/mjsunit/mjsunit.status:6: 'e*' (ALWAYS) matches no test",

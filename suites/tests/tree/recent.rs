@@ -525,7 +525,7 @@ fn fuzzers_have_the_directories_of_their_version() {
         let cases = tree.entries().map(|entry| tree.case(entry.id).unwrap());
         cases
             .map(|case| {
-                let judge = matches!(case.judge, Judge::ExitCodes(_));
+                let judge = matches!(case.judge, Judge::ZeroOrExitCodes(_));
                 format!("{} {} {judge}", case.name.name, case.relative_argv()[0])
             })
             .collect::<Vec<_>>()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flotilla_messages::for_tests::PlainListRunner;
 use flotilla_messages::{Cases, TestCase};
-use flotilla_suites::{Listings, OpenError, Options, Tree};
+use flotilla_suites::{ListingContext, OpenError, Options, Tree};
 use tempfile::TempDir;
 
 pub const CONFIG: &str = r#"{"v8_target_cpu": "x64", "target_cpu": "x64", "is_asan": false, "is_cfi": false,
@@ -37,9 +37,9 @@ pub fn options(root: &TempDir, tests: &[&str]) -> Options {
         tests: tests.iter().map(|test| (*test).into()).collect(),
         random_seed: 7,
         list_only: true,
-        listings: Listings {
+        listings: ListingContext {
             runner: Some(Arc::new(PlainListRunner(root.path().into()))),
-            ..Listings::default()
+            ..ListingContext::default()
         },
         ..Options::default()
     }

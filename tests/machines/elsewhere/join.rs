@@ -105,7 +105,7 @@ fn strangers_and_workers_of_other_runs_are_refused_and_the_run_goes_on() {
         &home,
         &[LISTEN, "--local-jobs=0", "--join-id=7"],
     );
-    flotilla_os::machine::allow_open_files(4096);
+    flotilla_os::machine::raise_open_file_limit(4096);
     let mut strangers = Vec::new();
     for number in 0..1000 {
         let mut stranger = TcpStream::connect(&address).unwrap();

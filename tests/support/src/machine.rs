@@ -228,7 +228,7 @@ impl Machine {
 
     /// Returns the process id of the running daemon.
     pub fn pid(&self) -> Option<u32> {
-        self.home().daemon().unwrap()
+        self.home().daemon_pid().unwrap()
     }
 
     /// Returns the ports of the running daemon.
@@ -250,7 +250,7 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        if let Ok(Some(pid)) = self.home().daemon()
+        if let Ok(Some(pid)) = self.home().daemon_pid()
             && let Some(pid) = Pid::from_raw(pid.cast_signed())
         {
             let _ = kill_process(pid, Signal::KILL);

@@ -51,7 +51,7 @@ pub enum ConnectError {
     },
     /// The daemon rejected the link, or the listener does not speak the protocol.
     #[error("cannot query the peerd on {address}: {end}")]
-    Refused {
+    LinkEnded {
         /// The address that was dialled.
         address: Endpoint,
         /// How the link ended.
@@ -117,7 +117,7 @@ impl Client {
         let address = address.into();
         for _ in 1..CONNECT_TRIES {
             match Self::connect_once(address.clone(), identity).await {
-                Err(ConnectError::Refused {
+                Err(ConnectError::LinkEnded {
                     end: End::Cut(_), ..
                 }) => {}
                 other => return other,
@@ -276,6 +276,6 @@ fn connect_error(address: Endpoint, end: End) -> ConnectError {
             address,
             reason: end.to_string(),
         },
-        end => ConnectError::Refused { address, end },
+        end => ConnectError::LinkEnded { address, end },
     }
 }

@@ -67,11 +67,11 @@ impl PermitSource {
         client: &mut Client,
         tests: Vec<(u64, Exclusion)>,
     ) -> Result<(), AskError> {
-        let claimed = tests.len();
+        let requested = tests.len();
         let Answer::Permits(granted) = client.ask(Question::ClaimPermits { tests }).await? else {
             return Err(AskError::UnexpectedAnswer);
         };
-        if granted.len() < claimed && !self.reported {
+        if granted.len() < requested && !self.reported {
             self.reported = true;
             log::warn!(
                 "HEAVY tests and groups take turns with those of another run on this machine"
@@ -190,15 +190,15 @@ impl KnownPeers {
     /// Replaces the list with `peers`, and returns what has changed.
     pub fn update(&mut self, peers: &[PeerView]) -> Vec<PeerChange> {
         let before = std::mem::replace(self, Self::new(peers));
-        let lost = before
+        let distrusted = before
             .trusted
             .keys()
             .filter(|key| !self.trusted.contains_key(key))
             .map(|key| {
-                let now = peers.iter().find(|peer| peer.fingerprint == *key);
+                let current = peers.iter().find(|peer| peer.fingerprint == *key);
                 PeerChange::Distrusted {
                     key: *key,
-                    reason: before.reason(key, now),
+                    reason: before.reason(key, current),
                 }
             });
         // A peer keeps its original name for the whole run, so only the address is compared.
@@ -209,14 +209,15 @@ impl KnownPeers {
                 .is_none_or(|known| known.reach != target.reach)
         };
         let new = self.usable.iter().filter(is_new);
-        lost.chain(new.map(|(_, target)| PeerChange::Usable(target.clone())))
+        distrusted
+            .chain(new.map(|(_, target)| PeerChange::Usable(target.clone())))
             .collect()
     }
 
-    /// Explains why a key in this list is no longer trusted. `now` is the daemon's current entry
-    /// for it.
-    fn reason(&self, key: &Fingerprint, now: Option<&PeerView>) -> String {
-        if let Some(revocation) = now.and_then(|peer| peer.revocation.as_ref()) {
+    /// Explains why a key in this list is no longer trusted. `current` is the daemon's current
+    /// entry for it.
+    fn reason(&self, key: &Fingerprint, current: Option<&PeerView>) -> String {
+        if let Some(revocation) = current.and_then(|peer| peer.revocation.as_ref()) {
             return format!("its key is no longer trusted here: it was {revocation}");
         }
         let through = self

@@ -24,8 +24,8 @@ pub(super) struct WorkerBinary {
 
 impl WorkerBinary {
     /// Whether the binary's content has this digest.
-    pub(super) fn has_digest(&self, content: Digest) -> bool {
-        self.name == name(content)
+    pub(super) fn has_digest(&self, digest: Digest) -> bool {
+        self.name == name(digest)
     }
 }
 
@@ -136,8 +136,8 @@ fn read(path: &Path) -> io::Result<WorkerBinary> {
     })
 }
 
-fn name(content: Digest) -> String {
-    format!("runner-{:.32}", content.to_string())
+fn name(digest: Digest) -> String {
+    format!("runner-{:.32}", digest.to_string())
 }
 
 #[cfg(test)]

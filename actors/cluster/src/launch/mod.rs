@@ -144,7 +144,7 @@ impl Launchers {
     /// Creates the launchers without starting anything. `limit` is how long a launcher may go
     /// without progress.
     pub fn new(options: LaunchOptions, limit: Duration) -> Self {
-        let binaries = Binaries::new(options.program.clone(), options.binaries.clone());
+        let binaries = Binaries::new(options.program.clone(), options.binaries_dir.clone());
         Self {
             options,
             binaries,
@@ -209,6 +209,7 @@ impl Launchers {
 
     /// Checks whether a worker could be started, without uploading or submitting anything, and
     /// returns a description of it. `fits` reports whether the run has a build for an architecture.
+    /// A [`WorkerStart::Command`] is actually run, and terminated once it has sent its greeting.
     ///
     /// # Errors
     /// [`LaunchError`]
@@ -364,7 +365,7 @@ pub struct LaunchOptions {
     /// The current executable, which is also the worker binary for this platform.
     pub program: PathBuf,
     /// The directory with binaries for other platforms (`launch.worker-binaries`).
-    pub binaries: Option<PathBuf>,
+    pub binaries_dir: Option<PathBuf>,
     /// Options for ssh.
     pub ssh: SshOptions,
     /// Options for Slurm, if the run uses pilots.

@@ -122,6 +122,7 @@ pub(super) async fn start(
     Ok((BufReader::new(stream), CommandWatch { state, ended }))
 }
 
+/// Logs the child's standard error and keeps its tail, and then records the exit status. Blocks.
 fn follow(mut child: Child, state: &Mutex<CommandState>) {
     let mut buffer = [0; STDERR_TAIL_BYTES];
     while let Some(Ok(count @ 1..)) = child.stderr.as_mut().map(|stderr| stderr.read(&mut buffer)) {
@@ -138,7 +139,7 @@ fn follow(mut child: Child, state: &Mutex<CommandState>) {
 }
 
 /// Runs a command to completion, with `limit` as the timeout. Returns its standard output and the
-/// tail of its standard error.
+/// tail of its standard error or, if that is empty, a description of its exit status.
 pub(super) async fn output(
     program: &Path,
     argv: Vec<OsString>,

@@ -106,7 +106,7 @@ impl SshSession {
             .send(format!("{} {} {jobs} {store}\n", binary.name, binary.size).as_bytes())
             .await?;
         let (answer, _) = session
-            .line(&[SEND, WORKER])
+            .wait_for_marker(&[SEND, WORKER])
             .await
             .map_err(|error| with_hint(error, host))?;
         session.to_upload = (answer == SEND).then_some(binary);
@@ -142,7 +142,7 @@ impl SshSession {
             }
             self.send(piece).await?;
         }
-        self.line(&[WORKER])
+        self.wait_for_marker(&[WORKER])
             .await
             .map_err(|error| with_hint(error, host))?;
         Ok(self.stream)
@@ -150,7 +150,7 @@ impl SshSession {
 
     /// Waits for the script's first line, and returns the `uname` output that it contains.
     async fn wait_for_login(&mut self) -> Result<String, LaunchError> {
-        match self.line(&[HOST]).await {
+        match self.wait_for_marker(&[HOST]).await {
             Ok((_, uname)) => Ok(uname),
             // The login succeeded, but the script did not start. Say so, because the only output
             // may be a login banner, which would not explain the failure.
@@ -168,7 +168,7 @@ impl SshSession {
         }
     }
 
-    async fn line(
+    async fn wait_for_marker(
         &mut self,
         markers: &[&'static str],
     ) -> Result<(&'static str, String), LaunchError> {

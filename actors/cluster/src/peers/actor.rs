@@ -27,7 +27,7 @@ use flotilla_store::inputs::{Bases, ScanError, Selection, StatCache, scan};
 
 use super::PeersOptions;
 use super::core::{Effect, Input, PeersCore};
-use super::estimate::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
+use super::estimate::{ESTIMATE_EVERY, JoinHistory, is_worthwhile};
 use crate::daemon_client::PeerChange;
 use crate::launch::{JoinEvent, Launchers, WorkerStart};
 use crate::proxy::{
@@ -121,7 +121,7 @@ struct Scans {
 impl Peers {
     /// Creates the actor for a run in the tree at `root`.
     pub fn new(
-        peers: PeersOptions,
+        options: PeersOptions,
         root: &Path,
         exec: ExecSettings,
         run: RunParts,
@@ -131,19 +131,19 @@ impl Peers {
         let packet = WorkPacket {
             offers_all: true,
             client_root: root.to_string_lossy().into_owned(),
-            env: peers.env.clone(),
+            env: options.env.clone(),
             exec,
             ..WorkPacket::new(Engine::Builtin)
         };
-        let mut core = PeersCore::new(local_share != LocalShare::All, peers.infra_wait);
-        if peers.launch.join_listener.is_some() {
+        let mut core = PeersCore::new(local_share != LocalShare::All, options.infra_wait);
+        if options.launch.join_listener.is_some() {
             core = core.listening();
         }
         Self {
-            dialler: dialler(&peers),
+            dialler: dialler(&options),
             limits: PeerLimits {
                 output_cap: packet.exec.output_cap,
-                timeout: peers.timeout,
+                timeout: options.timeout,
                 debugger_time: if packet.exec.stacks > 0 {
                     Stacks::MAX_TIME
                 } else {
@@ -151,8 +151,8 @@ impl Peers {
                 },
             },
             core,
-            launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),
-            options: peers,
+            launchers: Rc::new(Launchers::new(options.launch.clone(), options.timeout)),
+            options,
             root: root.to_owned(),
             packet,
             cases: run.cases,
@@ -183,7 +183,7 @@ impl Peers {
         context: &mut Context<Self>,
     ) {
         run_later(context, ESTIMATE_EVERY, move |this, context| {
-            let join = join.unwrap_or_else(|| this.join_time().expected());
+            let join = join.unwrap_or_else(|| this.join_history().expected());
             let asked = this.scheduler.send(TimeLeft).into_actor(this);
             context.spawn(asked.map(move |left, this, context| {
                 let Ok(Some(left)) = left else { return };
@@ -202,8 +202,11 @@ impl Peers {
         });
     }
 
-    fn join_time(&self) -> JoinTime {
-        JoinTime::new(self.options.cache.with_file_name("joins"), &self.root)
+    fn join_history(&self) -> JoinHistory {
+        JoinHistory::new(
+            self.options.stat_cache_file.with_file_name("joins"),
+            &self.root,
+        )
     }
 
     /// Starts bringing peers into the run.
@@ -272,13 +275,13 @@ impl Peers {
     /// Scans the inputs on a detached thread, so that the run can finish without waiting for it.
     fn scan(&self, context: &mut Context<Self>) {
         let platforms = self.options.platforms.clone();
-        let bases = self.options.bases.clone();
-        let cache = self.options.cache.clone();
+        let bases_dir = self.options.bases_dir.clone();
+        let cache_file = self.options.stat_cache_file.clone();
         let address = context.address();
         let watch = Arc::clone(&self.watch);
         let is_rescan = self.job.is_some();
         let scan_all = move || {
-            let mut cache = StatCache::load(cache);
+            let mut cache = StatCache::load(cache_file);
             let mut inputs = |(platform, mut selection): (Platform, Selection)| {
                 if is_rescan {
                     // On a rescan, a file that has since been deleted is not an error.
@@ -288,7 +291,7 @@ impl Peers {
                 }
                 let mut tree = starting_threads(|| scan(&selection, &mut cache))??;
                 let changed = watch.record_scan(std::mem::take(&mut tree.scanned));
-                let bases = bases.as_ref().map(|dir| Bases::open(dir, &tree));
+                let bases = bases_dir.as_ref().map(|dir| Bases::open(dir, &tree));
                 Ok(JobInputs::new(
                     platform,
                     tree,
@@ -346,7 +349,7 @@ impl Peers {
             limits: self.limits,
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),
-            cases: maker,
+            case_maker: maker,
             turns: Turns::default(),
             scheduler: self.scheduler.clone(),
             owner: context.address().recipient(),
@@ -405,8 +408,8 @@ impl Peers {
         if self.core.has_reserve() {
             context.spawn(self.scheduler.send(PeersWanted).into_actor(self).map(
                 |wanted, this, context| {
-                    if let Ok(Some(peers)) = wanted {
-                        this.handle(Input::Wanted(peers), context);
+                    if let Ok(Some(count)) = wanted {
+                        this.handle(Input::Wanted(count), context);
                     }
                 },
             ));
@@ -590,7 +593,7 @@ impl Handler<ProxyEvent> for Peers {
                 if let Some(since) = self.joining_since.take()
                     && key.is_some()
                 {
-                    let history = self.join_time();
+                    let history = self.join_history();
                     let took = reactor_now() - since;
                     actix_rt::task::spawn_blocking(move || history.record(took));
                 }

@@ -41,7 +41,7 @@ const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
 const RESTART_TIME: Duration = Duration::from_secs(60);
 /// How many times a peer is redialled (over about seven seconds) when the run depends on peers and
 /// none has ever joined.
-const MAX_DIALS_ALONE: u32 = 4;
+const MAX_REDIALS_ALONE: u32 = 4;
 /// When the run depends on peers, a peer is abandoned after joining and leaving this many times in
 /// a row without a result. That leaves enough attempts to identify a test that kills the peer.
 const MAX_FRUITLESS_JOINS: u32 = 16;
@@ -51,9 +51,9 @@ const MAX_JOB_CRASHES: u32 = 200;
 /// A peer is abandoned if inputs change during more than this many consecutive transfers.
 const MAX_RESCANS: u32 = 3;
 
-/// Maximum number of new dials per input, so that the first peers can run tests while later ones
-/// are still in their handshake.
-const MAX_DIALS_AT_ONCE: usize = 24;
+/// Maximum number of reserve peers dialled in one batch (not counting pilots and gateways), so that
+/// the first peers can run tests while later ones are still in their handshake.
+const MAX_DIALS_PER_BATCH: usize = 24;
 
 /// The inputs of the core.
 #[derive(Clone, Debug, Message)]
@@ -248,7 +248,7 @@ enum Redial {
 /// How much a run depends on its peers coming back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Need {
-    /// This machine runs tests itself.
+    /// This machine can run all tests itself.
     None,
     /// The run depends on peers, and at least one is connected.
     Served,
@@ -282,8 +282,8 @@ impl RunPeer {
     /// Whether there is evidence that the peer is up. `answered` means that the last dial
     /// established a link.
     fn seems_alive(&self, answered: bool) -> bool {
-        // If the peer has moved, the last dial used a stale address. If it has a known key and was
-        // dialled more than once, it already qualified for a retry earlier.
+        // If the peer has moved, the last dial used a stale address. A peer with a known key is
+        // only redialled if it seemed alive, so keep assuming that it is.
         self.has_joined || answered || self.moved || (self.target.key.is_some() && self.dials > 1)
     }
 
@@ -339,11 +339,11 @@ pub struct PeersCore {
     last_peer_left_at: Option<Instant>,
     /// Whether a worker may still join.
     awaits_workers: bool,
-    /// When a listening run without local slots was left without any peer.
+    /// When a listening run that depends on peers was left without any peer.
     awaiting_workers_since: Option<Instant>,
-    /// Connected peers that are busy or draining. The run waits for them, so it keeps dialling the
-    /// others too.
-    connected_waiting: BTreeSet<usize>,
+    /// Peers with a live link, even if they are transferring, busy or draining. The run waits for
+    /// them, so it keeps dialling the others too.
+    known_connected: BTreeSet<usize>,
     /// Keys that are no longer trusted and have not become usable again.
     distrusted: BTreeSet<Fingerprint>,
     /// The reasons why peers are not used, for the final error message.
@@ -392,7 +392,7 @@ impl PeersCore {
                 self.dial_reserve(0, effects);
                 self.report_remaining_peers(effects);
             }
-            Input::Wanted(peers) => self.wanted(peers, effects),
+            Input::Wanted(count) => self.wanted(count, effects),
             // Too late: the run is already ending for lack of peers.
             Input::Usable(_) | Input::Arrived(_) if self.none_left => {}
             Input::Arrived(target) => self.arrived(target, effects),
@@ -418,7 +418,7 @@ impl PeersCore {
                 after,
             } => self.joined(now, peer, slots, sent, after, effects),
             Input::Connected(peer) => {
-                self.connected_waiting.insert(peer);
+                self.known_connected.insert(peer);
             }
             Input::Worked(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer) {
@@ -430,7 +430,7 @@ impl PeersCore {
             Input::Draining(peer) => self.draining(peer, effects),
             // Explain to the user why most tests are running locally.
             Input::Waits { peer, ahead } => {
-                self.connected_waiting.insert(peer);
+                self.known_connected.insert(peer);
                 if let Some(peer) = self.peers.get(peer) {
                     let busy = format!("busy with other clients: {ahead} ahead of this run");
                     effects.push(Effect::Notice(format!("{} is {busy}", peer.target.name)));
@@ -493,7 +493,7 @@ impl PeersCore {
     fn need(&self, now: Instant) -> Need {
         if !self.needs_peers {
             Need::None
-        } else if self.count_active() > 0 || !self.connected_waiting.is_empty() {
+        } else if self.count_active() > 0 || !self.known_connected.is_empty() {
             Need::Served
         } else if let Some(then) = self.last_peer_left_at {
             Need::AwaitsReturn(
@@ -576,25 +576,26 @@ impl PeersCore {
         }
     }
 
-    fn wanted(&mut self, peers: usize, effects: &mut Vec<Effect>) {
-        self.dial_reserve(peers, effects);
+    fn wanted(&mut self, count: usize, effects: &mut Vec<Effect>) {
+        self.dial_reserve(count, effects);
         self.report_remaining_peers(effects);
-        if peers == 0 && self.has_reserve() && !self.reserve_reported {
+        if count == 0 && self.has_reserve() && !self.reserve_reported {
             self.reserve_reported = true;
-            let left = self.in_state(PeerState::Reserve).count();
+            let unused = self.in_state(PeerState::Reserve).count();
             let all = self.peers.len();
             effects.push(Effect::Notice(format!(
-                "not using {left} of {all} peers for now: there is too little work for them"
+                "not using {unused} of {all} peers for now: there is too little work for them"
             )));
         }
     }
 
     /// Dials reserve peers until `wanted` peers are about to join.
     fn dial_reserve(&mut self, wanted: usize, effects: &mut Vec<Effect>) {
-        // Pilots and gateways are always dialled, but are not counted, since they may take hours to
-        // arrive. Busy or draining peers are not counted as about to join either.
+        // Gateways and pilots (workers that a batch system starts) are always dialled, but are not
+        // counted, since they may take hours to arrive. Busy or draining peers are not counted as
+        // about to join either.
         let is_awaited = |peer: &usize| self.peers[*peer].target.reach.is_awaited();
-        let is_coming = |peer: &usize| !self.connected_waiting.contains(peer) && !is_awaited(peer);
+        let is_coming = |peer: &usize| !self.known_connected.contains(peer) && !is_awaited(peer);
         let coming = self.in_state(PeerState::Dialled).filter(is_coming).count();
         let fewest = match self.count_active() {
             // Dialling a machine that is down takes seconds to fail, so replace each failed dial
@@ -605,7 +606,7 @@ impl PeersCore {
         let more = wanted
             .max(fewest)
             .saturating_sub(coming)
-            .min(MAX_DIALS_AT_ONCE);
+            .min(MAX_DIALS_PER_BATCH);
         let (awaited, others): (Vec<_>, Vec<_>) =
             self.in_state(PeerState::Reserve).partition(is_awaited);
         for peer in awaited.into_iter().chain(others.into_iter().take(more)) {
@@ -672,7 +673,7 @@ impl PeersCore {
         let Some(peer) = self.peers.get(number) else {
             return;
         };
-        self.connected_waiting.insert(number);
+        self.known_connected.insert(number);
         if !peer.state.is_active() {
             effects.push(peer.idle(format!("it {text}")));
         }
@@ -684,7 +685,7 @@ impl PeersCore {
         match self.peers.get(number) {
             // The user was already notified when the peer left.
             Some(peer) if peer.has_joined && !peer.state.is_active() => {
-                self.connected_waiting.insert(number);
+                self.known_connected.insert(number);
                 effects.push(peer.idle(format!("it {text}")));
             }
             _ => self.notice(number, text, effects),
@@ -703,7 +704,7 @@ impl PeersCore {
         let Some(peer) = self.peers.get_mut(number) else {
             return;
         };
-        self.connected_waiting.remove(&number);
+        self.known_connected.remove(&number);
         // Pin the key: a different key at the same address would be a different peer.
         peer.target.key = key.or(peer.target.key);
         if !peer.state.has_proxy() {
@@ -742,7 +743,7 @@ impl PeersCore {
         }
     }
 
-    /// Applies the decision of [`redial`], and notifies the user.
+    /// Applies the decision of [`decide_redial`], and notifies the user.
     fn redial_or_give_up(
         &mut self,
         now: Instant,
@@ -761,7 +762,7 @@ impl PeersCore {
             .key
             .is_some_and(|key| self.distrusted.contains(&key));
         let decision = if is_trusted {
-            redial(peer, end, answered, need, now)
+            decide_redial(peer, end, answered, need, now)
         } else {
             Redial::GiveUp
         };
@@ -769,7 +770,7 @@ impl PeersCore {
             "{name}: {decision:?} after {end:?} (dials: {}, trusted: {is_trusted}, need: {need:?})",
             peer.dials
         );
-        if end.again
+        if end.is_retryable
             && is_trusted
             && let Some(key) = peer.target.key
         {
@@ -827,10 +828,10 @@ impl PeersCore {
             return;
         }
         peer.given_up_for = Some(reason.clone());
-        if let Some((_, left)) = peer.left.take()
+        if let Some((_, why_left)) = peer.left.take()
             && !joined
         {
-            reason = format!("{left}; then {reason}");
+            reason = format!("{why_left}; then {reason}");
         }
         let used = if peer.has_joined {
             "is no longer used"
@@ -879,7 +880,7 @@ impl PeersCore {
     /// Whether a peer that is being dialled is likely to join soon, and for the first time.
     fn is_joining(&self, number: usize) -> bool {
         let peer = &self.peers[number];
-        let is_delayed = peer.target.reach.is_awaited() || self.connected_waiting.contains(&number);
+        let is_delayed = peer.target.reach.is_awaited() || self.known_connected.contains(&number);
         !peer.has_joined && peer.dials <= 1 && (peer.target.reach.is_listen_worker() || !is_delayed)
     }
 
@@ -928,7 +929,13 @@ impl PeersCore {
 
 /// Decides what to do with a trusted peer whose proxy has ended. `answered` means that a link was
 /// established.
-fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Instant) -> Redial {
+fn decide_redial(
+    peer: &RunPeer,
+    end: &ProxyEnd,
+    answered: bool,
+    need: Need,
+    now: Instant,
+) -> Redial {
     if end.blameless == Some(Blameless::Outdated) && !end.joined && peer.rescans < MAX_RESCANS {
         return Redial::Rescan;
     }
@@ -938,14 +945,14 @@ fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Insta
     let is_vouched_for = need.is_urgent() && peer.target.key.is_some();
     let may_come =
         is_vouched_for || peer.is_specified_by_address() || peer.target.reach.is_listen_worker();
-    if !end.again || !(peer.seems_alive(answered) || may_come) {
+    if !end.is_retryable || !(peer.seems_alive(answered) || may_come) {
         return Redial::GiveUp;
     }
-    // A run with local slots finishes regardless, so it can keep retrying. A run without them only
-    // ends when its last peer is abandoned, so its retries must be bounded.
+    // A run that does not depend on peers finishes regardless, so it can keep retrying. A stalled
+    // run only ends when its last peer is abandoned, so its retries must be bounded.
     let has_waited_enough = match need {
         Need::None | Need::Served => false,
-        Need::AwaitsFirst => peer.dials > MAX_DIALS_ALONE,
+        Need::AwaitsFirst => peer.dials > MAX_REDIALS_ALONE,
         Need::AwaitsReturn(time_left) => time_left.is_zero(),
     };
     let is_fruitless = need != Need::None && peer.fruitless_joins >= MAX_FRUITLESS_JOINS;

@@ -14,7 +14,7 @@ pub(super) const ESTIMATE_EVERY: Duration = Duration::from_millis(100);
 const DEFAULT_JOIN_TIME: Duration = Duration::from_millis(500);
 /// With less remaining work than this, peers are not worth the risk that a slow one ends up with
 /// the last test.
-const MIN_RUN_LENGTH: Duration = Duration::from_secs(1);
+const MIN_TIME_LEFT: Duration = Duration::from_secs(1);
 /// A run that lasts this long always uses peers: the estimate may be wrong, and the previous join
 /// may have transferred much more data.
 const MAX_DELAY: Duration = Duration::from_secs(3);
@@ -28,18 +28,18 @@ const MAX_TREES: usize = 64;
 /// Whether peers would save time, given the run's `age`, the estimated time `left` for its queued
 /// tests, and the time that a peer takes to `join`.
 pub(super) fn is_worthwhile(age: Duration, left: Duration, join: Duration) -> bool {
-    age >= MAX_DELAY || left >= MIN_RUN_LENGTH.max(join.saturating_mul(2))
+    age >= MAX_DELAY || left >= MIN_TIME_LEFT.max(join.saturating_mul(2))
 }
 
 /// The persisted time from the start of the scan until the first peer joined, in a tree's previous
 /// run.
 #[derive(Clone, Debug)]
-pub(super) struct JoinTime {
+pub(super) struct JoinHistory {
     file: PathBuf,
     tree: Digest,
 }
 
-impl JoinTime {
+impl JoinHistory {
     pub(super) fn new(file: PathBuf, root: &Path) -> Self {
         Self {
             file,
@@ -110,7 +110,7 @@ mod tests {
     fn each_tree_has_the_time_of_its_last_join() {
         let dir = tempfile::tempdir().unwrap();
         let [a, b, c] =
-            ["a", "b", "c"].map(|root| JoinTime::new(dir.path().join("joins"), root.as_ref()));
+            ["a", "b", "c"].map(|root| JoinHistory::new(dir.path().join("joins"), root.as_ref()));
         for (tree, seconds) in [(&a, 1), (&b, 2), (&a, 3)] {
             tree.record(Duration::from_secs(seconds));
         }

@@ -48,10 +48,10 @@ pub struct PeersOptions {
     /// least one.
     pub platforms: Vec<(Platform, Selection)>,
     /// The file that caches input digests between runs.
-    pub cache: PathBuf,
+    pub stat_cache_file: PathBuf,
     /// The directory that stores the bases for delta transfers between runs. With `None`, files are
     /// always sent in full.
-    pub bases: Option<PathBuf>,
+    pub bases_dir: Option<PathBuf>,
     /// Environment variables for the tests on peers.
     pub env: Vec<(String, String)>,
     /// How long a peer may go without progress, on top of the time allowed for its current work.
@@ -59,7 +59,7 @@ pub struct PeersOptions {
     /// How many times a test that is suspected of killing executors is run in isolation on a peer
     /// before it is abandoned.
     pub infra_retries: u32,
-    /// How long a run without local slots waits for a peer to reconnect.
+    /// How long a run that depends on peers waits for a peer to reconnect.
     pub infra_wait: Duration,
     /// The timeouts of links.
     pub timing: Timing,

@@ -68,10 +68,10 @@ pub struct JobSettings {
     /// The run's gateway, if it has one.
     pub gateway: Option<Arc<dyn Gateway>>,
     /// The actor that builds test cases.
-    pub cases: Addr<CaseMaker>,
+    pub case_maker: Addr<CaseMaker>,
     /// The queue of workers waiting for their inputs.
     pub turns: Turns,
-    /// Receives the joins and the events of the proxies.
+    /// The scheduler, which receives the `Join` and `ExecutorEvent` messages of the proxies.
     pub scheduler: Addr<Scheduler>,
     /// The recipient of the proxies' own events.
     pub owner: Recipient<ProxyEvent>,
@@ -92,7 +92,7 @@ pub struct JobInputs {
     /// All proxies that have requested large blobs.
     requesters: RefCell<BTreeMap<ExecutorId, Recipient<BlobSource>>>,
     /// Total bytes of packs sent to peers with daemons.
-    packed: Cell<u64>,
+    packed_bytes: Cell<u64>,
     /// Cached packs for workers.
     pack_cache: Arc<Mutex<PackCache>>,
 }
@@ -106,7 +106,7 @@ impl JobInputs {
             changed,
             exchange: RefCell::default(),
             requesters: RefCell::default(),
-            packed: Cell::default(),
+            packed_bytes: Cell::default(),
             pack_cache: Arc::default(),
         }
     }
@@ -117,7 +117,7 @@ impl JobInputs {
     }
 
     /// Updates the exchange, and forwards the resulting source assignments to their proxies.
-    fn exchange(&self, change: impl FnOnce(&mut Exchange) -> SourceAssignments) {
+    fn update_exchange(&self, change: impl FnOnce(&mut Exchange) -> SourceAssignments) {
         let requesters = self.requesters.borrow();
         for (executor, source) in change(&mut self.exchange.borrow_mut()) {
             if let Some(requester) = requesters.get(&executor) {
@@ -259,11 +259,16 @@ impl PeerProxy {
             .iter()
             .chain([&scan.first])
             .map(|inputs| &inputs.tree);
-        let blobs = trees
+        let blob_count = trees
             .map(|tree| tree.files.len() + tree.directories.len())
             .sum();
         let port = target.reach.address().map_or(0, |address| address.port());
-        let core = ProxyCore::new(blobs, job.packet.exec.keep_passing_output, port, job.limits);
+        let core = ProxyCore::new(
+            blob_count,
+            job.packet.exec.keep_passing_output,
+            port,
+            job.limits,
+        );
         Self {
             executor,
             target,
@@ -389,9 +394,10 @@ impl PeerProxy {
 
     /// Offers the peer to the scheduler, and its blobs to other peers.
     fn join(&mut self, credit: usize, context: &mut Context<Self>) {
-        if let Some((key, job)) = self.daemon_link {
-            self.inputs
-                .exchange(|exchange| exchange.ready(self.executor, Holder { key, job }));
+        if let Some((key, exporter)) = self.daemon_link {
+            self.inputs.update_exchange(|exchange| {
+                exchange.ready(self.executor, Holder { key, exporter })
+            });
         }
         self.transfer(transfer::Input::Complete, context);
         self.job.scheduler.do_send(Join {
@@ -427,7 +433,7 @@ impl PeerProxy {
         self.transfer(transfer::Input::Stop, context);
         self.inputs.requesters.borrow_mut().remove(&self.executor);
         self.inputs
-            .exchange(|exchange| exchange.left(self.executor));
+            .update_exchange(|exchange| exchange.left(self.executor));
         self.report(ProxyEventKind::Over {
             key: self.key(),
             end,
@@ -476,10 +482,10 @@ impl CoreActor for PeerProxy {
                     self.send_directly(batch, context);
                 }
             }
-            Effect::Bases(bases) => self.packing.bases = bases,
+            Effect::Bases(bases) => self.packing.peer_bases = bases,
             Effect::Make(leases) => {
                 let sent = self.inputs.changed.clone();
-                self.job.cases.do_send(Make {
+                self.job.case_maker.do_send(Make {
                     leases,
                     sent,
                     to: context.address().recipient(),
@@ -686,7 +692,7 @@ impl PeerProxy {
 
     fn start_worker(&mut self, start: WorkerStart, context: &mut Context<Self>) {
         // A pilot's job is never resubmitted, so there is no point in retrying a pilot.
-        let again = !matches!(start, WorkerStart::Pilot(_));
+        let is_retryable = !matches!(start, WorkerStart::Pilot(_));
         let job = Rc::clone(&self.job);
         let executor = self.executor;
         let opened = async move {
@@ -711,7 +717,13 @@ impl PeerProxy {
                     }
                     Err(error) => {
                         let reason = error.to_string();
-                        this.input(Input::Unreachable { reason, again }, context);
+                        this.input(
+                            Input::Unreachable {
+                                reason,
+                                is_retryable,
+                            },
+                            context,
+                        );
                     }
                 }
             },
@@ -776,8 +788,17 @@ impl Handler<GatewayEvent> for PeerProxy {
             }
             GatewayEvent::Notice(text) => self.report(ProxyEventKind::Notice(text)),
             GatewayEvent::Outdated(reason) => self.input(Input::Outdated(reason), context),
-            GatewayEvent::Failed { reason, again } => {
-                self.input(Input::Unreachable { reason, again }, context);
+            GatewayEvent::Failed {
+                reason,
+                is_retryable,
+            } => {
+                self.input(
+                    Input::Unreachable {
+                        reason,
+                        is_retryable,
+                    },
+                    context,
+                );
             }
         }
     }
@@ -825,16 +846,16 @@ impl PeerProxy {
         // Reading and compressing are blocking, so they run on a separate thread. The channel holds
         // a single pack, which keeps that thread close behind the link and lets it adapt the
         // compression level to the link's backlog.
-        let (packed, mut packs) = mpsc::channel(1);
+        let (sender, mut packs) = mpsc::channel(1);
         let tree = Arc::clone(&self.inputs.tree);
         let bases = Arc::clone(&self.inputs.bases);
         let packing = self.packing.clone();
         // Dropping the receiver stops the thread.
         tokio::task::spawn_blocking(move || {
             if let Err(error) = packing.pack(&tree, &bases, asked, |pack| {
-                packed.blocking_send(Ok(pack)).is_ok()
+                sender.blocking_send(Ok(pack)).is_ok()
             }) {
-                let _ = packed.blocking_send(Err(error));
+                let _ = sender.blocking_send(Err(error));
             }
         });
         let proxy = context.address();
@@ -888,7 +909,7 @@ impl Handler<Parcel> for PeerProxy {
         let packed = packed as u64;
         self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
         if self.daemon_link.is_some() {
-            self.inputs.packed.update(|before| before + packed);
+            self.inputs.packed_bytes.update(|before| before + packed);
         }
         self.send(message);
         self.input(Input::Transferred(unpacked), context);
@@ -899,7 +920,7 @@ impl Handler<Parcel> for PeerProxy {
 impl PeerProxy {
     /// Asks the exchange to choose sources for large blobs.
     fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
-        let Some((key, job)) = self.daemon_link else {
+        let Some((key, exporter)) = self.daemon_link else {
             return;
         };
         let requester = context.address().recipient();
@@ -911,17 +932,18 @@ impl PeerProxy {
         if earlier.is_none() {
             run_later(context, HEARTBEAT_CHECK_INTERVAL, Self::check_heartbeat);
         }
-        self.inputs
-            .exchange(|exchange| exchange.asks(self.executor, Holder { key, job }, digests));
+        self.inputs.update_exchange(|exchange| {
+            exchange.asks(self.executor, Holder { key, exporter }, digests)
+        });
         self.wait_for_others(context);
     }
 
     /// Lets the peer wait for other peers to receive the blobs, for as long as those transfers make
     /// progress.
     fn wait_for_others(&self, context: &mut Context<Self>) {
-        let before = self.inputs.packed.get();
+        let before = self.inputs.packed_bytes.get();
         context.run_later(EXCHANGE_TIMEOUT, move |this, context| {
-            if this.inputs.packed.get() - before >= MIN_PROGRESS {
+            if this.inputs.packed_bytes.get() - before >= MIN_PROGRESS {
                 this.wait_for_others(context);
                 return;
             }
@@ -952,7 +974,7 @@ impl PeerProxy {
 
     fn set_silent(&self, silent: bool) {
         self.inputs
-            .exchange(|exchange| exchange.set_silent(self.executor, silent));
+            .update_exchange(|exchange| exchange.set_silent(self.executor, silent));
     }
 }
 
@@ -963,14 +985,15 @@ impl Handler<BlobSource> for PeerProxy {
         match source {
             _ if self.core.is_over() => {}
             BlobSource::Direct(digests) => self.send_directly(digests, context),
-            BlobSource::Elsewhere(digests, Holder { key, job }) => {
+            BlobSource::Elsewhere(digests, Holder { key, exporter }) => {
                 let Some(fetcher) = self.key() else { return };
                 log::debug!(
                     "{} fetches {} blobs from {key}",
                     self.target.name,
                     digests.len()
                 );
-                let ticket = Ticket::issue(self.job.dialler.identity.signing_key(), &job, fetcher);
+                let ticket =
+                    Ticket::issue(self.job.dialler.identity.signing_key(), &exporter, fetcher);
                 let bytes = self.inputs.size(&digests);
                 self.input(Input::Fetches(bytes), context);
                 for blobs in digests.chunks(MAX_FETCHED) {

@@ -154,13 +154,13 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
             .env
             .iter()
             .map(|(name, value)| name.len() + value.len());
-        let texts = setup
+        let lengths = setup
             .args
             .iter()
             .map(arg)
             .chain(env)
             .chain(setup.unset_env.iter().map(String::len));
-        FIXED + program(&setup.program) + texts.map(|text| text + PER_STRING).sum::<usize>()
+        FIXED + program(&setup.program) + lengths.map(|length| length + PER_STRING).sum::<usize>()
     };
     let service_file = case
         .service
@@ -180,7 +180,7 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         .chain(detail)
         .chain(&case.group)
         .chain(&case.expectation.reason);
-    let texts = names
+    let lengths = names
         .chain(&case.variant_flags)
         .chain(&case.prefix)
         .chain(&case.unset_env)
@@ -189,13 +189,13 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         let pieces = rule.pieces.iter().map(|piece| piece.len() + PER_STRING);
         pieces.sum::<usize>() + PER_STRING * (rule.statuses.len() + 2)
     };
-    let mut patterns = Vec::new();
+    let mut judge_text_sizes = Vec::new();
     if let Judge::Checks(checks) = &case.judge {
         let all = checks.alternatives.iter().chain([checks]);
-        patterns.extend(all.flat_map(texts_of).map(String::len));
+        judge_text_sizes.extend(all.flat_map(texts_of).map(String::len));
     }
     if let Some(expected) = case.judge.subtests() {
-        patterns.extend(expected.rules.iter().map(rule_size));
+        judge_text_sizes.extend(expected.rules.iter().map(rule_size));
     }
     let env = case
         .env
@@ -229,11 +229,11 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         + process.map_or(0, |_| FIXED)
         + case.warm.as_ref().map_or(0, |_| FIXED)
         + args
-            .chain(texts)
-            .chain(patterns)
+            .chain(lengths)
+            .chain(judge_text_sizes)
             .chain(recipe)
             .chain(env)
-            .map(|text| text + PER_STRING)
+            .map(|length| length + PER_STRING)
             .sum::<usize>()
 }
 

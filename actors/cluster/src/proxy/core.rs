@@ -4,7 +4,7 @@
 //! ```text
 //!  Dialling ──Up──▶ Queued ──Queue { 0 }──▶ Preparing ──Ready──▶ Serving
 //!      │               │                        │                  │
-//!      └───────────────┴────────────────────────┴──────────────────┴──▶ Over: nothing after it
+//!      └───────────────┴────────────────────────┴──────────────────┴──▶ Stopped or Failed
 //! ```
 //!
 //! The peer is trusted to run tests, but not to follow the protocol: whatever it sends, each lease
@@ -42,7 +42,7 @@ const MAX_CREDIT: u32 = 16_384;
 const ASSIGN_BYTES: usize = 512 << 10;
 /// Cases larger than this many bytes are not sent, because they might not fit in a frame. No OS
 /// could spawn a command that long anyway.
-const MAX_CASE: usize = 3 << 20;
+const MAX_CASE_BYTES: usize = 3 << 20;
 
 /// A peer that has offered credit for this many ticks without receiving a lease is considered
 /// unneeded.
@@ -80,7 +80,7 @@ pub enum Input {
         /// The error message.
         reason: String,
         /// Whether it is worth trying again.
-        again: bool,
+        is_retryable: bool,
     },
     /// The peer is no longer trusted here, for this reason.
     Distrusted(String),
@@ -154,7 +154,7 @@ pub struct ProxyEnd {
     /// Whether the peer had joined the run.
     pub joined: bool,
     /// Whether a retry may succeed, because the connection dropped or the peer is restarting.
-    pub again: bool,
+    pub is_retryable: bool,
     /// Set if the peer is not at fault.
     pub blameless: Option<Blameless>,
 }
@@ -179,8 +179,8 @@ enum ProxyState {
     Serving,
     /// The scheduler stopped the proxy. Outstanding leases are completed as withdrawn.
     Stopped,
-    /// The peer or the link failed. The scheduler has been sent the `Lost` event.
-    Over,
+    /// The peer has left, or it or the link failed. If it had joined, the scheduler was told.
+    Failed,
 }
 
 /// The state of an outstanding lease.
@@ -211,10 +211,10 @@ pub struct ProxyCore {
     port: u16,
     leases: BTreeMap<LeaseId, LeaseState>,
     /// Number of blobs that the peer may still request.
-    blobs_left: usize,
+    blob_requests_left: usize,
     /// Whether the peer has requested any blobs.
     has_asked: bool,
-    stray: usize,
+    stray_updates: usize,
     output_cap: usize,
     stall: StallWatch,
     /// Whether the peer currently accepts tests.
@@ -228,16 +228,16 @@ pub struct ProxyCore {
 }
 
 impl ProxyCore {
-    /// Creates a core for a tree with `blobs` blobs and a peer at `port`. If `keep_output` is true,
-    /// the peer also sends the output of tests with expected results.
-    pub fn new(blobs: usize, keep_output: bool, port: u16, limits: PeerLimits) -> Self {
+    /// Creates a core for a tree with `blob_count` blobs and a peer at `port`. If `keep_output` is
+    /// true, the peer also sends the output of tests with expected results.
+    pub fn new(blob_count: usize, keep_output: bool, port: u16, limits: PeerLimits) -> Self {
         // Allow two requests per blob, since a blob that was lost on the peer may be requested
         // again.
-        let blobs_left = blobs.saturating_mul(2);
+        let blob_requests_left = blob_count.saturating_mul(2);
         Self {
             keep_output,
             port,
-            blobs_left,
+            blob_requests_left,
             output_cap: limits.output_cap,
             stall: StallWatch::new(limits.timeout, limits.debugger_time),
             unused_ticks: Some(0),
@@ -269,7 +269,10 @@ impl ProxyCore {
                 let death = matches!(end, End::Cut(_)).then_some(Death::Daemon);
                 self.end(death, format!("{end}{hint}"), may_come_back(&end), effects);
             }
-            Input::Unreachable { reason, again } => self.end(None, reason, again, effects),
+            Input::Unreachable {
+                reason,
+                is_retryable,
+            } => self.end(None, reason, is_retryable, effects),
             Input::LocalError(reason) => self.give_up(reason, effects),
             Input::Outdated(reason) => {
                 self.is_outdated = true;
@@ -304,7 +307,7 @@ impl ProxyCore {
 
     /// Whether the proxy has ended.
     pub fn is_over(&self) -> bool {
-        matches!(self.state, ProxyState::Stopped | ProxyState::Over)
+        matches!(self.state, ProxyState::Stopped | ProxyState::Failed)
     }
 
     /// Abandons the peer if it has stalled for too long.
@@ -316,8 +319,8 @@ impl ProxyCore {
             *ticks += 1;
         }
         let mut has_tests = false;
-        for out in self.leases.values() {
-            if let LeaseState::Sent { case, .. } = out {
+        for state in self.leases.values() {
+            if let LeaseState::Sent { case, .. } = state {
                 self.stall.allow_for_test(case);
                 has_tests = true;
             }
@@ -330,7 +333,10 @@ impl ProxyCore {
             ProxyState::Serving if has_tests => Awaited::Result,
             ProxyState::Serving if !self.has_credit => Awaited::Ready,
             // Nothing is expected from an idle peer, and the link enforces its own dial timeout.
-            ProxyState::Serving | ProxyState::Dialling | ProxyState::Stopped | ProxyState::Over => {
+            ProxyState::Serving
+            | ProxyState::Dialling
+            | ProxyState::Stopped
+            | ProxyState::Failed => {
                 return;
             }
         };
@@ -373,9 +379,9 @@ impl ProxyCore {
             }
             (WorkMessage::Want(digests), ProxyState::Preparing) => {
                 self.has_asked = true;
-                match self.blobs_left.checked_sub(digests.len()) {
+                match self.blob_requests_left.checked_sub(digests.len()) {
                     Some(left) => {
-                        self.blobs_left = left;
+                        self.blob_requests_left = left;
                         effects.push(Effect::SendBlobs(digests));
                     }
                     None => self.violated("too many requests for blobs", effects),
@@ -494,8 +500,8 @@ impl ProxyCore {
                 self.unused_ticks = None;
                 effects.push(Effect::Make(leases));
             }
-            // The scheduler has been sent the `Lost` event, which covers these leases too.
-            ProxyState::Over => {}
+            // The scheduler has been told that the peer is gone, which covers these leases too.
+            ProxyState::Failed => {}
             _ => effects.extend(leases.iter().map(|lease| withdrawn(lease.id))),
         }
     }
@@ -574,7 +580,7 @@ impl ProxyCore {
         effects.push(Effect::Over(ProxyEnd {
             reason: None,
             joined,
-            again: false,
+            is_retryable: false,
             blameless: None,
         }));
     }
@@ -587,7 +593,7 @@ impl ProxyCore {
         &mut self,
         death: Option<Death>,
         reason: String,
-        again: bool,
+        is_retryable: bool,
         effects: &mut Vec<Effect>,
     ) {
         log::debug!(
@@ -605,7 +611,7 @@ impl ProxyCore {
             None
         };
         let joined = self.state == ProxyState::Serving;
-        self.state = ProxyState::Over;
+        self.state = ProxyState::Failed;
         self.leases.clear();
         if joined && self.has_drained {
             effects.push(Effect::ToScheduler(ExecutorEventKind::Drained));
@@ -618,15 +624,16 @@ impl ProxyCore {
         effects.push(Effect::Over(ProxyEnd {
             reason: Some(reason),
             joined,
-            again,
+            is_retryable,
             blameless,
         }));
     }
 
+    /// Counts an update for a lease that the peer does not hold. Too many end the proxy.
     fn count_stray_update(&mut self, effects: &mut Vec<Effect>) {
         log::debug!("a peer reports on a lease that it does not have");
-        self.stray += 1;
-        if self.stray > MAX_STRAY {
+        self.stray_updates += 1;
+        if self.stray_updates > MAX_STRAY {
             self.violated("it reports results of tests that it was not given", effects);
         }
     }
@@ -648,7 +655,7 @@ fn withdrawn(lease: LeaseId) -> Effect {
 fn sendable(made: Made) -> Result<(Box<TestCase>, usize), LeaseResult> {
     let case = made.map_err(LeaseResult::Failed)?;
     let size = wire_size(&case);
-    if size > MAX_CASE {
+    if size > MAX_CASE_BYTES {
         let reason = format!("its command of {size} bytes is too long to be sent");
         return Err(LeaseResult::ExecutorError { reason });
     }

@@ -26,7 +26,7 @@ pub struct Holder {
     /// The peer's key.
     pub key: Fingerprint,
     /// The TLS exporter value of the link to the peer, which tickets use to identify the job there.
-    pub job: [u8; 32],
+    pub exporter: [u8; 32],
 }
 
 /// Where a peer should obtain some blobs.
@@ -95,16 +95,16 @@ impl ExchangePeer {
     }
 
     /// Returns the peers that this peer is fetching from.
-    fn holders(&self) -> BTreeSet<ExecutorId> {
+    fn source_peers(&self) -> BTreeSet<ExecutorId> {
         self.blobs
             .values()
-            .filter_map(|state| state.holder())
+            .filter_map(|state| state.source_peer())
             .collect()
     }
 }
 
 impl SourceState {
-    fn holder(self) -> Option<ExecutorId> {
+    fn source_peer(self) -> Option<ExecutorId> {
         if let Self::From(holder) = self {
             Some(holder)
         } else {
@@ -131,7 +131,7 @@ impl Exchange {
         for digest in digests {
             match asker.blobs.get_mut(digest) {
                 Some(state) => {
-                    failed.extend(state.holder());
+                    failed.extend(state.source_peer());
                     *state = SourceState::Direct;
                     again.push(*digest);
                 }
@@ -241,7 +241,7 @@ impl Exchange {
     fn holders(&self) -> BTreeMap<(usize, ExecutorId), Holder> {
         let responsive = || self.peers.iter().filter(|(_, peer)| !peer.silent);
         let mut served: BTreeMap<ExecutorId, usize> = BTreeMap::new();
-        for holder in responsive().flat_map(|(_, peer)| peer.holders()) {
+        for holder in responsive().flat_map(|(_, peer)| peer.source_peers()) {
             *served.entry(holder).or_default() += 1;
         }
         responsive()
@@ -265,7 +265,7 @@ mod tests {
     fn holder(number: u32) -> Holder {
         Holder {
             key: Fingerprint([number as u8; 32]),
-            job: [0; 32],
+            exporter: [0; 32],
         }
     }
 

@@ -67,6 +67,6 @@ pub enum GatewayEvent {
         /// The reason, which is displayed after the peer's name and a colon.
         reason: String,
         /// Whether a retry may succeed.
-        again: bool,
+        is_retryable: bool,
     },
 }

@@ -27,8 +27,8 @@
 //!
 //! [`ProxyCore`] implements the protocol as a pure state machine. The actor that wraps it connects
 //! to the peer (a daemon's port, a worker or a [`Gateway`]) and sends it any missing inputs. All
-//! proxies of a run share one `CaseMaker`, and one exchange that decides which peers fetch large
-//! blobs from other peers.
+//! proxies of a run share one `CaseMaker`, and those that send the same inputs share an exchange
+//! that decides which peers fetch large blobs from other peers.
 
 mod actor;
 mod cases;

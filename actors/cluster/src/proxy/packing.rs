@@ -29,7 +29,7 @@ const STEPS: [Effort; 16] = {
 /// The initial index into [`STEPS`].
 const FIRST_STEP: usize = 5;
 
-/// Maximum bytes of packs that a run caches for later workers.
+/// Maximum bytes of packs in one [`PackCache`]. Each platform of each scan has its own.
 const MAX_CACHED_BYTES: usize = 96 << 20;
 
 /// Packs built for workers, keyed by the requested blobs. Workers in the same pool make identical
@@ -47,7 +47,7 @@ pub(super) struct Packing {
     /// An index of [`STEPS`].
     step: Arc<AtomicUsize>,
     /// The bases that the peer has.
-    pub(super) bases: Vec<Digest>,
+    pub(super) peer_bases: Vec<Digest>,
     /// The blobs that were sent as deltas. If the peer requests one again, it is sent in full.
     patched: Arc<Mutex<BTreeSet<Digest>>>,
     /// The shared pack cache, if the peer is a worker.
@@ -67,7 +67,7 @@ impl Default for Packing {
     fn default() -> Self {
         Self {
             step: Arc::new(FIRST_STEP.into()),
-            bases: Vec::new(),
+            peer_bases: Vec::new(),
             patched: Arc::default(),
             pack_cache: None,
         }
@@ -104,7 +104,7 @@ impl Packing {
     ) -> Result<(), SendError> {
         let mut whole = Vec::new();
         for blob in asked {
-            match bases.prepare(&blob, &self.bases) {
+            match bases.prepare(&blob, &self.peer_bases) {
                 Some((base, difference)) if self.claim_delta(blob) => {
                     if !pieces(blob, tree.size(&blob), base, &difference).all(&mut take) {
                         return Ok(());

@@ -10,7 +10,7 @@ use flotilla_messages::TestCase;
 
 /// The time between two ticks.
 pub const TICK: Duration = Duration::from_secs(1);
-/// The timeout multiplier while the peer is serving other clients, whose runs may be long.
+/// The timeout multiplier while the peer is draining or serving other clients, which may take long.
 const QUEUE_FACTOR: u32 = 30;
 /// The slowest acceptable input transfer, in bytes per second.
 const SLOWEST_TRANSFER: u64 = 10_000;
@@ -76,8 +76,8 @@ impl StallWatch {
 
     /// Extends the timeout to cover running this test, including a debugger session.
     pub(super) fn allow_for_test(&mut self, case: &TestCase) {
-        let before = case.preparing_commands().map(|command| command.timeout);
-        let setup = before.fold(Duration::ZERO, Duration::saturating_add);
+        let timeouts = case.preparing_commands().map(|command| command.timeout);
+        let setup = timeouts.fold(Duration::ZERO, Duration::saturating_add);
         let limit = case
             .timeout
             .saturating_add(case.term_grace.unwrap_or_default())

@@ -80,24 +80,24 @@ impl Target {
 #[derive(Debug)]
 pub struct PeerNames<'a> {
     /// How many trusted peers have each name.
-    trusted: BTreeMap<&'a str, usize>,
+    name_counts: BTreeMap<&'a str, usize>,
     own_host_name: String,
 }
 
 impl<'a> PeerNames<'a> {
     /// Creates the names for `peers`, which must be the daemon's complete list.
     pub fn new(peers: &'a [PeerView]) -> Self {
-        let mut trusted = BTreeMap::new();
+        let mut name_counts = BTreeMap::new();
         // Ignore untrusted peers: they can claim any name, and never run tests.
         for name in peers
             .iter()
             .filter(|peer| !peer.chain.is_empty())
             .filter_map(|peer| peer.name.as_deref())
         {
-            *trusted.entry(name).or_default() += 1;
+            *name_counts.entry(name).or_default() += 1;
         }
         Self {
-            trusted,
+            name_counts,
             own_host_name: host_name(),
         }
     }
@@ -118,7 +118,7 @@ impl<'a> PeerNames<'a> {
             .filter(|name| *name != self.own_host_name)
         {
             None => place,
-            Some(name) if self.trusted.get(name).is_some_and(|peers| *peers > 1) => {
+            Some(name) if self.name_counts.get(name).is_some_and(|peers| *peers > 1) => {
                 format!("{name} ({place})")
             }
             Some(name) => name.to_owned(),

@@ -13,7 +13,7 @@ use actix::{
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{
-    Answer, LocalMessage, MAX_TEXT_LENGTH, Overview, PEERS_PER_PAGE, PeerView, PortView, Question,
+    Answer, LocalMessage, MAX_ANSWER_ITEMS, MAX_TEXT_LENGTH, Overview, PeerView, PortView, Question,
 };
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::wire::CloseReason;
@@ -79,7 +79,8 @@ pub struct LocalHandler {
     /// The load from remote clients, as last reported by the Work port.
     client_load: ClientLoad,
     links: BTreeMap<LinkId, LocalClient>,
-    /// The unix socket, then TCP if that was requested. Empty once the actor is stopping.
+    /// The unix socket if it could be created, then TCP if that was requested. Empty once the actor
+    /// is stopping.
     listening: Vec<Listening>,
     watch: DeathWatch<DaemonEvent>,
 }
@@ -249,7 +250,7 @@ impl LocalHandler {
                     key,
                     mut follows,
                 }) => {
-                    follows.truncate(PEERS_PER_PAGE);
+                    follows.truncate(MAX_ANSWER_ITEMS);
                     Answer::Trust {
                         changed,
                         key,
@@ -322,8 +323,8 @@ impl LocalHandler {
             .map_or(&[][..], |client| &client.peers);
         let rest = &peers[peers.partition_point(|peer| Some(peer.fingerprint) <= after)..];
         Answer::Peers {
-            page: rest.iter().take(PEERS_PER_PAGE).cloned().collect(),
-            more: rest.len() > PEERS_PER_PAGE,
+            page: rest.iter().take(MAX_ANSWER_ITEMS).cloned().collect(),
+            more: rest.len() > MAX_ANSWER_ITEMS,
         }
     }
 
@@ -354,9 +355,9 @@ impl LocalHandler {
             jobs: self.info.slots,
             load: self.claims.load(clients, load::average()),
             ports: ports.into_iter().flatten().collect(),
-            discovery: snapshot.heard,
+            discovery: snapshot.discovery,
             statement: snapshot.trust_snapshot.statement,
-            trusted: u32::try_from(snapshot.trust_snapshot.trusted).unwrap_or(u32::MAX),
+            trusted: u32::try_from(snapshot.trust_snapshot.trusted_count).unwrap_or(u32::MAX),
             warnings,
             confinement: self.info.confinement,
             name: self.info.name.clone(),

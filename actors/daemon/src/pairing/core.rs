@@ -70,7 +70,7 @@ pub enum Input {
         same: bool,
     },
     /// The trust store has answered [`Effect::Approve`].
-    Approved {
+    ApprovalFinished {
         /// A user-facing error message; `None` if the key was approved.
         refusal: Option<String>,
     },
@@ -164,7 +164,9 @@ impl PairingCore {
             (Input::Compared { attempt, same }, Some(session)) => {
                 session.compared(now, attempt, same, effects);
             }
-            (Input::Approved { refusal }, Some(session)) => session.approved(now, refusal),
+            (Input::ApprovalFinished { refusal }, Some(session)) => {
+                session.approval_finished(now, refusal);
+            }
         }
         self.handle_deadlines(now, effects);
     }
@@ -222,6 +224,7 @@ impl PairingCore {
         effects.push(Effect::Close { link, reason });
     }
 
+    /// Times out the attempt, ends the session if it is over, and starts a dial if one is due.
     fn handle_deadlines(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let pause = self.random_delay();
         let Some(session) = self.session.as_mut().filter(|session| !session.is_over) else {
@@ -294,7 +297,7 @@ pub enum Effect {
         /// The reason, shown to the user on the remote machine.
         reason: CloseReason,
     },
-    /// Trust this public key; answered by [`Input::Approved`].
+    /// Trust this public key; answered by [`Input::ApprovalFinished`].
     Approve([u8; 32]),
     /// Record the address of this key's Status port, since discovery may never find it.
     Located(Fingerprint, SocketAddr),
@@ -662,7 +665,7 @@ impl PairingSession {
     }
 
     /// Records the result of approving the other machine's key.
-    fn approved(&mut self, now: Instant, refusal: Option<String>) {
+    fn approval_finished(&mut self, now: Instant, refusal: Option<String>) {
         let Some(machine) = self.approving.take() else {
             return;
         };

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use actix::fut::wrap_future;
 use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::local::{PEERS_PER_PAGE, PairWith, PairingEvent};
+use flotilla_messages::port::local::{MAX_ANSWER_ITEMS, PairWith, PairingEvent};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::CloseReason;
@@ -213,7 +213,7 @@ impl CoreActor for Pairing {
                         Ok(Err(error)) => Some(error.to_string()),
                         Err(_) => Some(CloseReason::ShuttingDown.to_string()),
                     };
-                    this.input(Input::Approved { refusal }, context);
+                    this.input(Input::ApprovalFinished { refusal }, context);
                 }));
             }
             Effect::Located(key, address) => {
@@ -311,7 +311,7 @@ impl Handler<GetPairingEvents> for Pairing {
         self.core
             .events(after)
             .iter()
-            .take(PEERS_PER_PAGE)
+            .take(MAX_ANSWER_ITEMS)
             .cloned()
             .collect()
     }

@@ -144,7 +144,7 @@ impl Network {
                 Effect::Approve(whom) => {
                     self.approved.insert((host, usize::from(whom[0]) - 1));
                     self.wire
-                        .push_back((host, Input::Approved { refusal: None }));
+                        .push_back((host, Input::ApprovalFinished { refusal: None }));
                 }
                 Effect::Allow(_) | Effect::Located(..) => {}
             }

@@ -115,7 +115,7 @@ pub enum Input {
     /// If this peer is [spare](PeerRecord::is_spare), dial it now to find out whether and where it
     /// is reachable.
     Needed(Fingerprint),
-    /// The answer to [`Effect::FindUnconfirmed`]: each such peer, after the length of its trust chain.
+    /// The answer to [`Effect::FindUnconfirmed`]: the trust chain length and key of each peer.
     Unconfirmed(Vec<(u32, Fingerprint)>),
 }
 
@@ -221,7 +221,7 @@ impl RegistryCore {
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Restore { trusted, book } => self.restore(now, trusted, book),
-            Input::Located(key, address) => self.locate(now, key, address),
+            Input::Located(key, address) => self.record_address(now, key, address),
             Input::Interfaces(hosts) => self.own_hint.set_interfaces(hosts),
             Input::Dial { peer, trusted } => self.dial(now, peer, trusted, effects),
             Input::Updated { peer, trusted } => self.peer_seen(now, peer, trusted, effects),
@@ -232,20 +232,20 @@ impl RegistryCore {
                 self.search.begin(now, key);
             }
             Input::PeerList(peers) => {
-                for key in self.table.replace_present(now, peers) {
+                for key in self.table.replace_announced(now, peers) {
                     self.search.begin(now, key);
                 }
             }
             Input::Decision(decision) => self.decided(now, decision, effects),
             Input::OwnKey { key, boot, address } => {
-                if self.duplicate_keys.claim_check(now, boot) {
+                if self.duplicate_keys.try_claim_dial(now, boot) {
                     effects.push(Effect::Dial {
                         key,
                         addresses: vec![address],
                     });
                 }
             }
-            Input::Link(report) => self.link(now, report, effects),
+            Input::Link(report) => self.handle_link_report(now, report, effects),
             Input::Checked {
                 key,
                 address,
@@ -336,7 +336,7 @@ impl RegistryCore {
         }
     }
 
-    /// Removes a peer from the neighbour candidates.
+    /// Removes a peer from the neighbour candidates, and clears its spare state.
     fn release(&mut self, now: Instant, key: Fingerprint) {
         self.neighbours.remove(key);
         if self.table.get(&key).is_some_and(PeerRecord::is_spare) {
@@ -431,11 +431,11 @@ impl RegistryCore {
             }
             record.peer = Some(peer);
         });
-        self.check(now, issuer, effects);
+        self.check_work_port(now, issuer, effects);
     }
 
     /// Requests a check of a linked peer's Work port, unless that address was already checked.
-    fn check(&mut self, now: Instant, key: Fingerprint, effects: &mut Vec<Effect>) {
+    fn check_work_port(&mut self, now: Instant, key: Fingerprint, effects: &mut Vec<Effect>) {
         let Some(record) = self.table.get(&key).filter(|record| record.is_linked()) else {
             return;
         };
@@ -453,7 +453,7 @@ impl RegistryCore {
         }
     }
 
-    fn link(&mut self, now: Instant, report: LinkReport, effects: &mut Vec<Effect>) {
+    fn handle_link_report(&mut self, now: Instant, report: LinkReport, effects: &mut Vec<Effect>) {
         match report {
             LinkReport::Linked {
                 key,
@@ -521,7 +521,7 @@ impl RegistryCore {
                     };
                     record.link = (view != LinkView::None).then_some(view);
                 });
-                self.check(now, key, effects);
+                self.check_work_port(now, key, effects);
             }
             LinkReport::Hint { key, message } => self.hint_message(now, key, message, effects),
             LinkReport::DuplicateKey(duplicate) => {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use flotilla_messages::Fingerprint;
-use flotilla_runtime::rate_limit::LogRateLimit;
+use flotilla_runtime::rate_limit::PerSourceRateLimit;
 
 use crate::status::DuplicateKey;
 
@@ -28,13 +28,14 @@ enum Evidence {
 #[derive(Debug, Default)]
 pub struct DuplicateKeys {
     seen: BTreeMap<Evidence, DuplicateKey>,
-    lines: LogRateLimit<Evidence>,
-    /// Rate-limits dials per boot number, since anyone can replay this machine's old datagrams.
-    dials: LogRateLimit<u64>,
+    log_limit: PerSourceRateLimit<Evidence>,
+    /// A datagram with our key makes us dial its sender. Anyone can replay our old datagrams, so
+    /// dials are limited for each start of the daemon (`boot`) that a datagram names.
+    dial_limit: PerSourceRateLimit<u64>,
 }
 
 impl DuplicateKeys {
-    /// Records a duplicate key. Returns a line to log if the report is new.
+    /// Records a duplicate key. Returns a line to log if the report is new and not rate-limited.
     pub fn note(&mut self, now: Instant, duplicate: DuplicateKey) -> Option<String> {
         let evidence = match duplicate {
             DuplicateKey::OfPeer { key, .. } => Evidence::KeyOf(key),
@@ -45,15 +46,15 @@ impl DuplicateKeys {
         if self.seen.insert(evidence, duplicate) == Some(duplicate) {
             return None;
         }
-        self.lines
+        self.log_limit
             .pass(now, evidence)
             .map(|suppressed| warning(&duplicate) + &suppressed)
     }
 
     /// Returns whether to dial the sender of a datagram that carries this machine's key, and if so
     /// counts that dial against the rate limit. Only a handshake proves that the key is duplicated.
-    pub fn claim_check(&mut self, now: Instant, boot: u64) -> bool {
-        !self.seen.contains_key(&Evidence::OwnKey) && self.dials.pass(now, boot).is_some()
+    pub fn try_claim_dial(&mut self, now: Instant, boot: u64) -> bool {
+        !self.seen.contains_key(&Evidence::OwnKey) && self.dial_limit.pass(now, boot).is_some()
     }
 
     /// Forgets all reports about this key, and all reports made by it.
@@ -122,7 +123,7 @@ mod tests {
         assert!(
             (1..10).contains(
                 &(0..200)
-                    .filter(|_| duplicate_keys.claim_check(now, 7))
+                    .filter(|_| duplicate_keys.try_claim_dial(now, 7))
                     .count()
             )
         );

@@ -96,7 +96,7 @@ pub struct PeerSnapshot {
     /// The peers, in the order of their fingerprints.
     pub peers: Vec<PeerView>,
     /// Discovery's datagram counters; `None` if discovery is off.
-    pub heard: Option<DiscoveryStats>,
+    pub discovery: Option<DiscoveryStats>,
     /// The trust status of every known key.
     pub trust_snapshot: TrustSnapshot,
     /// Warnings about duplicate keys.
@@ -555,7 +555,7 @@ impl PeerRegistry {
         }
         PeerSnapshot {
             peers,
-            heard: peer_list.map(|peer_list| heard(&peer_list)),
+            discovery: peer_list.map(|peer_list| discovery_stats(&peer_list)),
             trust_snapshot,
             warnings: self.core.warnings(),
         }
@@ -570,7 +570,7 @@ fn listed<'a>(peer_list: &'a PeerList, key: &Fingerprint) -> Option<&'a Peer> {
     peer_list.peers.get(at)
 }
 
-fn heard(peer_list: &PeerList) -> DiscoveryStats {
+fn discovery_stats(peer_list: &PeerList) -> DiscoveryStats {
     DiscoveryStats {
         port: peer_list.unicast_port,
         shared_port: peer_list.shared_port,

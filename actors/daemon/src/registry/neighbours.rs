@@ -113,22 +113,22 @@ impl Neighbours {
     pub fn failed(&mut self, now: Instant, key: Fingerprint) {
         self.dials.remove(&key);
         self.needed.remove(&key);
-        if let Some(ready) = self.candidates.get_mut(&key) {
+        if let Some(ready_at) = self.candidates.get_mut(&key) {
             let failures = self.failing.entry(key).or_default();
-            *ready = now + retry_delay(*failures);
+            *ready_at = now + retry_delay(*failures);
             *failures = failures.saturating_add(1);
         }
     }
 
-    /// Returns the indirect state of the candidates, if it is time to compare it with the stored
-    /// statements.
+    /// Returns what is known about each candidate that may be dialled, if it is time to compare
+    /// that with the stored statements.
     pub fn take_due_check(
         &mut self,
         now: Instant,
         table: &RegistryTable,
     ) -> Option<Vec<UnlinkedPeer>> {
         self.next_check.take_if(|due| *due <= now)?;
-        let indirect_state = |key| {
+        let unlinked_peer = |key| {
             let record = table.get(&key)?;
             Some(UnlinkedPeer {
                 key,
@@ -136,7 +136,7 @@ impl Neighbours {
                 has_accepted: record.has_accepted(),
             })
         };
-        Some(self.ready(now).filter_map(indirect_state).collect())
+        Some(self.ready(now).filter_map(unlinked_peer).collect())
     }
 
     /// Records which candidates the trust store found unconfirmed. Each call causes at most one
@@ -187,8 +187,11 @@ impl Neighbours {
 
         // Dial slots are scarce, so the order matters: first the peer whose statement is overdue,
         // then the needed peers, and finally retries, longest waiting first.
-        let is_ready =
-            |key: &&Fingerprint| self.candidates.get(key).is_some_and(|ready| *ready <= now);
+        let is_ready = |key: &&Fingerprint| {
+            self.candidates
+                .get(key)
+                .is_some_and(|ready_at| *ready_at <= now)
+        };
         let mut retries: Vec<_> = self.failing.keys().filter(is_ready).collect();
         retries.sort_by_cached_key(|key| self.candidates.get(key));
         let keys: Vec<_> = self
@@ -253,7 +256,7 @@ impl Neighbours {
     fn ready(&self, now: Instant) -> impl Iterator<Item = Fingerprint> {
         self.candidates
             .iter()
-            .filter(move |(_, ready)| **ready <= now)
+            .filter(move |(_, ready_at)| **ready_at <= now)
             .map(|(key, _)| *key)
     }
 

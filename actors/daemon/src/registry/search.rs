@@ -83,11 +83,11 @@ impl Search {
         if !self.trusts(key) {
             return;
         }
-        let is_dialled = self
+        let is_dialling = self
             .missing
             .get(&key)
-            .is_some_and(|search| search.due.is_none());
-        let due = (!is_dialled).then_some(now);
+            .is_some_and(|attempts| attempts.due.is_none());
+        let due = (!is_dialling).then_some(now);
         self.missing.insert(key, Attempts { due, failures: 0 });
     }
 
@@ -109,7 +109,10 @@ impl Search {
         if !self.trusts(key) {
             return;
         }
-        let failures = self.missing.get(&key).map_or(0, |search| search.failures);
+        let failures = self
+            .missing
+            .get(&key)
+            .map_or(0, |attempts| attempts.failures);
         let pause = INITIAL_BACKOFF.saturating_mul(1 << failures.min(16));
         let attempts = Attempts {
             due: Some(now + pause.min(MAX_BACKOFF)),
@@ -122,7 +125,7 @@ impl Search {
     pub fn count_dials(&self) -> usize {
         self.missing
             .values()
-            .filter(|search| search.due.is_none())
+            .filter(|attempts| attempts.due.is_none())
             .count()
     }
 

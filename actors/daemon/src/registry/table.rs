@@ -16,7 +16,7 @@ use flotilla_net::membership::{GoneReason, Peer};
 use flotilla_net::trust::identity::AddressEntry;
 
 /// Maximum number of remembered peers that are not present, and have no entry in the address book.
-const MAX_GONE: usize = 1024;
+const MAX_EVICTABLE: usize = 1024;
 
 /// Everything known about one peer, except trust.
 #[derive(Clone, Debug, Default)]
@@ -45,7 +45,7 @@ pub struct PeerRecord {
     /// The last checked address of the peer's Work port, and the error if it did not answer.
     pub checked: Option<(SocketAddr, Option<String>)>,
     /// When this record was last changed.
-    changed: Option<Instant>,
+    changed_at: Option<Instant>,
 }
 
 impl PeerRecord {
@@ -200,7 +200,7 @@ impl PeerRecord {
 pub struct RegistryTable {
     records: BTreeMap<Fingerprint, PeerRecord>,
     /// The peers that may be evicted, ordered by the time of their last change.
-    absent: BTreeSet<(Option<Instant>, Fingerprint)>,
+    evictable: BTreeSet<(Option<Instant>, Fingerprint)>,
 }
 
 impl RegistryTable {
@@ -230,14 +230,14 @@ impl RegistryTable {
     /// kept.
     pub fn change(&mut self, now: Instant, key: Fingerprint, change: impl FnOnce(&mut PeerRecord)) {
         let record = self.records.entry(key).or_default();
-        self.absent.remove(&(record.changed, key));
+        self.evictable.remove(&(record.changed_at, key));
         change(record);
-        record.changed = Some(now);
+        record.changed_at = Some(now);
         if !record.is_present() && !record.has_entry() {
-            self.absent.insert((record.changed, key));
+            self.evictable.insert((record.changed_at, key));
         }
-        if self.absent.len() > MAX_GONE
-            && let Some((_, oldest)) = self.absent.pop_first()
+        if self.evictable.len() > MAX_EVICTABLE
+            && let Some((_, oldest)) = self.evictable.pop_first()
         {
             self.records.remove(&oldest);
         }
@@ -256,15 +256,15 @@ impl RegistryTable {
             .iter()
             .filter(|(key, _)| !required.contains(key))
             .collect();
-        others.sort_by_key(|(_, record)| Reverse(record.changed));
+        others.sort_by_key(|(_, record)| Reverse(record.changed_at));
         others.truncate(capacity.saturating_sub(required.len()));
         required.extend(others.into_iter().map(|(key, _)| *key));
         required
     }
 
-    /// Applies the complete list of present peers from discovery. Peers that are not in the list
+    /// Applies the complete peer list from discovery. Announced peers that are not in the list
     /// are marked as gone and returned.
-    pub fn replace_present(&mut self, now: Instant, peers: Vec<Peer>) -> BTreeSet<Fingerprint> {
+    pub fn replace_announced(&mut self, now: Instant, peers: Vec<Peer>) -> BTreeSet<Fingerprint> {
         let heard = self
             .records
             .iter()
@@ -308,7 +308,7 @@ mod tests {
             let now = start + std::time::Duration::from_millis(number.into());
             table.change(now, key(number), |record| record.performance = Some(1000));
         }
-        assert_eq!(table.iter().count(), MAX_GONE + 1);
+        assert_eq!(table.iter().count(), MAX_EVICTABLE + 1);
         assert!(table.get(&key(0)).is_some() && table.get(&key(2999)).is_some());
         assert!(table.get(&key(1)).is_none());
         assert_eq!(

@@ -45,7 +45,7 @@ pub fn view(
     let chain = trust_status
         .and_then(|trust_status| trust_status.trust.as_deref().ok())
         .unwrap_or_default();
-    let heard = peer.map(|peer| from.now.saturating_duration_since(peer.last_heard));
+    let since_heard = peer.map(|peer| from.now.saturating_duration_since(peer.last_heard));
     let unusable = unusable(key, record, trust_status, from);
     PeerView {
         fingerprint: key,
@@ -70,7 +70,7 @@ pub fn view(
             .to_vec(),
         barred: trust_status.is_some_and(|trust_status| trust_status.barred),
         revocation: trust_status.and_then(|trust_status| revocation(trust_status, from)),
-        heard: heard.map(|heard| u64::try_from(heard.as_millis()).unwrap_or(u64::MAX)),
+        heard: since_heard.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
         present: record.is_present(),
         link: record.link.clone().unwrap_or(LinkView::None),
         remedy: unusable
@@ -111,7 +111,7 @@ fn trust_chain_to_me<'a>(
     if record.has_refused {
         return None;
     }
-    trust_status?.trusts_me.as_deref()
+    trust_status?.chain_to_me.as_deref()
 }
 
 /// Returns the first obstacle that a user has to remove before this peer can be used; `None` if it
@@ -136,7 +136,7 @@ fn unusable(
         }
         Some(Err(why)) => {
             let trusts_me =
-                trust_status.is_some_and(|trust_status| trust_status.trusts_me.is_some());
+                trust_status.is_some_and(|trust_status| trust_status.chain_to_me.is_some());
             return untrusted(key, why, trusts_me);
         }
         None => return untrusted(key, &DistrustReason::NotApproved, false),
@@ -262,7 +262,7 @@ fn trusted_before(
 ) -> bool {
     record.hello.is_some()
         || trust_status
-            .is_some_and(|trust_status| trust_status.trusts_me.as_deref() == Some(&[own]))
+            .is_some_and(|trust_status| trust_status.chain_to_me.as_deref() == Some(&[own]))
 }
 
 /// The remedy if datagrams of a peer arrive, but its TCP port does not answer.
@@ -317,7 +317,7 @@ mod tests {
         TrustStatus {
             key: KEY,
             trust: Ok(vec![KEY]),
-            trusts_me: None,
+            chain_to_me: None,
             barred: false,
             revoked: None,
         }
@@ -481,7 +481,7 @@ mod tests {
         let approved = shown(
             &refusing,
             &TrustStatus {
-                trusts_me: Some(vec![OWN]),
+                chain_to_me: Some(vec![OWN]),
                 ..trusted()
             },
         );

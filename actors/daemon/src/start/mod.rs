@@ -96,7 +96,7 @@ impl Daemon {
         for warning in &warnings {
             log::warn!(target: "trust", "{warning}");
         }
-        let boot = home.next_boot(SystemTime::now())?;
+        let boot = home.advance_boot_number(SystemTime::now())?;
         let own = persistent_trust.identity().fingerprint();
         let key = persistent_trust.identity().signing_key().clone();
         let trusted: TrustedKeys = persistent_trust.core().trusted().copied().collect();
@@ -104,7 +104,7 @@ impl Daemon {
             trusted: persistent_trust.core().trusted().copied().collect(),
             book: home.address_book(),
         };
-        let confinement = confinement(home, &settings.work_settings, &mut warnings).await;
+        let confinement = detect_confinement(home, &settings.work_settings, &mut warnings).await;
         let extent = confinement.as_ref().ok().map(|found| found.extent);
         // All jobs share a single memory limit, which they coordinate through this path.
         let board = std::path::absolute(home.work().join("memory"));
@@ -330,12 +330,12 @@ impl Daemon {
 
 /// Detects how jobs can be confined, or why they must be rejected. Adds a warning unless full
 /// confinement is available.
-async fn confinement(
+async fn detect_confinement(
     home: &Home,
     settings: &WorkSettings,
     warnings: &mut Vec<String>,
 ) -> Result<Confinement, ConfinementError> {
-    match work::confinement(home.path(), settings, guest_user()).await {
+    match work::detect_confinement(home.path(), settings, guest_user()).await {
         Ok(best) => {
             log::info!(target: "work", "{}", best.warning.as_deref().unwrap_or("confinement is full"));
             warnings.extend(best.warning);

@@ -18,12 +18,12 @@ use flotilla_messages::{Extent, Fingerprint};
 use flotilla_net::Endpoint;
 use flotilla_net::link::{self, Admission, LinkUpdate, Listening, Quotas, Tls, WireMessage};
 use flotilla_net::trust::TrustedKeys;
-use flotilla_os::machine::allow_open_files;
+use flotilla_os::machine::raise_open_file_limit;
 
 use super::error::StartError;
 use crate::port::Port;
 use crate::settings::Settings;
-use crate::work::OUTGOING;
+use crate::work::MAX_QUEUED_BYTES;
 
 /// The maximum size of a message between daemons. A page of serials takes 40 KiB.
 const STATUS_LIMITS: Limits = Limits {
@@ -121,7 +121,7 @@ impl Ports {
             ..common.clone()
         };
         let mut work = link::Settings {
-            max_queued_bytes: OUTGOING,
+            max_queued_bytes: MAX_QUEUED_BYTES,
             ..common.clone()
         };
         work.hello.confinement = confinement;
@@ -226,7 +226,7 @@ impl PortQuotas {
             local: LOCAL_QUOTAS,
         };
         let needed = (wanted.descriptors() + reserved_descriptors(slots)) as u64;
-        let available = allow_open_files(needed);
+        let available = raise_open_file_limit(needed);
         let quotas = wanted.within(usize::try_from(available).unwrap_or(usize::MAX), slots);
         if quotas != wanted {
             let links = quotas.network.links;

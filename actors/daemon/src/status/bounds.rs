@@ -36,12 +36,12 @@ pub fn surplus(
     let (accepted, dialled): (Vec<_>, Vec<_>) = open
         .into_iter()
         .partition(|link| matches!(link, LinkId::Accepted(_)));
-    let (kept, not_mutual): (Vec<_>, Vec<_>) =
+    let (dialled_mutual, not_mutual): (Vec<_>, Vec<_>) =
         dialled.into_iter().partition(|link| mutual.contains(link));
-    let max_not_mutual = MAX_DIALLED - kept.len().min(KEPT_DIALLED);
+    let max_not_mutual = MAX_DIALLED - dialled_mutual.len().min(KEPT_DIALLED);
     let quotas = [
         (accepted, MAX_ACCEPTED),
-        (kept, KEPT_DIALLED),
+        (dialled_mutual, KEPT_DIALLED),
         (not_mutual, max_not_mutual),
     ];
     quotas

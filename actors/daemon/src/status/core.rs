@@ -247,14 +247,14 @@ pub struct StatusCore {
     /// Keys for which [`LinkReport::Linked`] was emitted after the last [`LinkReport::Lost`].
     linked: BTreeSet<Fingerprint>,
     /// Lists of serials to send as soon as a link to the key is mutual.
-    serials: BTreeMap<Fingerprint, Vec<Vec<Serial>>>,
+    pending_serials: BTreeMap<Fingerprint, Vec<Vec<Serial>>>,
     load: Load,
     bounded: bool,
 }
 
 impl LiveLink {
     /// Returns the report that announces this link to the registry.
-    fn linked(&self) -> Effect {
+    fn linked_report(&self) -> Effect {
         Effect::Report(LinkReport::Linked {
             key: self.key,
             address: self.address,
@@ -275,7 +275,7 @@ impl StatusCore {
             last_number: 0,
             up: BTreeSet::new(),
             linked: BTreeSet::new(),
-            serials: BTreeMap::new(),
+            pending_serials: BTreeMap::new(),
             load: Load::default(),
             bounded: false,
         }
@@ -363,7 +363,7 @@ impl StatusCore {
 
     fn dial(&mut self, key: Fingerprint, addresses: Vec<SocketAddr>, effects: &mut Vec<Effect>) {
         if let Some((_, live)) = self.mutual_links_to(key).next() {
-            effects.push(live.linked());
+            effects.push(live.linked_report());
         } else if let Some(dial) = self.dials.get_mut(&key) {
             // The dial in flight may be using stale addresses, so replace its remaining ones.
             if !dial.closed {
@@ -459,7 +459,7 @@ impl StatusCore {
             effects.push(Effect::Trust(TrustInput::LinkUp(key)));
         }
         if !any && self.up.remove(&key) {
-            self.serials.remove(&key);
+            self.pending_serials.remove(&key);
             effects.push(Effect::Trust(TrustInput::LinkDown(key)));
         }
         if !mutual && self.linked.remove(&key) {
@@ -475,8 +475,8 @@ impl StatusCore {
         self.links_to(key).any(|(_, live)| live.mutual)
     }
 
-    /// Sends this machine's own statement over a link, unless it is too large for a peer that may
-    /// not trust this machine.
+    /// Sends this machine's own statement over a link, or the load instead if the statement is too
+    /// large for a peer that may not trust this machine.
     fn send_own_statement(&self, link: LinkId, statement: ByteBuf, effects: &mut Vec<Effect>) {
         let Some(live) = self.links.get(&link) else {
             return;
@@ -562,7 +562,7 @@ impl StatusCore {
                 message: StatusMessage::Load(self.load),
             });
         }
-        for serials in self.serials.remove(&key).unwrap_or_default() {
+        for serials in self.pending_serials.remove(&key).unwrap_or_default() {
             effects.push(Effect::Send {
                 link,
                 message: StatusMessage::Serials(serials),
@@ -574,7 +574,7 @@ impl StatusCore {
         }
         if let Some(live) = self.links.get(&link) {
             self.linked.insert(key);
-            effects.push(live.linked());
+            effects.push(live.linked_report());
         }
         let boot = self.links.get(&link).and_then(|live| live.hello.boot);
         self.close_redundant_links(key, boot, effects);
@@ -582,7 +582,7 @@ impl StatusCore {
             .links_to(key)
             .any(|(_, live)| live.mutual && live.hello.boot != boot)
         {
-            self.ping(key, effects);
+            self.ping_and_resend_serials(key, effects);
         }
         self.report_view(key, None, effects);
         self.make_room(Some(link), effects);
@@ -608,7 +608,7 @@ impl StatusCore {
     }
 
     /// Pings every daemon with this key to check that it is still running.
-    fn ping(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
+    fn ping_and_resend_serials(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
         for (link, live) in &mut self.links {
             if live.key == key && live.mutual && !live.closing {
                 live.ping = PingState::Asked;
@@ -784,7 +784,7 @@ impl StatusCore {
         let others = || self.mutual_links_to(key).map(|(_, live)| live);
         // If two daemons shared the key, work must not be sent to the one that left.
         if let Some(other) = others().find(|other| other.hello.boot != ended.hello.boot) {
-            effects.push(other.linked());
+            effects.push(other.linked_report());
         }
         // The last reported load may be from a daemon that drained and then restarted, so report
         // the remaining link's load instead.
@@ -817,7 +817,7 @@ impl StatusCore {
                         self.send_to_key(to, &StatusMessage::Serials(page), effects);
                     }
                 } else if self.links_to(to).next().is_some() {
-                    self.serials.insert(to, serials);
+                    self.pending_serials.insert(to, serials);
                 }
             }
             TrustOrder::Ask { issuer, from } => {

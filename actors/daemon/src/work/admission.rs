@@ -190,7 +190,7 @@ pub fn check_case(case: &TestCase) -> Result<(), AdmissionError> {
     }
 }
 
-/// Checks a file that the peer opens itself, which must therefore be part of the tree.
+/// Checks a file or directory that the peer opens itself, which must therefore be part of the tree.
 fn check_file_below_root(what: &'static str, file: &Arg) -> Result<(), AdmissionError> {
     match file {
         Arg::Path(path) | Arg::Embedded { path, .. } => check_below_root(what, path),

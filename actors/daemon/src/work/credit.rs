@@ -33,7 +33,7 @@ pub(super) struct CreditEstimator {
     mean_seconds: f64,
     samples: u32,
     /// How many times the queue has run empty.
-    starved: u32,
+    starvations: u32,
 }
 
 impl CreditEstimator {
@@ -48,7 +48,7 @@ impl CreditEstimator {
     pub(super) fn record_starvation(&mut self) {
         // Cap the count so that the shift in `credit` cannot overflow. Five doublings already reach
         // `MAX_QUEUE_SECONDS`.
-        self.starved = (self.starved + 1).min(10);
+        self.starvations = (self.starvations + 1).min(10);
     }
 
     /// Returns the credit for this many slots. `before` is the credit last sent to the client, and
@@ -59,8 +59,9 @@ impl CreditEstimator {
             return min_credit;
         }
         let rate = f64::from(slots) / self.mean_seconds.max(1e-4);
-        let ahead = (MIN_QUEUE_SECONDS * f64::from(1 << self.starved)).min(MAX_QUEUE_SECONDS);
-        let wanted = f64::from(slots) + rate * ahead;
+        let queue_seconds =
+            (MIN_QUEUE_SECONDS * f64::from(1 << self.starvations)).min(MAX_QUEUE_SECONDS);
+        let wanted = f64::from(slots) + rate * queue_seconds;
         // At most `MAX_CREDIT`, so the cast does not saturate.
         let wanted = (wanted.min(MAX_CREDIT as f64) as u32).max(min_credit);
         let near = before >= min_credit && wanted <= before + before / 2 && wanted >= before / 4;
@@ -332,7 +333,7 @@ mod tests {
             CreditEstimator {
                 mean_seconds: 0.0,
                 samples: MIN_SAMPLES,
-                starved: 10
+                starvations: 10
             }
             .credit(1000, 10),
             MAX_CREDIT as u32

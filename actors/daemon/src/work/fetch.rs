@@ -27,7 +27,7 @@ use flotilla_messages::untrusted::SHORT;
 use flotilla_net::link::{
     Close, Link, LinkEvent, LinkId, LinkUpdate, SendMessage, WaitForCapacity,
 };
-use flotilla_runtime::rate_limit::LogRateLimit;
+use flotilla_runtime::rate_limit::PerSourceRateLimit;
 use tokio::time::{Instant, timeout};
 
 use super::input_store::{BlobPiece, Fetched, StoreError, StoreThread};
@@ -45,7 +45,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A piece is passed to the link only when at most this many bytes are queued for sending.
 const MAX_UNSENT_BYTES: usize = 2 << 20;
 /// The maximum number of peers served concurrently.
-pub const MAX_SERVED: usize = 4;
+pub const MAX_BLOB_TRANSFERS: usize = 4;
 
 /// Everything needed to connect to other peers' Work ports.
 #[derive(Clone)]
@@ -56,7 +56,7 @@ pub struct PeerDialler {
     /// Looks up the addresses of peers.
     registry: Recipient<GetWorkAddress>,
     /// Rate-limits log lines about failed fetches, per client and across jobs.
-    failures: Rc<RefCell<LogRateLimit<Fingerprint>>>,
+    failure_log_limit: Rc<RefCell<PerSourceRateLimit<Fingerprint>>>,
 }
 
 impl PeerDialler {
@@ -66,7 +66,7 @@ impl PeerDialler {
             port,
             own_address,
             registry,
-            failures: Rc::default(),
+            failure_log_limit: Rc::default(),
         }
     }
 }
@@ -88,8 +88,8 @@ pub struct Fetcher {
     inputs: StoreThread,
     ended: Recipient<Input>,
     link: Option<Addr<Link<WorkMessage>>>,
-    failures: Rc<RefCell<LogRateLimit<Fingerprint>>>,
-    begun: Instant,
+    failure_log_limit: Rc<RefCell<PerSourceRateLimit<Fingerprint>>>,
+    started_at: Instant,
     /// When the wait for the next piece started; `None` while one is being stored.
     waiting_since: Option<Instant>,
     is_over: bool,
@@ -130,7 +130,7 @@ impl Fetcher {
             port,
             registry,
             own_address,
-            failures,
+            failure_log_limit,
         } = dialler.clone();
         Self::create(move |context| {
             let found = wrap_future::<_, Self>(registry.send(GetWorkAddress(holder)));
@@ -152,8 +152,8 @@ impl Fetcher {
                 inputs,
                 ended,
                 link: None,
-                failures,
-                begun: now,
+                failure_log_limit,
+                started_at: now,
                 waiting_since: Some(now),
                 is_over: false,
             }
@@ -177,7 +177,7 @@ impl Fetcher {
             return;
         }
         if let Some(suppressed) = self
-            .failures
+            .failure_log_limit
             .borrow_mut()
             .pass(Instant::now().into_std(), self.request.client)
         {
@@ -230,7 +230,7 @@ impl Actor for Fetcher {
             let is_late = this
                 .waiting_since
                 .is_some_and(|since| since.elapsed() > this.request.piece_timeout);
-            if is_late || this.begun.elapsed() > FETCH_TIMEOUT {
+            if is_late || this.started_at.elapsed() > FETCH_TIMEOUT {
                 this.end("timed out", context);
             }
         });
@@ -310,7 +310,7 @@ pub fn as_request(message: &WorkMessage, is_trusted: bool) -> Option<(&[Digest],
 }
 
 /// Sends blobs of the job on link `job` to another peer. Holding `_held` makes this transfer count
-/// towards [`MAX_SERVED`] until it finishes.
+/// towards [`MAX_BLOB_TRANSFERS`] until it finishes.
 pub async fn serve(
     link: Addr<Link<WorkMessage>>,
     inputs: StoreThread,
@@ -370,7 +370,7 @@ pub enum Referral {
     /// Request the blobs from the client again.
     Declined,
     /// The client violated the protocol, as described.
-    Refused(&'static str),
+    Violation(&'static str),
 }
 
 /// Tracks the blobs that a client has told its job to fetch from other peers.
@@ -394,10 +394,10 @@ impl Referrals {
     /// Decides how to respond when the client specifies a holder for these blobs.
     pub fn refer(&mut self, blobs: &[Digest]) -> Referral {
         if blobs.is_empty() || !blobs.iter().all(|blob| self.wanted.contains(blob)) {
-            return Referral::Refused("a source of blobs that were not requested");
+            return Referral::Violation("a source of blobs that were not requested");
         }
         if !blobs.iter().all(|blob| self.named.insert(*blob)) {
-            return Referral::Refused("a second source of one blob");
+            return Referral::Violation("a second source of one blob");
         }
         if self.running >= MAX_CONCURRENT_FETCHES
             || self.begun >= MAX_FETCHES
@@ -465,12 +465,12 @@ mod tests {
     fn only_a_wanted_blob_has_a_source_and_only_one_in_all_rounds() {
         let mut referrals = Referrals::default();
         let blob = [Digest([1; 32])];
-        assert!(matches!(referrals.refer(&blob), Referral::Refused(_)));
+        assert!(matches!(referrals.refer(&blob), Referral::Violation(_)));
         referrals.begin_round(&blob);
-        assert!(matches!(referrals.refer(&[]), Referral::Refused(_)));
+        assert!(matches!(referrals.refer(&[]), Referral::Violation(_)));
         assert_eq!(referrals.refer(&blob), Referral::Followed);
         referrals.begin_round(&blob);
-        assert!(matches!(referrals.refer(&blob), Referral::Refused(_)));
+        assert!(matches!(referrals.refer(&blob), Referral::Violation(_)));
     }
 
     #[test]

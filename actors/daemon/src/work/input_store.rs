@@ -87,14 +87,14 @@ pub enum StoreError {
     },
     /// A binary delta refers to a base blob that this machine did not accept, or is too large.
     #[error("received a difference for blob {0} that cannot be accepted")]
-    Difference(Digest),
+    InvalidDifference(Digest),
     /// The disk is too small for a workspace that needs this many more bytes.
     #[error("not enough disk space for {} MiB of inputs (work.min-free-disk)", .0.div_ceil(1 << 20))]
     TooLarge(u64),
     /// The store is full because other jobs are using it. The client may retry.
     #[error("the inputs of other runs fill its store (work.store-limit)")]
     Crowded,
-    /// There is no such job.
+    /// There is no such job, or it has not reached the required stage.
     #[error("internal error: no job")]
     NoJob,
     /// The store's thread has died.
@@ -126,7 +126,7 @@ pub enum MissingInputs {
     All,
 }
 
-/// The result of [`InputStore::put`].
+/// The result of [`InputStore::put`] or [`InputStore::put_difference`].
 #[derive(Debug)]
 pub struct StoredPack {
     /// The number of blobs still outstanding, including `to_request`.
@@ -174,7 +174,7 @@ impl StoreThread {
             settings: settings.clone(),
             store: None,
             jobs: BTreeMap::new(),
-            begun: 0,
+            jobs_begun: 0,
         }))
     }
 
@@ -219,7 +219,7 @@ pub struct InputStore {
     store: Option<BlobStore>,
     jobs: BTreeMap<LinkId, StoreJob>,
     /// Number of jobs so far.
-    begun: u64,
+    jobs_begun: u64,
 }
 
 struct StoreJob {
@@ -313,7 +313,7 @@ impl InputStore {
         if !self.jobs.contains_key(&id) {
             self.begin_job(id, client, root);
         }
-        let missing = self.find_missing(id)?;
+        let missing = self.advance_tree_transfer(id)?;
         if offers_all && is_empty {
             log::debug!("the store is empty, so {client} sends its whole tree");
             let (job, ..) = self.job(id)?;
@@ -333,9 +333,9 @@ impl InputStore {
             number += 1;
             name = format!("{client}.{number}");
         }
-        self.begun += 1;
+        self.jobs_begun += 1;
         let job = StoreJob {
-            owner: Owner(self.begun),
+            owner: Owner(self.jobs_begun),
             client,
             name,
             pin: None,
@@ -358,7 +358,7 @@ impl InputStore {
     /// A directory's blob lists its entries, so the tree is discovered level by level, with one
     /// call per level. Each call walks the known part again from the root. The call that finds no
     /// directory missing starts laying out the workspace and returns the missing files.
-    fn find_missing(&mut self, id: LinkId) -> Result<Vec<Digest>, StoreError> {
+    fn advance_tree_transfer(&mut self, id: LinkId) -> Result<Vec<Digest>, StoreError> {
         let (job, store, settings) = self.job(id)?;
         if let Some(update) = &job.update {
             // An earlier call found all directories present, and pinned them.
@@ -456,7 +456,7 @@ impl InputStore {
         // known before its next pack is checked.
         let mut to_request = Vec::new();
         if job.pushed.is_some() && job.wanted.is_empty() {
-            to_request = self.find_missing(id)?;
+            to_request = self.advance_tree_transfer(id)?;
         }
         let (job, ..) = self.job(id)?;
         if job.pushed.is_some() {
@@ -502,7 +502,11 @@ impl InputStore {
     }
 
     /// Returns the offered bases that are in the store, and allows the job to use them.
-    pub fn find_bases(&mut self, id: LinkId, offered: &[Base]) -> Result<Vec<Digest>, StoreError> {
+    pub fn accept_bases(
+        &mut self,
+        id: LinkId,
+        offered: &[Base],
+    ) -> Result<Vec<Digest>, StoreError> {
         let (job, store, _) = self.job(id)?;
         let mut found = Vec::new();
         for Base { digest, size } in offered.iter().take(MAX_BASES) {
@@ -534,7 +538,7 @@ impl InputStore {
         if !job.bases.contains(&piece.base)
             || job.difference.len() as u64 > max_difference_size(size)
         {
-            return Err(StoreError::Difference(blob));
+            return Err(StoreError::InvalidDifference(blob));
         }
         let mut to_request = Vec::new();
         if piece.is_last {
@@ -628,12 +632,12 @@ impl InputStore {
         }))
     }
 
-    /// Makes the job's workspace match its tree, and creates an empty directory with this name for
+    /// Makes the job's workspace match its tree, and creates the empty directory `tmp_name` for
     /// its temporary files. Returns `None` if blobs have disappeared from the store, or are
     /// damaged.
-    pub fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Option<JobDirs>, StoreError> {
+    pub fn lay_out(&mut self, id: LinkId, tmp_name: &str) -> Result<Option<JobDirs>, StoreError> {
         let (job, store, settings) = self.job(id)?;
-        let tmp = real_work_dir(settings)?.join("tmp").join(name);
+        let tmp = real_work_dir(settings)?.join("tmp").join(tmp_name);
         create_private_dirs(&tmp).map_err(io_error("create the directory", &tmp))?;
         // Remove the directory left by an earlier attempt that found damaged blobs.
         if let Some(earlier) = job.tmp.replace(tmp.clone()) {
@@ -683,7 +687,7 @@ impl InputStore {
 
     /// Removes expired and excess inputs even if no job has opened the store. In that case the
     /// store is closed again afterwards, since its index uses memory.
-    pub fn sweep_all(&mut self) {
+    pub fn open_and_sweep(&mut self) {
         let opens_temporarily = self.store.is_none() && self.settings.blobs.exists();
         if opens_temporarily && let Err(error) = self.get_or_open_store() {
             log::warn!(target: "work", "{error}");
@@ -719,7 +723,7 @@ impl InputStore {
         if let Some(mut workspace) = job.workspace
             // Starting the layout again removes whatever the tests added or changed.
             && let Some(update) = job.update.map(Ok).or_else(|| Some(workspace.begin(job.laid?)))
-            && let Err(error) = update.and_then(|update| workspace.leave(update))
+            && let Err(error) = update.and_then(|update| workspace.save_progress(update))
         {
             log::warn!(target: "work", "cannot clean up the workspace of {}: {error}", job.client);
         }

@@ -158,7 +158,7 @@ impl WorkSession {
         let bases = std::mem::take(&mut packet.bases);
         let asked = self.deps.inputs.ask(move |store| {
             let lack = store.scan(id, key, root, offers_all)?;
-            Ok((lack, store.find_bases(id, &bases)?))
+            Ok((lack, store.accept_bases(id, &bases)?))
         });
         context.spawn(wrap_future::<_, Self>(asked).map(|answer, this, context| {
             let input = match answer {
@@ -216,14 +216,14 @@ impl WorkSession {
             .enqueue(move |store| store.save_workspace(id));
         context.spawn(
             wrap_future::<_, Self>(asked).map(|answer, this, context| match answer {
-                Ok(Some(job_dirs)) => this.start(run, &job_dirs, context),
+                Ok(Some(job_dirs)) => this.start_job_process(run, &job_dirs, context),
                 Ok(None) => this.input(Input::Lacking, context),
                 Err(error) => this.input(input_for_error(&error), context),
             }),
         );
     }
 
-    fn start(&mut self, run: RunId, job_dirs: &JobDirs, context: &mut Context<Self>) {
+    fn start_job_process(&mut self, run: RunId, job_dirs: &JobDirs, context: &mut Context<Self>) {
         if self.core.is_over() || !has_runtime() {
             return;
         }
@@ -435,7 +435,7 @@ impl CoreActor for WorkSession {
             }
             Effect::Close(reason) => self.client.link.do_send(Close { reason }),
             Effect::Over(reason) => {
-                let done = self.core.done();
+                let done = self.core.lease_counts();
                 log::info!(
                     target: "work",
                     "finished the job of {}: {:?}; {} tests ran, {} of them with unexpected results, and {} were not run; it took {:.1} s",
@@ -630,12 +630,12 @@ impl Failures {
             || "a test".to_owned(),
             |name| untrusted_text(name.to_string(), SHORT),
         );
-        let last = if self.logged == MAX_LOGGED {
+        let suffix = if self.logged == MAX_LOGGED {
             "; additional failures in this job are counted but not logged"
         } else {
             ""
         };
-        log::warn!(target: "work", "cannot run {name} for {client}: {}{last}", untrusted_text(reason, LONG));
+        log::warn!(target: "work", "cannot run {name} for {client}: {}{suffix}", untrusted_text(reason, LONG));
     }
 
     /// Returns the root of the workspace, if damage to it could explain the failures.
@@ -666,7 +666,7 @@ pub enum ConfinementError {
     Home(#[source] io::Error),
     /// The smoke test of the job process failed.
     #[error("{source} (work.confine is \"{least}\")")]
-    TooWeak {
+    SmokeTestFailed {
         /// The underlying error.
         source: Box<dyn Error + Send + Sync>,
         /// The minimum confinement that the settings require.
@@ -679,7 +679,7 @@ pub enum ConfinementError {
 ///
 /// # Errors
 /// Returns a [`ConfinementError`] if the confinement that the settings require is not available.
-pub async fn confinement(
+pub async fn detect_confinement(
     home: &Path,
     settings: &WorkSettings,
     user: Option<u32>,
@@ -709,7 +709,7 @@ pub async fn confinement(
             },
             ..best
         }),
-        Err(why) => Err(ConfinementError::TooWeak {
+        Err(why) => Err(ConfinementError::SmokeTestFailed {
             source: why.into(),
             least: settings.confine,
         }),
@@ -729,7 +729,7 @@ pub fn job_setup(
         Engine::Native(native) => Some(native),
         Engine::Builtin => None,
     };
-    let libraries = native.and_then(|native| libraries(job_dirs, &native.libraries));
+    let libraries = native.and_then(|native| library_path(job_dirs, &native.libraries));
     let (env, left_out) = guest_environment(&job_dirs.tmp, libraries, &packet.env, &settings.env);
     if !left_out.is_empty() {
         log::info!(target: "work", "environment variables not passed on: {}", untrusted_text(left_out.join(" "), SHORT));
@@ -766,7 +766,7 @@ pub fn job_setup(
 }
 
 /// Returns the LD_LIBRARY_PATH of a job's tests, if libraries were sent along.
-fn libraries(job_dirs: &JobDirs, libraries: &[String]) -> Option<OsString> {
+fn library_path(job_dirs: &JobDirs, libraries: &[String]) -> Option<OsString> {
     let dirs: Vec<_> = libraries
         .iter()
         .map(|dir| job_dirs.root.join(dir))
@@ -800,8 +800,8 @@ mod tests {
         let told =
             client.rewrite_text("/w/root/.flotilla/engine/0/qjs /w/root/a.js /w/tmp/x".into());
         assert_eq!(told, "/opt/qjs /home/ada/v8/a.js $TMPDIR/x");
-        let dirs = libraries(&job_dirs, &[".flotilla/lib".into(), "out".into()]);
+        let dirs = library_path(&job_dirs, &[".flotilla/lib".into(), "out".into()]);
         assert_eq!(dirs, Some("/w/root/.flotilla/lib:/w/root/out".into()));
-        assert_eq!(libraries(&job_dirs, &[]), None);
+        assert_eq!(library_path(&job_dirs, &[]), None);
     }
 }

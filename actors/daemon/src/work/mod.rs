@@ -52,7 +52,7 @@ use flotilla_store::engine::Machine;
 use tokio::sync::oneshot;
 
 use self::activity::ActivityTracker;
-use self::fetch::MAX_SERVED;
+use self::fetch::MAX_BLOB_TRANSFERS;
 use self::input_store::{InputStore, StoreThread};
 use self::job::{DismissSession, GetJobActivity, SessionDeps, WorkSession};
 use self::queue::{ClientQueue, Effect, Input, out_of_turn};
@@ -77,8 +77,8 @@ pub mod sharing;
 pub use admission::AdmissionPolicy;
 pub(crate) use fetch::PeerDialler;
 pub use input_store::StoreSettings;
-pub use job::{ConfinementError, confinement};
-pub use settings::{ClientTimeouts, OUTGOING, WorkSettings};
+pub use job::{ConfinementError, detect_confinement};
+pub use settings::{ClientTimeouts, MAX_QUEUED_BYTES, WorkSettings};
 
 /// The interval at which load and activity are read for other daemons.
 const READING_INTERVAL: Duration = Duration::from_secs(1);
@@ -315,7 +315,7 @@ impl WorkHandler {
         }
     }
 
-    fn share(&mut self, input: sharing::Input) {
+    fn update_sharing(&mut self, input: sharing::Input) {
         let mut effects = Vec::new();
         self.sharing.handle(reactor_now(), input, &mut effects);
         for (link, allotment) in effects {
@@ -324,7 +324,7 @@ impl WorkHandler {
     }
 
     /// Lets a pending shutdown proceed if no session is left.
-    fn end_shutdown_if_idle(&mut self) {
+    fn resume_shutdown_if_idle(&mut self) {
         if self.serving.is_empty()
             && let Some(stopping) = self.stopping.take()
         {
@@ -385,7 +385,7 @@ impl WorkHandler {
         let mut clients = self.serving.values().map(|served| &served.client);
         match clients.find(|client| ticket.admits(client.key, &client.exporter, peer.key)) {
             None => refuse(&peer.link, NO_TICKET),
-            Some(_) if Rc::strong_count(&self.blob_transfers) > MAX_SERVED => {
+            Some(_) if Rc::strong_count(&self.blob_transfers) > MAX_BLOB_TRANSFERS => {
                 refuse(&peer.link, "too many peers are fetching from here");
             }
             Some(client) => {
@@ -526,7 +526,7 @@ impl Actor for WorkHandler {
     fn started(&mut self, context: &mut Self::Context) {
         context.run_interval(READING_INTERVAL, Self::take_reading);
         context.run_interval(SWEEP_INTERVAL, |this, context| {
-            this.deps.inputs.enqueue(InputStore::sweep_all);
+            this.deps.inputs.enqueue(InputStore::open_and_sweep);
             this.measure_store(context);
         });
         self.measure_store(context);
@@ -588,10 +588,10 @@ impl Handler<SessionEvent> for WorkHandler {
                     self.input(Input::Ready(link), context);
                     self.measure_store(context);
                 }
-                self.share(sharing::Input::Job(link, demand));
+                self.update_sharing(sharing::Input::Job(link, demand));
             }
             SessionEvent::Ending(link) => self.input(Input::SessionEnding(link), context),
-            SessionEvent::Vacated(link) => self.share(sharing::Input::JobEnded(link)),
+            SessionEvent::Vacated(link) => self.update_sharing(sharing::Input::JobEnded(link)),
             SessionEvent::Ended {
                 link,
                 is_clean,
@@ -604,7 +604,7 @@ impl Handler<SessionEvent> for WorkHandler {
                     log::error!(target: "work", "a session did not shut down cleanly");
                     self.watch.give_up();
                 }
-                self.end_shutdown_if_idle();
+                self.resume_shutdown_if_idle();
                 self.input(Input::SessionEnded(link), context);
             }
         }
@@ -644,7 +644,7 @@ impl Handler<SweepInputs> for WorkHandler {
     type Result = ();
 
     fn handle(&mut self, _: SweepInputs, _: &mut Self::Context) {
-        self.deps.inputs.enqueue(InputStore::sweep_all);
+        self.deps.inputs.enqueue(InputStore::open_and_sweep);
     }
 }
 
@@ -664,7 +664,7 @@ impl Handler<Claimed> for WorkHandler {
     type Result = ();
 
     fn handle(&mut self, Claimed(claimed): Claimed, _: &mut Self::Context) {
-        self.share(sharing::Input::Claimed(claimed));
+        self.update_sharing(sharing::Input::Claimed(claimed));
     }
 }
 
@@ -676,7 +676,7 @@ impl Handler<ClaimPermits> for WorkHandler {
         ClaimPermits(link, tests): ClaimPermits,
         _: &mut Self::Context,
     ) -> Vec<u64> {
-        self.share(sharing::Input::Local(link, tests));
+        self.update_sharing(sharing::Input::Local(link, tests));
         self.sharing.permits(link)
     }
 }
@@ -730,7 +730,7 @@ impl Handler<Stop> for WorkHandler {
         self.input(Input::Stop(reason), context);
         let (stopping, over) = oneshot::channel();
         self.stopping = Some(stopping);
-        self.end_shutdown_if_idle();
+        self.resume_shutdown_if_idle();
         let inputs = self.deps.inputs.clone();
         let stopped = async move {
             if tokio::time::timeout(CLEANUP_TIMEOUT, over).await.is_err() {

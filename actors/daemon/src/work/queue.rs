@@ -326,7 +326,8 @@ impl ClientQueue {
         self.report_waiting_and_load(effects);
     }
 
-    /// Sends each waiting client the number of jobs ahead of it, if that has changed.
+    /// Sends each waiting client its position in the queue (from 1), if that has changed. Sends
+    /// nothing while a place is free.
     fn send_positions(&mut self, effects: &mut Vec<Effect>) {
         if self.serving.len() < self.max_served {
             return;

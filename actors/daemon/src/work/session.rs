@@ -173,7 +173,7 @@ struct OutstandingLease {
 
 /// Counts of the leases of a client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct WorkDone {
+pub struct LeaseCounts {
     /// Tests that ran to completion.
     pub ran: u64,
     /// The subset of `ran` that had an unexpected outcome.
@@ -189,17 +189,17 @@ pub struct Session {
     timeouts: ClientTimeouts,
     state: SessionState,
     rounds: u32,
-    /// Number of packs that are being stored.
-    storing: u32,
+    /// Number of packs and pieces of differences that are being stored.
+    pending_stores: u32,
     referrals: Referrals,
     /// How this machine is shared, as last sent to the client.
     share: Share,
     /// The run's number of tests and its limit on HEAVY tests, both from the work packet.
-    tests: u64,
+    test_count: u64,
     max_heavy: u16,
     /// The credit that was sent last, and the highest that was ever sent.
     credit: u32,
-    max_credit: u32,
+    peak_credit: u32,
     /// All leases whose results have not been sent, keyed by the client's lease numbers.
     out: BTreeMap<u64, OutstandingLease>,
     /// The subset of `out` that has not been passed to the pool yet.
@@ -212,7 +212,7 @@ pub struct Session {
     draining: bool,
     /// The deadline for the client's next action.
     until: Option<Instant>,
-    done: WorkDone,
+    done: LeaseCounts,
 }
 
 /// Lease updates that are batched into one message.
@@ -238,17 +238,17 @@ impl Session {
             timeouts,
             state: SessionState::AwaitingPacket,
             rounds: 0,
-            storing: 0,
+            pending_stores: 0,
             referrals: Referrals::default(),
             share: Share {
                 clients: 1,
                 slots,
                 local_run: false,
             },
-            tests: 0,
+            test_count: 0,
             max_heavy: 1,
             credit: 0,
-            max_credit: 0,
+            peak_credit: 0,
             out: BTreeMap::new(),
             queue: VecDeque::new(),
             running: 0,
@@ -257,21 +257,21 @@ impl Session {
             others_waiting: false,
             draining: false,
             until: Some(now + timeouts.packet),
-            done: WorkDone::default(),
+            done: LeaseCounts::default(),
         }
     }
 
     /// Returns the counts so far.
-    pub fn done(&self) -> WorkDone {
+    pub fn lease_counts(&self) -> LeaseCounts {
         self.done
     }
 
     /// Returns the numbers of queued, running and finished tests.
     pub fn tally(&self) -> TestTally {
-        let WorkDone {
+        let LeaseCounts {
             ran, unexpected, ..
         } = self.done;
-        let queued = self.waiting().try_into().unwrap_or(u32::MAX);
+        let queued = self.waiting_count().try_into().unwrap_or(u32::MAX);
         TestTally {
             queued,
             running: self.running.into(),
@@ -320,9 +320,9 @@ impl Session {
                 self.until = Some(now + self.timeouts.pack);
                 effects.push(Effect::Send(WorkMessage::WantAll));
             }
-            (Input::AlsoMissing(large), SessionState::Receiving) => self.want(&large, effects),
+            (Input::AlsoMissing(files), SessionState::Receiving) => self.want(&files, effects),
             (Input::Stored { left }, state) => {
-                self.storing = self.storing.saturating_sub(1);
+                self.pending_stores = self.pending_stores.saturating_sub(1);
                 if state == SessionState::Receiving {
                     self.received(now, left, effects);
                 }
@@ -338,7 +338,7 @@ impl Session {
             }
             (Input::Prepared, SessionState::Preparing) => {
                 self.state = SessionState::Working;
-                effects.push(Effect::Demand(Demand::Ready(self.tests)));
+                effects.push(Effect::Demand(Demand::Ready(self.test_count)));
                 self.send_credit(0, effects);
             }
             (Input::Lacking, SessionState::Preparing) => self.scan(effects),
@@ -389,7 +389,7 @@ impl Session {
             (WorkMessage::Packet(bytes), SessionState::AwaitingPacket) => {
                 match admit(&bytes, &self.policy) {
                     Ok(packet) => {
-                        self.tests = packet.tests;
+                        self.test_count = packet.tests;
                         self.max_heavy = packet.exec.max_heavy;
                         effects.push(Effect::Admitted(Box::new(packet)));
                         self.scan(effects);
@@ -399,12 +399,12 @@ impl Session {
             }
             (WorkMessage::Packet(_), _) => self.refuse("a second work packet".into(), effects),
             (WorkMessage::Pack(pack), SessionState::Receiving) => {
-                self.storing += 1;
+                self.pending_stores += 1;
                 self.until = None;
                 effects.push(Effect::Store(pack));
             }
             (WorkMessage::Difference(piece), SessionState::Receiving) => {
-                self.storing += 1;
+                self.pending_stores += 1;
                 self.until = None;
                 effects.push(Effect::Patch(piece));
             }
@@ -429,7 +429,7 @@ impl Session {
                     log::debug!("not fetching from {holder}: the job has used up its fetches");
                     effects.push(Effect::Send(WorkMessage::Want(blobs)));
                 }
-                Referral::Refused(reason) => self.refuse(reason.into(), effects),
+                Referral::Violation(reason) => self.refuse(reason.into(), effects),
             },
             (WorkMessage::Elsewhere { .. }, _) => {
                 self.refuse("a source of blobs that were not requested".into(), effects);
@@ -465,11 +465,11 @@ impl Session {
         }
     }
 
-    /// Reacts to blobs that were stored, or that another peer did not send.
+    /// Continues after blobs were stored or a fetch has ended. `left` blobs are still missing.
     fn received(&mut self, now: Instant, left: usize, effects: &mut Vec<Effect>) {
         if left == 0 {
             self.scan(effects);
-        } else if self.storing == 0 && !self.referrals.is_fetching() {
+        } else if self.pending_stores == 0 && !self.referrals.is_fetching() {
             self.until = Some(now + self.timeouts.pack);
         }
     }
@@ -510,8 +510,8 @@ impl Session {
         self.share.slots
     }
 
-    /// Recomputes the credit, and sends it if it has changed. A value close to `before` is replaced
-    /// by `before`; pass 0 to disable that.
+    /// Recomputes the credit, and sends it if it has changed. To avoid small updates, the credit
+    /// stays at `before` if the new estimate is close to it. Pass 0 to use the estimate as is.
     fn send_credit(&mut self, before: u32, effects: &mut Vec<Effect>) {
         let credit = if self.draining {
             0
@@ -521,7 +521,7 @@ impl Session {
         if credit != self.credit {
             log::debug!("{} may have {credit} leases", self.policy.client);
             self.credit = credit;
-            self.max_credit = self.max_credit.max(credit);
+            self.peak_credit = self.peak_credit.max(credit);
             effects.push(Effect::Send(WorkMessage::Ready { credit }));
         }
     }
@@ -529,16 +529,16 @@ impl Session {
     fn assign(&mut self, now: Instant, leases: Vec<RemoteLease>, effects: &mut Vec<Effect>) {
         // Check against the highest credit so far, because the client may have assigned leases
         // before it received a lower one.
-        if self.out.len() + leases.len() > self.max_credit as usize {
+        if self.out.len() + leases.len() > self.peak_credit as usize {
             self.refuse(
-                format!("more than {} leases at a time", self.max_credit).into(),
+                format!("more than {} leases at a time", self.peak_credit).into(),
                 effects,
             );
             return;
         }
         // If leases arrive while a slot is idle, the credit was too small. The very first leases
         // are an exception.
-        if self.done.ran > 0 && self.waiting() == 0 && self.running < self.slots() {
+        if self.done.ran > 0 && self.waiting_count() == 0 && self.running < self.slots() {
             self.estimator.record_starvation();
         }
         // Every lease is added to `out`, even one that is rejected, so that exactly one result is
@@ -601,7 +601,7 @@ impl Session {
     }
 
     /// Returns the number of leases whose process is not running yet.
-    fn waiting(&self) -> usize {
+    fn waiting_count(&self) -> usize {
         self.out.len() - usize::from(self.running)
     }
 
@@ -734,7 +734,7 @@ impl Session {
         let holds_back_credit = batch.finished * 4 >= self.credit as usize;
         // If few leases are queued, the client either has no more or does not know that more are
         // needed, so send the results without delay.
-        let starving = batch.finished > 0 && self.waiting() < usize::from(self.slots());
+        let starving = batch.finished > 0 && self.waiting_count() < usize::from(self.slots());
         if full || holds_back_credit || starving {
             self.flush(effects);
         }

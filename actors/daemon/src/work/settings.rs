@@ -14,7 +14,7 @@ use super::input_store::StoreSettings;
 
 /// The maximum number of bytes queued for sending to one client: enough for the output of dozens of
 /// failing tests.
-pub const OUTGOING: usize = 128 << 20;
+pub const MAX_QUEUED_BYTES: usize = 128 << 20;
 
 /// The settings for running the tests of peers.
 #[derive(Clone, Debug)]
@@ -67,7 +67,7 @@ impl WorkSettings {
             blob_age: self.store_age,
             workspace_age: self.workspace_age,
             workspace_limit: self.workspace_limit,
-            free_disk: self.limits.free_disk,
+            min_free_disk: self.limits.free_disk,
         };
         StoreSettings {
             blobs,

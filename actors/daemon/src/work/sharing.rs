@@ -21,7 +21,7 @@ use super::credit::min_credit;
 
 /// The queue length for an uncontended job, as a multiple of a local pool's queue, if the credit
 /// allows.
-const POOL_QUEUES: usize = 5;
+const UNCONTENDED_QUEUE_FACTOR: usize = 5;
 /// The slot time that a job may use per turn. Any excess is charged to its next turns.
 const TURN: Duration = Duration::from_millis(100);
 
@@ -75,7 +75,7 @@ pub struct Sharing {
     /// The number of the current turn.
     turn: u32,
     /// The time up to which running tests have been accounted for.
-    counted: Option<Instant>,
+    accounted_until: Option<Instant>,
 }
 
 /// A job that is ready for tests.
@@ -90,11 +90,12 @@ struct JobState {
     /// Whether leases were queued in the job process since the last reclaim.
     has_queue: bool,
     /// The job's virtual time, which determines its turn.
-    position: Duration,
-    /// The job's total slot time, followed by its number of finished leases and the number of tests
-    /// in its run.
+    virtual_time: Duration,
+    /// The job's total slot time.
     spent: Duration,
-    ended: u64,
+    /// The number of leases that ended after they were passed to the job process.
+    finished_count: u64,
+    /// The number of tests in the job's run.
     tests: u64,
 }
 
@@ -104,7 +105,7 @@ impl JobState {
     }
 
     fn turn(&self) -> u32 {
-        u32::try_from(self.position.as_nanos() / TURN.as_nanos()).unwrap_or(u32::MAX)
+        u32::try_from(self.virtual_time.as_nanos() / TURN.as_nanos()).unwrap_or(u32::MAX)
     }
 
     /// Estimates the remaining time of the job's run in microseconds; 0 before its first result.
@@ -112,11 +113,11 @@ impl JobState {
         let mean = self
             .spent
             .as_micros()
-            .checked_div(self.ended.into())
+            .checked_div(self.finished_count.into())
             .unwrap_or(0);
         mean.saturating_mul(
             self.tests
-                .saturating_sub(self.ended)
+                .saturating_sub(self.finished_count)
                 .max(self.waiting.len() as u64)
                 .into(),
         )
@@ -198,14 +199,15 @@ impl Sharing {
     }
 
     fn count_time(&mut self, now: Instant) {
-        let passed = now.saturating_duration_since(self.counted.replace(now).unwrap_or(now));
+        let passed =
+            now.saturating_duration_since(self.accounted_until.replace(now).unwrap_or(now));
         let is_contended = self.is_contended();
         for job in self.jobs.values_mut() {
             let time = passed * job.held.len().min(self.slots.into()) as u32;
             job.spent += time;
             // Uncontended time is not charged.
             if is_contended {
-                job.position += time;
+                job.virtual_time += time;
             }
         }
     }
@@ -214,12 +216,12 @@ impl Sharing {
         if let Demand::Ready(tests) = demand {
             // Start in the next turn, or a stream of new jobs could prevent the current turn from
             // ever ending.
-            let position = TURN * self.turn.saturating_add(1);
+            let virtual_time = TURN * self.turn.saturating_add(1);
             self.jobs.insert(
                 link,
                 JobState {
                     tests,
-                    position,
+                    virtual_time,
                     ..JobState::default()
                 },
             );
@@ -246,7 +248,7 @@ impl Sharing {
             Demand::Ended(lease) => {
                 self.permit_queue.leave(party, |test| test == lease);
                 if job.held.remove(&lease) {
-                    job.ended += 1;
+                    job.finished_count += 1;
                 } else {
                     job.waiting.retain(|other| *other != lease);
                     job.needing_permit.retain(|(other, _)| *other != lease);
@@ -267,7 +269,7 @@ impl Sharing {
         // never waits for the next one. That queue is reclaimed as soon as there is contention.
         let is_alone = self.claimed == 0 && !self.is_contended();
         let max_held = if is_alone {
-            POOL_QUEUES * min_credit(self.slots) as usize
+            UNCONTENDED_QUEUE_FACTOR * min_credit(self.slots) as usize
         } else {
             self.share().slots.into()
         };
@@ -300,7 +302,7 @@ impl Sharing {
             // Turns cannot be saved up: a job that was idle must not shut the others out when it
             // returns.
             for job in self.jobs.values_mut() {
-                job.position = job.position.max(TURN * self.turn);
+                job.virtual_time = job.virtual_time.max(TURN * self.turn);
             }
         }
     }

@@ -45,7 +45,7 @@ impl Joining {
         let seconds = self.wait.as_secs();
         let mut has_connected = false;
         let mut is_reported = false;
-        let mut was_refused = false;
+        let mut found_other_run = false;
         let mut since = Instant::now();
         let reason = loop {
             let (address, mut stream) = match self.keys.connect(&self.addresses).await {
@@ -60,7 +60,7 @@ impl Joining {
                     return Err(error.into());
                 }
                 Err(error @ JoinError::OtherRun(_)) => {
-                    if !std::mem::replace(&mut was_refused, true) {
+                    if !std::mem::replace(&mut found_other_run, true) {
                         (self.tell)(&format!(
                             "{error}; waiting {seconds} s for this worker's run"
                         ));
@@ -68,7 +68,7 @@ impl Joining {
                     sleep(RETRY_DELAY).await;
                     continue;
                 }
-                Err(_) if was_refused && !has_connected && since.elapsed() >= self.wait => {
+                Err(_) if found_other_run && !has_connected && since.elapsed() >= self.wait => {
                     break "found only a run with a different secret or --join-id, and that run has ended"
                         .to_owned();
                 }

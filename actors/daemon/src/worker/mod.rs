@@ -46,7 +46,7 @@ mod joining;
 const LOCK_TIMEOUT: Duration = Duration::from_millis(300);
 /// The delay between two attempts to lock a partition.
 const LOCK_RETRY: Duration = Duration::from_millis(10);
-/// How often old inputs are removed.
+/// The minimum time between two sweeps of the store at startup.
 const SWEEP_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The maximum time for the last messages to be sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -94,11 +94,12 @@ pub enum WorkerError {
     /// No job process can be started.
     #[error(transparent)]
     Confinement(#[from] ConfinementError),
-    /// Tests would have to run as root.
+    /// The worker runs as root, and the unprivileged user that runs its tests cannot reach this
+    /// program or the store.
     #[error(
         "{0}; tests do not run as root, so that user must be able to reach this program and the store: {STORE_ADVICE}"
     )]
-    Unreachable(#[source] ConfinementError),
+    InaccessibleToTestUser(#[source] ConfinementError),
     /// Confined tests could read the file with the secret.
     #[error("tests could read the secret in {}: move it out of the system's directories, for example to /run", .0.display())]
     ReadableSecret(PathBuf),
@@ -146,15 +147,19 @@ pub async fn serve_runner(
     settings.hold_killed = HOLD_KILLED;
     settings.timeouts.pack = PACK_TIMEOUT;
     let (StoreAt::Named(dir) | StoreAt::Default(dir)) = &store;
-    let (partition, lock, confinement) = match (open_store(dir, &settings).await, &store) {
-        (Err(WorkerError::Unreachable(_)), StoreAt::Default(_)) => {
-            open_store(&Path::new(SYSTEM_STORE).join(host_name()), &settings).await?
+    let (partition, lock, confinement) = match (
+        lock_store_and_choose_confinement(dir, &settings).await,
+        &store,
+    ) {
+        (Err(WorkerError::InaccessibleToTestUser(_)), StoreAt::Default(_)) => {
+            lock_store_and_choose_confinement(&Path::new(SYSTEM_STORE).join(host_name()), &settings)
+                .await?
         }
         (opened, _) => opened?,
     };
     if let RunnerAt::Address(joining) = &runner
         && let Some(file) = &joining.secret_file
-        && is_readable(file, &confinement)
+        && is_readable_by_tests(file, &confinement)
     {
         return Err(WorkerError::ReadableSecret(file.clone()));
     }
@@ -163,7 +168,7 @@ pub async fn serve_runner(
         port.handler.do_send(SweepInputs);
     }
     let (result, reason) = tokio::select! {
-        result = port.serve_all(runner, &partition) => (result, String::new()),
+        result = port.connect_and_serve(runner, &partition) => (result, String::new()),
         reason = stop => (Ok(()), reason),
         _ = died.recv() => (Err(WorkerError::Died), String::new()),
     };
@@ -186,7 +191,7 @@ pub async fn serve_runner(
 /// Locks a partition of the store, and chooses the confinement for tests: full if possible, and
 /// otherwise only what the settings require. Partial confinement breaks many valid tests, since it
 /// allows neither loopback nor unix sockets.
-async fn open_store(
+async fn lock_store_and_choose_confinement(
     store: &Path,
     settings: &WorkSettings,
 ) -> Result<(PathBuf, File, Confinement), WorkerError> {
@@ -197,12 +202,15 @@ async fn open_store(
             source,
         })?;
     let user = guest_user();
-    let mut confinement = match work::confinement(&partition, settings, user).await {
+    let mut confinement = match work::detect_confinement(&partition, settings, user).await {
         Ok(best) => best.confinement,
         Err(error)
-            if user.is_some() && work::confinement(&partition, settings, None).await.is_ok() =>
+            if user.is_some()
+                && work::detect_confinement(&partition, settings, None)
+                    .await
+                    .is_ok() =>
         {
-            return Err(WorkerError::Unreachable(error));
+            return Err(WorkerError::InaccessibleToTestUser(error));
         }
         Err(error) => return Err(error.into()),
     };
@@ -213,7 +221,7 @@ async fn open_store(
 }
 
 /// Whether confined tests could read a file that only this user can read.
-fn is_readable(file: &Path, confinement: &Confinement) -> bool {
+fn is_readable_by_tests(file: &Path, confinement: &Confinement) -> bool {
     let Ok(real) = file.real_path() else {
         return false;
     };
@@ -302,7 +310,7 @@ impl WorkPort {
             ..Hello::for_this_build(slots.into())
         };
         let link_settings = Rc::new(link::Settings {
-            max_queued_bytes: work::OUTGOING,
+            max_queued_bytes: work::MAX_QUEUED_BYTES,
             ..link::Settings::new(hello)
         });
         let own = Identity::anonymous().fingerprint();
@@ -331,10 +339,14 @@ impl WorkPort {
         (port, died)
     }
 
-    async fn serve_all(&mut self, runner: RunnerAt, partition: &Path) -> Result<(), WorkerError> {
+    async fn connect_and_serve(
+        &mut self,
+        runner: RunnerAt,
+        partition: &Path,
+    ) -> Result<(), WorkerError> {
         let (place, stream) = match runner {
             RunnerAt::Stdio => ("standard input".into(), stdio()),
-            RunnerAt::Socket(path) => (path.display().to_string(), accept(&path).await),
+            RunnerAt::Socket(path) => (path.display().to_string(), bind_and_accept(&path).await),
             RunnerAt::Address(joining) => {
                 let id = joining
                     .id
@@ -407,7 +419,7 @@ fn stdio() -> io::Result<Box<dyn ByteStream>> {
     })?))
 }
 
-async fn accept(path: &Path) -> io::Result<Box<dyn ByteStream>> {
+async fn bind_and_accept(path: &Path) -> io::Result<Box<dyn ByteStream>> {
     use std::os::unix::fs::FileTypeExt;
     if path
         .symlink_metadata()

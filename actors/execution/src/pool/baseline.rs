@@ -29,7 +29,7 @@ pub(super) trait Rerun {
 }
 
 /// Returns the test with its program replaced by the baseline's.
-fn on_baseline(baseline: &Baseline, case: &TestCase) -> TestCase {
+fn with_baseline_program(baseline: &Baseline, case: &TestCase) -> TestCase {
     let tested = match &case.program {
         Program::Shell(path) => path.relative(),
         Program::Builtin => BUILTIN_ENGINE.into(),
@@ -63,13 +63,13 @@ fn program_file(case: &TestCase, root: &Path) -> Option<PathBuf> {
 /// Returns the baseline version of the test, if the baseline has a distinct program for it. With a
 /// wrapper or a misconfigured baseline, both programs may resolve to the same file.
 fn counterpart(baseline: &Baseline, root: &Path, case: &TestCase) -> Option<TestCase> {
-    let old = on_baseline(baseline, case);
+    let old = with_baseline_program(baseline, case);
     let file = program_file(&old, root)?;
     (Some(file) != program_file(case, root)).then_some(old)
 }
 
-/// Runs a test that just passed on the baseline too, unless the baseline has already been shown to
-/// pass a test.
+/// With `--baseline-ok`, checks that the baseline works by running a test that just passed on the
+/// engine under test. Does nothing once the baseline has passed a test or `budget` is used up.
 pub(super) fn try_on(
     baseline: &Baseline,
     budget: &Budget,
@@ -136,7 +136,7 @@ pub(super) fn compare(
         if there.output.failed_to_start() {
             return Some(Comparison::NotStarted);
         }
-        match likeness(root, [(case, failure), (&old, &mut there)], rerun) {
+        match compare_runs(root, [(case, failure), (&old, &mut there)], rerun) {
             Likeness::Same => return Some(Comparison::AlreadyFailing),
             Likeness::Unknown => return Some(Comparison::Unknown),
             Likeness::Different => {}
@@ -158,7 +158,7 @@ pub(super) fn compare(
 
 /// Compares a test's runs on two engines, collecting stacks for crashes that cannot be told apart
 /// without them.
-fn likeness(
+fn compare_runs(
     root: &Path,
     mut runs: [(&TestCase, &mut JudgedRun); 2],
     rerun: &mut impl Rerun,
@@ -270,7 +270,10 @@ mod tests {
         for (tested, old) in [("out/d8", "/old/d8.before"), ("out/cctest", "/old/cctest")] {
             let mut case = TestCase::for_tests("a");
             case.program = Program::Shell(Arg::Path(tested.into()));
-            assert_eq!(on_baseline(&baseline(), &case).relative_argv()[0], old);
+            assert_eq!(
+                with_baseline_program(&baseline(), &case).relative_argv()[0],
+                old
+            );
         }
     }
 

@@ -111,7 +111,7 @@ pub(super) fn rewrite_parts(stream: &mut Captured, rewrite: impl Fn(&[u8]) -> Co
     let bytes = [&*head, &*tail].concat();
     let tail = tail.len();
     *stream = Captured {
-        total: stream.cut().saturating_add(bytes.len() as u64),
+        total: stream.cut_bytes().saturating_add(bytes.len() as u64),
         bytes,
         tail,
     };
@@ -184,7 +184,7 @@ mod tests {
     fn rewritten(text: &str) -> String {
         let mut stream = Captured::whole(text);
         client().rewrite_stream(&mut stream);
-        assert_eq!(stream.cut(), 0);
+        assert_eq!(stream.cut_bytes(), 0);
         String::from_utf8(stream.bytes).unwrap()
     }
 
@@ -237,7 +237,7 @@ mod tests {
         };
         client().rewrite_stream(&mut stream);
         assert_eq!(
-            (stream.parts(), stream.cut()),
+            (stream.parts(), stream.cut_bytes()),
             ((&b"$TMPDIR"[..], &b"/home/ada/v8"[..]), 87)
         );
     }

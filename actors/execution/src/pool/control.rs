@@ -56,7 +56,7 @@ struct ControlState {
     /// The number of threads that have taken a slot.
     taken_slots: usize,
     /// How far a pool-wide stop has escalated. Once stopping, no new lease starts.
-    stopped: StopStage,
+    stop_stage: StopStage,
 }
 
 impl Control {
@@ -141,7 +141,7 @@ impl Control {
         let mut state = self.state();
         let wanted = state.queued.remove(&lease)
             && stage == StopStage::Run
-            && state.stopped == StopStage::Run;
+            && state.stop_stage == StopStage::Run;
         if wanted {
             state.running.insert(lease);
         } else {
@@ -162,7 +162,7 @@ impl Control {
         }
         drop(state);
         if let Some(orphans) = &self.setup.orphans {
-            orphans.test_ended(lease, &|lease| !self.state().running.contains(&lease));
+            orphans.kill_after_test(lease, &|lease| !self.state().running.contains(&lease));
         }
     }
 
@@ -195,7 +195,7 @@ impl Control {
             StopStage::Terminate
         };
         let mut state = self.state();
-        state.stopped = state.stopped.max(stage);
+        state.stop_stage = state.stop_stage.max(stage);
         drop(state);
         for switch in &self.switches {
             switch.stop(stage);

@@ -20,7 +20,7 @@ use crate::executor::LeaseId;
 pub enum DebuggingError {
     /// The test's generated file cannot be assembled.
     #[error("cannot assemble the test: {0}")]
-    Compiled(#[from] ScratchError),
+    Assemble(#[from] ScratchError),
     /// The test reads standard input, which the debugger would consume as commands.
     #[error("the test reads {0} from stdin, which the debugger needs for its commands")]
     Input(String),
@@ -104,7 +104,8 @@ pub fn debug(
         steps: Vec::new(),
     };
     let process = TestLaunch::of_case(site, &case, &mut scratch_dir)?;
-    let mut command = launcher.command(process.launch())?;
+    let launch = process.as_launch();
+    let mut command = launcher.command(launch)?;
     share_terminal(&mut command);
     let mut child = command
         .spawn()

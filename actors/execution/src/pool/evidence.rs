@@ -49,7 +49,7 @@ impl RunEvidence<'_> {
     /// for `--show-known`.
     pub fn complete(&self, mut output: Output, mut judgement: Judgement) -> JudgedRun {
         let case = self.case;
-        flotilla_judge::remove_reports(&case.judge, &mut output);
+        flotilla_judge::strip_judge_markers(&case.judge, &mut output);
         self.map_to_source_locations(&mut output, &mut judgement);
         if let Some(why) = &mut judgement.why {
             *why = without_scratch_paths(why).into_owned();

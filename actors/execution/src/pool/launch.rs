@@ -119,7 +119,7 @@ impl<'a> TestLaunch<'a> {
             abort_on_timeout: process.abort_on_timeout,
         };
         if process.fresh_dir {
-            new.dir = Some(scratch_dir.fresh()?.to_owned());
+            new.dir = Some(scratch_dir.recreate_test_dir()?.to_owned());
         }
         if process.streams == Streams::Files {
             new.output_file = scratch_dir.slot_file("output")?;
@@ -134,7 +134,7 @@ impl<'a> TestLaunch<'a> {
     }
 
     /// Returns the [`Launch`] to pass to a launcher.
-    pub fn launch(&self) -> Launch<'_> {
+    pub fn as_launch(&self) -> Launch<'_> {
         let site = &self.site;
         Launch {
             orphans: site.orphans.map(|orphans| (orphans, site.lease)),
@@ -168,7 +168,7 @@ impl<'a> TestLaunch<'a> {
         if let Some(dir) = self.output_file.parent()
             && is_disk_full(dir)
         {
-            return Err(ProcessError::Prepare(format!(
+            return Err(ProcessError::Setup(format!(
                 "no space is left for its output in {}",
                 dir.display()
             )));
@@ -176,7 +176,7 @@ impl<'a> TestLaunch<'a> {
         if !self.site.steps.is_empty()
             && let Some(reason) = preparation::failure(output)
         {
-            return Err(ProcessError::Prepare(reason));
+            return Err(ProcessError::Setup(reason));
         }
         Ok(())
     }

@@ -129,11 +129,11 @@ impl PoolThreads {
     /// Fails if the process is out of file descriptors or threads.
     pub fn start(slots: NonZeroUsize, setup: Setup, event_sink: EventSink) -> io::Result<Self> {
         let control = Arc::new(Control::new(slots, setup)?);
-        let threads = slots.get();
+        let thread_count = slots.get();
         let shared = Arc::clone(&control);
         let sink = Arc::clone(&event_sink);
         let runner = move || ProcessRunner::new(Arc::clone(&shared), Arc::clone(&sink));
-        let runners = starting_threads(move || SyncArbiter::start(threads, runner))?;
+        let runners = starting_threads(move || SyncArbiter::start(thread_count, runner))?;
         Ok(Self {
             runners,
             control,

@@ -43,7 +43,7 @@ impl SmokeTests {
     /// Returns whether the test's engine passes its smoke tests, so that the test's outcome is
     /// meaningful. `run` runs a case, returning `None` if it was stopped. Blocks while another
     /// thread runs the same smoke test.
-    pub(super) fn confirm(
+    pub(super) fn ensure_passed(
         &self,
         case: &TestCase,
         mut run: impl FnMut(&TestCase) -> Result<Option<Output>, Box<dyn Error>>,
@@ -100,8 +100,8 @@ pub fn smoke_test_failure(smoke_test: &SmokeTest, output: &Output) -> Option<Str
     Some(printed.map_or_else(|| what.to_owned(), |printed| format!("{what}: {printed}")))
 }
 
-/// The number of trailing lines per stream that are quoted when a setup command fails.
-const SETUP_LINES: usize = 20;
+/// The number of trailing lines per stream that are quoted when a setup command or service fails.
+const TAIL_LINES: usize = 20;
 
 /// A setup command failed, so the tests that need it cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -157,7 +157,7 @@ pub(super) fn output_tail(output: &Output) -> String {
 fn last_lines(text: &str) -> String {
     let lines: Vec<&str> = text.trim_end().lines().collect();
     untrusted_lines(
-        lines[lines.len().saturating_sub(SETUP_LINES)..].join("\n"),
+        lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n"),
         LONG / 2,
     )
 }
@@ -207,7 +207,8 @@ mod tests {
         }
     }
 
-    /// Calls `confirm` once per smoke test result in `ends`. Returns its answers and the reports.
+    /// Calls `ensure_passed` once per smoke test result in `ends`. Returns its answers and the
+    /// reports.
     fn tried(ends: Vec<Result<Option<Output>, Box<dyn Error>>>) -> (Vec<bool>, Vec<String>) {
         let case = TestCase::for_tests("a");
         let program = case.program.clone();
@@ -225,7 +226,7 @@ mod tests {
             .into_iter()
             .map(|end| {
                 let mut end = Some(end);
-                smoke_tests.confirm(&case, |_| end.take().unwrap())
+                smoke_tests.ensure_passed(&case, |_| end.take().unwrap())
             })
             .collect();
         (answers, reports.try_iter().collect())

@@ -129,7 +129,7 @@ impl ProcessRunner {
                 regexes: &resources.regexes,
                 warm_warning: &mut resources.warm_warning,
                 serial_lock: &mut serial_lock,
-                started: Some(&mut started),
+                on_start: Some(&mut started),
             };
             attempt.run(case)
         }));

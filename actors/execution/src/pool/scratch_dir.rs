@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::{Recipe, RecipeError, System, TestCase};
 use flotilla_os::ReadRoot;
-use flotilla_os::files::{is_same_file, symlink};
+use flotilla_os::files::{is_same_file, symlink_or_copy};
 use flotilla_os::process::scratch;
 
 /// The name of the generated file. The test's imports are placed next to it under their original
@@ -68,8 +68,8 @@ pub struct ScratchDir {
     test_dir: Option<PathBuf>,
 }
 
-/// A cache of files that many recipes include, such as a harness, so that each is read once per
-/// run.
+/// A cache of files that many recipes include, such as a harness, so that each thread reads them
+/// only once.
 #[derive(Debug, Default)]
 struct SharedFiles {
     contents: HashMap<PathBuf, Vec<u8>>,
@@ -114,7 +114,7 @@ impl ScratchDir {
 
     /// Like [`Self::dir_for_test`], but always returns a new, empty directory, even for a rerun of
     /// the same test.
-    pub(super) fn fresh(&mut self) -> Result<&Path, ScratchError> {
+    pub(super) fn recreate_test_dir(&mut self) -> Result<&Path, ScratchError> {
         let path = self.scratch.join(self.slot.to_string());
         scratch::remove(&path);
         // Leftovers from an earlier test could affect this test's verdict.
@@ -216,7 +216,7 @@ impl ScratchDir {
             };
             let link = self.dir.join(name);
             let _ = fs::remove_file(&link);
-            symlink(&root.join(path), &link)?;
+            symlink_or_copy(&root.join(path), &link)?;
             self.links.push(link);
         }
         Ok(())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::recipe::quoted;
+use flotilla_messages::recipe::escape_js_string;
 use flotilla_messages::service::{KEY_SUFFIX, ServiceAccess, port_placeholder};
 use flotilla_messages::{Arg, LeaseId, Service, SetupCommand, System, shell_words};
 use flotilla_os::process::{
@@ -21,8 +21,8 @@ use super::setup::Setup;
 
 /// The interval at which a starting service's ports are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The timeout for a port to respond.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for connecting to a port, and again for its response.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of attempts to start a service that exits before it is ready. Retrying helps
 /// if another program took one of the chosen ports before the service could bind it.
 const MAX_STARTS: usize = 3;
@@ -133,11 +133,11 @@ fn all_answer(ports: &[u16], request: Option<&str>) -> bool {
 /// is not enough, because a hung server still accepts connections.
 fn probe(port: u16, request: Option<&str>) -> io::Result<()> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let mut stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
+    let mut stream = TcpStream::connect_timeout(&address, PROBE_TIMEOUT)?;
     let Some(request) = request else {
         return Ok(());
     };
-    stream.set_read_timeout(Some(CONNECT_TIMEOUT))?;
+    stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
     stream.write_all(request.as_bytes())?;
     match stream.read(&mut [0; 1024]) {
         Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
@@ -195,7 +195,7 @@ fn write_certificate(name: &str, setup: &Setup) -> io::Result<String> {
 fn filled_config(text: &str, access: &ServiceAccess) -> String {
     let mut access = access.clone();
     if let Some(path) = &mut access.certificate {
-        *path = String::from_utf8_lossy(&quoted(path.as_bytes())).into_owned();
+        *path = String::from_utf8_lossy(&escape_js_string(path.as_bytes())).into_owned();
     }
     let mut text = text.to_owned();
     access.fill(&mut text);

@@ -62,9 +62,10 @@ enum DebuggerError {
     TimedOut(&'static str),
     #[error("No stacks: the run is ending.")]
     Stopped,
-    /// The debugger exited with this message, for example because tracing is forbidden.
+    /// The debugger printed no frames, for example because tracing is forbidden. Holds its name and
+    /// its error message.
     #[error("No stacks from {0}: {1}")]
-    Refused(&'static str, String),
+    NoFrames(&'static str, String),
     #[error("No stacks: {0}.")]
     Start(#[from] ProcessError),
     #[error("No stacks: cannot prepare for a debugger: {0}.")]
@@ -107,7 +108,7 @@ impl HangInspector for StackCollector<'_> {
                 }
                 // The debugger cannot attach to a zombie, but the zombie's ancestors may still have
                 // stacks, so continue.
-                Err(error @ DebuggerError::Refused(..)) => problem = Some(error),
+                Err(error @ DebuggerError::NoFrames(..)) => problem = Some(error),
                 Err(error) => {
                     problem = Some(error);
                     break;
@@ -115,7 +116,7 @@ impl HangInspector for StackCollector<'_> {
             }
         }
         match problem {
-            Some(DebuggerError::Refused(..)) if has_frames => {}
+            Some(DebuggerError::NoFrames(..)) if has_frames => {}
             Some(error) => text.push_str(&error.to_string()),
             None => {}
         }
@@ -327,5 +328,5 @@ fn no_frames_error(debugger: &'static str, output: &Output) -> DebuggerError {
     let ptrace_line = stderr.lines().find(|line| line.contains("ptrace: "));
     let line = ptrace_line.or_else(|| stderr.lines().last());
     let line = line.map_or_else(|| format!("it {}", output.exit.verb_phrase()), String::from);
-    DebuggerError::Refused(debugger, untrusted_text(line, SHORT))
+    DebuggerError::NoFrames(debugger, untrusted_text(line, SHORT))
 }

@@ -167,7 +167,7 @@ pub enum DiscoveryError {
 pub struct Discovery {
     core: MembershipCore,
     capacity: usize,
-    /// The thread that owns the sockets; `None` once this machine has left.
+    /// The thread that owns the sockets; `None` once discovery has stopped or failed.
     udp_thread: Option<UdpThread>,
     unicast_port: u16,
     shared_port: u16,

@@ -67,8 +67,9 @@ pub(super) struct InterfaceSockets {
     /// a link-local group, so other peers would not learn the global one.
     pub(super) group_from_here: Option<Sender>,
     pub(super) broadcast: Option<Sender>,
-    /// Whether all sockets could be opened.
-    pub(super) is_complete: bool,
+    /// Whether all sockets could be opened and no send has failed. If not, they are reopened at the
+    /// next refresh of the interfaces.
+    pub(super) is_healthy: bool,
 }
 
 impl InterfaceSockets {
@@ -85,7 +86,7 @@ impl InterfaceSockets {
             group: None,
             group_from_here: None,
             broadcast: None,
-            is_complete: true,
+            is_healthy: true,
         };
 
         if interface.nic.joins_group {
@@ -95,13 +96,13 @@ impl InterfaceSockets {
                     interface.group = Some(sender);
                 }
                 Err(error) => {
-                    interface.is_complete = false;
+                    interface.is_healthy = false;
                     warn("multicast", &error);
                 }
             }
         }
         if let Err(error) = interface.open_address(network) {
-            interface.is_complete = false;
+            interface.is_healthy = false;
             warn("unicast and broadcast", &error);
         }
         interface
@@ -114,7 +115,7 @@ impl InterfaceSockets {
         let (socket, group) = match self.nic.address {
             IpAddr::V4(address) => {
                 let group = SocketAddr::from((network.group_v4, network.port));
-                let socket = shared(group)?;
+                let socket = bind_shared(group)?;
 
                 socket.set_multicast_all_v4(false)?;
                 socket.join_multicast_v4(&network.group_v4, &address)?;
@@ -124,7 +125,7 @@ impl InterfaceSockets {
             }
             IpAddr::V6(_) => {
                 let group = self.group_v6(network);
-                let socket = shared(group)?;
+                let socket = bind_shared(group)?;
 
                 socket.set_multicast_all_v6(false)?;
                 socket.join_multicast_v6(&network.group_v6, self.nic.index)?;
@@ -146,7 +147,7 @@ impl InterfaceSockets {
     /// Opens a unicast socket on this address, which is also used for sending, and a socket for
     /// broadcasts to its network.
     fn open_address(&mut self, network: &Network) -> io::Result<()> {
-        let socket = shared(self.at(network.port))?;
+        let socket = bind_shared(self.at(network.port))?;
         self.receivers.push(Receiver {
             socket: socket.try_clone()?.into(),
             mode: DeliveryMode::Direct,
@@ -160,7 +161,7 @@ impl InterfaceSockets {
                 // Without this, sending fails with EACCES.
                 socket.set_broadcast(true)?;
                 self.receivers.push(Receiver {
-                    socket: shared(to)?.into(),
+                    socket: bind_shared(to)?.into(),
                     mode: DeliveryMode::Broadcast,
                 });
                 self.broadcast = Some(Sender {
@@ -206,7 +207,7 @@ impl InterfaceSockets {
 
 /// Opens a socket whose address other processes of this machine may use as well. Without
 /// SO_REUSEADDR, the second peer would get EADDRINUSE.
-fn shared(address: SocketAddr) -> io::Result<Socket> {
+fn bind_shared(address: SocketAddr) -> io::Result<Socket> {
     let socket = socket(address)?;
     socket.set_reuse_address(true)?;
     socket.bind(&address.into())?;

@@ -175,7 +175,7 @@ impl Receiving {
                 return;
             };
             let bytes = &buffer[..length];
-            if Datagram::claims_issuer(bytes, &self.own_key, self.own_boot) {
+            if Datagram::claims_key_and_boot(bytes, &self.own_key, self.own_boot) {
                 self.counters.lock().own += 1;
                 continue;
             }
@@ -228,8 +228,8 @@ impl UdpLoop {
         loop {
             let (keep_running, readable) = self.wait(next_refresh);
             // Send first, so that a flood cannot keep this peer from announcing itself.
-            while let Ok(order) = self.queue.try_recv() {
-                self.send(&order);
+            while let Ok(datagram) = self.queue.try_recv() {
+                self.send(&datagram);
             }
             if !keep_running {
                 return;
@@ -311,7 +311,7 @@ impl UdpLoop {
         }
     }
 
-    /// Sends a datagram to everyone, on the interfaces starting at index `first`.
+    /// Sends a datagram to everyone, from the sockets in `self.interfaces[first..]`.
     fn send_to_all(&mut self, first: usize, bytes: &[u8], ipv6_too: bool, broadcast_too: bool) {
         let mut results = Vec::new();
         let with_v4: BTreeSet<u32> = self
@@ -351,7 +351,7 @@ impl UdpLoop {
                 }
                 Err(error) => {
                     // The sockets are opened again the next time that the interfaces are listed.
-                    interface.is_complete = false;
+                    interface.is_healthy = false;
                     warn(&mut self.warned, subject, &error);
                 }
             }
@@ -373,7 +373,7 @@ impl UdpLoop {
             warn(&mut self.warned, "network interfaces".into(), &error);
         }
         self.interfaces
-            .retain(|interface| interface.is_complete && nics.contains(&interface.nic));
+            .retain(|interface| interface.is_healthy && nics.contains(&interface.nic));
         // New addresses come last, so that the last announcement is repeated only on them.
         let (known, new): (Vec<&InterfaceAddress>, _) = nics
             .iter()
@@ -391,7 +391,7 @@ impl UdpLoop {
             let interface = InterfaceSockets::open(nic.clone(), &self.network, |what, error| {
                 warn(warned, subject(nic, what), error);
             });
-            if interface.is_complete {
+            if interface.is_healthy {
                 log::info!("discovery uses {} ({})", nic.name, nic.address);
             }
             self.interfaces.push(interface);

@@ -19,7 +19,7 @@ use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
-use super::connect::{Secured, Securing, dialled};
+use super::connect::{Secured, Securing, dial_tls};
 use super::core::{Allowance, Effect, Input, LinkCore, Timing};
 use super::end::End;
 use super::gate::{LinkRecords, QuotaPermit};
@@ -30,7 +30,7 @@ use crate::Endpoint;
 /// Identifies a link to its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LinkId {
-    /// Dialled by this end; the number is chosen by the owner.
+    /// Dialled by this end, or started over an existing stream; the owner chooses the number.
     Dialled(u64),
     /// Accepted by this end; listeners that share [`LinkRecords`] number them together, from 1.
     Accepted(u64),
@@ -144,7 +144,7 @@ pub struct ChangeOwner<M: WireMessage>(pub Recipient<LinkUpdate<M>>);
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct AllowMessages {
-    /// Number of additional messages.
+    /// The number of messages allowed from now on.
     pub messages: u8,
     /// The remaining lifetime of the link.
     pub time: Duration,
@@ -167,7 +167,8 @@ pub enum SendMessageError {
     /// The message does not fit in a frame.
     #[error(transparent)]
     Frame(#[from] EncodeError),
-    /// More than [`Settings::max_queued_bytes`] bytes are queued for the peer, so the link is closed.
+    /// More than [`Settings::max_queued_bytes`] bytes are queued for the peer, so the link is
+    /// closed.
     #[error("the peer is not reading")]
     SendQueueFull,
 }
@@ -182,7 +183,7 @@ pub struct Link<M: WireMessage> {
     codec: Codec,
     outgoing: Rc<Outgoing>,
     securing: Option<Securing>,
-    secured: Option<(VerifyingKey, Fingerprint, [u8; 32])>,
+    peer_identity: Option<(VerifyingKey, Fingerprint, [u8; 32])>,
     /// The allowance of the peer's key at the end of the handshake.
     allowance: Allowance,
     permit: Option<Rc<QuotaPermit>>,
@@ -208,7 +209,7 @@ impl<M: WireMessage> Link<M> {
         owner: Recipient<LinkUpdate<M>>,
     ) -> Addr<Self> {
         let address = address.into();
-        let securing = dialled(address.clone(), expected, tls);
+        let securing = dial_tls(address.clone(), expected, tls);
         let id = LinkId::Dialled(id);
         Self::new(
             id,
@@ -242,7 +243,7 @@ impl<M: WireMessage> Link<M> {
             settings,
             outgoing: Rc::default(),
             securing: Some(securing),
-            secured: None,
+            peer_identity: None,
             allowance: Allowance::OneMessage,
             permit,
             owner,
@@ -254,7 +255,7 @@ impl<M: WireMessage> Link<M> {
         }
     }
 
-    fn secured(&mut self, result: Result<Secured, End>, context: &mut Context<Self>) {
+    fn on_handshake_result(&mut self, result: Result<Secured, End>, context: &mut Context<Self>) {
         if !has_runtime() {
             return;
         }
@@ -265,12 +266,12 @@ impl<M: WireMessage> Link<M> {
         } = match result {
             Ok(secured) => secured,
             Err(end) => {
-                self.input(Input::Unsecured(end), context);
+                self.input(Input::SecuringFailed(end), context);
                 return;
             }
         };
         let peer = Fingerprint::from_key(&key);
-        self.secured = Some((key, peer, exporter));
+        self.peer_identity = Some((key, peer, exporter));
         let held = self.settings.open.enter();
         let pump = pump(
             stream,
@@ -312,7 +313,7 @@ impl<M: WireMessage> Link<M> {
             versions,
         };
         self.send(&Greeting::Refused(refused));
-        self.input(Input::Unsecured(End::RefusedByUs { reason }), context);
+        self.input(Input::SecuringFailed(End::RefusedByUs { reason }), context);
     }
 
     fn up(
@@ -322,7 +323,7 @@ impl<M: WireMessage> Link<M> {
         allowance: Allowance,
         context: &mut Context<Self>,
     ) {
-        let Some((key, peer, exporter)) = self.secured else {
+        let Some((key, peer, exporter)) = self.peer_identity else {
             return;
         };
         self.codec.set_limits(self.settings.limits);
@@ -363,7 +364,7 @@ impl<M: WireMessage> Link<M> {
                 | End::TimedOut(_)
         );
         self.outgoing.close(if flush_first {
-            Closing::Sent
+            Closing::AfterFlush
         } else {
             Closing::Immediately
         });
@@ -374,7 +375,7 @@ impl<M: WireMessage> Link<M> {
         match &self.permit {
             Some(_) if end == End::PortProbe => log::debug!("{} ended: {end}", self.shown()),
             Some(permit) if !self.is_known_to_owner || (stranger && !end.is_graceful()) => {
-                let peer = self.secured.map(|(_, peer, _)| peer);
+                let peer = self.peer_identity.map(|(_, peer, _)| peer);
                 permit.gate().record_refusal(
                     reactor_now(),
                     self.address.clone(),
@@ -388,7 +389,7 @@ impl<M: WireMessage> Link<M> {
                 if let Some(suppressed) = self
                     .settings
                     .records
-                    .dial_failed(reactor_now(), self.address.address().ip())
+                    .rate_limit_dial_failure(reactor_now(), self.address.address().ip())
                 {
                     log::log!(self.level(), "{} ended: {end}{suppressed}", self.shown());
                 }
@@ -417,7 +418,7 @@ impl<M: WireMessage> Link<M> {
     }
 
     fn shown(&self) -> String {
-        match self.secured {
+        match self.peer_identity {
             Some((_, peer, _)) => format!("link to {} (key {peer})", self.address),
             None => format!("link to {}", self.address),
         }
@@ -482,7 +483,7 @@ impl<M: WireMessage> Link<M> {
     /// Whether the peer may still send. Trust is checked in the handshake, and may have been
     /// withdrawn since.
     fn may_still_send(&self) -> bool {
-        self.secured
+        self.peer_identity
             .is_some_and(|(_, peer, _)| self.admission.still_allows(peer, self.allowance))
     }
 }
@@ -550,7 +551,7 @@ impl<M: WireMessage> Actor for Link<M> {
         if let Some(securing) = self.securing.take() {
             let secured = securing
                 .into_actor(self)
-                .map(|result, this, context| this.secured(result, context));
+                .map(|result, this, context| this.on_handshake_result(result, context));
             context.spawn(secured);
         }
         self.set_timer(context);
@@ -605,7 +606,7 @@ impl<M: WireMessage> Handler<SendMessage<M>> for Link<M> {
             return Err(SendMessageError::NotUp);
         }
         self.queue_frame(&Packet::Message(message))?;
-        let waiting = self.outgoing.waiting();
+        let waiting = self.outgoing.unsent_bytes();
         if waiting > self.settings.max_queued_bytes {
             self.input(Input::Broke(End::SendQueueFull(waiting)), context);
             return Err(SendMessageError::SendQueueFull);
@@ -620,13 +621,13 @@ impl<M: WireMessage> Handler<WaitForCapacity> for Link<M> {
 
     fn handle(
         &mut self,
-        WaitForCapacity(max_waiting): WaitForCapacity,
+        WaitForCapacity(max_unsent_bytes): WaitForCapacity,
         _: &mut Self::Context,
     ) -> Self::Result {
         let outgoing = Rc::clone(&self.outgoing);
         Box::pin(async move {
-            outgoing.room(max_waiting).await;
-            outgoing.waiting()
+            outgoing.wait_for_capacity(max_unsent_bytes).await;
+            outgoing.unsent_bytes()
         })
     }
 }

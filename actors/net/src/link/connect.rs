@@ -23,7 +23,7 @@ use crate::Endpoint;
 
 /// The label for the TLS exporter value, which only the two ends of a connection can compute (RFC
 /// 8446, section 7.5).
-const EXPORTER: &[u8] = b"EXPORTER-flotilla-link";
+const EXPORTER_LABEL: &[u8] = b"EXPORTER-flotilla-link";
 
 /// A stream of bytes, encrypted or not.
 pub trait ByteStream: AsyncRead + AsyncWrite + Unpin {}
@@ -45,14 +45,18 @@ impl Secured {
     /// Takes the peer's key and the exporter value from a completed handshake.
     fn new(stream: TlsStream<impl ByteStream + 'static>) -> Result<Self, End> {
         let exporter = match &stream {
-            TlsStream::Client(stream) => stream
-                .get_ref()
-                .1
-                .export_keying_material([0; 32], EXPORTER, None),
-            TlsStream::Server(stream) => stream
-                .get_ref()
-                .1
-                .export_keying_material([0; 32], EXPORTER, None),
+            TlsStream::Client(stream) => {
+                stream
+                    .get_ref()
+                    .1
+                    .export_keying_material([0; 32], EXPORTER_LABEL, None)
+            }
+            TlsStream::Server(stream) => {
+                stream
+                    .get_ref()
+                    .1
+                    .export_keying_material([0; 32], EXPORTER_LABEL, None)
+            }
         };
         let Some([presented, ..]) = stream.get_ref().1.peer_certificates() else {
             return Err(other_failure("the peer presented no key"));
@@ -69,7 +73,7 @@ impl Secured {
 pub type Securing = Pin<Box<dyn Future<Output = Result<Secured, End>>>>;
 
 /// Performs the handshake on an accepted socket, unless the connection is evicted first.
-pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, permit: Rc<QuotaPermit>) -> Securing {
+pub fn accept_tls(socket: Box<dyn ByteStream>, tls: &Tls, permit: Rc<QuotaPermit>) -> Securing {
     let config = tls.server.clone();
     Box::pin(async move {
         let handshake = async {
@@ -94,7 +98,7 @@ pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, permit: Rc<QuotaPermit>)
 }
 
 /// Connects to an address and secures the stream. With `expected`, only this key is accepted.
-pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securing {
+pub fn dial_tls(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securing {
     let connector = TlsConnector::from(tls.client.clone());
     Box::pin(async move {
         let socket = connect(&to).await.map_err(|error| match error.kind() {
@@ -119,7 +123,7 @@ pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securi
 
 async fn connect(to: &Endpoint) -> io::Result<Box<dyn ByteStream>> {
     Ok(match to {
-        Endpoint::Tcp(address) => prepared(TcpStream::connect(address).await?),
+        Endpoint::Tcp(address) => tune_socket(TcpStream::connect(address).await?),
         Endpoint::Unix(path) => Box::new(connect_unix(path).await?),
     })
 }
@@ -127,7 +131,7 @@ async fn connect(to: &Endpoint) -> io::Result<Box<dyn ByteStream>> {
 /// Sets TCP_NODELAY, so that small frames are not delayed, and TCP_NOTSENT_LOWAT, so that a slow
 /// network backs up into the link's queue rather than into megabytes of kernel buffer. Both are
 /// best-effort.
-pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
+pub fn tune_socket(socket: TcpStream) -> Box<dyn ByteStream> {
     if let Err(error) = socket.set_nodelay(true) {
         log::debug!("cannot set TCP_NODELAY: {error}");
     }
@@ -142,7 +146,7 @@ pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
 /// and may be temporary.
 fn handshake_failure(error: io::Error) -> End {
     if tls_error(&error).is_some() {
-        End::TlsFailed(describe(&error))
+        End::TlsFailed(to_tls_failure(&error))
     } else {
         End::Cut(format!("in the TLS handshake: {error}"))
     }
@@ -152,12 +156,14 @@ fn handshake_failure(error: io::Error) -> End {
 pub const CLOSED_UNEXPECTEDLY: &str = "closed unexpectedly";
 
 /// Converts a read or write error to an [`End`].
-pub fn broke(error: &io::Error) -> End {
+pub fn end_from_io_error(error: &io::Error) -> End {
     match tls_error(error) {
         // With TLS 1.3 a client completes the handshake before the server has checked its key, and
         // learns of a rejection only when it reads.
-        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => End::TlsFailed(describe(error)),
-        _ => End::Cut(describe(error).to_string()),
+        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
+            End::TlsFailed(to_tls_failure(error))
+        }
+        _ => End::Cut(to_tls_failure(error).to_string()),
     }
 }
 
@@ -169,7 +175,7 @@ fn other_failure(why: impl ToString) -> End {
     End::TlsFailed(TlsFailure::Other(why.to_string()))
 }
 
-fn describe(error: &io::Error) -> TlsFailure {
+fn to_tls_failure(error: &io::Error) -> TlsFailure {
     TlsFailure::Other(match tls_error(error) {
         // Replace rustls's message, which is aimed at developers.
         _ if error.kind() == io::ErrorKind::UnexpectedEof => CLOSED_UNEXPECTEDLY.into(),

@@ -62,8 +62,8 @@ pub enum Input {
     Time,
     /// The TLS handshake succeeded.
     Secured(Allowance),
-    /// The connection or the handshake failed.
-    Unsecured(End),
+    /// The connection or the handshake failed, or this end rejected the peer right after it.
+    SecuringFailed(End),
     /// The peer's Hello was received.
     Hello(Hello),
     /// The peer rejected the link.
@@ -81,7 +81,7 @@ pub enum Input {
     Bye(CloseReason),
     /// We sent something, which resets the heartbeat timer.
     Sent,
-    /// Allows a peer with an untrusted key this many more messages, and this much more time.
+    /// Resets the number of messages and the time that a peer with an untrusted key has left.
     Allow {
         /// Number of messages.
         messages: u8,
@@ -121,7 +121,7 @@ pub enum Effect {
     Suspected,
     /// The suspected peer sent something again.
     Recovered,
-    /// The link is over: send what is still queued, then close.
+    /// The link is over: close the connection. The [`End`] decides whether to flush it first.
     Ended(End),
 }
 
@@ -231,7 +231,7 @@ impl LinkCore {
                 };
                 effects.push(Effect::SendHello);
             }
-            Input::Unsecured(end) | Input::Broke(end) => self.end(end, effects),
+            Input::SecuringFailed(end) | Input::Broke(end) => self.end(end, effects),
             // A rejection cannot be sent before the handshake.
             Input::Close(reason) => self.end(End::Closed(reason), effects),
             _ if now >= until => self.end(End::TimedOut(Stage::Handshake), effects),
@@ -261,7 +261,7 @@ impl LinkCore {
             // No rejection is sent here or below: a peer that has received our Hello is up, and
             // would treat it as a protocol violation.
             Input::Close(reason) => self.end(End::Closed(reason), effects),
-            Input::Broke(end) | Input::Unsecured(end) => self.end(end, effects),
+            Input::Broke(end) | Input::SecuringFailed(end) => self.end(end, effects),
             Input::Heartbeat | Input::Message | Input::Bye(_) => {
                 self.violated("a packet before Hello", effects);
             }
@@ -361,7 +361,7 @@ impl LinkCore {
                 self.bye(reason, effects);
                 return;
             }
-            Input::Broke(end) | Input::Unsecured(end) => {
+            Input::Broke(end) | Input::SecuringFailed(end) => {
                 self.end(end, effects);
                 return;
             }
@@ -372,10 +372,10 @@ impl LinkCore {
             Input::Time | Input::Progress | Input::Heartbeat | Input::Secured(_) => {}
         }
         self.state = LinkState::Up(up);
-        self.check_deadlines(now, up, effects);
+        self.enforce_deadlines(now, up, effects);
     }
 
-    fn check_deadlines(&mut self, now: Instant, mut up: Up, effects: &mut Vec<Effect>) {
+    fn enforce_deadlines(&mut self, now: Instant, mut up: Up, effects: &mut Vec<Effect>) {
         if up.stranger.is_some_and(|(until, _)| now >= until) {
             self.bye("the timeout for untrusted keys has expired".into(), effects);
             return;
@@ -691,7 +691,7 @@ mod tests {
             1 => any::<bool>().prop_map(|full| {
                 Input::Secured(if full { Allowance::Full } else { Allowance::OneMessage })
             }),
-            1 => Just(Input::Unsecured(End::Unreachable("no".into()))),
+            1 => Just(Input::SecuringFailed(End::Unreachable("no".into()))),
             1 => versions().prop_map(|(oldest, newest)| Input::Hello(hello(oldest, newest))),
             1 => versions().prop_map(|(oldest, newest)| {
                 Input::Refused(Refused { reason: "no".into(), versions: Versions { oldest, newest } })

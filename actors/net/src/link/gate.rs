@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use flotilla_messages::Fingerprint;
-use flotilla_runtime::rate_limit::LogRateLimit;
+use flotilla_runtime::rate_limit::PerSourceRateLimit;
 use tokio::sync::Notify;
 
 use super::core::Allowance;
@@ -104,7 +104,7 @@ struct GateState {
     strangers: EvictionTable<Rc<Notify>>,
     refused: u64,
     refusals: VecDeque<RefusedConnection>,
-    log: LogRateLimit<IpAddr>,
+    log: PerSourceRateLimit<IpAddr>,
 }
 
 /// One connection's share of the quotas, released when dropped.
@@ -130,9 +130,9 @@ impl Gate {
     pub fn enter(self: &Rc<Self>, arrival: Arrival, familiar: bool) -> QuotaPermit {
         let half_open = &mut self.state.borrow_mut().half_open;
         if half_open.count() >= self.quotas.half_open
-            && let Some(evicted) = half_open.evict()
+            && let Some(victim) = half_open.evict()
         {
-            evicted.notify_one();
+            victim.notify_one();
         }
         let evicted = Rc::default();
         half_open.insert(arrival, familiar, Rc::clone(&evicted));
@@ -220,9 +220,9 @@ impl QuotaPermit {
         state.keyed += 1;
         if allowance == Allowance::OneMessage {
             if state.strangers.count() >= quotas.strangers
-                && let Some(evicted) = state.strangers.evict()
+                && let Some(victim) = state.strangers.evict()
             {
-                evicted.notify_one();
+                victim.notify_one();
             }
             state
                 .strangers
@@ -280,7 +280,7 @@ fn source(from: &Endpoint) -> IpAddr {
 /// Number of connections reserved for each familiar address: the same as the links allowed per key.
 const RESERVED_PER_ADDRESS: usize = 8;
 
-/// Identifies a half-open connection.
+/// Identifies an accepted connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
     /// The source address, with IPv4-mapped addresses converted to IPv4.
@@ -299,10 +299,10 @@ pub struct EvictionTable<T> {
 struct AddressEntry<T> {
     familiar: bool,
     /// Keyed by arrival number; never empty.
-    connections: BTreeMap<u64, Unfinished<T>>,
+    connections: BTreeMap<u64, EvictionCandidate<T>>,
 }
 
-struct Unfinished<T> {
+struct EvictionCandidate<T> {
     silent: bool,
     value: T,
 }
@@ -323,7 +323,7 @@ impl<T: Default> EvictionTable<T> {
         address.familiar = familiar;
         address.connections.insert(
             arrival.number,
-            Unfinished {
+            EvictionCandidate {
                 silent: true,
                 value,
             },
@@ -350,8 +350,9 @@ impl<T: Default> EvictionTable<T> {
         Some(removed.value)
     }
 
-    /// Evicts the oldest connection of the busiest address in the busiest network. Connections
-    /// within a familiar address's reservation are evicted only if there are no others.
+    /// Evicts a connection of the busiest address in the busiest network: an old one that has sent
+    /// nothing, or else the oldest. Connections within a familiar address's reservation are evicted
+    /// only if there are no others.
     pub fn evict(&mut self) -> Option<T> {
         let is_unreserved = |address: &AddressEntry<T>| {
             !address.familiar || address.connections.len() > RESERVED_PER_ADDRESS
@@ -420,7 +421,7 @@ struct SharedRecords {
     last_links: BTreeMap<Fingerprint, (IpAddr, Instant)>,
     /// The same links indexed by address, which is looked up for every incoming connection.
     keys_at: BTreeSet<(IpAddr, Fingerprint)>,
-    failed_dials: LogRateLimit<IpAddr>,
+    failed_dials: PerSourceRateLimit<IpAddr>,
 }
 
 impl SharedRecords {
@@ -470,8 +471,8 @@ impl LinkRecords {
             .any(|(_, key)| is_trusted(*key))
     }
 
-    /// Rate-limits the log line for a failed dial, like [`LogRateLimit::pass`].
-    pub(super) fn dial_failed(&self, now: Instant, address: IpAddr) -> Option<String> {
+    /// Rate-limits the log line for a failed dial, like [`PerSourceRateLimit::pass`].
+    pub(super) fn rate_limit_dial_failure(&self, now: Instant, address: IpAddr) -> Option<String> {
         self.0.borrow_mut().failed_dials.pass(now, address)
     }
 }

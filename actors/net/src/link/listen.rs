@@ -12,13 +12,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Recipient};
-use flotilla_runtime::rate_limit::LogRateLimit;
+use flotilla_runtime::rate_limit::PerSourceRateLimit;
 use flotilla_runtime::reactor_now;
 use tokio::net::{TcpListener, TcpSocket, UnixListener, UnixStream};
 use tokio::task::JoinHandle;
 
 use super::actor::{Link, LinkId, LinkUpdate, Settings};
-use super::connect::{ByteStream, Securing, accepted, prepared};
+use super::connect::{ByteStream, Securing, accept_tls, tune_socket};
 use super::core::Allowance;
 use super::end::End;
 use super::gate::{Arrival, Gate, Occupancy, Quotas, RefusedConnection};
@@ -134,7 +134,7 @@ impl SecureListener {
         );
         Ok((
             from,
-            accepted(
+            accept_tls(
                 socket.map_err(io::Error::other)?,
                 &self.tls,
                 Rc::new(permit),
@@ -179,7 +179,7 @@ impl Listener {
                 let (socket, address) = listener.accept().await?;
                 // A peer that connects over IPv4 to a dual-stack port is shown, and counted, with
                 // its IPv4 address.
-                Ok((canonical(address).into(), Ok(prepared(socket))))
+                Ok((canonical(address).into(), Ok(tune_socket(socket))))
             }
             Self::Unix(listener, at) => Ok((
                 at.clone(),
@@ -196,7 +196,7 @@ async fn accept<M: WireMessage>(
     settings: Rc<Settings>,
     owner: Recipient<LinkUpdate<M>>,
 ) {
-    let mut limit = LogRateLimit::default();
+    let mut limit = PerSourceRateLimit::default();
     loop {
         // Yield after each connection, so that during a flood handshakes still progress and evicted
         // connections release their descriptors.
@@ -227,7 +227,7 @@ async fn accept<M: WireMessage>(
             settings.records.is_familiar(arrival.from, is_trusted),
         ));
         let id = LinkId::Accepted(arrival.number);
-        let securing = accepted(socket, &tls, Rc::clone(&permit));
+        let securing = accept_tls(socket, &tls, Rc::clone(&permit));
         let settings = Rc::clone(&settings);
         let admission = tls.admission.clone();
         Link::new(

@@ -5,15 +5,15 @@
 //!              ├─▶ connect ─▶ Link ◀──▶ LinkCore   │
 //!  listen ─────┘              │  ▲ └───────────┘
 //!   (gate)           outgoing ▼  │ InboundFrame
-//!                            pump ◀──▶ the peer's
+//!                            pump ◀──▶ the peer
 //! ```
 //!
 //! A link is up once both ends have sent Hello, not once it is connected: with TLS 1.3, the client
 //! completes the handshake before the server has checked the client's key.
 //!
 //! Each link's memory is bounded: one frame being read, one message in flight to the owner (the
-//! link resumes reading only once the owner has handled it), and [`Settings::max_queued_bytes`] bytes for a
-//! peer that is not reading.
+//! link resumes reading only once the owner has handled it), and [`Settings::max_queued_bytes`]
+//! bytes for a peer that is not reading.
 //!
 //! [`Link`] is the actor for one connection, and drives the state machine [`LinkCore`]. [`Tls`]
 //! configures both ends for one identity and one [`Admission`]. A worker's stream is already
@@ -36,7 +36,7 @@ pub use actor::{
     SendMessage, SendMessageError, Settings, WaitForCapacity,
 };
 pub use connect::{ByteStream, Securing};
-pub use connect::{broke, dialled};
+pub use connect::{dial_tls, end_from_io_error};
 pub use core::{Allowance, Effect, Input, LinkCore, Timing};
 pub use end::{End, Stage, TlsFailure};
 pub use gate::LinkRecords;

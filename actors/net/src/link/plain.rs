@@ -35,7 +35,7 @@ const BEGIN: u8 = b'\n';
 /// The runner's answer if it does not need the worker. The reason follows, up to the end of the
 /// stream.
 const LEAVE: u8 = b'!';
-/// The maximum number of bytes to skip while looking for a protocol line.
+/// The maximum number of bytes read while looking for a protocol line, or as a dismissal's reason.
 const MAX_NOISE: u64 = 1 << 20;
 
 impl<M: WireMessage> Link<M> {

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
-use super::connect::{ByteStream, CLOSED_UNEXPECTEDLY, broke};
+use super::connect::{ByteStream, CLOSED_UNEXPECTEDLY, end_from_io_error};
 use super::end::End;
 
 /// Maximum time for a closed link to send what is queued, and again to wait until the peer closes.
@@ -51,7 +51,7 @@ pub async fn pump<M: WireMessage, H>(
                             // closing.
                             let _ = timeout(LINGER, reading).await;
         // Ignore send errors: the actor has already stopped.
-        let _ = link.send(InboundFrame::Broke(broke(&error))).await;
+        let _ = link.send(InboundFrame::Broke(end_from_io_error(&error))).await;
                             Closing::Immediately
                         }
                     },
@@ -65,7 +65,7 @@ pub async fn pump<M: WireMessage, H>(
                     }
                 }
     };
-    if how == Closing::Sent
+    if how == Closing::AfterFlush
         && let Ok(Err(error)) = timeout(LINGER, close(&mut reader, &mut writer)).await
     {
         log::debug!("cannot close a connection gracefully: {error}");
@@ -75,7 +75,7 @@ pub async fn pump<M: WireMessage, H>(
 
 /// Waits until the link is closed, plus the grace period for sending the queued bytes.
 async fn linger_after_close(outgoing: &Outgoing) -> Closing {
-    if outgoing.closed().await == Closing::Sent {
+    if outgoing.closed().await == Closing::AfterFlush {
         tokio::time::sleep(LINGER).await;
     }
     Closing::Immediately
@@ -113,9 +113,9 @@ async fn read<M: WireMessage>(
 ) {
     let mut codec = Codec::new(Limits::GREETING);
     let mut buffer = BytesMut::new();
-    let mut greeting = true;
+    let mut expects_greeting = true;
     loop {
-        let frame = if greeting {
+        let frame = if expects_greeting {
             codec
                 .decode(&mut buffer)
                 .map(|frame| frame.map(InboundFrame::Greeting))
@@ -129,7 +129,7 @@ async fn read<M: WireMessage>(
             Ok(None) => match read_more(reader, &mut buffer).await {
                 Ok(0) => InboundFrame::Broke(End::Cut(CLOSED_UNEXPECTEDLY.into())),
                 Ok(_) => InboundFrame::Progress,
-                Err(error) => InboundFrame::Broke(broke(&error)),
+                Err(error) => InboundFrame::Broke(end_from_io_error(&error)),
             },
             Err(error) => InboundFrame::Broke(End::Violated(error.to_string())),
         };
@@ -138,7 +138,7 @@ async fn read<M: WireMessage>(
         match link.send(frame).await {
             Ok(NextRead::Greeting) => {}
             Ok(NextRead::Packets(limits)) => {
-                greeting = false;
+                expects_greeting = false;
                 codec.set_limits(limits);
             }
             Ok(NextRead::Stop) | Err(_) => return,
@@ -205,7 +205,7 @@ pub struct Outgoing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Closing {
     /// Once everything is sent.
-    Sent,
+    AfterFlush,
     /// Without waiting for queued messages.
     Immediately,
 }
@@ -219,7 +219,7 @@ impl Outgoing {
     }
 
     /// Returns the number of unsent bytes, including those that the writer has taken.
-    pub fn waiting(&self) -> usize {
+    pub fn unsent_bytes(&self) -> usize {
         self.buffer.borrow().len() + self.in_flight.get()
     }
 
@@ -248,9 +248,9 @@ impl Outgoing {
         }
     }
 
-    /// Waits until at most `max_waiting` bytes are unsent, or the queue is closed.
-    pub async fn room(&self, max_waiting: usize) {
-        while self.waiting() > max_waiting && self.closing.get().is_none() {
+    /// Waits until at most `max_unsent_bytes` bytes are unsent, or the queue is closed.
+    pub async fn wait_for_capacity(&self, max_unsent_bytes: usize) {
+        while self.unsent_bytes() > max_unsent_bytes && self.closing.get().is_none() {
             self.sent.notified().await;
         }
     }

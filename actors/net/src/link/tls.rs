@@ -36,8 +36,8 @@ const ALPN: &[u8] = b"flotilla";
 /// The rule that decides which keys may have a link, and what each may send.
 #[derive(Clone, Debug)]
 pub enum Admission {
-    /// Any peer that proves it holds an Ed25519 key; only one message for keys that are not in this
-    /// set.
+    /// Any peer that proves it holds an Ed25519 key; a key that is not in this set may send
+    /// only one message.
     AnyKey(TrustedKeys),
     /// Only keys that are in this set at the time of the handshake.
     TrustedKeys(TrustedKeys),

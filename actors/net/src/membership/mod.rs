@@ -37,17 +37,17 @@ pub use table::{Contact, Peer};
 /// regular announcements are frequent enough, and replies from all of them would cause a storm.
 const MAX_PEERS_FOR_REPLIES: usize = 20;
 /// Maximum number of pending replies. More requests than this indicate an attack or a storm.
-const MAX_REPLIES: usize = 64;
+const MAX_PENDING_REPLIES: usize = 64;
 /// Minimum time between two replies to one key.
 const REPLY_PAUSE: Duration = Duration::from_secs(4);
 /// Maximum random delay before replying to a multicast or broadcast announcement, so that the
 /// replies of many peers do not collide.
-const REPLY_DELAY: Duration = Duration::from_secs(1);
+const MAX_REPLY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum random delay before replying to a unicast announcement, to which no other machine
 /// replies.
-const DIRECT_REPLY_DELAY: Duration = Duration::from_millis(100);
+const MAX_DIRECT_REPLY_DELAY: Duration = Duration::from_millis(100);
 /// The first announcement is sent within this time.
-const FIRST_ANNOUNCE: Duration = Duration::from_millis(200);
+const MAX_FIRST_ANNOUNCE_DELAY: Duration = Duration::from_millis(200);
 /// Minimum time between announcements that report a change.
 const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of dials at a time: a flood of identities must not become a flood of connections.
@@ -62,7 +62,7 @@ const RELINK_DELAY: Duration = Duration::from_secs(1);
 /// The settings of the core.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// This machine's own key. Its datagrams are echoes.
+    /// This machine's own key. Datagrams signed with it are counted and ignored.
     pub own: Fingerprint,
     /// Addresses of peers to which announcements are also sent by unicast, for networks without
     /// multicast and broadcast.
@@ -180,7 +180,7 @@ pub enum Effect {
     },
 }
 
-/// Counters of validly signed datagrams that announced nothing new.
+/// Counters of validly signed datagrams that were duplicates or were ignored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// This machine's own datagrams.
@@ -221,7 +221,7 @@ pub struct MembershipCore {
 impl MembershipCore {
     /// Creates a core with no peers. Its first announcement is sent within 0.2 s.
     pub fn new(settings: Settings, now: Instant, mut random: fastrand::Rng) -> Self {
-        let next_announce = Some(now + random_fraction(FIRST_ANNOUNCE, &mut random));
+        let next_announce = Some(now + random_fraction(MAX_FIRST_ANNOUNCE_DELAY, &mut random));
         Self {
             settings,
             random,
@@ -263,7 +263,7 @@ impl MembershipCore {
     /// Returns the peers that are present, in order of fingerprint.
     pub fn peers(&self) -> impl Iterator<Item = Peer> {
         self.table
-            .live()
+            .present()
             .map(|(fingerprint, entry)| entry.peer(fingerprint))
     }
 
@@ -273,7 +273,7 @@ impl MembershipCore {
         self.table.len()
     }
 
-    /// Returns the counters of datagrams that announced nothing new.
+    /// Returns the counters of duplicate and ignored datagrams.
     pub fn counters(&self) -> Counters {
         self.counters
     }
@@ -295,7 +295,7 @@ impl MembershipCore {
         let from = host(from);
         match self.table.get(fingerprint) {
             Some(entry)
-                if stamp < entry.stamp() || (stamp == entry.stamp() && entry.gone.is_some()) =>
+                if stamp < entry.stamp() || (stamp == entry.stamp() && entry.gone_at.is_some()) =>
             {
                 self.counters.replayed += 1;
             }
@@ -306,7 +306,7 @@ impl MembershipCore {
                 let was_there = self.table.change(fingerprint, |entry| {
                     entry.presence = datagram.presence;
                     entry.last_heard = now;
-                    leave(entry, now)
+                    mark_gone(entry, now)
                 });
                 if was_there == Some(true) {
                     log::debug!("{fingerprint} sent Goodbye");
@@ -323,7 +323,7 @@ impl MembershipCore {
                 if self.make_room(effects) {
                     let mut entry = Entry::new(datagram.issuer, datagram.presence, now);
                     // `heard_newer` marks the peer as present.
-                    entry.gone = Some(now);
+                    entry.gone_at = Some(now);
                     self.table.insert(fingerprint, entry);
                     self.heard_newer(now, datagram, from, mode, effects);
                 } else {
@@ -370,7 +370,7 @@ impl MembershipCore {
             // A peer that has restarted is treated as newly arrived, and may have moved.
             let before = entry.presence;
             let rebooted = presence.boot != before.boot;
-            let arrived = entry.gone.take().is_some() || rebooted;
+            let arrived = entry.gone_at.take().is_some() || rebooted;
             if arrived {
                 entry.forget_addresses();
             }
@@ -399,7 +399,7 @@ impl MembershipCore {
             let dial = match entry.contact {
                 Contact::None => true,
                 Contact::Spare => arrived || moved,
-                Contact::Failed { retry, .. } => arrived || moved || retry <= now,
+                Contact::Failed { retry_at, .. } => arrived || moved || retry_at <= now,
                 Contact::Waiting | Contact::Dialling | Contact::Linked => false,
             };
             if dial {
@@ -421,23 +421,23 @@ impl MembershipCore {
             // machine.
             if direct || arrived {
                 let to = with_port(from, presence.unicast_port);
-                self.reply(now, fingerprint, PlannedReply { to, direct });
+                self.schedule_reply(now, fingerprint, PlannedReply { to, direct });
             }
         }
     }
 
     /// Schedules a reply, unless there was one recently.
-    fn reply(&mut self, now: Instant, fingerprint: Fingerprint, reply: PlannedReply) {
+    fn schedule_reply(&mut self, now: Instant, fingerprint: Fingerprint, reply: PlannedReply) {
         let direct = reply.direct;
         let suppressed = !direct && self.table.count_proven() > MAX_PEERS_FOR_REPLIES;
-        if suppressed || self.next_announce.is_none() || self.replies.len() >= MAX_REPLIES {
+        if suppressed || self.next_announce.is_none() || self.replies.len() >= MAX_PENDING_REPLIES {
             return;
         }
         let delay = random_fraction(
             if direct {
-                DIRECT_REPLY_DELAY
+                MAX_DIRECT_REPLY_DELAY
             } else {
-                REPLY_DELAY
+                MAX_REPLY_DELAY
             },
             &mut self.random,
         );
@@ -468,7 +468,7 @@ impl MembershipCore {
         if self
             .table
             .remove(fingerprint)
-            .is_some_and(|entry| entry.gone.is_none())
+            .is_some_and(|entry| entry.gone_at.is_none())
         {
             effects.push(Effect::Gone {
                 fingerprint,
@@ -499,7 +499,7 @@ impl MembershipCore {
                     if entry.contact == Contact::Linked {
                         entry.contact = Contact::Failed {
                             attempts: 0,
-                            retry: now + RELINK_DELAY,
+                            retry_at: now + RELINK_DELAY,
                         };
                     }
                 });
@@ -511,7 +511,7 @@ impl MembershipCore {
                         entry.contact,
                         Contact::None | Contact::Spare | Contact::Failed { .. }
                     );
-                    if entry.gone.is_none() && idle {
+                    if entry.gone_at.is_none() && idle {
                         entry.queue_for_dial(self.last_ticket);
                         entry.failed_dials = 0;
                     }
@@ -536,7 +536,7 @@ impl MembershipCore {
             entry.failed_dials += 1;
             entry.contact = Contact::Failed {
                 attempts: entry.failed_dials,
-                retry: now + shortened(wait, random),
+                retry_at: now + shortened(wait, random),
             };
         });
     }
@@ -562,8 +562,8 @@ impl MembershipCore {
             self.entry_is_due(now, fingerprint, effects);
         }
         if self.next_announce.is_some_and(|due| due <= now) {
-            let peers = self.table.count_proven() + 1;
-            self.interval = interval(peers);
+            let peer_count = self.table.count_proven() + 1;
+            self.interval = interval(peer_count);
             // This announcement makes pending replies to multicast and broadcast announcements
             // redundant.
             self.replies.retain(|_, reply| reply.direct);
@@ -592,11 +592,12 @@ impl MembershipCore {
         let Some(entry) = self.table.get(fingerprint) else {
             return;
         };
-        if entry.gone.is_some() {
+        if entry.gone_at.is_some() {
             self.table.remove(fingerprint);
         } else if entry.expiry() <= now {
             log::debug!("{fingerprint} has fallen silent");
-            self.table.change(fingerprint, |entry| leave(entry, now));
+            self.table
+                .change(fingerprint, |entry| mark_gone(entry, now));
             effects.push(Effect::Gone {
                 fingerprint,
                 why: GoneReason::Silent,
@@ -612,10 +613,10 @@ impl MembershipCore {
     fn send_to_everyone(&self, now: Instant, kind: DatagramKind, effects: &mut Vec<Effect>) {
         let interval = self.interval;
         let everyone = Destination::Everyone {
-            ipv6_too: self.table.live().any(|(_, entry)| entry.ipv6_only()),
+            ipv6_too: self.table.present().any(|(_, entry)| entry.ipv6_only()),
             broadcast_too: self
                 .table
-                .live()
+                .present()
                 .any(|(_, entry)| entry.missed_by_group(now)),
         };
         effects.push(Effect::Send {
@@ -653,19 +654,19 @@ pub fn retry_delay(failures: u32) -> Duration {
 }
 
 /// Marks a peer as gone. Returns whether it was present.
-fn leave(entry: &mut Entry, now: Instant) -> bool {
+fn mark_gone(entry: &mut Entry, now: Instant) -> bool {
     // A dial in progress will still be answered, and a link ends by itself.
     if !matches!(entry.contact, Contact::Dialling | Contact::Linked) {
         entry.contact = Contact::None;
     }
-    entry.gone.replace(now).is_none()
+    entry.gone_at.replace(now).is_none()
 }
 
-/// Returns each peer's announcement interval in seconds, chosen so that all `peers` together send
+/// Returns each peer's announcement interval in seconds, chosen so that all peers together send
 /// about three per second, within limits.
-fn interval(peers: usize) -> u16 {
+fn interval(peer_count: usize) -> u16 {
     let (shortest, longest) = INTERVAL_LIMITS;
-    let wanted = peers.saturating_mul(3).div_ceil(10);
+    let wanted = peer_count.saturating_mul(3).div_ceil(10);
     u16::try_from(wanted)
         .unwrap_or(longest)
         .clamp(shortest, longest)

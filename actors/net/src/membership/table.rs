@@ -28,11 +28,11 @@ pub(super) struct Entry {
     pub(super) last_multicast: Option<Instant>,
     pub(super) contact: Contact,
     pub(super) uses_unicast: bool,
-    /// Whether the peer has been linked or spare since it appeared, which proves that it is not a
-    /// made-up identity.
+    /// Whether the peer has ever been linked or reported as trusted ([`Contact::Spare`]), which
+    /// shows that it is not a made-up identity.
     pub(super) proven: bool,
     /// When the peer left or fell silent.
-    pub(super) gone: Option<Instant>,
+    pub(super) gone_at: Option<Instant>,
     /// When the last reply to the peer was or will be sent.
     pub(super) last_reply: Option<Instant>,
     /// The number of dials that failed in a row.
@@ -52,7 +52,7 @@ impl Entry {
             contact: Contact::None,
             uses_unicast: false,
             proven: false,
-            gone: None,
+            gone_at: None,
             last_reply: None,
             failed_dials: 0,
             ticket: 0,
@@ -94,14 +94,14 @@ impl Entry {
             *heard = now;
             return false;
         }
-        let room = self.addresses.len() < MAX_ADDRESSES;
-        if room {
+        let has_room = self.addresses.len() < MAX_ADDRESSES;
+        if has_room {
             self.addresses.push((address, now));
         }
-        room
+        has_room
     }
 
-    /// Forgets all addresses, because the peer has restarted, perhaps elsewhere.
+    /// Forgets all addresses, because the peer has restarted or returned, perhaps elsewhere.
     pub(super) fn forget_addresses(&mut self) {
         self.addresses.clear();
     }
@@ -119,12 +119,12 @@ impl Entry {
 
     /// Returns when the core must handle this entry, if ever.
     fn due(&self) -> Option<Instant> {
-        match (self.contact, self.gone) {
+        match (self.contact, self.gone_at) {
             // No expiry is needed: a live link is better evidence than a datagram, and a dial
             // always reports its result.
             (Contact::Linked, _) | (Contact::Dialling, Some(_)) => None,
-            (_, Some(gone)) => Some(gone + GONE_RETENTION),
-            (Contact::Failed { retry, .. }, None) => Some(retry.min(self.expiry())),
+            (_, Some(gone_at)) => Some(gone_at + GONE_RETENTION),
+            (Contact::Failed { retry_at, .. }, None) => Some(retry_at.min(self.expiry())),
             (_, None) => Some(self.expiry()),
         }
     }
@@ -178,8 +178,8 @@ pub(super) struct PeerTable {
     expendable: BTreeSet<(Instant, Fingerprint)>,
     /// The dial queue: proven peers first, then in ticket order.
     waiting: BTreeSet<(bool, u64, Fingerprint)>,
-    dialling: usize,
-    proven: usize,
+    dialling_count: usize,
+    proven_count: usize,
 }
 
 impl PeerTable {
@@ -188,10 +188,10 @@ impl PeerTable {
     }
 
     /// Returns all peers that are present.
-    pub(super) fn live(&self) -> impl Iterator<Item = (Fingerprint, &Entry)> {
+    pub(super) fn present(&self) -> impl Iterator<Item = (Fingerprint, &Entry)> {
         self.entries
             .iter()
-            .filter(|(_, entry)| entry.gone.is_none())
+            .filter(|(_, entry)| entry.gone_at.is_none())
             .map(|(key, entry)| (*key, entry))
     }
 
@@ -199,11 +199,11 @@ impl PeerTable {
     /// interval: anyone can generate keys, and rarer announcements would delay the propagation of a
     /// revocation.
     pub(super) fn count_proven(&self) -> usize {
-        self.proven
+        self.proven_count
     }
 
     pub(super) fn count_dialling(&self) -> usize {
-        self.dialling
+        self.dialling_count
     }
 
     /// Returns the number of remembered peers, including gone ones.
@@ -261,8 +261,8 @@ impl PeerTable {
             self.waiting
                 .insert((!entry.proven, entry.ticket, fingerprint));
         }
-        self.dialling += usize::from(entry.contact == Contact::Dialling);
-        self.proven += usize::from(entry.gone.is_none() && entry.proven);
+        self.dialling_count += usize::from(entry.contact == Contact::Dialling);
+        self.proven_count += usize::from(entry.gone_at.is_none() && entry.proven);
     }
 
     fn unindex(&mut self, fingerprint: Fingerprint, entry: &Entry) {
@@ -276,8 +276,8 @@ impl PeerTable {
             self.waiting
                 .remove(&(!entry.proven, entry.ticket, fingerprint));
         }
-        self.dialling -= usize::from(entry.contact == Contact::Dialling);
-        self.proven -= usize::from(entry.gone.is_none() && entry.proven);
+        self.dialling_count -= usize::from(entry.contact == Contact::Dialling);
+        self.proven_count -= usize::from(entry.gone_at.is_none() && entry.proven);
     }
 }
 
@@ -301,7 +301,7 @@ pub enum Contact {
         attempts: u32,
         /// When the next dial is due. It happens earlier if the peer's address, port or boot number
         /// changes.
-        retry: Instant,
+        retry_at: Instant,
     },
 }
 

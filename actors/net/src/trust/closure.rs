@@ -6,7 +6,7 @@ use flotilla_messages::Fingerprint;
 
 /// The mean number of approvals allowed per key. The search's total budget is this times its key
 /// limit.
-pub const MEAN_APPROVALS: usize = 100;
+pub const MAX_MEAN_APPROVALS: usize = 100;
 
 /// The last step of a shortest chain to a key. Among several shortest chains, the one through the
 /// lowest fingerprints wins.
@@ -24,21 +24,21 @@ pub struct Closure {
 }
 
 impl Closure {
-    /// Searches breadth-first from `roots` (depth 1) along `approvals`, up to `depth`. An excluded
-    /// key is neither reached nor traversed. Stops after `max_keys` keys, or once the reached keys
-    /// hold [`MEAN_APPROVALS`] times that many approvals. The nearest keys are always included.
+    /// Searches breadth-first from `roots` (depth 1) along `approvals`, up to `max_depth`. An
+    /// excluded key is neither reached nor traversed. Stops after `max_keys` keys, or once the
+    /// reached keys hold [`MAX_MEAN_APPROVALS`] times that many approvals. Nearer keys come first.
     pub fn reach<'a>(
         roots: impl Iterator<Item = Fingerprint>,
         approvals: impl Fn(&Fingerprint) -> Option<&'a [Fingerprint]>,
         is_excluded: impl Fn(&Fingerprint) -> bool,
-        depth: u32,
+        max_depth: u32,
         max_keys: usize,
     ) -> Self {
         let mut closure = Self::default();
         let mut spent = 0;
         let mut take = |key: &Fingerprint, step, level: &mut BTreeSet<Fingerprint>| {
             if closure.steps.len() < max_keys
-                && spent < max_keys * MEAN_APPROVALS
+                && spent < max_keys * MAX_MEAN_APPROVALS
                 && !is_excluded(key)
                 && !closure.contains(key)
             {
@@ -58,7 +58,7 @@ impl Closure {
                 &mut level,
             );
         }
-        for depth in 2..=depth {
+        for depth in 2..=max_depth {
             let mut next = BTreeSet::new();
             for through in &level {
                 for key in approvals(through).unwrap_or_default() {
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn keys_with_many_approvals_take_the_room_of_several() {
-        let many = [key(1); 2 * MEAN_APPROVALS];
+        let many = [key(1); 2 * MAX_MEAN_APPROVALS];
         let closure = Closure::reach((1..9).map(key), |_| Some(&many[..]), |_| false, 9, 6);
         assert_eq!(closure.keys().count(), 3);
     }

@@ -11,7 +11,7 @@ use flotilla_messages::statement::{
     LIFETIME, MAX_APPROVALS, MAX_REVOCATIONS, Revocation, SKEW, SignedStatement, Statement,
 };
 
-use super::closure::{Closure, MEAN_APPROVALS};
+use super::closure::{Closure, MAX_MEAN_APPROVALS};
 use super::effect::{Effect, Refusal, TrustRecord};
 use super::status::{Revoked, WholeGraph};
 
@@ -141,6 +141,7 @@ pub struct TrustCore {
     issued: Option<Statement>,
     /// The highest serial seen on a statement of this machine's key.
     serial: u64,
+    /// The trusted keys to which a link is up.
     live: BTreeSet<Fingerprint>,
     pub(super) trusted: Closure,
     /// The time range, in seconds since 1970, in which `trusted` is valid and nothing is due;
@@ -194,7 +195,7 @@ impl TrustCore {
     /// Handles one input and appends the resulting effects to `effects`, in the order in which to
     /// perform them.
     pub fn handle(&mut self, now: u64, input: Input, effects: &mut Vec<Effect>) {
-        let accepted = match input {
+        let result = match input {
             Input::Tick => Ok(()),
             Input::Approve(key) => self.approve(key, effects),
             Input::Revoke(key) => self.revoke(now, key, effects),
@@ -207,7 +208,7 @@ impl TrustCore {
                 self.handle_statement(now, from, statement, effects)
             }
             Input::Announced { issuer, serial } => {
-                self.fetch_newer(issuer, serial, None, effects);
+                self.request_if_newer(issuer, serial, None, effects);
                 Ok(())
             }
             Input::Listed { from, serials } => self.listed(from, serials, effects),
@@ -222,7 +223,7 @@ impl TrustCore {
                 Ok(())
             }
         };
-        if let Err(refusal) = accepted {
+        if let Err(refusal) = result {
             log::debug!("rejected: {refusal}");
             effects.push(Effect::Refused(refusal));
         }
@@ -419,9 +420,9 @@ impl TrustCore {
         log::debug!("keeping statement {serial} of {issuer}");
         // Most statements are renewals, so skip the graph search for them: it would take too long
         // in a large mesh.
-        let changes_chains = !self.changes_no_chain(now, &statement);
+        let may_change_chains = !self.changes_no_chain(now, &statement);
         self.keep(statement.clone(), effects);
-        if changes_chains || self.excess_approvals() > 0 {
+        if may_change_chains || self.excess_approvals() > 0 {
             self.settled = None;
         }
 
@@ -437,8 +438,8 @@ impl TrustCore {
         Ok(())
     }
 
-    /// Records, in memory only, that an untrusted key trusts this machine. The rest of the
-    /// statement is ignored.
+    /// Records, in memory only, that an untrusted key trusts this machine. Its other approvals
+    /// have no effect unless the key becomes trusted.
     fn handle_stranger_statement(
         &mut self,
         issuer: Fingerprint,
@@ -499,12 +500,12 @@ impl TrustCore {
         }
         // Request each issuer only once, however many times it is listed.
         for (issuer, serial) in serials.into_iter().collect::<BTreeMap<_, _>>() {
-            self.fetch_newer(issuer, serial, Some(from), effects);
+            self.request_if_newer(issuer, serial, Some(from), effects);
         }
         Ok(())
     }
 
-    fn fetch_newer(
+    fn request_if_newer(
         &self,
         issuer: Fingerprint,
         serial: u64,
@@ -610,14 +611,14 @@ impl TrustCore {
         self.settled = self.deadline(now).map(|end| now..end);
     }
 
-    /// Computes the keys that valid statements reach at `now`, through chains of at most `depth`
-    /// keys.
-    pub(super) fn closure(&self, now: u64, depth: u32) -> Closure {
+    /// Computes the keys that valid statements reach at `now`, through chains of at most
+    /// `max_depth` keys.
+    pub(super) fn closure(&self, now: u64, max_depth: u32) -> Closure {
         Closure::reach(
             self.approvals.keys().copied(),
             |issuer| self.approved_by(now, issuer),
             |key| *key == self.own_fingerprint || self.barred.contains(key),
-            depth,
+            max_depth,
             MAX_TRUSTED,
         )
     }
@@ -767,12 +768,12 @@ impl TrustCore {
 impl TrustCore {
     /// Returns how many approvals must be dropped for the stored statements to fit.
     fn excess_approvals(&self) -> usize {
-        let kept: usize = self
+        let approval_count: usize = self
             .statements
             .values()
             .map(|kept| kept.content().approvals.len())
             .sum();
-        (kept + 1).saturating_sub(MAX_TRUSTED * MEAN_APPROVALS)
+        (approval_count + 1).saturating_sub(MAX_TRUSTED * MAX_MEAN_APPROVALS)
     }
 
     /// Drops untrusted or currently invalid statements, largest first, until `excess` approvals
@@ -787,9 +788,9 @@ impl TrustCore {
             .collect();
         unused.sort_unstable();
         while excess > 0
-            && let Some((size, key)) = unused.pop()
+            && let Some((approval_count, key)) = unused.pop()
         {
-            excess = excess.saturating_sub(size);
+            excess = excess.saturating_sub(approval_count);
             self.statements.remove(&key);
             effects.push(Effect::Store(TrustRecord::NoStatement(key)));
         }

@@ -63,7 +63,7 @@ pub enum Effect {
         /// The signed statement.
         statement: SignedStatement,
     },
-    /// Send this machine's statement and the serials of all others to this peer.
+    /// Send the serials of all trusted keys' statements to this newly linked peer.
     Introduce(Fingerprint),
     /// Request this key's statement.
     Fetch {
@@ -95,7 +95,8 @@ pub enum Refusal {
         "{MAX_APPROVALS} keys are already approved here; approve a machine that approves the others"
     )]
     TooManyApprovals,
-    /// The issuer is not trusted, and its statement does not approve this machine.
+    /// An untrusted key sent a list of serials, or issued a statement that does not approve this
+    /// machine.
     #[error("{0} is not trusted; its statement is ignored")]
     Stranger(Fingerprint),
     /// The issuer was revoked here.

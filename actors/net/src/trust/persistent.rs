@@ -90,8 +90,10 @@ impl PersistentTrust {
     }
 
     /// Returns the key with this fingerprint, if it is known, even if it is barred.
-    pub fn key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
-        self.core.key(name).or_else(|| self.home.barred_key(name))
+    pub fn key(&self, fingerprint: &Fingerprint) -> Option<VerifyingKey> {
+        self.core
+            .key(fingerprint)
+            .or_else(|| self.home.barred_key(fingerprint))
     }
 
     /// Handles one input and writes the resulting changes to disk.
@@ -140,7 +142,8 @@ impl PersistentTrust {
     /// Writes a record, or keeps it for [`Self::save`]. This machine's statement only counts as
     /// published once it is on disk.
     fn store(&mut self, record: TrustRecord, handled: &mut Handled) {
-        self.unsaved.retain(|older| file(older) != file(&record));
+        self.unsaved
+            .retain(|older| file_id(older) != file_id(&record));
         if let Err(error) = self.home.store(&record) {
             self.unsaved.push(record);
             handled.save_error = Some(error);
@@ -154,7 +157,7 @@ impl PersistentTrust {
 }
 
 /// Identifies the file that a record changes.
-fn file(record: &TrustRecord) -> (u8, Fingerprint) {
+fn file_id(record: &TrustRecord) -> (u8, Fingerprint) {
     match record {
         TrustRecord::Approval(key) => (0, Fingerprint::from_key(key)),
         TrustRecord::NoApproval(key) => (0, *key),

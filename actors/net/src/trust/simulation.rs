@@ -416,7 +416,7 @@ fn depth_and_switching_chains_off_are_obeyed_at_once() {
         with(true, 2),
         (
             vec![1, 2],
-            Some(DistrustReason::TooDeep { keys: 3, limit: 2 })
+            Some(DistrustReason::TooDeep { depth: 3, limit: 2 })
         )
     );
     assert_eq!(
@@ -448,8 +448,8 @@ fn strangers_can_only_say_that_they_trust_this_machine() {
             .unwrap()
     };
     assert_eq!(of(5).trust, Err(DistrustReason::NotApproved));
-    assert_eq!(of(5).trusts_me, Some(vec![name(0)]));
-    assert_eq!(of(2).trusts_me, None);
+    assert_eq!(of(5).chain_to_me, Some(vec![name(0)]));
+    assert_eq!(of(2).chain_to_me, None);
     host.hear(NOW, Input::Approve(secret(5).verifying_key()));
     assert_eq!(host.trusted(), [1, 2, 3, 5, 6], "now what it said counts");
 }
@@ -474,7 +474,7 @@ fn who_trusts_us_is_shown_with_the_chain() {
             .iter()
             .find(|trust_status| trust_status.key == name(n))
             .unwrap()
-            .trusts_me
+            .chain_to_me
             .clone()
     };
     assert_eq!(of(2), Some(vec![name(0)]));

@@ -19,7 +19,7 @@ pub struct TrustStatus {
     /// The chain through which the peer trusts this machine: a key approved by the peer first, this
     /// machine last. `None` if the known statements contain no such chain. The peer may still bar
     /// this machine or limit the depth, which is not visible here.
-    pub trusts_me: Option<Vec<Fingerprint>>,
+    pub chain_to_me: Option<Vec<Fingerprint>>,
     /// Whether the peer was revoked here.
     pub barred: bool,
     /// Who revoked the peer, if known. The peer may still be trusted, unless it is barred.
@@ -57,14 +57,15 @@ impl TrustCore {
                     .trusted
                     .chain(&key)
                     .ok_or_else(|| self.distrust_reason(&whole, &key)),
-                trusts_me: self.trusts_me(&backwards, &key),
+                chain_to_me: self.chain_to_me(&backwards, &key),
                 barred: self.barred.contains(&key),
                 revoked: self.revoked.get(&key).copied(),
             })
             .collect()
     }
 
-    /// Finds the keys that are excluded only by the policy or by a statement's validity period.
+    /// Computes the keys that are reachable without a depth limit, and the trusted keys whose
+    /// statements are not valid now.
     pub(super) fn whole_graph(&self, now: u64) -> WholeGraph {
         let is_stale = |key: &Fingerprint| {
             self.held(key)
@@ -85,10 +86,10 @@ impl TrustCore {
         if let Some(revoked) = self.revoked.get(key) {
             return DistrustReason::RevokedBy(revoked.by);
         }
-        if let Some(keys) = whole.reached.depth(key) {
+        if let Some(depth) = whole.reached.depth(key) {
             let limit = self.policy.limit();
             return if self.policy.transitive {
-                DistrustReason::TooDeep { keys, limit }
+                DistrustReason::TooDeep { depth, limit }
             } else {
                 DistrustReason::TransitiveOff
             };
@@ -126,7 +127,7 @@ impl TrustCore {
         )
     }
 
-    fn trusts_me(&self, backwards: &Closure, key: &Fingerprint) -> Option<Vec<Fingerprint>> {
+    fn chain_to_me(&self, backwards: &Closure, key: &Fingerprint) -> Option<Vec<Fingerprint>> {
         let chain = backwards.chain(key)?.into_iter().rev();
         Some(chain.skip(1).chain([self.own_fingerprint]).collect())
     }
@@ -154,10 +155,10 @@ pub enum DistrustReason {
     #[error("approved only by a trusted key, and trust.transitive is off")]
     TransitiveOff,
     /// The key is reached only by a chain that is too long.
-    #[error("its chain of approvals has {keys} keys, and the limit is {limit}")]
+    #[error("its chain of approvals has {depth} keys, and the limit is {limit}")]
     TooDeep {
         /// The number of keys in the chain.
-        keys: u32,
+        depth: u32,
         /// Maximum number of keys in a chain.
         limit: u32,
     },

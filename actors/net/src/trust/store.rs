@@ -12,7 +12,7 @@ use flotilla_messages::port::local::Consequence;
 use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use flotilla_messages::statement::SignedStatement;
 use flotilla_os::unix_seconds;
-use flotilla_runtime::rate_limit::{LogRateLimit, RateLimit};
+use flotilla_runtime::rate_limit::{PerSourceRateLimit, RateLimit};
 use flotilla_runtime::{AnyDeathWatch, Timed, Timer, reactor_now, run_later};
 use serde_bytes::ByteBuf;
 
@@ -40,9 +40,9 @@ pub struct TrustStore {
     /// The set of keys that links check.
     trusted: TrustedKeys,
     orders: Recipient<TrustOrder>,
-    decisions: Vec<Recipient<Decision>>,
+    decision_recipients: Vec<Recipient<Decision>>,
     /// Rate-limits the log lines that other machines cause, per key.
-    log: LogRateLimit<Option<Fingerprint>>,
+    log: PerSourceRateLimit<Option<Fingerprint>>,
     /// The rate limit for each issuer's statements, needed because each one is written to disk.
     rate_limits: BTreeMap<Fingerprint, RateLimit>,
     /// Issuers whose statements will be requested again.
@@ -157,10 +157,10 @@ pub struct TrustSnapshot {
     /// The status of each known key, in order of fingerprint.
     pub keys: Vec<TrustStatus>,
     /// The number of trusted keys.
-    pub trusted: usize,
+    pub trusted_count: usize,
     /// The serial of this machine's statement, and when it expires in seconds since 1970.
     pub statement: Option<(u64, u64)>,
-    /// Which change is not on disk, and why.
+    /// The write error, while a change is not on disk.
     pub unsaved_reason: Option<String>,
 }
 
@@ -171,20 +171,20 @@ pub struct StopTrustStore;
 
 impl TrustStore {
     /// Creates the actor. `trusted` must initially hold the keys that `trust` trusts. `orders` and
-    /// `decisions` receive their first messages when the actor starts.
+    /// `decision_recipients` receive their first messages when the actor starts.
     pub fn new(
         trust: PersistentTrust,
         trusted: TrustedKeys,
         orders: Recipient<TrustOrder>,
-        decisions: Vec<Recipient<Decision>>,
+        decision_recipients: Vec<Recipient<Decision>>,
         watched: AnyDeathWatch,
     ) -> Self {
         Self {
             trust,
             trusted,
             orders,
-            decisions,
-            log: LogRateLimit::default(),
+            decision_recipients,
+            log: PerSourceRateLimit::default(),
             rate_limits: BTreeMap::new(),
             pending_requests: BTreeSet::new(),
             timer: Timer::default(),
@@ -282,15 +282,15 @@ impl TrustStore {
 
     fn announce_own_statement(&self, statement: &SignedStatement) {
         let serial = statement.content().serial;
-        let approvals = statement.content().approvals.len();
-        log::info!(target: "trust", "published statement {serial}, approved keys: {approvals}");
+        let approval_count = statement.content().approvals.len();
+        log::info!(target: "trust", "published statement {serial}, approved keys: {approval_count}");
         self.orders
             .do_send(TrustOrder::Own(ByteBuf::from(statement.bytes())));
         self.broadcast_decision(Decision::Issued(serial));
     }
 
     fn broadcast_decision(&self, decision: Decision) {
-        for recipient in &self.decisions {
+        for recipient in &self.decision_recipients {
             recipient.do_send(decision.clone());
         }
     }
@@ -397,10 +397,12 @@ impl Handler<Command> for TrustStore {
     fn handle(&mut self, command: Command, context: &mut Self::Context) -> Self::Result {
         let (key, input) = match command {
             Command::Approve(bytes) => approving(key_from_bytes(&bytes)?),
-            Command::ApproveKnown(name) => {
-                approving(self.trust.key(&name).ok_or(CommandError::Unknown(name))?)
-            }
-            Command::Revoke(name) => (name, Input::Revoke(name)),
+            Command::ApproveKnown(fingerprint) => approving(
+                self.trust
+                    .key(&fingerprint)
+                    .ok_or(CommandError::Unknown(fingerprint))?,
+            ),
+            Command::Revoke(fingerprint) => (fingerprint, Input::Revoke(fingerprint)),
         };
         let what = if matches!(input, Input::Revoke(_)) {
             "revoked"
@@ -508,7 +510,7 @@ impl Handler<GetTrustSnapshot> for TrustStore {
         let core = self.trust.core();
         MessageResult(TrustSnapshot {
             keys: core.trust_statuses(unix_seconds()),
-            trusted: core.trusted().count(),
+            trusted_count: core.trusted().count(),
             statement: self
                 .trust
                 .published()

@@ -59,9 +59,9 @@ pub struct Confinement {
 /// What is being confined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layer<'a> {
-    /// A job process. `tmpfs` is the combined size in bytes of `/tmp` and similar directories; the
+    /// A job process. `tmpfs_bytes` is the combined size of `/tmp` and similar directories; the
     /// default is half of the memory.
-    Job { tmpfs: Option<u64> },
+    Job { tmpfs_bytes: Option<u64> },
     /// `runner` itself, in the working directory `dir`. It must still be able to confine job
     /// processes, so it may create namespaces and mounts. Its root directory is read-only, so that
     /// writes fail instead of being silently lost.
@@ -136,7 +136,7 @@ impl Confinement {
         if self.extent != Extent::Off {
             let is_job = matches!(layer, Layer::Job { .. });
             let scoped = is_job && visible.restrict(self.extent)?;
-            syscalls::filter(self, scoped, is_job)?;
+            syscalls::install_filters(self, scoped, is_job)?;
         }
         Ok(has_user_namespace)
     }
@@ -224,8 +224,8 @@ const NOBODY: u32 = 65534;
 /// Returns `None` for other users, and in a user namespace that does not map that ID, such as one
 /// created by `unshare -r`.
 pub fn guest_user() -> Option<u32> {
-    let exists = |map| fs::read_to_string(map).map_or(true, |map| is_mapped(&map, NOBODY));
-    (geteuid().is_root() && exists("/proc/self/uid_map") && exists("/proc/self/gid_map"))
+    let maps_nobody = |map| fs::read_to_string(map).map_or(true, |map| is_mapped(&map, NOBODY));
+    (geteuid().is_root() && maps_nobody("/proc/self/uid_map") && maps_nobody("/proc/self/gid_map"))
         .then_some(NOBODY)
 }
 

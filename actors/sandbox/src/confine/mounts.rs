@@ -54,7 +54,7 @@ pub(super) fn change_root(
     // A daemon transfers ownership of the workspace to the tests' user. A checkout keeps its owner,
     // and is ID-mapped instead.
     let (size, new_owner) = match layer {
-        Layer::Job { tmpfs } => (tmpfs, None),
+        Layer::Job { tmpfs_bytes } => (tmpfs_bytes, None),
         Layer::Outer { .. } => (None, user),
     };
     // The tests may run as another user, who must be able to traverse the new directories.
@@ -82,7 +82,7 @@ pub(super) fn change_root(
         }
     }
     // All the mounts that must become read-only now exist.
-    protect(visible)?;
+    remount_non_writable(visible)?;
     // The old root is gone, so a symlink swapped in at this point cannot expose anything new to
     // tests.
     for path in visible
@@ -199,7 +199,7 @@ fn create_parent(path: &Path) -> io::Result<()> {
 
 /// Makes mounts read-only unless tests may write there, because Landlock does not protect file
 /// modes, timestamps or attributes.
-fn protect(visible: &Visible) -> Result<(), ConfineError> {
+fn remount_non_writable(visible: &Visible) -> Result<(), ConfineError> {
     let mounts = fs::read("/proc/self/mountinfo").doing("list mounts")?;
     for point in mount_points(&mounts) {
         if matches!(visible.permission(&point), None | Some(Permission::Write)) {

@@ -123,7 +123,7 @@ const DENIED_IOCTLS: [c_int; 5] = [
 const IOPRIO_WHO_PROCESS: c_int = 1;
 const PRIO_PROCESS: c_int = 0;
 /// The bits of a socket's type that are not flags.
-const SOCKET_TYPE: u64 = 0xf;
+const SOCKET_TYPE_MASK: u64 = 0xf;
 /// The bit that marks x32 ABI calls, which report the x86-64 architecture but use different
 /// numbers.
 const X32: u32 = 0x4000_0000;
@@ -134,7 +134,7 @@ type RefusedCalls = BTreeMap<c_long, Vec<SeccompRule>>;
 
 /// Installs the filters on this thread. `scoped` means that Landlock blocks access to abstract
 /// sockets outside the job. User namespaces may only be created if `is_job` is false.
-pub(super) fn filter(
+pub(super) fn install_filters(
     confinement: &Confinement,
     scoped: bool,
     is_job: bool,
@@ -142,7 +142,7 @@ pub(super) fn filter(
     let programs = || -> Result<_, BackendError> {
         Ok([
             [
-                &without_x32()[..],
+                &deny_x32_prefix()[..],
                 &program(always(UNAVAILABLE_CALLS), libc::ENOSYS)?,
             ]
             .concat(),
@@ -188,10 +188,10 @@ fn refused(
         // the user is root, deny setgid too.
         let mut bits = vec![libc::S_ISUID];
         bits.extend(confinement.user.map(|_| libc::S_ISGID));
-        for (call, mode) in SETS_MODE {
+        for (call, mode_index) in SETS_MODE {
             let rules = bits
                 .iter()
-                .map(|bit| when([has_bits(*mode, bit.cast_signed())]));
+                .map(|bit| when([has_bits(*mode_index, bit.cast_signed())]));
             calls.insert(*call, rules.collect::<Result<_, _>>()?);
         }
     }
@@ -219,10 +219,13 @@ fn refused(
         calls.extend(always(&[BY_PATH, OLD_BY_PATH].concat()));
         // Landlock allows opening any file with access mode 3 (neither read nor write), which is
         // enough for `fchmod`, so deny that mode.
-        for (call, flags) in OPENS {
+        for (call, flags_index) in OPENS {
             calls.insert(
                 *call,
-                vec![when([has_bits(*flags, libc::O_WRONLY | libc::O_RDWR)])?],
+                vec![when([has_bits(
+                    *flags_index,
+                    libc::O_WRONLY | libc::O_RDWR,
+                )])?],
             );
         }
         let has_path = SeccompCondition::new(1, SeccompCmpArgLen::Qword, Ne, 0)?;
@@ -249,12 +252,12 @@ fn refused_sockets(
     };
     // getifaddrs(3) needs netlink, and so does Node's `os.networkInterfaces()`. Without
     // capabilities it is read-only.
-    let routes = full && internet;
+    let netlink = full && internet;
     let families = [
         (libc::AF_UNIX, unix),
         (libc::AF_INET, internet),
         (libc::AF_INET6, internet),
-        (libc::AF_NETLINK, routes),
+        (libc::AF_NETLINK, netlink),
     ];
     // Rules can only deny, so deny any family that differs from every allowed one.
     let others = families
@@ -262,20 +265,24 @@ fn refused_sockets(
         .filter(|(_, allowed)| *allowed)
         .map(|(family, _)| (0, Ne, family));
     let other_netlink = when([(0, Eq, libc::AF_NETLINK), (2, Ne, libc::NETLINK_ROUTE)])?;
-    let sockets = if unix || internet {
+    let socket_rules = if unix || internet {
         vec![when(others)?, other_netlink]
     } else {
         // A call with no rules is always denied.
         Vec::new()
     };
-    let mut pairs = vec![when([(0, Ne, libc::AF_UNIX)])?];
+    let mut socketpair_rules = vec![when([(0, Ne, libc::AF_UNIX)])?];
     if !unix {
         // Either end of a datagram pair can send to any address, so deny such pairs too.
         for kind in [libc::SOCK_DGRAM, libc::SOCK_RAW] {
-            pairs.push(when([(1, MaskedEq(SOCKET_TYPE), kind)])?);
+            socketpair_rules.push(when([(1, MaskedEq(SOCKET_TYPE_MASK), kind)])?);
         }
     }
-    Ok([(libc::SYS_socket, sockets), (libc::SYS_socketpair, pairs)].into())
+    Ok([
+        (libc::SYS_socket, socket_rules),
+        (libc::SYS_socketpair, socketpair_rules),
+    ]
+    .into())
 }
 
 fn always(calls: &[c_long]) -> RefusedCalls {
@@ -315,7 +322,7 @@ fn program(calls: RefusedCalls, errno: c_int) -> Result<BpfProgram, BackendError
 
 /// Returns a program prefix that denies all x32 calls, since seccompiler cannot match a range of
 /// numbers.
-fn without_x32() -> [sock_filter; 3] {
+fn deny_x32_prefix() -> [sock_filter; 3] {
     let instruction = |code: u32, k, jf| sock_filter {
         code: code as u16,
         jt: 0,

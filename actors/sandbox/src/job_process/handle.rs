@@ -146,7 +146,7 @@ impl JobProcess {
             .stderr(Stdio::from(stderr.into_blocking_fd()?))
             .spawn()?;
         let writer = actix_rt::spawn(Rc::clone(&shared).write_orders(orders)).abort_handle();
-        let (ending, ended) = watch::channel(());
+        let (ended_sender, ended) = watch::channel(());
         let process = Self {
             shared: Rc::clone(&shared),
             writer: writer.clone(),
@@ -178,7 +178,7 @@ impl JobProcess {
             let has_tests = !shared.open.borrow().is_empty();
             let death = (has_tests && !unfit).then_some(Death::JobProcess);
             (shared.owner.events)(ExecutorEventKind::end(death, reason));
-            drop(ending);
+            drop(ended_sender);
         });
         Ok(process)
     }

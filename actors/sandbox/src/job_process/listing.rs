@@ -13,13 +13,13 @@ use super::handle::{JobProcessError, ReadyJob};
 use crate::confine::Confinement;
 
 /// Runs a command as the only test of a job process, using the root and environment of `launcher`.
-/// `job_process` is the command that starts that process, and `confinement` is applied to it. Must
+/// `job_command` is the command that starts that process, and `confinement` is applied to it. Must
 /// not be called in an actix `System`.
 ///
 /// # Errors
 /// Fails if the command could not be confined or started.
 pub fn list_confined(
-    job_process: &[OsString],
+    job_command: &[OsString],
     confinement: Confinement,
     launcher: &Launcher,
     command: &ListCommand,
@@ -30,7 +30,7 @@ pub fn list_confined(
     scratch::make(&tmp).map_err(|error| JobProcessError::Scratch(tmp.clone(), error))?;
     let mut setup = JobSetup::for_sandbox(confinement, launcher, &tmp);
     setup.exec.output_cap = command.max_output;
-    let result = actix_rt::System::new().block_on(run_alone(job_process, setup, case));
+    let result = actix_rt::System::new().block_on(run_in_job_process(job_command, setup, case));
     scratch::remove(&tmp);
     let reason = match result? {
         LeaseResult::Judged(judged) => return Ok(judged.run.output.into()),
@@ -63,12 +63,12 @@ fn test_case(command: &ListCommand, root: &Path) -> Option<TestCase> {
     })
 }
 
-async fn run_alone(
-    job_process: &[OsString],
+async fn run_in_job_process(
+    job_command: &[OsString],
     setup: JobSetup,
     case: TestCase,
 ) -> Result<LeaseResult, JobProcessError> {
-    let mut job = ReadyJob::start(job_process, &setup).await?;
+    let mut job = ReadyJob::start(job_command, &setup).await?;
     let lease = RemoteLease {
         lease: 0,
         case,

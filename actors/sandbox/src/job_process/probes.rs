@@ -46,7 +46,7 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
     for probe in &setup.probes {
         let argv = resolve_command(launcher.root(), probe);
         let timeout = PROBE_TIMEOUT.saturating_sub(begun.elapsed());
-        let failure = match output(&launcher, &argv, &marker, timeout, MAX_PROBE_OUTPUT) {
+        let failure = match run_command(&launcher, &argv, &marker, timeout, MAX_PROBE_OUTPUT) {
             Ok(output) => probe_failure(&argv.join(OsStr::new(" ")).to_string_lossy(), &output),
             Err(error) => Some(error.to_string()),
         };
@@ -58,7 +58,7 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
         let argv = resolve_command(launcher.root(), &fingerprint.argv);
         let timeout = FINGERPRINT_TIMEOUT;
         // Paths in the output may be longer here than on the client, so capture twice as much.
-        let output = output(
+        let output = run_command(
             &launcher,
             &argv,
             &marker,
@@ -84,7 +84,7 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
     Ok(())
 }
 
-fn output(
+fn run_command(
     launcher: &Launcher,
     argv: &[OsString],
     marker: &str,

@@ -37,13 +37,13 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
         codec: setup.event_codec(),
         frames: BytesMut::new(),
-        results: 0,
+        result_count: 0,
         open: BTreeMap::new(),
     });
     let outbox = Arc::new(Outbox {
         state,
-        threads: setup.jobs.get(),
-        unsent: Notify::new(),
+        thread_count: setup.jobs.get(),
+        batch_started: Notify::new(),
     });
     let for_smoke_tests = Arc::clone(&outbox);
     let mut review: Option<Review> = None;
@@ -111,7 +111,7 @@ fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     let control = pool.control();
     let mut orders = BufReader::with_capacity(PIPE_CAPACITY, orders);
     // The tests stay paused until these guards are dropped.
-    let mut paused = Vec::new();
+    let mut pause_guards = Vec::new();
     let mut batch = Vec::new();
     while let Ok(order) = read_frame(&mut orders) {
         // Any other order may refer to earlier leases, so submit those to the pool first.
@@ -150,16 +150,16 @@ fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
             }
             JobOrder::Stop { kill } => control.stop(kill),
             JobOrder::Pause => {
-                paused.clear();
-                paused = control.pause();
+                pause_guards.clear();
+                pause_guards = control.pause();
                 outbox.send(&JobEvent::Answer(Vec::new()));
             }
-            JobOrder::Resume => paused.clear(),
+            JobOrder::Resume => pause_guards.clear(),
             JobOrder::ShowOutputs => outbox.send(&JobEvent::Answer(control.outputs())),
         }
     }
     // The owner has closed the pipe, or has died.
-    drop(paused);
+    drop(pause_guards);
     control.stop(true);
     control.await_idle(KILL_TIMEOUT);
     control.end_persistent_processes();
@@ -170,9 +170,9 @@ fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
 struct Outbox {
     state: Mutex<OutboxState>,
     /// The number of the pool's threads.
-    threads: usize,
+    thread_count: usize,
     /// Notified when a new batch is started.
-    unsent: Notify,
+    batch_started: Notify,
 }
 
 #[derive(Debug)]
@@ -181,7 +181,7 @@ struct OutboxState {
     codec: Codec,
     /// The encoded events waiting to be written, and how many of them are results.
     frames: BytesMut,
-    results: usize,
+    result_count: usize,
     /// The unanswered leases, and whether to keep their output even if the result is expected.
     open: BTreeMap<u64, bool>,
 }
@@ -205,16 +205,16 @@ impl Outbox {
         }
         // The owner sends a new lease for each result, and it must arrive before the pool's queue
         // runs dry. So flush as soon as the batch has as many results as there are queued leases.
-        if state.results >= state.open.len().saturating_sub(self.threads) {
+        if state.result_count >= state.open.len().saturating_sub(self.thread_count) {
             state.flush();
         } else if is_first {
-            self.unsent.notify_one();
+            self.batch_started.notify_one();
         }
     }
 
     async fn flush_after_delay(self: Arc<Self>) {
         loop {
-            self.unsent.notified().await;
+            self.batch_started.notified().await;
             actix_rt::time::sleep(BATCH_TIME).await;
             self.state().flush();
         }
@@ -254,7 +254,7 @@ impl OutboxState {
                 started,
             });
         }
-        self.results += 1;
+        self.result_count += 1;
     }
 
     fn flush(&mut self) {
@@ -262,7 +262,7 @@ impl OutboxState {
         // job.
         let _ = self.pipe.write_all(&self.frames);
         self.frames.clear();
-        self.results = 0;
+        self.result_count = 0;
     }
 }
 

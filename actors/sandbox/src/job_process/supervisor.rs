@@ -101,8 +101,8 @@ fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
     if limits.is_some() {
         JobLimits::lower_priority();
     }
-    let tmpfs = limits.map(|limits| limits.memory);
-    let has_user_namespace = setup.confinement.enter(Layer::Job { tmpfs })?;
+    let tmpfs_bytes = limits.map(|limits| limits.memory);
+    let has_user_namespace = setup.confinement.enter(Layer::Job { tmpfs_bytes })?;
     if setup.confinement.extent == Extent::Full {
         // If the supervisor dies, kill this process, and with it the whole PID namespace. Set this
         // late, because changing user would clear it.
@@ -127,7 +127,7 @@ fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
         if cgroup.ran_out_of_memory() {
             result = Err(LimitExceeded::Memory(limits.memory).into());
         } else if cgroup.killed_by_shared_limit() {
-            result = Err(LimitExceeded::SharedMemory(limits.memory).into());
+            result = Err(LimitExceeded::CombinedMemory(limits.memory).into());
         }
         cgroup.remove();
     }
@@ -136,11 +136,11 @@ fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
 
 /// Starts the job process, and waits for the first reason to end the job.
 fn start_and_watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
-    let mut limits = setup
+    let mut watch = setup
         .limits
         .as_ref()
         .map(|limits| LimitWatch::new(limits, &setup.confinement.write));
-    let mut check = |root| limits.as_mut().map_or(Ok(()), |limits| limits.check(root));
+    let mut check = |root| watch.as_mut().map_or(Ok(()), |watch| watch.check(root));
     // Don't start a job on a disk that is already full.
     check(None)?;
     if let Some((cgroup, limits)) = setup.cgroup().zip(setup.limits.as_ref()) {

@@ -66,8 +66,9 @@ impl Cgroup {
         Self(self.0.join(format!("job-{id}")))
     }
 
-    /// Creates the cgroup. If all jobs together exceed `memory` bytes, the kernel kills every
-    /// process of one job.
+    /// Creates the cgroup with these limits, and sets the limit that all jobs share slightly above
+    /// `memory` bytes. If either memory limit is exceeded, the kernel kills every process of one
+    /// job.
     pub(crate) fn create(&self, memory: u64, processes: u64) -> io::Result<()> {
         fs::create_dir(&self.0)?;
         // The error is ignored because the file is missing if the kernel has no swap support.

@@ -97,7 +97,7 @@ impl JobLimits {
         slots: usize,
         has_user_namespace: bool,
     ) -> Result<(), ConfineError> {
-        let others = if has_user_namespace {
+        let other_processes = if has_user_namespace {
             0
         } else {
             rustix::system::sysinfo().procs.into()
@@ -113,7 +113,9 @@ impl JobLimits {
             ),
             (
                 Resource::Nproc,
-                self.processes.saturating_add(others).min(available),
+                self.processes
+                    .saturating_add(other_processes)
+                    .min(available),
             ),
             (Resource::Nice, 0),
             (Resource::Rtprio, 0),

@@ -22,7 +22,7 @@ pub(crate) enum LimitExceeded {
     #[error("the job used more than {} MiB of memory (work.max-memory)", .0 >> 20)]
     Memory(u64),
     #[error("all jobs together used more than {} MiB of memory (work.max-memory)", .0 >> 20)]
-    SharedMemory(u64),
+    CombinedMemory(u64),
     #[error("the job wrote more than {} MiB of files (work.max-disk)", .0 >> 20)]
     Disk(u64),
     #[error("the disk is almost full: less than {} MiB are free (work.min-free-disk)", .0.div_ceil(1 << 20))]
@@ -102,7 +102,8 @@ impl<'a> LimitWatch<'a> {
         self.check_disk()
     }
 
-    /// Checks the memory limit. `tmpfs_bytes` is the number of bytes in the job's private `/tmp`.
+    /// Checks the memory limit, and publishes this job's use to the other jobs. `tmpfs_bytes` is
+    /// the number of bytes in the job's private `/tmp`.
     fn check_memory(&mut self, tmpfs_bytes: u64) -> Result<(), LimitExceeded> {
         let limit = self.limits.memory;
         let others = self
@@ -131,7 +132,7 @@ impl<'a> LimitWatch<'a> {
         // The other supervisors only measure exactly once they see that memory is short, so their
         // figures may be too high at first. Wait two more checks before deciding.
         if self.checks_as_largest > 2 {
-            Err(LimitExceeded::SharedMemory(limit))
+            Err(LimitExceeded::CombinedMemory(limit))
         } else {
             Ok(())
         }
@@ -203,7 +204,7 @@ impl MemoryBoard {
         let _ = file.and_then(|file| file.write_all_at(&bytes.to_le_bytes(), 0));
     }
 
-    /// Returns the bytes that each other job uses.
+    /// Returns the bytes that each other job uses, and deletes [stale](STALE) files.
     fn others(&self) -> Vec<u64> {
         let entries = self.0.parent().into_iter().flat_map(fs::read_dir).flatten();
         let mut others = Vec::new();
@@ -228,20 +229,24 @@ impl Drop for MemoryBoard {
     }
 }
 
-/// Returns the total memory use of all descendants in bytes. A result at or below `limit` may be an
-/// overestimate.
-fn memory_used(limit: u64) -> u64 {
-    let processes = descendants();
+/// Returns the total memory use of all descendants in bytes. A result at or below `exact_above` may
+/// be an overestimate.
+fn memory_used(exact_above: u64) -> u64 {
+    let processes = descendant_memory();
     let memfd_total = memfd_bytes(&processes);
     // PSS divides each shared page among its users. Reading it walks the page tables, so try the
     // cheap upper bound first.
-    let proportional = |(thread, resident): &(PathBuf, u64)| {
+    let proportional = |(thread, resident_and_swapped): &(PathBuf, u64)| {
         sum(&thread.join("smaps_rollup"), &["Pss:", "SwapPss:"])
-            .or_else(|| thread.exists().then_some(*resident))
+            .or_else(|| thread.exists().then_some(*resident_and_swapped))
             .unwrap_or(0)
     };
-    let upper_bound = memfd_total + processes.iter().map(|(_, resident)| resident).sum::<u64>();
-    if upper_bound <= limit {
+    let upper_bound = memfd_total
+        + processes
+            .iter()
+            .map(|(_, resident_and_swapped)| resident_and_swapped)
+            .sum::<u64>();
+    if upper_bound <= exact_above {
         upper_bound
     } else {
         memfd_total + processes.iter().map(proportional).sum::<u64>()
@@ -250,7 +255,7 @@ fn memory_used(limit: u64) -> u64 {
 
 /// Returns, for each descendant, the directory of one of its threads and its resident and swapped
 /// bytes.
-fn descendants() -> Vec<(PathBuf, u64)> {
+fn descendant_memory() -> Vec<(PathBuf, u64)> {
     let mut found = Vec::new();
     let mut pending = procfs::own_children();
     while let Some(pid) = pending.pop() {
@@ -262,7 +267,8 @@ fn descendants() -> Vec<(PathBuf, u64)> {
         pending.extend(threads.iter().flat_map(|thread| procfs::children(thread)));
         // The main thread reports no memory if it exited before the others, so try every thread.
         found.extend(threads.into_iter().find_map(|thread| {
-            sum(&thread.join("status"), &["VmRSS:", "VmSwap:"]).map(|resident| (thread, resident))
+            sum(&thread.join("status"), &["VmRSS:", "VmSwap:"])
+                .map(|resident_and_swapped| (thread, resident_and_swapped))
         }));
     }
     found

@@ -23,7 +23,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 use flotilla_os::process::keep_child_status;
-use flotilla_os::stdio::inherit_descriptor;
+use flotilla_os::stdio::make_inheritable;
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 
@@ -110,9 +110,9 @@ fn spawn_init(init_command: &[OsString], setup: &InitSetup) -> io::Result<Pid> {
     let (program, args) = init_command
         .split_first()
         .ok_or(io::ErrorKind::InvalidInput)?;
-    inherit_descriptor(setup.pipe)?;
+    make_inheritable(setup.pipe)?;
     for descriptor in &setup.command.descriptors {
-        inherit_descriptor(*descriptor)?;
+        make_inheritable(*descriptor)?;
     }
     // Init starts out unconfined, so it must not inherit variables such as LD_PRELOAD.
     let init = Command::new(program)
@@ -157,7 +157,7 @@ fn start(command: &ConfinedCommand) -> Result<Pid, ConfineError> {
     let dir = command.dir.as_ref();
     command.confinement.enter(Layer::Outer { dir })?;
     for descriptor in &command.descriptors {
-        inherit_descriptor(*descriptor).doing("pass on a descriptor")?;
+        make_inheritable(*descriptor).doing("pass on a descriptor")?;
     }
     let mut argv = command.argv.iter();
     let runner = Command::new(&command.program)

@@ -27,7 +27,7 @@ pub struct VerdictPolicy {
 /// The state machine of the aggregator.
 pub struct AggregatorCore {
     policy: VerdictPolicy,
-    last_verdict: Instant,
+    last_verdict_at: Instant,
     progress: Progress,
     stopped: Option<StopReason>,
     cause: Option<String>,
@@ -44,7 +44,7 @@ impl AggregatorCore {
         let progress = Progress::new(begun);
         Self {
             policy,
-            last_verdict: begun,
+            last_verdict_at: begun,
             progress,
             stopped: None,
             cause: None,
@@ -112,7 +112,7 @@ impl AggregatorCore {
                 events.push(self.progress.event(now, EventKind::Notice(details)));
             }
             AggregatorMsg::ShowRunning(outputs) => {
-                let running = self.progress.outputs(outputs);
+                let running = self.progress.running_with_outputs(outputs);
                 events.push(
                     self.progress
                         .event(now, EventKind::Asked(Asked::Running(running))),
@@ -129,7 +129,7 @@ impl AggregatorCore {
             AggregatorMsg::Left { test, runs_on } => {
                 self.progress.record_left_executor(test, runs_on);
             }
-            AggregatorMsg::Resumed(paused) => self.progress.resumed(paused),
+            AggregatorMsg::Resumed(paused_for) => self.progress.resumed(paused_for),
             AggregatorMsg::Over { not_run, all_found } => {
                 let end = self.finish(now, not_run, all_found);
                 events.push(
@@ -171,7 +171,7 @@ impl AggregatorCore {
             listing_complete: all_found,
             stopped: self.stopped,
             elapsed: self.progress.elapsed(if is_complete {
-                self.last_verdict
+                self.last_verdict_at
             } else {
                 now.instant
             }),
@@ -188,7 +188,7 @@ impl AggregatorCore {
     }
 
     fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
-        self.last_verdict = now.instant;
+        self.last_verdict_at = now.instant;
         report.fails_as_flaky = self.policy.flaky_fails && report.flaky();
         if report.as_expected
             && !report.flaky()

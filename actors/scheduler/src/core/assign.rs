@@ -147,20 +147,20 @@ impl SchedulerCore {
         {
             let is_full = executor.leased >= limit;
             let is_throttled = executor.throttled;
-            if self.confirm_next(now, id, is_full) {
+            if self.lease_next_confirmation(now, id, is_full) {
                 continue;
             }
-            if is_full || is_throttled || self.is_draining(id) {
+            if is_full || is_throttled || self.is_held_for_solo_rerun(id) {
                 return;
             }
             // Reruns that decide whether the run continues go before new tests. Other reruns go
             // after all of them.
-            if self.reruns_are_urgent() && self.run_again(now, id) {
+            if self.reruns_are_urgent() && self.lease_next_rerun(now, id) {
                 continue;
             }
             // Prefer a test that few executors can run over those that any executor can.
             let Some(index) = self.next_refused(now, id).or_else(|| self.next_waiting(id)) else {
-                if !self.table.has_plain() && self.run_again(now, id) {
+                if !self.table.has_plain() && self.lease_next_rerun(now, id) {
                     continue;
                 }
                 return;
@@ -217,7 +217,7 @@ impl SchedulerCore {
                 || constraint.group.is_none() || executor.has_free_slot() || !others_idle();
             executor.may_have(constraint, leases) && starts_soon()
         };
-        self.table.next(may, max_seconds)
+        self.table.pop_next(may, max_seconds)
     }
 
     /// Whether this executor may run this test alongside the tests that are already leased.
@@ -348,9 +348,9 @@ pub(super) struct Sweeps {
 
 impl Sweeps {
     /// Counts an input with the given `weight`. Returns whether a sweep is due.
-    pub(super) fn count_input(&mut self, weight: usize, executors: usize) -> bool {
+    pub(super) fn count_input(&mut self, weight: usize, executor_count: usize) -> bool {
         self.since_last = self.since_last.saturating_add(weight);
-        let due = executors <= MAX_ALWAYS_SWEPT || self.since_last >= executors;
+        let due = executor_count <= MAX_ALWAYS_SWEPT || self.since_last >= executor_count;
         if due {
             *self = Self::default();
         }

@@ -30,21 +30,23 @@ impl SchedulerCore {
         self.attribute_to(&attempt.place, index, Class::of(attempt));
     }
 
+    /// Records that a verdict depends on `place`. If that is a discredited peer, the verdict is
+    /// attributed to the machine that confirmed it, or audited if there is none.
     fn attribute_to(&mut self, place: &Place, index: Index, class: Class) {
         let Place::Peer(peer) = place else {
             return;
         };
-        let record = self.trust.of(peer);
+        let record = self.trust.record_mut(peer);
         if !record.is_discredited() {
             record.verdicts.push((index, class));
         } else if let Some(witness) = self.confirmations.witnesses.remove(&index) {
             self.attribute_to(&witness, index, class);
         } else {
-            self.audit(peer, index, class);
+            self.open_audit(peer, index, class);
         }
     }
 
-    fn audit(&mut self, peer: &str, index: Index, class: Class) {
+    fn open_audit(&mut self, peer: &str, index: Index, class: Class) {
         // A verdict can depend on two peers. Keep its audit, but apply the stricter rules for a
         // discredited peer.
         if let Some(open) = self.confirmations.open.get_mut(&index) {
@@ -70,14 +72,15 @@ impl SchedulerCore {
             // Audit the first few passes of a peer that has left. If it is still connected, its
             // next passes are confirmed instead.
             let has_left = self.executors.belonging_to(&peer).is_empty();
-            let mut passes = if has_left { FIRST_CONFIRMED } else { 0 };
-            let record = self.trust.of(&peer);
+            let mut passes_to_audit = if has_left { FIRST_CONFIRMED } else { 0 };
+            let record = self.trust.record_mut(&peer);
             record.was_alone = false;
             for (index, class) in std::mem::take(&mut record.verdicts) {
-                let is_due = class == Class::Unexpected || (class == Class::Expected && passes > 0);
+                let is_due =
+                    class == Class::Unexpected || (class == Class::Expected && passes_to_audit > 0);
                 if is_due && !self.confirmations.witnesses.contains_key(&index) {
-                    passes -= usize::from(class == Class::Expected);
-                    self.audit(&peer, index, class);
+                    passes_to_audit -= usize::from(class == Class::Expected);
+                    self.open_audit(&peer, index, class);
                 } else {
                     self.attribute_to(&place, index, class);
                 }
@@ -88,7 +91,7 @@ impl SchedulerCore {
     /// Records that a peer's result was overruled, and quarantines the peer if that has happened
     /// too often.
     pub(super) fn overrule(&mut self, peer: &str, effects: &mut Vec<Effect>) {
-        let record = self.trust.of(peer);
+        let record = self.trust.record_mut(peer);
         record.count_overruled();
         if record.times_overruled != MAX_OVERRULED {
             self.update_throttling(peer);
@@ -196,7 +199,7 @@ impl SchedulerCore {
             ..
         }) = self.close_confirmation(index)
         {
-            self.trust.of(&peer).verdicts.push((index, class));
+            self.trust.record_mut(&peer).verdicts.push((index, class));
             let differs = |result: &Attempt| Class::of(result) != class;
             if ballot.results.iter().any(differs) {
                 self.overrule(&peer, effects);

@@ -49,7 +49,7 @@ impl Ballot {
     }
 
     /// Returns the position of the first result of this class.
-    pub(super) fn first(&self, class: Class) -> Option<usize> {
+    pub(super) fn position_of(&self, class: Class) -> Option<usize> {
         let mut results = self.results.iter();
         results.position(|result| Class::of(result) == class)
     }
@@ -57,7 +57,10 @@ impl Ballot {
     /// Returns the class shared by all results, or `None` if they disagree. A skip contradicts
     /// nothing, since the peer may just lack what the test needs.
     pub(super) fn common_class(&self) -> Option<Class> {
-        match (self.first(Class::Expected), self.first(Class::Unexpected)) {
+        match (
+            self.position_of(Class::Expected),
+            self.position_of(Class::Unexpected),
+        ) {
             (Some(_), Some(_)) => None,
             (Some(_), None) => Some(Class::Expected),
             (None, Some(_)) => Some(Class::Unexpected),
@@ -66,17 +69,19 @@ impl Ballot {
     }
 
     /// Returns the class that enough peers agree on, for a test that this machine cannot run.
-    /// `peers` is the number of peers that can run it.
+    /// `peer_count` is the number of peers that can run it.
     ///
     /// Two agreeing peers are enough for an undisputed expected result. Everything else needs a
-    /// majority, since two machines are often broken in the same way.
-    pub(super) fn majority(&self, peers: usize) -> Option<Class> {
-        let quorum = (peers / 2 + 1).clamp(2, MAX_QUORUM);
-        let has_votes = |class, needed| (self.places(class).len() >= needed).then_some(class);
+    /// majority (capped at [`MAX_QUORUM`]), since two machines are often broken in the same way.
+    pub(super) fn quorum_class(&self, peer_count: usize) -> Option<Class> {
+        let quorum = (peer_count / 2 + 1).clamp(2, MAX_QUORUM);
+        let if_supported = |class, needed| (self.places(class).len() >= needed).then_some(class);
         match self.common_class() {
-            Some(Class::Unexpected) => has_votes(Class::Unexpected, quorum),
-            Some(class) => has_votes(class, 2),
-            None => has_votes(Class::Unexpected, quorum).or(has_votes(Class::Expected, quorum)),
+            Some(Class::Unexpected) => if_supported(Class::Unexpected, quorum),
+            Some(class) => if_supported(class, 2),
+            None => {
+                if_supported(Class::Unexpected, quorum).or(if_supported(Class::Expected, quorum))
+            }
         }
     }
 

@@ -42,9 +42,9 @@ pub(super) struct BaselineOk {
     /// The tests that pass here and fail on the baseline, each with the reason.
     failed_checks: Vec<String>,
     waiting: Vec<PendingVerdict>,
-    /// For each program, how many tests that passed on peers have been rerun locally for a baseline
-    /// check.
-    reclaimed: BTreeMap<Program, u32>,
+    /// For each program, how many tests that passed on peers were candidates for a local baseline
+    /// check. Only the first [`Baseline::MAX_CHECKS`] are rerun.
+    checks_requested: BTreeMap<Program, u32>,
 }
 
 impl BaselineOk {
@@ -57,7 +57,7 @@ impl BaselineOk {
             },
             failed_checks: Vec::new(),
             waiting: Vec::new(),
-            reclaimed: BTreeMap::new(),
+            checks_requested: BTreeMap::new(),
         }
     }
 
@@ -80,7 +80,7 @@ impl BaselineOk {
 
     /// Decides whether a test that ran on a peer must also run locally. Only this machine has the
     /// baseline, and it might otherwise never receive a passing test to check it with.
-    pub(super) fn try_reclaim(&mut self, attempt: &Attempt) -> bool {
+    pub(super) fn try_reserve_check(&mut self, attempt: &Attempt) -> bool {
         let LeaseResult::Judged(judged) = &attempt.ending else {
             return false;
         };
@@ -89,8 +89,8 @@ impl BaselineOk {
         }
         // Count per program: the baseline may lack a program, whose tests then yield no checks and
         // must not use up the budget of the others.
-        let reclaimed = self.reclaimed.entry(judged.case.program.clone());
-        let count = reclaimed.or_default();
+        let checks_requested = self.checks_requested.entry(judged.case.program.clone());
+        let count = checks_requested.or_default();
         *count += 1;
         *count <= Baseline::MAX_CHECKS
     }
@@ -136,12 +136,13 @@ impl SchedulerCore {
 
     /// Concludes the baseline check if no more evidence is coming, and issues the verdicts that
     /// were waiting for it.
-    pub(super) fn release_held_failures(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    pub(super) fn settle_baseline_check(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.baseline_ok.state == BaselineState::Checking {
-            let failed = self.baseline_ok.failed_checks.len();
+            let failed_count = self.baseline_ok.failed_checks.len();
             if self.ending.has_begun() {
                 self.baseline_ok.state = BaselineState::Unaccepted;
-            } else if failed >= Baseline::MAX_CHECKS as usize || (failed > 0 && self.is_complete())
+            } else if failed_count >= Baseline::MAX_CHECKS as usize
+                || (failed_count > 0 && self.is_complete())
             {
                 self.reject_baseline(now, effects);
             } else if self.is_complete() {

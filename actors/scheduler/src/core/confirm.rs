@@ -83,12 +83,14 @@ impl Confirmation {
     /// Whether a reliable peer can confirm this in place of this machine, because nothing has gone
     /// wrong so far.
     fn is_routine(&self) -> bool {
-        let results = self.ballot.results.len();
+        let result_count = self.ballot.results.len();
         self.excluded.is_empty()
             && match self.purpose {
-                Purpose::Confirm(confirmer) => confirmer == Confirmer::AnyReliable && results == 1,
+                Purpose::Confirm(confirmer) => {
+                    confirmer == Confirmer::AnyReliable && result_count == 1
+                }
                 Purpose::TryBaseline => false,
-                Purpose::Audit => self.class == Class::Expected && results == 0,
+                Purpose::Audit => self.class == Class::Expected && result_count == 0,
             }
     }
 
@@ -110,7 +112,7 @@ pub(super) struct Confirmations {
     /// Disputed confirmations that no executor can take. They are held until all other work is
     /// done.
     undecided: Vec<Index>,
-    /// Whether executors have joined or left since the queues were filled.
+    /// Whether the queues must be rebuilt, for example because executors have joined or left.
     is_stale: bool,
     /// For each confirmed result, a machine that confirmed it.
     pub(super) witnesses: BTreeMap<Index, Place>,
@@ -180,14 +182,14 @@ impl SchedulerCore {
             if confirmation.purpose == Purpose::Audit {
                 self.continue_audit(index, effects);
             } else {
-                self.compare(index, effects);
+                self.decide_or_requeue(index, effects);
             }
         } else if let Place::Peer(peer) = &attempt.place
             && let Some(purpose) = self.select_for_confirmation(index, peer, &attempt)
         {
-            let rounds = MAX_ROUNDS + self.reruns.count_for(&attempt) as usize;
+            let max_rounds = MAX_ROUNDS + self.reruns.max_reruns_for(&attempt) as usize;
             let confirmation =
-                Confirmation::new(purpose, peer.clone(), Class::of(&attempt), rounds);
+                Confirmation::new(purpose, peer.clone(), Class::of(&attempt), max_rounds);
             self.hold(index, confirmation, attempt);
         } else {
             self.accept_attempt(index, attempt, None, effects);
@@ -213,7 +215,7 @@ impl SchedulerCore {
             // Confirm locally: the peer's confinement may be the cause, and if the peer is at
             // fault, a rerun would wrongly mark the test as flaky.
             Class::Unexpected
-                if attempt.denial().is_some() || self.reruns.count_for(attempt) > 0 =>
+                if attempt.denial().is_some() || self.reruns.max_reruns_for(attempt) > 0 =>
             {
                 Some(Confirmer::ThisMachine)
             }
@@ -224,7 +226,7 @@ impl SchedulerCore {
             // Always confirm a skip: the peer may just lack what the test needs, which would go
             // unnoticed because skips don't fail the run.
             Class::Skipped if runs_locally => Some(Confirmer::ThisMachine),
-            Class::Expected if runs_locally && self.baseline_ok.try_reclaim(attempt) => {
+            Class::Expected if runs_locally && self.baseline_ok.try_reserve_check(attempt) => {
                 return Some(Purpose::TryBaseline);
             }
             _ if attempt.is_cached() => None,
@@ -258,7 +260,7 @@ impl SchedulerCore {
         }
         *self
             .trust
-            .of(&confirmation.peer)
+            .record_mut(&confirmation.peer)
             .open_count_mut(confirmation.class) += 1;
         confirmation.is_counted = true;
         self.update_throttling(&confirmation.peer);
@@ -311,15 +313,15 @@ impl SchedulerCore {
         let Place::Peer(peer) = &executor.place else {
             return true;
         };
-        let results = confirmation.ballot.count_from(&executor.place);
+        let result_count = confirmation.ballot.count_from(&executor.place);
         if confirmation.purpose == Purpose::Audit && !self.trust.may_audit(peer, &confirmation.peer)
         {
             false
         } else if self.runs_locally(index) {
             let is_reliable = self.trust.get(peer).is_some_and(TrackRecord::is_reliable);
-            is_reliable && confirmation.is_routine() && results == 0
+            is_reliable && confirmation.is_routine() && result_count == 0
         } else {
-            results < confirmation.rounds
+            result_count < confirmation.rounds
         }
     }
 
@@ -333,7 +335,12 @@ impl SchedulerCore {
     /// Leases the next suitable confirmation to this executor, and returns whether there was one. A
     /// peer that `is_full` accepts none. This machine still accepts those that it cannot delegate
     /// to a peer, because a throttled peer may be waiting for the result.
-    pub(super) fn confirm_next(&mut self, now: Instant, id: ExecutorId, is_full: bool) -> bool {
+    pub(super) fn lease_next_confirmation(
+        &mut self,
+        now: Instant,
+        id: ExecutorId,
+        is_full: bool,
+    ) -> bool {
         if is_full && !self.executors.is_local(id) {
             return false;
         }
@@ -394,7 +401,7 @@ impl SchedulerCore {
 
     /// Compares a test's results after a new one has arrived, and accepts one if they are
     /// conclusive.
-    fn compare(&mut self, index: Index, effects: &mut Vec<Effect>) {
+    fn decide_or_requeue(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(confirmation) = self.confirmations.open.get(&index) else {
             return;
         };
@@ -441,7 +448,7 @@ impl SchedulerCore {
         }
         let executors = self.executors.iter();
         let peers = executors.filter(|&(id, executor)| self.can_run(id, executor, index));
-        ballot.first(ballot.majority(peers.count())?)
+        ballot.position_of(ballot.quorum_class(peers.count())?)
     }
 
     /// Accepts the result at position `accepted`, and updates each peer's track record according to
@@ -470,7 +477,7 @@ impl SchedulerCore {
                 continue;
             };
             if Class::of(result) == class {
-                let record = self.trust.of(peer);
+                let record = self.trust.record_mut(peer);
                 // Audits may be waiting for a peer that is known to pass tests, so requeue them
                 // after a peer's first confirmed pass.
                 self.confirmations.is_stale |= !record.has_confirmed_pass() && result.is_pass();
@@ -521,25 +528,32 @@ impl SchedulerCore {
         Some(confirmation)
     }
 
+    /// Removes a confirmation from its peer's open count, which may lift the peer's throttling.
     fn stop_counting(&mut self, index: Index) {
         if let Some(confirmation) = self.confirmations.open.get_mut(&index)
             && std::mem::take(&mut confirmation.is_counted)
         {
             let peer = confirmation.peer.clone();
-            *self.trust.of(&peer).open_count_mut(confirmation.class) -= 1;
+            *self
+                .trust
+                .record_mut(&peer)
+                .open_count_mut(confirmation.class) -= 1;
             self.update_throttling(&peer);
         }
     }
 
     /// Accepts an undisputed result without confirmation.
-    fn release(&mut self, index: Index, effects: &mut Vec<Effect>) {
+    fn accept_unconfirmed(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(Confirmation { ballot, peer, .. }) = self.confirmations.open.get(&index) else {
             return;
         };
         if ballot.results.len() == 1 && !self.runs_locally(index) {
-            self.trust.of(peer).was_alone = true;
+            self.trust.record_mut(peer).was_alone = true;
         }
-        if let Some(position) = ballot.common_class().and_then(|class| ballot.first(class)) {
+        if let Some(position) = ballot
+            .common_class()
+            .and_then(|class| ballot.position_of(class))
+        {
             log::debug!("accepting {:?} without confirmation", self.table.id(index));
             self.accept_result(index, position, None, effects);
         }
@@ -568,7 +582,7 @@ impl SchedulerCore {
         }
         for index in std::mem::take(&mut self.confirmations.awaiting) {
             self.confirmations.any_unconfirmed = true;
-            self.release(index, effects);
+            self.accept_unconfirmed(index, effects);
         }
         let is_busy = !self.all_found
             || self.table.waiting() > 0
@@ -598,19 +612,19 @@ impl SchedulerCore {
 
     /// Closes all confirmations because the run is stopping, except for audits of discredited
     /// peers. An unconfirmed failure is only accepted if its peer has shown that it can pass tests.
-    pub(super) fn close_all_confirmations(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn close_confirmations_on_stop(&mut self, effects: &mut Vec<Effect>) {
         self.confirmations.to_lease.clear();
         for index in Vec::from_iter(self.confirmations.open.keys().copied()) {
             let Some(confirmation) = self.confirmations.open.get(&index) else {
                 continue;
             };
-            let record = self.trust.of(&confirmation.peer);
+            let record = self.trust.record_mut(&confirmation.peer);
             let is_credible = match confirmation.class {
                 Class::Expected => record.times_overruled == 0,
                 Class::Skipped | Class::Unexpected => record.has_clean_record(),
             };
             if confirmation.is_undisputed() && is_credible {
-                self.release(index, effects);
+                self.accept_unconfirmed(index, effects);
             } else if confirmation.purpose != Purpose::Audit || !record.is_discredited() {
                 self.close_confirmation(index);
             }
@@ -620,7 +634,7 @@ impl SchedulerCore {
     /// Handles a test that failed only on a peer, with an error typical of confinement. The peer is
     /// not penalised.
     fn report_confinement(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
-        if !std::mem::replace(&mut self.trust.of(peer).confines, true) {
+        if !std::mem::replace(&mut self.trust.record_mut(peer).confines, true) {
             effects.push(Effect::notice(format!(
                 "a test got {error} on {peer} only: {PEERS_CONFINE}"
             )));
@@ -628,7 +642,7 @@ impl SchedulerCore {
     }
 
     pub(super) fn update_throttling(&mut self, peer: &str) {
-        let is_throttled = self.trust.of(peer).is_throttled();
+        let is_throttled = self.trust.record_mut(peer).is_throttled();
         self.executors.set_throttled(peer, is_throttled);
     }
 }

@@ -37,7 +37,7 @@ impl SchedulerCore {
         let first = !self.ending.has_begun();
         self.ending.begin(now, kill);
         // The run no longer waits for confirmations and reruns.
-        self.close_all_confirmations(effects);
+        self.close_confirmations_on_stop(effects);
         self.end_reruns(effects);
         if first && let Some(reason) = reason {
             effects.push(Effect::event(EventKind::Stopping(reason)));
@@ -52,7 +52,7 @@ impl SchedulerCore {
     /// Aborts the run if tests remain after the last executor was lost.
     pub(super) fn abort_if_stuck(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.executors.is_empty()
-            && self.work_left()
+            && self.has_work_left()
             && let Some(reason) = self.last_loss_reason.take()
         {
             self.abort(now, reason, effects);
@@ -62,12 +62,12 @@ impl SchedulerCore {
     /// Aborts a run because no executor can run its remaining tests.
     pub(super) fn abort(&mut self, now: Instant, reason: String, effects: &mut Vec<Effect>) {
         self.ending.begin(now, false);
-        self.close_all_confirmations(effects);
+        self.close_confirmations_on_stop(effects);
         effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
         effects.push(Effect::Stuck { reason });
     }
 
-    fn work_left(&self) -> bool {
+    fn has_work_left(&self) -> bool {
         !self.all_found
             || self.table.waiting() > 0
             || self.refusals.waiting() > 0
@@ -76,7 +76,7 @@ impl SchedulerCore {
 
     /// Whether all tests were found and each has its verdict.
     pub(super) fn is_complete(&self) -> bool {
-        !self.work_left() && self.leases.live() == 0
+        !self.has_work_left() && self.leases.live() == 0
     }
 
     /// Ends the run once nothing is left to wait for.
@@ -85,8 +85,8 @@ impl SchedulerCore {
             // Local tests will exit soon. Peers have a short grace period to report the tests that
             // they had finished.
             let in_grace_period = !self.ending.is_grace_period_over(now);
-            let runs_here = self.executors.local().any(|executor| executor.leased > 0);
-            !runs_here && (self.leases.live() == 0 || !in_grace_period)
+            let has_local_leases = self.executors.local().any(|executor| executor.leased > 0);
+            !has_local_leases && (self.leases.live() == 0 || !in_grace_period)
         } else {
             self.is_complete()
         };

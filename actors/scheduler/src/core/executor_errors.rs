@@ -25,9 +25,9 @@ use super::table::Index;
 /// A peer is quarantined after this many consecutive leases end in
 /// [`ExecutorError`](flotilla_execution::executor::LeaseResult::ExecutorError).
 const MAX_EXECUTOR_ERRORS: u32 = 3;
-/// Once more than this many unsendable tests are queued, peers cost more than they save, because
-/// each peer is offered every one of these tests.
-const MAX_UNSENT: usize = 1000;
+/// A peer is quarantined if a test cannot be sent to it while more than this many wait in
+/// [`Refusals`]. It then costs more than it saves, since each peer is offered every one of them.
+const MAX_REFUSED_TESTS: usize = 1000;
 /// How long results are held for a joining peer, which may never arrive.
 const MAX_WAIT_FOR_JOINING: Duration = Duration::from_secs(30);
 
@@ -81,10 +81,10 @@ impl SchedulerCore {
             return;
         };
         self.leave_to_others(leased, was_last, &peer, reason);
-        if self.refusals.waiting() > MAX_UNSENT {
+        if self.refusals.waiting() > MAX_REFUSED_TESTS {
             self.quarantine(
                 &peer,
-                &format!("more than {MAX_UNSENT} tests need files that it lacks: {reason}"),
+                &format!("more than {MAX_REFUSED_TESTS} tests need files that it lacks: {reason}"),
                 effects,
             );
         }
@@ -147,7 +147,7 @@ impl SchedulerCore {
     }
 
     /// Aborts the run once no executor can run the builds of the remaining tests and no more peers
-    /// are expected.
+    /// are expected. If only reruns remain, cancels them instead.
     pub(super) fn abort_if_unfit(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if !self.all_found || self.leases.live() > 0 || self.executors.working().next().is_none() {
             return;
@@ -177,7 +177,7 @@ impl SchedulerCore {
     }
 
     /// Abandons the tests that no peer could run, once all other work is done and no more peers are
-    /// expected.
+    /// expected. Suspects that have used up their attempts do not wait for more peers.
     pub(super) fn give_up_refused(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let busy = !self.all_found
             || self.table.waiting() > 0
@@ -212,7 +212,8 @@ pub(super) struct Refusals {
     /// Whether this machine has failed to run a test.
     has_refused_here: bool,
     reasons: BTreeMap<Index, BTreeMap<ExecutorId, String>>,
-    /// Tests waiting for an eligible executor, in FIFO order. Suspects are queued here too.
+    /// Tests waiting for an eligible executor, in FIFO order. Suspects, and tests pinned to this
+    /// machine, are queued here too.
     waiting: VecDeque<Index>,
 }
 
@@ -243,9 +244,9 @@ impl Refusals {
         self.waiting.push_back(index);
     }
 
-    /// Returns the first waiting test that `may` run now.
-    pub(super) fn first(&self, may: impl Fn(Index) -> bool) -> Option<Index> {
-        self.waiting.iter().copied().find(|&index| may(index))
+    /// Returns the first waiting test that satisfies `predicate`.
+    pub(super) fn first(&self, predicate: impl Fn(Index) -> bool) -> Option<Index> {
+        self.waiting.iter().copied().find(|&index| predicate(index))
     }
 
     /// Removes a test from the queue, because it was leased.

@@ -106,7 +106,7 @@ impl Executors {
     /// was noticed.
     pub(super) fn belonging_to(&self, peer: &str) -> Vec<ExecutorId> {
         self.iter()
-            .filter(|(_, executor)| executor.is_peer(peer))
+            .filter(|(_, executor)| executor.belongs_to(peer))
             .map(|(id, _)| id)
             .collect()
     }
@@ -117,7 +117,7 @@ impl Executors {
             .by_number
             .iter_mut()
             .flatten()
-            .filter(|executor| executor.is_peer(peer))
+            .filter(|executor| executor.belongs_to(peer))
         {
             executor.throttled = throttled;
         }
@@ -138,13 +138,14 @@ impl Executors {
     /// machine has too few.
     pub(super) fn rates(&self, now: Instant) -> Vec<(ExecutorId, u32)> {
         let here = self.local().next();
-        let Some(slot) = here.and_then(|here| Some(here.measured(now)? / here.slots() as f64))
+        let Some(local_slot_rate) =
+            here.and_then(|here| Some(here.measured_rate(now)? / here.slots() as f64))
         else {
             return Vec::new();
         };
         let rate = |(id, executor): (ExecutorId, &Executor)| {
-            let rate = executor.measured(now)?;
-            Some((id, (1000.0 * rate / slot).clamp(1.0, 1e9) as u32))
+            let rate = executor.measured_rate(now)?;
+            Some((id, (1000.0 * rate / local_slot_rate).clamp(1.0, 1e9) as u32))
         };
         self.iter()
             .filter(|(_, executor)| !executor.is_local())
@@ -154,9 +155,9 @@ impl Executors {
 }
 
 /// An executor's speed counts as measured after this many typical tests and at least
-/// [`MEASURED_TIME`] busy seconds.
-const MEASURED_WORK: f64 = 20.0;
-const MEASURED_TIME: f64 = 0.2;
+/// [`MIN_MEASURED_SECONDS`] busy seconds.
+const MIN_MEASURED_WORK: f64 = 20.0;
+const MIN_MEASURED_SECONDS: f64 = 0.2;
 /// The half-life of speed measurements, in busy seconds.
 const HALF_LIFE: f64 = 8.0;
 
@@ -182,7 +183,7 @@ pub(super) struct Executor {
     /// Whether the executor runs each serial test in a separate network namespace.
     pub(super) isolates_serial: bool,
     /// Number of tests that it has started.
-    started: u64,
+    total_starts: u64,
     /// Number of outstanding leases that are withdrawn.
     pub(super) withdrawn: usize,
     /// Number of outstanding leases whose tests have started.
@@ -195,19 +196,19 @@ pub(super) struct Executor {
     /// executor.
     answers_in_window: usize,
     /// Total number of responses.
-    answered: usize,
+    total_answers: usize,
     /// Number of consecutive leases that ended in an executor error.
     pub(super) executor_errors: u32,
     /// The work that it has done, in typical tests, and the seconds that it was busy.
     work: f64,
-    busy: f64,
+    busy_seconds: f64,
     busy_since: Option<Instant>,
     /// The executor's speed in previous runs, relative to one local slot.
     pub(super) rated: Option<f64>,
     /// The number of its slots, if it has reported them.
     reported_slots: Option<usize>,
     /// The number of its slots, as reported, or guessed from its first credit.
-    guessed_slots: usize,
+    initial_slots: usize,
 }
 
 impl Executor {
@@ -224,20 +225,20 @@ impl Executor {
             heavy: 0,
             serial: 0,
             isolates_serial: false,
-            started: 0,
+            total_starts: 0,
             withdrawn: 0,
             running: 0,
             peak_running: 0,
             last_peak: 0,
             answers_in_window: 0,
-            answered: 0,
+            total_answers: 0,
             executor_errors: 0,
             work: 0.0,
-            busy: 0.0,
+            busy_seconds: 0.0,
             busy_since: None,
             rated: None,
             reported_slots: slots,
-            guessed_slots: slots.unwrap_or(credit / 3).max(1),
+            initial_slots: slots.unwrap_or(credit / 3).max(1),
         }
     }
 
@@ -245,8 +246,8 @@ impl Executor {
         self.place == Place::Local
     }
 
-    /// Whether this is an executor of this peer.
-    fn is_peer(&self, name: &str) -> bool {
+    /// Whether this executor runs on the named peer.
+    fn belongs_to(&self, name: &str) -> bool {
         self.place.peer() == Some(name)
     }
 
@@ -306,10 +307,10 @@ impl Executor {
     pub(super) fn slots(&self) -> usize {
         // Credit grows when tests are short, but the number of slots does not, so the current
         // credit may only lower the guess.
-        let guessed_slots = self.guessed_slots.min((self.credit / 3).max(1));
+        let initial_slots = self.initial_slots.min((self.credit / 3).max(1));
         let seen = self.peak_running.max(self.last_peak);
-        let slots = if self.answered < 2 * guessed_slots {
-            guessed_slots.max(seen)
+        let slots = if self.total_answers < 2 * initial_slots {
+            initial_slots.max(seen)
         } else {
             seen
         };
@@ -328,18 +329,18 @@ impl Executor {
     /// finishes.
     pub(super) fn count_start(&mut self) -> Overlap {
         self.running += 1;
-        self.started += 1;
+        self.total_starts += 1;
         self.peak_running = self.peak_running.max(self.running);
         if self.running > 1 {
             Overlap::Others
         } else {
-            Overlap::NoneAt(self.started)
+            Overlap::NoneAt(self.total_starts)
         }
     }
 
     /// Whether any other test overlapped with a test that has just finished.
     pub(super) fn overlapped(&self, at_start: Overlap) -> bool {
-        at_start != Overlap::NoneAt(self.started)
+        at_start != Overlap::NoneAt(self.total_starts)
     }
 
     /// Counts an answered lease.
@@ -357,7 +358,7 @@ impl Executor {
         self.running = self.running.saturating_sub(usize::from(started));
         self.withdrawn = self.withdrawn.saturating_sub(usize::from(withdrawn));
         self.isolated &= self.leased > 0;
-        self.answered += 1;
+        self.total_answers += 1;
         // The slot count is inferred from the peak number of running tests. A peak expires after
         // two windows of responses, so that lost slots are noticed. Only responses that arrive
         // while more leases are queued count towards a window, since the executor is not saturated
@@ -371,19 +372,19 @@ impl Executor {
         // The speed is the work done per busy second. Halving both keeps their ratio, and gives new
         // answers more weight.
         self.work += work.unwrap_or_default();
-        self.busy = self.busy_until(now);
+        self.busy_seconds = self.busy_seconds_until(now);
         self.busy_since = (self.leased > 0).then_some(now);
-        if self.busy > HALF_LIFE {
-            self.busy /= 2.0;
+        if self.busy_seconds > HALF_LIFE {
+            self.busy_seconds /= 2.0;
             self.work /= 2.0;
         }
     }
 
-    fn busy_until(&self, now: Instant) -> f64 {
+    fn busy_seconds_until(&self, now: Instant) -> f64 {
         let ongoing = self
             .busy_since
             .map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
-        self.busy + ongoing.as_secs_f64()
+        self.busy_seconds + ongoing.as_secs_f64()
     }
 
     /// Estimates the executor's rate in typical tests per second, where a typical test takes
@@ -397,13 +398,14 @@ impl Executor {
         let prior = self
             .rated
             .map_or(slots, |rated| rated.clamp(slots / 32.0, slots * 32.0));
-        (self.work + prior) / (self.busy_until(now) + typical.max(1e-3))
+        (self.work + prior) / (self.busy_seconds_until(now) + typical.max(1e-3))
     }
 
     /// Returns the measured rate in typical tests per second, if it has done enough to measure it.
-    fn measured(&self, now: Instant) -> Option<f64> {
-        let busy = self.busy_until(now);
-        (self.work >= MEASURED_WORK && busy >= MEASURED_TIME).then(|| self.work / busy)
+    fn measured_rate(&self, now: Instant) -> Option<f64> {
+        let busy_seconds = self.busy_seconds_until(now);
+        (self.work >= MIN_MEASURED_WORK && busy_seconds >= MIN_MEASURED_SECONDS)
+            .then(|| self.work / busy_seconds)
     }
 
     /// Returns the time in seconds until the executor could start another test at this rate.
@@ -479,7 +481,7 @@ mod tests {
         assert_eq!(executor.slots(), 3);
         executor.credit = 3;
         assert_eq!(executor.slots(), 1);
-        assert!(executor.measured(now).is_none());
+        assert!(executor.measured_rate(now).is_none());
     }
 
     #[test]
@@ -504,7 +506,7 @@ mod tests {
             "{}",
             executor.rate(now, 0.1)
         );
-        assert!((executor.measured(now).unwrap() - 10.0).abs() < 1e-6);
+        assert!((executor.measured_rate(now).unwrap() - 10.0).abs() < 1e-6);
     }
 
     #[test]

@@ -277,7 +277,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// Tracks which tests may be killing executors.
 pub(super) struct Strikes {
     /// The number of isolated attempts that a suspect gets.
-    retries: u32,
+    max_isolated_attempts: u32,
     tests: BTreeMap<Index, StrikeRecord>,
     last_break: Option<Break>,
     /// Tests that are pinned to this machine for as long as it runs tests.
@@ -288,10 +288,10 @@ pub(super) struct Strikes {
 struct StrikeRecord {
     strikes: u32,
     /// Where isolated attempts died.
-    isolated: Vec<Place>,
+    isolated_deaths: Vec<Place>,
     not_before: Option<Instant>,
     /// The place and the reason of the last death.
-    last: String,
+    last_death: String,
 }
 
 /// A connection that broke.
@@ -303,9 +303,9 @@ struct Break {
 }
 
 impl Strikes {
-    pub(super) fn new(retries: u32) -> Self {
+    pub(super) fn new(max_isolated_attempts: u32) -> Self {
         Self {
-            retries,
+            max_isolated_attempts,
             tests: BTreeMap::new(),
             last_break: None,
             kept_local: BTreeSet::new(),
@@ -334,14 +334,15 @@ impl Strikes {
             } else {
                 DAEMON_DEATH_STRIKES
             };
-            record.last = format!("{}: {reason}", place.peer().unwrap_or("this machine"));
+            record.last_death = format!("{}: {reason}", place.peer().unwrap_or("this machine"));
             log::debug!(
                 "test {index} has {} strikes (isolated: {isolated})",
                 record.strikes
             );
             if isolated {
-                record.not_before = Some(now + FIRST_PAUSE * (1 << record.isolated.len().min(5)));
-                record.isolated.push(place.clone());
+                record.not_before =
+                    Some(now + FIRST_PAUSE * (1 << record.isolated_deaths.len().min(5)));
+                record.isolated_deaths.push(place.clone());
             }
         }
     }
@@ -385,7 +386,7 @@ impl Strikes {
     /// Whether a suspect may have another isolated attempt now.
     fn is_due(&self, now: Instant, index: Index) -> bool {
         self.suspect(index).is_some_and(|record| {
-            record.isolated.len() < self.retries as usize
+            record.isolated_deaths.len() < self.max_isolated_attempts as usize
                 && record.not_before.is_none_or(|due| due <= now)
         })
     }
@@ -393,20 +394,23 @@ impl Strikes {
     /// Whether an isolated attempt at this test died at this place.
     fn died_on(&self, index: Index, place: &Place) -> bool {
         self.suspect(index)
-            .is_some_and(|record| record.isolated.contains(place))
+            .is_some_and(|record| record.isolated_deaths.contains(place))
     }
 
     /// Describes a suspect's deaths, if it has used up its isolated attempts.
     pub(super) fn give_up_reason(&self, index: Index) -> Option<String> {
         let record = self
             .suspect(index)
-            .filter(|record| record.isolated.len() >= self.retries as usize)?;
-        let when = match record.isolated.len() {
+            .filter(|record| record.isolated_deaths.len() >= self.max_isolated_attempts as usize)?;
+        let when = match record.isolated_deaths.len() {
             0 => "repeatedly while it ran".to_owned(),
             1 => "once while it ran alone".to_owned(),
             times => format!("{times} times while it ran alone"),
         };
-        Some(format!("its executor died {when}, last on {}", record.last))
+        Some(format!(
+            "its executor died {when}, last on {}",
+            record.last_death
+        ))
     }
 
     /// Pins the test to this machine.

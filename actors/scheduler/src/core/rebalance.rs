@@ -25,7 +25,7 @@ const MIN_WAIT_TO_MOVE: f64 = 0.1;
 /// length.
 const LATE_FACTOR: f64 = 3.0;
 /// The minimum time in seconds before a test is considered late.
-const MIN_LATENESS: f64 = 1.0;
+const MIN_LATE_THRESHOLD: f64 = 1.0;
 /// The time in seconds before a test is considered late, if no test has finished yet.
 const LATE_UNMEASURED: f64 = 10.0;
 /// The factor by which these thresholds grow with each additional copy of the test.
@@ -90,7 +90,7 @@ impl SchedulerCore {
         let mut movable = BTreeMap::new();
         let before = self.leases.last().0;
         // The fastest thieves choose first, and each takes tests until it is no longer idle.
-        for &(length, thief) in idle {
+        for &(thief_seconds, thief) in idle {
             while self
                 .executors
                 .get(thief)
@@ -110,7 +110,7 @@ impl SchedulerCore {
                 // A move only helps if the thief finishes the test before the victim would. If it
                 // does not help this thief, it helps none: the remaining thieves are slower, and
                 // the remaining victims less busy.
-                if length > ends_there || self.leases.last().0 - before >= MAX_PER_SWEEP {
+                if thief_seconds > ends_there || self.leases.last().0 - before >= MAX_PER_SWEEP {
                     return;
                 }
                 self.move_to(now, thief, lease);
@@ -137,7 +137,8 @@ impl SchedulerCore {
         movable.map(|(lease, _)| lease).collect()
     }
 
-    /// Moves the test of a lease to another executor, if that one may run it.
+    /// Moves the test of a lease to `thief`, if that executor may run it. A group's test is
+    /// requeued instead, since it must be handed back first.
     fn move_to(&mut self, now: Instant, thief: ExecutorId, lease: LeaseId) {
         let Some(leased) = self.leases.get(lease) else {
             return;
@@ -145,7 +146,7 @@ impl SchedulerCore {
         let index = leased.index;
         let victim = leased.executor;
         if self.table.constraint(index).group.is_some() {
-            if let Some(index) = self.hand_back(lease, |from| Why::TakenOver { from }) {
+            if let Some(index) = self.request_hand_back(lease, |from| Why::TakenOver { from }) {
                 self.table.put_back(index);
             }
         } else if self.may_run(thief, index) && self.withdraw(lease) {
@@ -229,7 +230,8 @@ impl SchedulerCore {
             .is_some_and(|leased| !is_local(leased.executor) && self.runs_locally(leased.index));
         if may_move
             && idle.iter().any(|&(_, id)| is_local(id))
-            && let Some(index) = self.hand_back(lease, |from| taken_back(from, "it is late there"))
+            && let Some(index) =
+                self.request_hand_back(lease, |from| taken_back(from, "it is late there"))
         {
             self.strikes.keep_local(index);
             self.refusals.enqueue(index);
@@ -275,12 +277,12 @@ impl SchedulerCore {
         let elapsed = now
             .saturating_duration_since(leased.started.unwrap_or(leased.since))
             .as_secs_f64();
-        if elapsed <= MIN_LATENESS && !executor.suspected {
+        if elapsed <= MIN_LATE_THRESHOLD && !executor.suspected {
             return None;
         }
         let typical = self.typical.seconds();
-        let expected = if self.typical.is_measured() {
-            (LATE_FACTOR * self.table.length(leased.index).seconds(typical)).max(MIN_LATENESS)
+        let allowed = if self.typical.is_measured() {
+            (LATE_FACTOR * self.table.length(leased.index).seconds(typical)).max(MIN_LATE_THRESHOLD)
         } else {
             LATE_UNMEASURED
         };
@@ -295,7 +297,7 @@ impl SchedulerCore {
         // progress, so that counts as one copy.
         let is_grouped = self.table.constraint(leased.index).group.is_some();
         let others = self.leases.live_of(leased.index) - 1 + usize::from(is_grouped);
-        let threshold = (expected + ahead) * THRESHOLD_GROWTH.powi(others as i32);
+        let threshold = (allowed + ahead) * THRESHOLD_GROWTH.powi(others as i32);
         let late = elapsed - if executor.suspected { 0.0 } else { threshold };
         (late > 0.0).then_some(late)
     }
@@ -308,7 +310,11 @@ impl SchedulerCore {
 
     /// Withdraws a test's lease. The caller must requeue the test. Returns `None` if the lease was
     /// not live.
-    fn hand_back(&mut self, lease: LeaseId, why: impl FnOnce(Place) -> Why) -> Option<Index> {
+    fn request_hand_back(
+        &mut self,
+        lease: LeaseId,
+        why: impl FnOnce(Place) -> Why,
+    ) -> Option<Index> {
         let leased = self.leases.get(lease)?;
         let index = leased.index;
         let executor = leased.executor;

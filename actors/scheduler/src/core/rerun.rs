@@ -46,8 +46,8 @@ impl SchedulerCore {
         refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
-        let is_final = attempt.as_expected() || self.baseline_ok.covers(&attempt);
-        if self.reruns.is_inconclusive(index, &attempt, is_final) {
+        let is_acceptable = attempt.as_expected() || self.baseline_ok.covers(&attempt);
+        if self.reruns.is_inconclusive(index, &attempt, is_acceptable) {
             self.end_reruns_of(index, effects);
             return;
         }
@@ -58,10 +58,10 @@ impl SchedulerCore {
         }
         // The solo attempt is in addition to the ordinary reruns, so it is granted before their
         // limits are checked.
-        let needs_solo_rerun = !is_final && self.needs_solo_rerun(index, &attempt);
+        let needs_solo_rerun = !is_acceptable && self.needs_solo_rerun(index, &attempt);
         if needs_solo_rerun {
             self.reruns.solo.insert(index);
-        } else if is_final || !self.decide_rerun(index, attempt.retries(), effects) {
+        } else if is_acceptable || !self.decide_rerun(index, attempt.retries(), effects) {
             let earlier = self.reruns.take(index).unwrap_or_default().attempts;
             self.give_verdict(index, attempt, earlier, refuted, effects);
             return;
@@ -150,7 +150,7 @@ impl SchedulerCore {
 
     /// Leases the longest pending rerun to this executor. Returns whether there was one that it can
     /// run.
-    pub(super) fn run_again(&mut self, now: Instant, id: ExecutorId) -> bool {
+    pub(super) fn lease_next_rerun(&mut self, now: Instant, id: ExecutorId) -> bool {
         let next = self
             .reruns
             .longest(|index| self.may_run_again(now, id, index));
@@ -223,8 +223,8 @@ impl SchedulerCore {
             && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
     }
 
-    /// Whether an executor is being drained, so that a test can run alone on it.
-    pub(super) fn is_draining(&self, id: ExecutorId) -> bool {
+    /// Whether a busy executor gets no new leases, so that an urgent rerun can run alone on it.
+    pub(super) fn is_held_for_solo_rerun(&self, id: ExecutorId) -> bool {
         self.reruns_are_urgent()
             && self.reruns.has_pending_solo()
             && self
@@ -258,7 +258,7 @@ pub(super) struct RerunQueue {
     solo: BTreeSet<Index>,
     /// The serial tests whose last attempt ran alongside other tests or in a network namespace.
     disturbed: BTreeSet<Index>,
-    /// Number of tests whose first accepted attempt was unexpected.
+    /// Number of tests that allow reruns and whose first accepted attempt was unexpected.
     first_failures: u64,
 }
 
@@ -299,7 +299,7 @@ impl RerunQueue {
 
     /// Returns the maximum number of reruns that would follow if this were an unexpected first
     /// attempt.
-    pub(super) fn count_for(&self, attempt: &Attempt) -> u32 {
+    pub(super) fn max_reruns_for(&self, attempt: &Attempt) -> u32 {
         if self.first_failures >= self.policy.max_tests {
             return 0;
         }
@@ -368,8 +368,8 @@ impl RerunQueue {
     }
 
     /// Whether a rerun must be discarded, so that the last failure before it becomes the verdict.
-    /// `is_accepted` means that the rerun's outcome would not fail the run.
-    fn is_inconclusive(&self, index: Index, rerun: &Attempt, is_accepted: bool) -> bool {
+    /// `is_acceptable` means that the rerun's outcome would not fail the run.
+    fn is_inconclusive(&self, index: Index, rerun: &Attempt, is_acceptable: bool) -> bool {
         let Some(Failing { attempts, .. }) = self.tests.get(&index) else {
             return false;
         };
@@ -377,7 +377,7 @@ impl RerunQueue {
             rerun.ran_with_changes() && !attempts.last().is_some_and(Attempt::ran_with_changes);
         // Otherwise a crash followed by a known failure would count as merely flaky.
         let hides_crash =
-            is_accepted && !rerun.is_pass() && attempts.iter().any(Attempt::is_strict_crash);
+            is_acceptable && !rerun.is_pass() && attempts.iter().any(Attempt::is_strict_crash);
         rerun.is_skipped() || used_other_files || hides_crash
     }
 

@@ -26,8 +26,7 @@ pub(super) struct Table {
     serial: BTreeSet<Index>,
     /// Requeued tests that have no constraint.
     requeued: VecDeque<Index>,
-    /// Tests that cannot run alongside certain others, by constraint. They start as early as
-    /// possible.
+    /// Tests that have a [`Constraint`], by constraint. They start as early as possible.
     constrained: BTreeMap<Constraint, VecDeque<Index>>,
     /// The priorities of the tests that have one.
     priorities: BTreeMap<Index, Priority>,
@@ -138,7 +137,7 @@ impl Table {
     /// A constrained test does not overtake an earlier test if that one has a priority or if the
     /// listing order is preserved. The longest test is left queued if it is known to take more than
     /// `max_seconds`.
-    pub(super) fn next(
+    pub(super) fn pop_next(
         &mut self,
         may: impl Fn(Constraint) -> bool,
         max_seconds: f64,
@@ -192,11 +191,11 @@ impl Table {
         self.priorities.get(&index).copied()
     }
 
-    /// Whether a constrained test that `may` run now is queued.
-    pub(super) fn has_constrained(&self, may: impl Fn(Constraint) -> bool) -> bool {
+    /// Whether a test is queued whose constraint satisfies `predicate`.
+    pub(super) fn has_constrained(&self, predicate: impl Fn(Constraint) -> bool) -> bool {
         self.constrained
             .iter()
-            .any(|(constraint, queue)| !queue.is_empty() && may(*constraint))
+            .any(|(constraint, queue)| !queue.is_empty() && predicate(*constraint))
     }
 
     /// Returns the number of queued tests, excluding those that are blocked by their group.
@@ -338,7 +337,7 @@ impl Table {
 
 /// Restrictions on what may run concurrently with a test. Only a few HEAVY tests run at a time per
 /// machine, only one serial test per network namespace, and only one test of a group in the whole
-/// run.
+/// run. A test's build may also restrict which executors can run it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Constraint {
     pub(super) heavy: bool,
@@ -459,7 +458,7 @@ mod tests {
         let may = |constraint: Constraint| heavy_allowed || !constraint.heavy;
         std::iter::from_fn(|| {
             table
-                .next(may, f64::INFINITY)
+                .pop_next(may, f64::INFINITY)
                 .map(|index| table.id(index).0)
         })
         .collect()
@@ -483,7 +482,7 @@ mod tests {
             let may =
                 |constraint: Constraint| constraint.group.is_none() || constraint.group != busy;
             table
-                .next(may, f64::INFINITY)
+                .pop_next(may, f64::INFINITY)
                 .map(|index| table.id(index).0)
         };
         assert_eq!(next(&mut table, None), Some(2));

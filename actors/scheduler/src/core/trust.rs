@@ -143,7 +143,7 @@ impl Trust {
         self.peers.get(peer)
     }
 
-    pub(super) fn of(&mut self, peer: &str) -> &mut TrackRecord {
+    pub(super) fn record_mut(&mut self, peer: &str) -> &mut TrackRecord {
         self.peers.entry(peer.to_owned()).or_default()
     }
 
@@ -177,7 +177,7 @@ impl Trust {
         // Don't confirm costly tests, or a peer that received only the longest tests would double
         // the run time. If all tests are long, though, they are the only way to check the peer.
         let is_spared = is_costly && self.has_quick_tests;
-        let record = self.of(peer);
+        let record = self.record_mut(peer);
         let taken = record.confirmed_passes + record.open_expected;
         if result.is_pass() && taken < FIRST_CONFIRMED && !is_spared {
             return Some(Confirmer::AnyReliable);
@@ -194,7 +194,7 @@ impl Trust {
     pub(super) fn sample_unexpected(&mut self, peer: &str, is_behind: bool) -> Option<Confirmer> {
         let confirms_all =
             self.policy == ConfirmResults::All || self.confirmed_unexpected < AUTO_CONFIRMED;
-        let record = self.of(peer);
+        let record = self.record_mut(peer);
         if confirms_all || record.is_on_probation() {
             return Some(Confirmer::ThisMachine);
         }

@@ -186,7 +186,7 @@ pub(super) fn is_intact(dir: &Path, unit: Unit) -> io::Result<bool> {
 }
 
 /// Saves the time of the last use of a unit.
-pub(super) fn set_used(dir: &Path, unit: Unit, last_used: i64) {
+pub(super) fn set_last_used(dir: &Path, unit: Unit, last_used: i64) {
     let path = path(dir, unit);
     let time = UNIX_EPOCH + Duration::from_nanos(last_used.try_into().unwrap_or(0));
     // Best-effort: a failure only makes eviction less accurate.
@@ -284,39 +284,39 @@ pub(super) fn read_body(file: &mut File, name: &Digest) -> io::Result<Option<Bod
 /// Parses and verifies the content of the pack file with this name.
 fn parse_body(bytes: &[u8], name: &Digest) -> Option<Body> {
     let (list, data) = entries(bytes)?;
-    let (unpacked, _) = parse_header(&mut &bytes[..])?;
+    let (unpacked_size, _) = parse_header(&mut &bytes[..])?;
     if Digest::from_content(data) != *name {
         return None;
     }
     // The data was unpacked successfully before it was written, and the list was derived from it,
     // so any failure from here on means that the file is damaged.
     let pack = Pack {
-        unpacked,
+        unpacked: unpacked_size,
         data: data.to_vec(),
     };
     let body = Body::new(pack.unpack().ok()?);
-    let whole = list
+    let matches_list = list
         .iter()
         .all(|(digest, size)| body.get(digest).is_some_and(|b| b.len() as u64 == *size));
-    whole.then_some(body)
+    matches_list.then_some(body)
 }
 
 /// Reads the unpacked size and the number of entries that follow.
-fn parse_header(body: &mut &[u8]) -> Option<(u32, usize)> {
-    if take_array(body)? != MAGIC {
+fn parse_header(rest: &mut &[u8]) -> Option<(u32, usize)> {
+    if take_array(rest)? != MAGIC {
         return None;
     }
-    let unpacked = u32::from_be_bytes(take_array(body)?);
-    let count = u32::from_be_bytes(take_array(body)?) as usize;
-    (count <= MAX_BLOBS).then_some((unpacked, count))
+    let unpacked_size = u32::from_be_bytes(take_array(rest)?);
+    let count = u32::from_be_bytes(take_array(rest)?) as usize;
+    (count <= MAX_BLOBS).then_some((unpacked_size, count))
 }
 
 /// Parses and verifies the blob list. Returns it, and the data that follows.
 fn entries(bytes: &[u8]) -> Option<(BlobList, &[u8])> {
-    let mut body = bytes;
-    let (_, count) = parse_header(&mut body)?;
-    let mut listed = take(&mut body, count * ENTRY_SIZE)?;
-    let checksum = take_array(&mut body)?;
+    let mut rest = bytes;
+    let (_, count) = parse_header(&mut rest)?;
+    let mut listed = take(&mut rest, count * ENTRY_SIZE)?;
+    let checksum = take_array(&mut rest)?;
     if Digest::from_content(bytes.get(..HEADER_SIZE + count * ENTRY_SIZE)?).0 != checksum {
         return None;
     }
@@ -325,7 +325,7 @@ fn entries(bytes: &[u8]) -> Option<(BlobList, &[u8])> {
         let digest = Digest(take_array(&mut listed)?);
         list.push((digest, u32::from_be_bytes(take_array(&mut listed)?).into()));
     }
-    Some((list, body))
+    Some((list, rest))
 }
 
 #[cfg(test)]

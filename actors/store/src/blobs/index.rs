@@ -1,7 +1,7 @@
 //! The in-memory index of a blob store: what it holds, what is pinned, and what to evict. This
 //! module does no I/O and reads no clock.
 //!
-//! A [`Unit`] is one file: a large blob, or a pack of small ones. Blobs in one file are evicted
+//! A [`Unit`] is one file: a single blob, or a pack of small ones. Blobs in one file are evicted
 //! together. A pack stays while any of its blobs is pinned or was used recently.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -35,7 +35,7 @@ pub(super) enum Unit {
 /// There is not enough space, even after evicting everything that is not pinned. Contains the
 /// number of bytes that cannot be evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Pinned(pub u64);
+pub(super) struct UnevictableBytes(pub u64);
 
 /// The index and space accounting of a store. Times are in nanoseconds since the epoch, like
 /// mtimes.
@@ -206,11 +206,11 @@ impl BlobIndex {
 
     /// Reserves space for a file of this size. Returns the units that were evicted from the index
     /// to make room: the least recently used ones, and no more than necessary.
-    pub fn reserve(&mut self, size: u64) -> Result<Vec<Unit>, Pinned> {
+    pub fn reserve(&mut self, size: u64) -> Result<Vec<Unit>, UnevictableBytes> {
         let wanted = self.used().saturating_add(disk_usage(size));
         let excess = wanted.saturating_sub(self.limit);
         if excess > self.evictable_bytes {
-            return Err(Pinned(self.used() - self.evictable_bytes));
+            return Err(UnevictableBytes(self.used() - self.evictable_bytes));
         }
         self.reserved += disk_usage(size);
         Ok(self.trim_to_limit())
@@ -388,7 +388,7 @@ mod tests {
         add(&mut index, 2, 2);
         assert_eq!(
             index.reserve(1),
-            Err(Pinned(2 * BLOCK)),
+            Err(UnevictableBytes(2 * BLOCK)),
             "the second came after it was pinned"
         );
         index.unpin(pin);
@@ -398,7 +398,7 @@ mod tests {
             Ok(vec![blob(2)]),
             "the first is pinned by another still"
         );
-        assert_eq!(index.reserve(1), Err(Pinned(2 * BLOCK)));
+        assert_eq!(index.reserve(1), Err(UnevictableBytes(2 * BLOCK)));
         index.unpin(again);
         assert_eq!(index.reserve(1), Ok(vec![blob(1)]));
     }
@@ -422,7 +422,7 @@ mod tests {
                 last_used: 1
             })
         );
-        assert_eq!(index.reserve(2 * BLOCK), Err(Pinned(BLOCK)));
+        assert_eq!(index.reserve(2 * BLOCK), Err(UnevictableBytes(BLOCK)));
         index.unpin(pin);
         assert_eq!(index.reserve(2 * BLOCK), Ok(vec![pack]));
         assert!((1..=3).all(|number| !index.touch(&digest(number), 9)));
@@ -433,8 +433,8 @@ mod tests {
     fn what_cannot_be_promised_evicts_nothing() {
         let mut index = index(2);
         add(&mut index, 1, 1);
-        assert_eq!(index.reserve(u64::MAX), Err(Pinned(0)));
-        assert_eq!(index.reserve(3 * BLOCK), Err(Pinned(0)));
+        assert_eq!(index.reserve(u64::MAX), Err(UnevictableBytes(0)));
+        assert_eq!(index.reserve(3 * BLOCK), Err(UnevictableBytes(0)));
         assert_eq!(index.len(), 1);
     }
 

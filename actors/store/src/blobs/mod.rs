@@ -2,21 +2,20 @@
 //!
 //! ```text
 //! DIR/packs/...    small blobs in packs as received; named by the digest of the compressed bytes
-//! DIR/ab/cdef...   a large blob, named by its digest
+//! DIR/ab/cdef...   a single blob, usually a large one; named by its digest
 //! DIR/incoming/N   what is incomplete or not verified yet
 //! DIR/lock         held while a store is open
 //! ```
 //!
 //! The mtime of a blob or pack is the time of its last use.
 //!
-//! Small blobs are not unpacked into separate files: creating a file costs as much as all other
-//! work for a blob, and the workspace has to create one anyway. A pack is kept or evicted as a
-//! whole.
+//! Small blobs normally stay in their pack: creating a file costs as much as all other work for a
+//! blob, and the workspace has to create one anyway. A pack is kept or evicted as a whole.
 //!
 //! A file is only renamed into place after all of its blobs have been verified against their
 //! digests. Nothing is synced to disk, so a power failure may leave such a file empty or torn.
-//! Packs and large blobs are therefore verified again whenever they are read, even if only their
-//! length is wrong. This also detects corruption by a failing disk or a careless user. Corrupt
+//! Packs and large blobs are therefore verified again when they are read. A wrong length also
+//! counts as damage. This also detects corruption by a failing disk or a careless user. Corrupt
 //! files are removed, and their blobs are requested again.
 
 mod files;
@@ -40,10 +39,10 @@ use rayon::prelude::*;
 pub use self::files::Body;
 use self::files::{
     FoundPack, Incoming, PACKS, is_intact, list_blobs, pack_file, pack_names, packs, path,
-    read_body, set_used,
+    read_body, set_last_used,
 };
 pub use self::index::PinId;
-use self::index::{BlobIndex, BlobLocation, Pinned, Unit, day, plan_compaction};
+use self::index::{BlobIndex, BlobLocation, UnevictableBytes, Unit, day, plan_compaction};
 use crate::Findings;
 use crate::disk::{DirectoryLock, DiskError, create_directory, remove_file};
 
@@ -137,7 +136,7 @@ pub struct BlobStore {
     cached_packs: VecDeque<(PackName, Arc<Body>)>,
     next_incoming: u64,
     /// When a compaction last left nothing to do.
-    compacted: Option<Instant>,
+    fully_compacted_at: Option<Instant>,
     _lock: DirectoryLock,
 }
 
@@ -287,7 +286,7 @@ impl BlobStore {
             partial: BTreeMap::new(),
             cached_packs: VecDeque::new(),
             next_incoming: 0,
-            compacted: None,
+            fully_compacted_at: None,
             _lock: lock,
         };
         let evicted = store.index.trim_to_limit();
@@ -519,8 +518,8 @@ impl BlobStore {
             return Ok(false);
         };
         let path = path(&self.dir, unit);
-        // The index has the size of a large blob's file at startup. If the file was truncated then
-        // and has been restored since, its digest matches but that size is wrong, so discard it.
+        // The index records each file's size at startup. A file that was truncated then and has
+        // been restored since has the right digest but a wrong recorded size, so discard it.
         let has_size =
             || unit != Unit::Blob(*digest) || path.metadata().is_ok_and(|meta| meta.len() == size);
         match is_intact(&self.dir, unit) {
@@ -583,7 +582,7 @@ impl BlobStore {
     /// store also flushes.
     pub fn flush(&mut self) {
         for (unit, last_used) in self.index.take_touched() {
-            set_used(&self.dir, unit, last_used);
+            set_last_used(&self.dir, unit, last_used);
         }
     }
 
@@ -652,7 +651,7 @@ impl BlobStore {
         let evicted = self
             .index
             .reserve(size)
-            .map_err(|Pinned(pinned)| BlobError::NoRoom {
+            .map_err(|UnevictableBytes(pinned)| BlobError::NoRoom {
                 size,
                 limit,
                 pinned,
@@ -694,8 +693,8 @@ impl BlobStore {
     /// # Errors
     /// Fails on an I/O error.
     pub fn expire(&mut self, age: Duration) -> Result<(), BlobError> {
-        let oldest = unix_nanos().saturating_sub(i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
-        self.evict_while(|last_used, _| last_used < oldest)
+        let cutoff = unix_nanos().saturating_sub(i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
+        self.evict_while(|last_used, _| last_used < cutoff)
     }
 
     /// Evicts the least recently used files until this many bytes are freed or nothing is left to
@@ -705,7 +704,7 @@ impl BlobStore {
     /// Fails on an I/O error.
     pub fn free(&mut self, bytes: u64) -> Result<(), BlobError> {
         let most = self.index.used().saturating_sub(bytes);
-        self.evict_while(|_, size| size > most)
+        self.evict_while(|_, used| used > most)
     }
 
     /// Evicts the oldest file while `should_evict` returns true for its last-use time and the
@@ -730,13 +729,13 @@ impl BlobStore {
     /// Fails on an I/O error. At worst, some blobs are [missing](Self::missing) afterwards.
     pub fn compact(&mut self) -> Result<(), BlobError> {
         if self
-            .compacted
+            .fully_compacted_at
             .is_some_and(|last| last.elapsed() < COMPACTION_PAUSE)
         {
             return Ok(());
         }
         let groups: Vec<_> = plan_compaction(&self.index).take(MAX_REWRITTEN).collect();
-        self.compacted = (groups.len() < MAX_REWRITTEN).then(Instant::now);
+        self.fully_compacted_at = (groups.len() < MAX_REWRITTEN).then(Instant::now);
         groups.iter().try_for_each(|group| self.rewrite(group))?;
         // Splitting a pack may increase the number of blocks used, so enforce the limit again.
         let evicted = self.index.trim_to_limit();
@@ -787,7 +786,7 @@ impl BlobStore {
         }
         for (incoming, unit, size, parts, last_used) in written {
             incoming.keep(&path(&self.dir, unit))?;
-            set_used(&self.dir, unit, last_used);
+            set_last_used(&self.dir, unit, last_used);
             self.index.insert(
                 unit,
                 size,
@@ -831,7 +830,7 @@ pub fn verify_and_clean_store(dir: &Path) -> Result<Findings, BlobError> {
         );
     }
     units.sort_unstable();
-    let check = |unit: &Unit| {
+    let remove_if_damaged = |unit: &Unit| {
         let path = path(dir, *unit);
         match is_intact(dir, *unit) {
             Ok(true) => Ok(None),
@@ -841,7 +840,10 @@ pub fn verify_and_clean_store(dir: &Path) -> Result<Findings, BlobError> {
             _ => remove_file(&path).map(|()| Some(path)),
         }
     };
-    let damaged: Vec<_> = units.par_iter().map(check).collect::<Result<_, _>>()?;
+    let damaged: Vec<_> = units
+        .par_iter()
+        .map(remove_if_damaged)
+        .collect::<Result<_, _>>()?;
     Ok(Findings {
         files: units.len(),
         damaged: damaged.into_iter().flatten().collect(),

@@ -37,8 +37,8 @@ const MAX_INCLUDE_DEPTH: u32 = 4;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Search {
     /// The directories of LD_LIBRARY_PATH.
-    environment: Vec<PathBuf>,
-    /// The system's directories.
+    ld_library_path: Vec<PathBuf>,
+    /// The loader's configured and default directories. Not all of them are in [`SYSTEM`].
     system: Vec<PathBuf>,
 }
 
@@ -48,13 +48,13 @@ pub(super) struct Library {
     pub path: PathBuf,
     pub object: Object,
     /// Whether it was found through a path relative to the loading program (`$ORIGIN`).
-    pub beside: bool,
+    pub via_origin: bool,
 }
 
 impl Search {
     /// Creates this machine's search path, with the directories of LD_LIBRARY_PATH before the
     /// system's.
-    pub(super) fn new(environment: Vec<PathBuf>) -> Self {
+    pub(super) fn new(ld_library_path: Vec<PathBuf>) -> Self {
         let mut system = Vec::new();
         read_config_dirs(Path::new(LOADER_CONFIG), MAX_INCLUDE_DEPTH, &mut system);
         // Multiarch directories, for systems without a loader configuration.
@@ -66,7 +66,7 @@ impl Search {
             ["/lib64", "/usr/lib64", "/lib", "/usr/lib", "/usr/local/lib"].map(PathBuf::from),
         );
         Self {
-            environment,
+            ld_library_path,
             system,
         }
     }
@@ -84,16 +84,16 @@ impl Search {
         let named = |dir: &String| (expand(dir, path), dir.contains("ORIGIN"));
         let given = |dir: &PathBuf| (dir.clone(), false);
         let mut search_dirs = (of.rpath.iter().map(named))
-            .chain(inherited.iter().chain(&self.environment).map(given))
+            .chain(inherited.iter().chain(&self.ld_library_path).map(given))
             .chain(of.runpath.iter().map(named))
             .chain(self.system.iter().map(given));
-        search_dirs.find_map(|(dir, beside)| {
+        search_dirs.find_map(|(dir, via_origin)| {
             let path = dir.join(name);
             let object = read_library(&path, of.kind)?;
             Some(Library {
                 path,
                 object,
-                beside,
+                via_origin,
             })
         })
     }
@@ -138,17 +138,17 @@ fn expand(dir: &str, path: &Path) -> PathBuf {
 
 /// Appends the directories in a loader configuration file and in the files that it includes
 /// (`include /etc/ld.so.conf.d/*.conf`).
-fn read_config_dirs(list: &Path, depth: u32, found: &mut Vec<PathBuf>) {
-    let text = fs::read_to_string(list).unwrap_or_default();
+fn read_config_dirs(config_file: &Path, depth_left: u32, found: &mut Vec<PathBuf>) {
+    let text = fs::read_to_string(config_file).unwrap_or_default();
     for line in text.lines() {
         let line = line.split('#').next().unwrap_or_default().trim();
         if let Some(pattern) = line
             .strip_prefix("include")
             .filter(|rest| rest.starts_with([' ', '\t']))
         {
-            if depth > 0 {
-                for list in included(Path::new(pattern.trim())) {
-                    read_config_dirs(&list, depth - 1, found);
+            if depth_left > 0 {
+                for config_file in included(Path::new(pattern.trim())) {
+                    read_config_dirs(&config_file, depth_left - 1, found);
                 }
             }
         } else if line.starts_with('/') {

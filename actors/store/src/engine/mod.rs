@@ -69,7 +69,7 @@ pub enum RequirementsError {
 }
 
 /// Determines the requirements of these engines, given as absolute paths, and of the libraries that
-/// they load. `environment` is LD_LIBRARY_PATH. Blocking.
+/// they load. `ld_library_path` is LD_LIBRARY_PATH. Blocking.
 ///
 /// Libraries that an engine loads by `dlopen` are not found.
 ///
@@ -78,22 +78,22 @@ pub enum RequirementsError {
 /// the system's.
 pub fn requirements(
     engines: &[PathBuf],
-    environment: &[PathBuf],
+    ld_library_path: &[PathBuf],
 ) -> Result<Requirements, RequirementsError> {
-    let search = Search::new(environment.to_vec());
+    let search = Search::new(ld_library_path.to_vec());
     let mut found = Requirements::default();
     let mut versions = BTreeSet::new();
     // The names of the libraries to send. Names are enough, since the loader loads only one library
     // of each name.
     let mut sent = BTreeSet::new();
-    let mut open = Vec::new();
+    let mut pending = Vec::new();
     for engine in engines {
         match read_elf(engine)? {
             // `$ORIGIN` refers to the program's real location, not to a symlink through which it is
             // started.
             Some(object) => {
                 let path = engine.real_path().unwrap_or_else(|_| engine.clone());
-                open.push((path, object, Vec::new()));
+                pending.push((path, object, Vec::new()));
             }
             None => found.not_elf = found.not_elf.or_else(|| Some(engine.clone())),
         }
@@ -105,7 +105,7 @@ pub fn requirements(
     // Follow the dependencies as the loader would. System libraries are neither sent nor followed:
     // the peer has its own, so only the required versions matter. All other libraries are sent and
     // followed recursively.
-    while let Some((path, object, inherited)) = open.pop() {
+    while let Some((path, object, inherited)) = pending.pop() {
         found.level = found.level.max(object.level);
         versions.extend(object.versions.iter().cloned());
         for name in &object.needed {
@@ -130,14 +130,14 @@ pub fn requirements(
             let Library {
                 path: library_path,
                 object: library,
-                beside,
+                via_origin,
             } = library;
             // A library that the engine finds next to itself is sent with the rest of that
             // directory anyway.
-            if !(beside && is_in(&library_path, &dirs)) {
+            if !(via_origin && is_in(&library_path, &dirs)) {
                 found.libraries.insert(name.clone(), library_path.clone());
             }
-            open.push((library_path, library, passed_on(&inherited, &path, &object)));
+            pending.push((library_path, library, passed_on(&inherited, &path, &object)));
         }
     }
     // Libraries that are sent satisfy their own version requirements.
@@ -157,10 +157,10 @@ pub fn runs_here(arch: &str) -> bool {
     runs_on(arch, std::env::consts::ARCH)
 }
 
-/// Whether programs for `arch` can run on `machine`: the architectures are the same, or `arch` is
-/// the 32-bit predecessor of `machine`.
-pub fn runs_on(arch: &str, machine: &str) -> bool {
-    arch == machine || matches!((arch, machine), ("x86", "x86_64") | ("arm", "aarch64"))
+/// Whether programs for `arch` can run on `host_arch`: the architectures are the same, or `arch` is
+/// the 32-bit predecessor of `host_arch`.
+pub fn runs_on(arch: &str, host_arch: &str) -> bool {
+    arch == host_arch || matches!((arch, host_arch), ("x86", "x86_64") | ("arm", "aarch64"))
 }
 
 /// Whether a library is directly inside one of these directories, and is therefore sent with their
@@ -199,12 +199,12 @@ pub fn with_files_beside(program: &Path) -> Vec<PathBuf> {
     let entries = program
         .parent()
         .and_then(|directory| directory.read_dir().ok());
-    let loaded = entries
+    let companions = entries
         .into_iter()
         .flatten()
         .flatten()
         .filter(|entry| is_companion_file(&entry.file_name().to_string_lossy()));
-    loaded
+    companions
         .map(|entry| entry.path())
         .chain([program.to_owned()])
         .collect()

@@ -96,7 +96,7 @@ impl Bases {
         }
     }
 
-    /// Returns all bases.
+    /// Returns the bases of the files that have changed.
     pub fn all(&self) -> Vec<Base> {
         self.changed.values().filter_map(|file| file.base).collect()
     }

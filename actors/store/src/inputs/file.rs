@@ -56,8 +56,8 @@ fn regular_stamp(file: &Metadata) -> Option<FileStamp> {
     file.is_file().then(|| file.into())
 }
 
-/// A file that was read.
-pub(super) struct Content {
+/// A file's digest and metadata, from reading it or from the cache.
+pub(super) struct HashedFile {
     /// The digest of its content.
     pub(super) digest: Digest,
     /// The file's metadata, which did not change while it was read.
@@ -67,7 +67,7 @@ pub(super) struct Content {
 }
 
 /// Reads a file through a buffer of [`BUFFER`] bytes, and computes its digest.
-pub(super) fn digest(location: Location<'_>, buffer: &mut [u8]) -> Result<Content, ScanError> {
+pub(super) fn digest(location: Location<'_>, buffer: &mut [u8]) -> Result<HashedFile, ScanError> {
     digest_with_hook(location, buffer, || {})
 }
 
@@ -76,9 +76,9 @@ fn digest_with_hook(
     location: Location<'_>,
     buffer: &mut [u8],
     mut after_read: impl FnMut(),
-) -> Result<Content, ScanError> {
+) -> Result<HashedFile, ScanError> {
     let path = location.path;
-    let mut attempt = || -> io::Result<Option<Content>> {
+    let mut attempt = || -> io::Result<Option<HashedFile>> {
         let mut file = location.open()?;
         let Some(before) = regular_stamp(&file.metadata()?) else {
             return Ok(None);
@@ -108,7 +108,7 @@ fn digest_with_hook(
         // Some file systems return short reads, in which case the buffer only holds the last chunk.
         let is_in_buffer = size <= SMALL && last as u64 == size;
         Ok(
-            (size == before.size && Some(before) == after).then(|| Content {
+            (size == before.size && Some(before) == after).then(|| HashedFile {
                 digest: hasher.digest(),
                 stat: before,
                 is_in_buffer,
@@ -155,7 +155,7 @@ mod tests {
                 }
             });
             match result {
-                Ok(Content { digest, stat, .. }) => {
+                Ok(HashedFile { digest, stat, .. }) => {
                     assert!(changes < 3);
                     assert_eq!(digest, Digest::from_content(&fs::read(&path).unwrap()));
                     assert_eq!(stat.size, (3 * BUFFER + changes) as u64);
@@ -183,7 +183,7 @@ mod tests {
         for shrink in [true, false] {
             fs::write(&path, vec![b'x'; 2 * BUFFER]).unwrap();
             let mut changed = false;
-            let Content { digest, .. } =
+            let HashedFile { digest, .. } =
                 digest_with_hook(Location::new(&path), &mut vec![0; BUFFER], || {
                     if !changed {
                         changed = true;

@@ -66,7 +66,8 @@ pub struct Placed {
 /// read. Other large files are added to the cache, which the caller must [save](StatCache::save).
 ///
 /// Files keep their [`FileMode`](flotilla_messages::inputs::FileMode); directories have no mode.
-/// Symbolic links are not followed, and [`EXCLUDED`] is skipped. Blocks, and uses all cores.
+/// Symlinks found by the walk are not followed, and [`EXCLUDED`] is skipped. Blocks, and uses all
+/// cores.
 ///
 /// # Errors
 /// [`ScanError`], with the path, for anything that cannot be sent and is not recorded in

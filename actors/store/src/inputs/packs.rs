@@ -36,11 +36,11 @@ struct PartialBlob<'a> {
     digest: Digest,
     total: u64,
     offset: u64,
-    content: PackContent<'a>,
+    content: BlobContent<'a>,
 }
 
 #[derive(Debug)]
-enum PackContent<'a> {
+enum BlobContent<'a> {
     /// A file that may have changed since the scan, so it is hashed again while it is read.
     File {
         file: File,
@@ -51,7 +51,7 @@ enum PackContent<'a> {
     Bytes(&'a [u8]),
 }
 
-impl<'a> PackContent<'a> {
+impl<'a> BlobContent<'a> {
     fn open(source: &'a Source) -> Result<Self, SendError> {
         if let Some(bytes) = &source.content {
             return Ok(Self::Bytes(bytes));
@@ -134,9 +134,9 @@ impl<'a> Packs<'a> {
             return Ok(None);
         };
         let content = match self.tree.directories.get(&digest) {
-            Some(bytes) => PackContent::Bytes(bytes),
+            Some(bytes) => BlobContent::Bytes(bytes),
             // `new` has made sure that the tree has every blob.
-            None => PackContent::open(&self.tree.files[&digest])?,
+            None => BlobContent::open(&self.tree.files[&digest])?,
         };
         Ok(Some(PartialBlob {
             digest,
@@ -175,7 +175,7 @@ impl PartialBlob<'_> {
         let count = room.min(usize::try_from(self.left()).unwrap_or(room));
         let is_last = count as u64 == self.left();
         let bytes = match &mut self.content {
-            PackContent::File { file, path, hasher } => {
+            BlobContent::File { file, path, hasher } => {
                 piece.resize(count.max(piece.len()), 0);
                 let bytes = &mut piece[..count];
                 file.read_exact(bytes)
@@ -188,7 +188,7 @@ impl PartialBlob<'_> {
                 }
                 &*bytes
             }
-            PackContent::Bytes(blob) => {
+            BlobContent::Bytes(blob) => {
                 let (bytes, rest) = blob.split_at(count);
                 *blob = rest;
                 bytes

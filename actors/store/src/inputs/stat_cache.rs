@@ -3,7 +3,7 @@
 //!
 //! An entry is valid as long as device, inode, size, mtime, ctime and mode are unchanged. The ctime
 //! cannot be forged, so a modified file is detected even if its mtime was restored. Only files that
-//! [are worth the risk](may_keep) are cached.
+//! [are worth the risk](may_cache) are cached.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -48,8 +48,8 @@ pub(super) struct StatRecord {
 }
 
 impl StatCache {
-    /// Reads the cache from a file. It is empty if the file does not exist or is damaged, which is
-    /// logged as a warning.
+    /// Reads the cache from a file. It is empty if the file does not exist or is damaged. Damage
+    /// is logged as a warning.
     pub fn load(path: impl Into<PathBuf>) -> Self {
         let path = path.into();
         let body = checksummed::read(&path, &MAGIC).unwrap_or_default();
@@ -120,7 +120,7 @@ impl StatRecord {
 
 /// Whether the file at `path` may be cached: it is large, and its timestamps are reliable. `began`
 /// is when reading it started.
-pub(super) fn may_keep(path: &Path, stat: &FileStamp, began: i64) -> bool {
+pub(super) fn may_cache(path: &Path, stat: &FileStamp, began: i64) -> bool {
     stat.size >= MIN_FILE_SIZE
         && FileSystem::at(path).is_some_and(|system| system.shows_changes(stat, began))
 }

@@ -319,7 +319,7 @@ fn a_large_old_file_is_read_once_where_times_are_reliable() {
     let source = std::env::current_exe().unwrap();
     let stamp = FileStamp::from(&source.metadata().unwrap());
     let deadline = Instant::now() + Duration::from_secs(30);
-    while !stat_cache::may_keep(&source, &stamp, flotilla_os::unix_nanos()) {
+    while !stat_cache::may_cache(&source, &stamp, flotilla_os::unix_nanos()) {
         assert!(Instant::now() < deadline, "its times never count");
         std::thread::park_timeout(Duration::from_millis(100));
     }

@@ -16,11 +16,12 @@ use flotilla_os::{PathExt, unix_nanos};
 use rayon::Scope;
 
 use super::ScanError;
-use super::file::{self, BUFFER, Content, Location};
-use super::stat_cache::{StatCache, may_keep};
+use super::file::{self, BUFFER, HashedFile, Location};
+use super::stat_cache::{StatCache, may_cache};
 use super::watched::ScannedFile;
 
-/// Names of directories that no test reads and that change all the time. They are not sent.
+/// Names of directories that no test reads and that change all the time. Entries with these names
+/// are skipped when a directory is listed, even if they are files.
 pub const EXCLUDED: [&str; 5] = [".git", ".hg", ".svn", "__pycache__", ".flotilla"];
 
 /// Maximum bytes of file content cached in memory to avoid reading it twice. This is enough for all
@@ -157,7 +158,7 @@ impl Walk<'_> {
             (Ok(_), None) => Err(ScanError::Outside(tree_path.clone())),
             (Err(error), _) => Err(ScanError::io(path)(error)),
         };
-        self.keep((tree_path.clone(), PathBuf::new()), found);
+        self.push_result((tree_path.clone(), PathBuf::new()), found);
     }
 
     /// Lists a directory. Its entries are processed as separate tasks, so that stack usage does not
@@ -173,7 +174,7 @@ impl Walk<'_> {
         let (directories, mut others): (Vec<_>, Vec<_>) = match list(path) {
             Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
             Err(error) => {
-                self.keep(
+                self.push_result(
                     (tree_path.into(), PathBuf::new()),
                     Err(ScanError::io(path)(error)),
                 );
@@ -181,7 +182,7 @@ impl Walk<'_> {
             }
         };
         if others.is_empty() {
-            self.keep((tree_path.into(), PathBuf::new()), Ok(empty()));
+            self.push_result((tree_path.into(), PathBuf::new()), Ok(empty()));
         }
         while !others.is_empty() {
             let some = others.split_off(others.len().saturating_sub(ENTRIES_PER_TASK));
@@ -193,7 +194,9 @@ impl Walk<'_> {
             );
             let path = path.to_owned();
             let found = empty();
-            scope.spawn(move |_| self.keep(position, self.add_all(found, &path, &some, base)));
+            scope.spawn(move |_| {
+                self.push_result(position, self.add_all(found, &path, &some, base));
+            });
         }
         for (name, _) in directories {
             let path = path.join(&name);
@@ -208,7 +211,7 @@ impl Walk<'_> {
             .any(|other| (other.device, other.inode) == (stat.device, stat.inode))
     }
 
-    fn keep(&self, position: Position, found: Result<FoundDirectory, ScanError>) {
+    fn push_result(&self, position: Position, found: Result<FoundDirectory, ScanError>) {
         flotilla_os::lock(&self.found).push((position, found));
     }
 
@@ -305,12 +308,12 @@ impl Walk<'_> {
 
         let cached = self.cached(location, began);
         let read = cached.is_none();
-        let Content {
+        let HashedFile {
             digest,
             stat,
             is_in_buffer,
         } = match cached {
-            Some(content) => content,
+            Some(hashed) => hashed,
             None => file::digest(location, buffer)?,
         };
 
@@ -318,7 +321,7 @@ impl Walk<'_> {
         let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();
         let content = is_kept.then(|| block.split_to(stat.size as usize).freeze());
         blocks().push(block);
-        let is_cacheable = may_keep(&path, &stat, began);
+        let is_cacheable = may_cache(&path, &stat, began);
         let file = ScannedFile {
             path,
             digest,
@@ -335,12 +338,12 @@ impl Walk<'_> {
 
     /// Looks a file up in the cache. Errors are ignored here, since reading the file will hit them
     /// again.
-    fn cached(&self, location: Location<'_>, began: i64) -> Option<Content> {
+    fn cached(&self, location: Location<'_>, began: i64) -> Option<HashedFile> {
         let stat = location
             .stat()
             .ok()?
-            .filter(|stat| may_keep(location.path, stat, began))?;
-        Some(Content {
+            .filter(|stat| may_cache(location.path, stat, began))?;
+        Some(HashedFile {
             digest: self.cache.get(&stat)?,
             stat,
             is_in_buffer: false,

@@ -10,8 +10,8 @@ use flotilla_os::files::FileStamp;
 use flotilla_os::{PathExt, is_absent, unix_nanos};
 
 use super::ScanError;
-use super::file::{self, BUFFER, Content, Location, SMALL};
-use super::stat_cache::{StatCache, StatRecord, may_keep, today};
+use super::file::{self, BUFFER, HashedFile, Location, SMALL};
+use super::stat_cache::{StatCache, StatRecord, may_cache, today};
 use crate::digest_of;
 
 /// Twice the coarsest granularity of the kernel's file timestamps, in nanoseconds. Within one tick,
@@ -35,7 +35,7 @@ pub struct ScannedFile {
 #[derive(Debug)]
 pub struct WatchedFile {
     path: PathBuf,
-    first: FileStamp,
+    original_stat: FileStamp,
     /// `None` if the file was written before its original content could be read.
     original: OnceLock<Option<Digest>>,
     last: Mutex<LastCheck>,
@@ -47,7 +47,7 @@ struct LastCheck {
     stat: Option<FileStamp>,
     differs: bool,
     /// When the file was last restored to its original content, in nanoseconds since the epoch.
-    restored: Option<i64>,
+    restored_at: Option<i64>,
 }
 
 impl From<ScannedFile> for WatchedFile {
@@ -65,7 +65,7 @@ impl From<ScannedFile> for WatchedFile {
         });
         Self {
             path,
-            first: stat,
+            original_stat: stat,
             original: Some(digest).into(),
             last,
         }
@@ -76,18 +76,19 @@ impl WatchedFile {
     /// Starts watching a file. Returns `None` if it is not a regular file. Only small files are
     /// read immediately, so call [`Self::read_original`] soon.
     pub fn from_now(path: PathBuf) -> Option<Self> {
-        let first = FileStamp::from(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
+        let original_stat =
+            FileStamp::from(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
         let last = Mutex::new(LastCheck {
-            stat: Some(first),
+            stat: Some(original_stat),
             ..LastCheck::default()
         });
         let file = Self {
             path,
-            first,
+            original_stat,
             original: OnceLock::new(),
             last,
         };
-        if first.size <= SMALL {
+        if original_stat.size <= SMALL {
             file.original();
         }
         Some(file)
@@ -106,14 +107,14 @@ impl WatchedFile {
             return;
         }
         self.original.get_or_init(|| {
-            if !may_keep(&self.path, &self.first, unix_nanos()) {
+            if !may_cache(&self.path, &self.original_stat, unix_nanos()) {
                 return self.read_if_unwritten();
             }
             let digest = cache
-                .get(&self.first)
+                .get(&self.original_stat)
                 .or_else(|| self.read_if_unwritten())?;
             cache.absorb(vec![StatRecord {
-                stat: self.first,
+                stat: self.original_stat,
                 digest,
                 day: today(),
             }]);
@@ -133,7 +134,7 @@ impl WatchedFile {
     pub fn has_changed(&self, since: i64, notify: impl FnOnce(&str)) -> bool {
         let found = fs::metadata(&self.path);
         let mut last = flotilla_os::lock(&self.last);
-        let was_reported = last.differs || last.restored.is_some();
+        let was_reported = last.differs || last.restored_at.is_some();
         match &found {
             Ok(meta) if last.stat == Some(FileStamp::from(meta)) => {}
             Ok(meta) => self.compare(FileStamp::from(meta), &mut last),
@@ -150,7 +151,10 @@ impl WatchedFile {
                 "was deleted"
             });
         }
-        last.differs || last.restored.is_some_and(|restored| restored > since)
+        last.differs
+            || last
+                .restored_at
+                .is_some_and(|restored_at| restored_at > since)
     }
 
     /// Whether the file is deleted, or was written after `since` (in nanoseconds since the epoch).
@@ -163,7 +167,7 @@ impl WatchedFile {
     /// # Errors
     /// The file cannot be read.
     pub fn head(&self, most: u64) -> io::Result<Vec<u8>> {
-        let mut bytes = Vec::with_capacity(most.min(self.first.size) as usize);
+        let mut bytes = Vec::with_capacity(most.min(self.original_stat.size) as usize);
         let file = flotilla_os::files::open_unfollowed(&self.path)
             .or_else(|_| flotilla_os::files::open_unfollowed(&self.path.real_path()?))?;
         file.take(most).read_to_end(&mut bytes)?;
@@ -172,8 +176,8 @@ impl WatchedFile {
 
     fn compare(&self, stat: FileStamp, last: &mut LastCheck) {
         let settled = unix_nanos().abs_diff(stat.changed) > TIMESTAMP_MARGIN;
-        let differs = match (stat.size == self.first.size).then(|| self.read()) {
-            Some(Ok(content)) => Some(content.digest) != self.original(),
+        let differs = match (stat.size == self.original_stat.size).then(|| self.read()) {
+            Some(Ok(hashed)) => Some(hashed.digest) != self.original(),
             // An error such as running out of descriptors does not mean that the content has
             // changed.
             Some(Err(ScanError::Io { source, .. })) if !is_absent(&source) => {
@@ -182,19 +186,19 @@ impl WatchedFile {
             }
             Some(Err(_)) | None => true,
         };
-        let restored = if last.differs && !differs {
+        let restored_at = if last.differs && !differs {
             Some(stat.changed)
         } else {
-            last.restored
+            last.restored_at
         };
         *last = LastCheck {
             stat: settled.then_some(stat),
             differs,
-            restored,
+            restored_at,
         };
     }
 
-    fn read(&self) -> Result<Content, ScanError> {
+    fn read(&self) -> Result<HashedFile, ScanError> {
         file::digest(
             Location::new(&self.path.real_path().map_err(ScanError::io(&self.path))?),
             &mut vec![0; BUFFER],
@@ -212,9 +216,9 @@ impl WatchedFile {
     fn is_unwritten(&self, stat: FileStamp) -> bool {
         // Ignore the ctime, which also changes when a hard link is added or removed.
         FileStamp {
-            changed: self.first.changed,
+            changed: self.original_stat.changed,
             ..stat
-        } == self.first
+        } == self.original_stat
     }
 
     fn read_if_unwritten(&self) -> Option<Digest> {
@@ -222,7 +226,7 @@ impl WatchedFile {
             return digest_of(program).ok();
         }
         let read = self.read().inspect_err(|error| log::debug!("{error}"));
-        let Content { digest, stat, .. } = read.ok()?;
+        let HashedFile { digest, stat, .. } = read.ok()?;
         self.is_unwritten(stat).then_some(digest)
     }
 }

@@ -16,7 +16,8 @@ use rustix::io::Errno;
 
 use super::state::Stamp;
 
-/// Opens a workspace's directory by its path. The directory is ours, and no test writes to it.
+/// Opens a workspace's directory, or its `root`, by path. Symlinks in earlier components are
+/// followed, so no test may be able to write to the parent directories.
 pub(super) fn open_top(path: &Path) -> Result<OwnedFd, Errno> {
     fs::openat(CWD, path, OPEN_DIRECTORY, Mode::empty())
 }
@@ -74,7 +75,7 @@ pub(super) fn stat(directory: impl AsFd, name: &[u8]) -> Result<Option<Stat>, Er
 }
 
 /// Whether this is a regular file with these permission bits.
-pub(super) fn is_file(stat: &Stat, mode: RawMode) -> bool {
+pub(super) fn is_file_with_mode(stat: &Stat, mode: RawMode) -> bool {
     FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile && stat.st_mode & 0o7777 == mode
 }
 
@@ -119,10 +120,14 @@ pub(super) fn finish(file: &File, mode: RawMode, owner: Option<u32>) -> Result<S
 }
 
 /// Opens a directory, creating it if necessary and replacing any non-directory with the same name.
-pub(super) fn enter(parent: &OwnedFd, name: &[u8], trash: &mut Trash) -> Result<OwnedFd, Errno> {
+pub(super) fn ensure_directory(
+    parent: &OwnedFd,
+    name: &[u8],
+    trash: &mut Trash,
+) -> Result<OwnedFd, Errno> {
     match force_open_directory(parent, name) {
         Err(Errno::NOENT) => {}
-        Err(Errno::NOTDIR | Errno::LOOP) => trash.take(parent.as_fd(), name)?,
+        Err(Errno::NOTDIR | Errno::LOOP) => trash.discard(parent.as_fd(), name)?,
         opened => return opened,
     }
     fs::mkdirat(parent, name, Mode::from_raw_mode(DIRECTORY_MODE))?;
@@ -141,7 +146,7 @@ pub(super) fn put_link(
     }
     let there = stat(directory, name)?.is_some();
     if there {
-        trash.take(directory.as_fd(), name)?;
+        trash.discard(directory.as_fd(), name)?;
     }
     fs::symlinkat(target.as_bytes(), directory, name)?;
     Ok(there)

@@ -49,7 +49,7 @@ use rustix::fs::{Mode, Timespec, Timestamps, UTIME_NOW};
 use rustix::io::Errno;
 
 use self::confined::Trash;
-use self::state::{FileTable, Files, boot_id, drop_damaged};
+use self::state::{FileTable, Files, boot_id, forget_damaged};
 pub use self::update::{Updated, WorkspaceUpdate};
 use crate::Findings;
 use crate::blobs::{BlobError, BlobStore};
@@ -185,12 +185,12 @@ impl Workspace {
         // Unconfined tests may have removed the trash and root directories, so recreate them if
         // necessary.
         let mut trash = self.open_trash()?;
-        let root = confined::enter(&self.dir, b"root", &mut trash)
+        let root = confined::ensure_directory(&self.dir, b"root", &mut trash)
             .map_err(DiskError::at("open", &self.root_path))?;
         record_size(&self.path, tree.bytes + tree.entries * ENTRY_OVERHEAD);
         let mark = self.path.join(SUSPECT);
         let is_suspect = mark.symlink_metadata().is_ok();
-        if is_suspect && let damaged @ [first, ..] = &drop_damaged(&root, &mut self.state)[..] {
+        if is_suspect && let damaged @ [first, ..] = &forget_damaged(&root, &mut self.state)[..] {
             let count = damaged.len();
             let root = self.root_path.display();
             log::warn!("damaged files in {root} will be rewritten: {count}, such as {first:?}");
@@ -237,7 +237,7 @@ impl Workspace {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn leave(&mut self, update: WorkspaceUpdate) -> Result<Updated, WorkspaceError> {
+    pub fn save_progress(&mut self, update: WorkspaceUpdate) -> Result<Updated, WorkspaceError> {
         let updated = self.settle(update);
         self.save()?;
         updated
@@ -290,9 +290,9 @@ impl Workspace {
     /// modified a file within the same clock tick would not change its stamp. If the clock does not
     /// advance, the newest files are dropped from the state, and the next update writes them again.
     fn wait_for_clock(&self, state: &mut FileTable) {
-        let kept = || state.0.values().flat_map(Files::values);
-        let last = kept()
-            .map(|kept| kept.stamp.ctime)
+        let recorded = || state.0.values().flat_map(Files::values);
+        let last = recorded()
+            .map(|recorded| recorded.stamp.ctime)
             .max()
             .unwrap_or(i64::MIN);
         let now = Timespec {
@@ -312,7 +312,7 @@ impl Workspace {
             std::thread::sleep(Duration::from_millis(1));
         }
         for files in state.0.values_mut() {
-            files.retain(|_, kept| kept.stamp.ctime < last);
+            files.retain(|_, recorded| recorded.stamp.ctime < last);
         }
     }
 }
@@ -396,7 +396,7 @@ fn record_size(dir: &Path, bytes: u64) {
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub fn verify_workspaces(work: &Path) -> Result<Findings, WorkspaceError> {
+pub fn verify_and_mark_workspaces(work: &Path) -> Result<Findings, WorkspaceError> {
     let mut findings = Findings::default();
     let boot = boot_id();
     for FoundWorkspace { dir, .. } in FoundWorkspace::all(work) {
@@ -408,7 +408,7 @@ pub fn verify_workspaces(work: &Path) -> Result<Findings, WorkspaceError> {
         };
         let mut state = FileTable::load(&dir.join("state"), &boot);
         findings.files += state.0.values().map(Files::len).sum::<usize>();
-        let damaged = drop_damaged(&root, &mut state);
+        let damaged = forget_damaged(&root, &mut state);
         if !damaged.is_empty() {
             Workspace::mark_suspect(&path)?;
         }

@@ -37,13 +37,13 @@ pub(super) struct Stamp {
 
 /// A file as it was written to the workspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct KeptFile {
+pub(super) struct RecordedFile {
     pub digest: Digest,
     pub stamp: Stamp,
 }
 
 /// The files of one directory, by name.
-pub(super) type Files = BTreeMap<Vec<u8>, KeptFile>;
+pub(super) type Files = BTreeMap<Vec<u8>, RecordedFile>;
 
 /// The files of all directories, by path from the root.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -85,7 +85,7 @@ impl FileTable {
                     mtime,
                     ctime,
                 };
-                files.insert(name, KeptFile { digest, stamp });
+                files.insert(name, RecordedFile { digest, stamp });
             }
             state.0.insert(path, files);
         }
@@ -101,7 +101,7 @@ impl FileTable {
             body.extend_from_slice(&(path.len() as u16).to_be_bytes());
             body.extend_from_slice(path);
             body.extend_from_slice(&(files.len() as u32).to_be_bytes());
-            for (name, KeptFile { digest, stamp }) in files {
+            for (name, RecordedFile { digest, stamp }) in files {
                 body.push(name.len() as u8);
                 body.extend_from_slice(name);
                 body.extend_from_slice(&digest.0);
@@ -132,14 +132,14 @@ pub(super) fn boot_id() -> String {
 ///
 /// Reads all files in the state in parallel, removes the damaged ones from the state, and returns
 /// their root-relative paths. Nothing on disk is modified, so tests may be running.
-pub(super) fn drop_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf> {
+pub(super) fn forget_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf> {
     let damaged = state.0.par_iter_mut().flat_map_iter(|(path, files)| {
         let mut damaged = Vec::new();
         let Ok(directory) = confined::peek_path(root, path) else {
             return damaged;
         };
-        files.retain(|name, kept| {
-            let is_damaged = is_damaged(&directory, name, kept);
+        files.retain(|name, recorded| {
+            let is_damaged = is_damaged(&directory, name, recorded);
             if is_damaged {
                 damaged.push(Path::new(OsStr::from_bytes(path)).join(OsStr::from_bytes(name)));
             }
@@ -152,15 +152,17 @@ pub(super) fn drop_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf
 
 /// Whether a file is corrupt. A file whose stamp has changed does not count as corrupt: a test may
 /// have modified it, and the next update restores it anyway.
-fn is_damaged(directory: &OwnedFd, name: &[u8], kept: &KeptFile) -> bool {
+fn is_damaged(directory: &OwnedFd, name: &[u8], recorded: &RecordedFile) -> bool {
     let read = || -> io::Result<_> {
-        digest_of(confined::open_file(directory, name)?.take(kept.stamp.size))
+        digest_of(confined::open_file(directory, name)?.take(recorded.stamp.size))
     };
-    read().map_or_else(|error| is_damage(&error), |digest| digest != kept.digest)
-        && confined::stat(directory, name)
-            .ok()
-            .flatten()
-            .is_some_and(|stat| confined::stamp(&stat) == kept.stamp)
+    read().map_or_else(
+        |error| is_damage(&error),
+        |digest| digest != recorded.digest,
+    ) && confined::stat(directory, name)
+        .ok()
+        .flatten()
+        .is_some_and(|stat| confined::stamp(&stat) == recorded.stamp)
 }
 
 #[cfg(test)]
@@ -171,7 +173,7 @@ mod tests {
     fn a_state_counts_in_its_own_boot_only() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state");
-        let kept = |byte: u8| KeptFile {
+        let recorded = |byte: u8| RecordedFile {
             digest: Digest([byte; 32]),
             stamp: Stamp {
                 ino: 5,
@@ -180,7 +182,10 @@ mod tests {
                 ctime: 8,
             },
         };
-        let files = Files::from([(b"a".to_vec(), kept(1)), (b"b\xff".to_vec(), kept(2))]);
+        let files = Files::from([
+            (b"a".to_vec(), recorded(1)),
+            (b"b\xff".to_vec(), recorded(2)),
+        ]);
         let state = FileTable(BTreeMap::from([
             (b"".to_vec(), Files::new()),
             (b"x/y".to_vec(), files),

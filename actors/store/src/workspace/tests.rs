@@ -460,7 +460,10 @@ fn files_are_laid_out_while_their_blobs_come_and_what_came_is_known_after_a_brea
         !peer.at("large").exists(),
         "what comes in pieces waits until it is whole"
     );
-    assert_eq!(peer.workspace.leave(update).unwrap(), counts(0, 3, 11, 0));
+    assert_eq!(
+        peer.workspace.save_progress(update).unwrap(),
+        counts(0, 3, 11, 0)
+    );
     assert_eq!(peer.update(), counts(3, 1, 3 << 20, 0));
 }
 

@@ -16,8 +16,8 @@ use flotilla_os::is_damage;
 use rayon::prelude::*;
 use rustix::io::Errno;
 
-use super::confined::{self, Trash, enter};
-use super::state::{FileTable, Files, KeptFile};
+use super::confined::{self, Trash, ensure_directory};
+use super::state::{FileTable, Files, RecordedFile};
 use super::{ENTRY_OVERHEAD, WorkspaceError};
 use crate::blobs::{BlobStore, Located, PackName};
 use crate::disk::DiskError;
@@ -35,8 +35,8 @@ pub struct Updated {
     pub written: u64,
     /// The size of the written files in bytes.
     pub bytes: u64,
-    /// The number of directory entries that were removed. A directory with everything in it counts
-    /// as one.
+    /// The number of directory entries that were removed, excluding those replaced by a written
+    /// file. A directory with everything in it counts as one.
     pub removed: u64,
 }
 
@@ -82,10 +82,10 @@ enum FileContent<'a> {
 }
 
 /// The result of writing a file.
-enum Written {
-    Done(KeptFile),
+enum WriteOutcome {
+    Done(RecordedFile),
     /// The blob's file is missing, or does not match the digest.
-    Damaged,
+    BlobDamaged,
 }
 
 impl WorkspaceUpdate {
@@ -151,7 +151,7 @@ impl WorkspaceUpdate {
         // First locate every blob without reading it, so that missing ones can be requested before
         // anything is copied.
         let mut missing = Vec::new();
-        let mut files = Vec::new();
+        let mut blob_files = Vec::new();
         let mut packs: BTreeMap<PackName, Vec<Digest>> = BTreeMap::new();
         for (digest, positions) in &self.wanted {
             let Some(located) = store.locate(digest) else {
@@ -175,7 +175,7 @@ impl WorkspaceUpdate {
             }
             match located {
                 Located::Packed { pack, .. } => packs.entry(pack).or_default().push(*digest),
-                Located::File { path, size } => files.push((*digest, path, size)),
+                Located::File { path, size } => blob_files.push((*digest, path, size)),
             }
         }
         if !missing.is_empty() {
@@ -194,7 +194,7 @@ impl WorkspaceUpdate {
             self.write(found)?;
         }
         // Large blobs are verified while they are copied, so damage is only detected here.
-        let blobs = files
+        let blobs = blob_files
             .iter()
             .map(|(digest, path, size)| (*digest, FileContent::Blob { path, size: *size }));
         for digest in self.write(blobs)? {
@@ -278,7 +278,7 @@ impl WorkspaceUpdate {
                         .rsplit(|byte| *byte == b'/')
                         .next()
                         .unwrap_or_default();
-                    enter(parent, name, trash).map_err(failed)?
+                    ensure_directory(parent, name, trash).map_err(failed)?
                 }
             };
             confined::set_directory_mode(&opened).map_err(failed)?;
@@ -321,18 +321,18 @@ impl WorkspaceUpdate {
         let mut first_error = None;
         for (file, result) in files.iter().zip(results) {
             match result {
-                Ok(Written::Done(kept)) => {
+                Ok(WriteOutcome::Done(recorded)) => {
                     self.updated.written += 1;
-                    self.updated.bytes += kept.stamp.size;
+                    self.updated.bytes += recorded.stamp.size;
                     let name = self.entry(file.at).name.as_bytes().to_vec();
                     let directory = self.tree.directories[file.at.directory].path.clone();
                     self.state
                         .0
                         .entry(directory)
                         .or_default()
-                        .insert(name, kept);
+                        .insert(name, recorded);
                 }
-                Ok(Written::Damaged) => damaged.push(file.digest),
+                Ok(WriteOutcome::BlobDamaged) => damaged.push(file.digest),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
@@ -340,7 +340,7 @@ impl WorkspaceUpdate {
     }
 
     /// Writes one or more files of one directory. Returns a result for each.
-    fn write_some(&self, files: &[FileToWrite<'_>]) -> Vec<Result<Written, DiskError>> {
+    fn write_some(&self, files: &[FileToWrite<'_>]) -> Vec<Result<WriteOutcome, DiskError>> {
         let tree_directory = &self.tree.directories[files[0].at.directory];
         let directory = confined::force_open_path(&self.root, &tree_directory.path);
         let write = |file: &FileToWrite<'_>| {
@@ -387,15 +387,15 @@ fn write_file(
     wanted: &FileToWrite<'_>,
     share_blocks: &AtomicBool,
     owner: Option<u32>,
-) -> io::Result<Written> {
+) -> io::Result<WriteOutcome> {
     let EntryKind::File { mode, .. } = entry.node else {
         return Err(Errno::INVAL.into());
     };
     let mode = mode.bits().into();
     let name = entry.name.as_bytes();
-    let done = |file: &File| -> io::Result<Written> {
+    let done = |file: &File| -> io::Result<WriteOutcome> {
         let stamp = confined::finish(file, mode, owner)?;
-        Ok(Written::Done(KeptFile {
+        Ok(WriteOutcome::Done(RecordedFile {
             digest: wanted.digest,
             stamp,
         }))
@@ -409,7 +409,7 @@ fn write_file(
         FileContent::Blob { path, size } => (path, size),
     };
     let blob = match File::open(path) {
-        Err(error) if is_damage(&error) => return Ok(Written::Damaged),
+        Err(error) if is_damage(&error) => return Ok(WriteOutcome::BlobDamaged),
         blob => blob?,
     };
     let file = confined::create(directory, name, mode)?;
@@ -426,7 +426,7 @@ fn write_file(
     match read {
         Ok(digest) if digest == wanted.digest => done(&file),
         Err(error) if !is_damage(&error) => Err(error),
-        _ => Ok(Written::Damaged),
+        _ => Ok(WriteOutcome::BlobDamaged),
     }
 }
 
@@ -473,7 +473,7 @@ impl Differences {
             {
                 let same = before.and_then(|before| before.get(&name)).filter(|file| {
                     file.digest == digest
-                        && confined::is_file(&stat, mode.bits().into())
+                        && confined::is_file_with_mode(&stat, mode.bits().into())
                         && confined::stamp(&stat) == file.stamp
                         && owner.is_none_or(|owner| stat.st_uid == owner)
                 });
@@ -510,7 +510,7 @@ impl Differences {
         }
         let opened = confined::force_open_path(root, &tree_directory.path)?;
         for name in self.surplus.iter().chain(&self.outdated) {
-            trash.take(opened.as_fd(), name)?;
+            trash.discard(opened.as_fd(), name)?;
         }
         let mut removed = self.surplus.len() as u64;
         for (name, target) in links {

@@ -60,7 +60,7 @@ pub struct OutputForwarder {
 }
 
 impl OutputForwarder {
-    /// Creates a viewer. `is_trusted` is whether the tree that contains the tests is trusted.
+    /// Creates a forwarder. `is_trusted` is whether the tree that contains the tests is trusted.
     pub fn new(is_trusted: bool) -> Self {
         Self {
             is_trusted,

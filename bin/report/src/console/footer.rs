@@ -20,7 +20,7 @@ use crate::text::format::{and_more, bytes, clause, counted};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
-/// The maximum number of tests in each list, except the list of failures.
+/// The maximum number of tests in each list, except those of failures and skipped tests.
 const MAX_NAMED: usize = 10;
 
 /// The number of blocks assumed to still be on screen when a short run finishes.
@@ -95,7 +95,7 @@ impl Footer {
 
     fn end(&mut self, end: &RunEnd) {
         let mut lines = self.failures(end);
-        let first_sentence = lines.len();
+        let first_wrapped_line = lines.len();
         let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
         flaky.sort_by(|a, b| a.name.cmp(&b.name));
         lines.extend(flaky.into_iter().take(MAX_NAMED).map(flaky_line));
@@ -131,7 +131,7 @@ impl Footer {
         );
         lines.extend(notes(&end.summary));
         // Wrap only these lines: commands must stay whole so that they can be copied.
-        for line in &mut lines[first_sentence..] {
+        for line in &mut lines[first_wrapped_line..] {
             *line = self.console.fitted(4, line);
         }
         lines.extend(self.rerun_hints(end));
@@ -420,7 +420,7 @@ pub fn where_tests_ran(end: &RunEnd) -> Option<String> {
         end.cause
             .as_ref()
             .zip(peer.why_unused.as_ref())
-            .is_some_and(|(cause, out)| cause.contains(out))
+            .is_some_and(|(cause, why)| cause.contains(why))
     };
     let others = end.peers.iter().filter(|(_, peer)| !is_cause(peer));
     let statuses: Vec<_> = others

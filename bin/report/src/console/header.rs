@@ -18,7 +18,8 @@ pub struct Header {
 
 impl Header {
     /// Creates a reporter that writes to `console`. With `quiet`, it omits the builds but still
-    /// prints explicitly requested output. With `is_brief`, it prints one line per build.
+    /// prints the other lines. With `is_brief`, it prints one line per build, unless details were
+    /// requested.
     pub fn new(console: Console, quiet: bool, is_brief: bool) -> Self {
         Self {
             console,
@@ -73,7 +74,7 @@ fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
     {
         let detected = match build.detected.as_slice() {
             [] => String::new(),
-            // `rules` is only set by options that request details, so list everything in that case.
+            // Only options that request details set `rules_version`, so list everything then.
             many if many.len() > MAX_BUILD_OPTIONS && build.rules_version.is_none() => {
                 format!(" ({} build options; -v lists them)", many.len())
             }

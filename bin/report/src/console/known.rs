@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_judge::unexpected_subtests;
 use flotilla_messages::hash::hash;
-use flotilla_messages::name::{quote, typed};
+use flotilla_messages::name::{quote, quote_if_ambiguous};
 use flotilla_messages::{Event, EventKind, Outcome, Reason, Reporter, Subtests, TestReport};
 
 use super::blocks::Blocks;
@@ -49,7 +49,7 @@ impl KnownFailures {
     /// Writes a test list for each cause, and returns instructions for using the lists.
     fn next_steps(&self) -> Vec<String> {
         let causes = self.failed.files_by_cause();
-        let (Some(parent), false) = (&self.context.cause_lists, causes.is_empty()) else {
+        let (Some(parent), false) = (&self.context.cause_lists_dir, causes.is_empty()) else {
             return Vec::new();
         };
         let list = match write_lists(parent, &causes) {
@@ -146,6 +146,6 @@ fn list_line(name: &str) -> String {
     if name.contains('#') || name.trim() != name {
         quote(name).replace('#', r"\u{23}")
     } else {
-        typed(name).into_owned()
+        quote_if_ambiguous(name).into_owned()
     }
 }

@@ -1,4 +1,4 @@
-//! The summary for `--stress` and `--random-seed-stress-count`: how many times each test failed.
+//! The summary for `--stress` and `--random-seed-stress-count`: each test's unexpected outcomes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -26,18 +26,18 @@ pub struct Repeats {
 struct TestRuns {
     runs: u64,
     /// The runs with an unexpected outcome; `None` if there have been none so far.
-    failed: Option<Failed>,
+    unexpected: Option<UnexpectedRuns>,
 }
 
 /// The unexpected runs of one test.
 #[derive(Default)]
-struct Failed {
+struct UnexpectedRuns {
     name: String,
     outcomes: BTreeMap<&'static str, u64>,
     seeds: Vec<i64>,
 }
 
-impl Failed {
+impl UnexpectedRuns {
     fn count(&self) -> u64 {
         self.outcomes.values().sum()
     }
@@ -88,37 +88,41 @@ impl Repeats {
             return;
         }
         let shared = || self.repeating.shared_name(&report.name).to_string();
-        let failed = test.failed.get_or_insert_with(|| Failed {
+        let unexpected = test.unexpected.get_or_insert_with(|| UnexpectedRuns {
             name: shared(),
-            ..Failed::default()
+            ..UnexpectedRuns::default()
         });
-        *failed
+        *unexpected
             .outcomes
             .entry(outcome_label(report.outcome))
             .or_default() += 1;
-        if self.repeating.has_seeds()
+        if self.repeating.varies_seed()
             && let Some(case) = &report.case
         {
-            failed.seeds.extend(case.random_seed);
+            unexpected.seeds.extend(case.random_seed);
         }
     }
 
     /// Returns the lines of the summary, starting with the tests that have the most failures.
     fn lines(&self) -> Vec<String> {
-        let mut failed: Vec<(&Failed, u64)> = self
+        let mut unexpected: Vec<(&UnexpectedRuns, u64)> = self
             .tests
             .values()
-            .filter_map(|test| Some((test.failed.as_ref()?, test.runs)))
+            .filter_map(|test| Some((test.unexpected.as_ref()?, test.runs)))
             .collect();
-        failed.sort_by_key(|(failed, _)| (Reverse(failed.count()), &failed.name));
+        unexpected.sort_by_key(|(unexpected, _)| (Reverse(unexpected.count()), &unexpected.name));
 
-        let mut lines: Vec<String> = failed
+        let mut lines: Vec<String> = unexpected
             .iter()
             .take(MAX_TESTS)
-            .map(|(failed, runs)| failed.line(*runs))
+            .map(|(unexpected, runs)| unexpected.line(*runs))
             .collect();
-        lines.extend(and_more(failed.len(), MAX_TESTS, "; --html=FILE shows all"));
-        let clean = self.tests.len() - failed.len();
+        lines.extend(and_more(
+            unexpected.len(),
+            MAX_TESTS,
+            "; --html=FILE shows all",
+        ));
+        let clean = self.tests.len() - unexpected.len();
         if clean > 0 {
             lines.push(format!(
                 "  {} had the expected outcome in every run.",

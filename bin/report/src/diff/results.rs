@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-use flotilla_messages::name::typed;
+use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::{Cases, Conclusion, Event, EventKind, Outcome, TestName, Verdict};
 use flotilla_suites::expectations::subtests::SEPARATOR;
 use serde::de::Error as _;
@@ -51,7 +51,7 @@ pub struct NamedTest {
 
 impl fmt::Display for NamedTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&typed(&self.name))?;
+        f.write_str(&quote_if_ambiguous(&self.name))?;
         match (self.variant.as_str(), self.build.as_str()) {
             _ if !self.subtest.is_empty() => write!(f, " {SEPARATOR} {}", self.subtest),
             ("", "") => Ok(()),
@@ -76,14 +76,14 @@ pub enum RecordedResult {
     NotRun,
 }
 
-/// The contents of a results file.
+/// The results from a results file or a recorded run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Results {
     /// Whether the file omits the tests that had their expected result, as the files written by
     /// V8's upstream runners do.
     pub omits_expected: bool,
     /// The tests listed in the file, excluding skipped ones.
-    tests: BTreeMap<NamedTest, Verdict>,
+    verdicts: BTreeMap<NamedTest, Verdict>,
     /// Tests that failed and then passed.
     pub flaky: BTreeSet<NamedTest>,
     /// The flaky tests that count as failures.
@@ -236,11 +236,13 @@ impl Results {
                             .skipped
                             .insert(test(&report.name), reason.to_owned());
                     } else {
-                        results.tests.insert(test(&report.name), report.verdict());
+                        results
+                            .verdicts
+                            .insert(test(&report.name), report.verdict());
                     }
                     for result in report.subtests().iter().flat_map(|all| &all.results) {
                         let subtest = test(&report.name).subtest(result.label());
-                        results.tests.insert(subtest, result.verdict());
+                        results.verdicts.insert(subtest, result.verdict());
                     }
                 }
                 EventKind::RunFinished(end) => {
@@ -322,7 +324,7 @@ impl Results {
             } else {
                 self.flaky.remove(&test);
             }
-            self.tests.insert(
+            self.verdicts.insert(
                 test,
                 Verdict {
                     outcome: record.result,
@@ -332,14 +334,14 @@ impl Results {
         }
         for (VerdictWord(verdict), names) in document.verdicts.into_iter().flatten() {
             for (variant, name) in names.tests() {
-                self.tests.insert(test(variant, name), verdict);
+                self.verdicts.insert(test(variant, name), verdict);
             }
         }
         for record in document.subtests {
             let file = test(&record.variant, record.name);
             for (VerdictWord(verdict), labels) in record.verdicts {
                 for label in labels {
-                    self.tests.insert(file.subtest(label), verdict);
+                    self.verdicts.insert(file.subtest(label), verdict);
                 }
             }
         }
@@ -359,17 +361,17 @@ impl Results {
 
     /// Returns the tests that the file lists as having run.
     pub fn ran(&self) -> impl Iterator<Item = &NamedTest> {
-        self.tests.keys()
+        self.verdicts.keys()
     }
 
     /// Whether a test is among [those that ran](Self::ran).
     pub fn has_run(&self, test: &NamedTest) -> bool {
-        self.tests.contains_key(test)
+        self.verdicts.contains_key(test)
     }
 
     /// Returns all tests listed in the file.
     pub fn tests(&self) -> impl Iterator<Item = &NamedTest> {
-        self.tests.keys().chain(self.skipped.keys())
+        self.verdicts.keys().chain(self.skipped.keys())
     }
 
     /// Returns what the file records about a test.
@@ -378,7 +380,7 @@ impl Results {
             variant: String::new(),
             ..test.clone()
         };
-        if let Some(verdict) = self.tests.get(test) {
+        if let Some(verdict) = self.verdicts.get(test) {
             return RecordedResult::Verdict(*verdict);
         }
         let rule = self
@@ -406,7 +408,7 @@ mod tests {
     /// Returns the tests with their verdicts from the file, formatted for display.
     fn told(results: &Results) -> Vec<String> {
         let told = |(test, verdict)| format!("{test}: {verdict}");
-        results.tests.iter().map(told).collect()
+        results.verdicts.iter().map(told).collect()
     }
 
     #[test]
@@ -558,7 +560,7 @@ mod tests {
                 bytes[at] = byte;
             }
             if let Ok(results) = Results::parse(&bytes) {
-                prop_assert!(results.flaky.iter().all(|test| results.tests.contains_key(test)));
+                prop_assert!(results.flaky.iter().all(|test| results.verdicts.contains_key(test)));
             }
         }
     }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::Omission;
-use flotilla_os::stdio::{open_pipe_if_read, write_to_pipe};
+use flotilla_os::stdio::{open_pipe_if_has_reader, write_to_pipe};
 
 use super::error::ReportError;
 
@@ -123,8 +123,8 @@ impl Delivery {
         self.state().written.push(path.to_owned());
     }
 
-    /// Returns the canonical paths of the replaced files: reports, expectation lists and
-    /// expected-output files.
+    /// Returns the paths of the replaced files: reports, expectation lists and expected-output
+    /// files. The paths of expected-output files may contain symlinks.
     pub fn written(&self) -> Vec<PathBuf> {
         self.state().written.clone()
     }
@@ -213,7 +213,7 @@ impl Delivery {
         }
     }
 
-    /// Reports an error for a lost report, and records the loss.
+    /// Prints why a report could not be written, and records it as lost.
     pub(super) fn fail(&self, path: &Path, source: io::Error) {
         let error = ReportError::new(path, source);
         notice!("runner: {error}");
@@ -233,7 +233,7 @@ async fn send_to_pipe(HeldReport { target, bytes }: HeldReport) -> io::Result<()
             None if Instant::now() >= until => return Err(no_reader()),
             None => tokio::time::sleep(POLL_INTERVAL).await,
         }
-        opened = open_pipe_if_read(&target.path)?;
+        opened = open_pipe_if_has_reader(&target.path)?;
     };
     if !write_to_pipe(pipe, &bytes, STALL_TIMEOUT).await? {
         return Err(no_reader());
@@ -245,7 +245,7 @@ async fn send_to_pipe(HeldReport { target, bytes }: HeldReport) -> io::Result<()
 pub(super) fn open_pipe(path: &Path) -> io::Result<File> {
     let until = Instant::now() + READER_TIMEOUT;
     while Instant::now() < until {
-        match open_pipe_if_read(path)? {
+        match open_pipe_if_has_reader(path)? {
             Some(pipe) => return Ok(pipe),
             None => std::thread::sleep(POLL_INTERVAL),
         }

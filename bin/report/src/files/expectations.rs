@@ -37,7 +37,7 @@ const INCOMPLETE: &str =
     "# The run stopped early or excluded suites, so this list may be incomplete.";
 
 /// The maximum number of added lines, and of removed lines, that are printed.
-const MAX_CHANGES: usize = 10;
+const MAX_PRINTED_CHANGES: usize = 10;
 
 /// Looks up tests in the tree by full name, along with their matching entries in the existing list.
 pub type FindListed = dyn Fn(&BTreeSet<String>) -> BTreeMap<String, ListedTest>;
@@ -48,15 +48,16 @@ pub struct Expectations {
     old: OldList,
     find: Box<FindListed>,
     cases: Arc<dyn Cases>,
-    /// The full names of the tests that skipped themselves, or could not run.
-    skipped_or_unrun: BTreeSet<String>,
+    /// The full names of the tests that skipped themselves, or are in `unrecordable`.
+    skipped_or_unrecordable: BTreeSet<String>,
     tests: BTreeMap<String, BTreeMap<TestPart, PartResult>>,
     /// The subtests of the tests that have any, by test and variant.
     subtests: BTreeMap<String, BTreeMap<String, SubtestResults>>,
     /// The number of unexpected outcomes that are not written because the list skips their tests.
     skipped_by_list: Cell<u64>,
-    /// The full names of the tests that could not run.
-    unrun: BTreeSet<String>,
+    /// The full names of the tests whose result cannot be listed: they could not run, had too many
+    /// subtests, or differed only in a warm engine.
+    unrecordable: BTreeSet<String>,
     /// Whether later `--expectations` files override this list, which makes the next run
     /// unpredictable.
     pub is_overridden: bool,
@@ -72,21 +73,21 @@ pub struct Expectations {
 /// The contents of the list file before the run.
 pub enum OldList {
     /// The run uses the list as its expectations, and updates it.
-    Updated(Vec<u8>),
+    ToUpdate(Vec<u8>),
     /// The run does not read the list, and replaces it.
-    Replaced {
+    ToReplace {
         /// The file's contents, or an empty string if it does not exist.
         text: String,
-        /// Whether only some tests were selected, so that the list may cover others.
+        /// Whether only some tests were selected, so the list may cover tests outside this run.
         is_narrowed: bool,
     },
 }
 
 impl OldList {
-    /// Creates [`Self::Replaced`] from the file's contents and the run's context.
+    /// Creates [`Self::ToReplace`] from the file's contents and the run's context.
     pub fn replaced(bytes: &[u8], context: &Context) -> Self {
         let is_narrowed = context.selection_with_shard() != Context::ALL_TESTS;
-        Self::Replaced {
+        Self::ToReplace {
             text: String::from_utf8_lossy(bytes).into_owned(),
             is_narrowed,
         }
@@ -94,14 +95,14 @@ impl OldList {
 
     fn bytes(&self) -> &[u8] {
         match self {
-            Self::Updated(bytes) => bytes,
-            Self::Replaced { text, .. } => text.as_bytes(),
+            Self::ToUpdate(bytes) => bytes,
+            Self::ToReplace { text, .. } => text.as_bytes(),
         }
     }
 
     /// Returns the 1-based number of the first line that would be lost if the file were replaced.
     pub fn first_lost_line(&self) -> Option<usize> {
-        let Self::Replaced { text, .. } = self else {
+        let Self::ToReplace { text, .. } = self else {
             return None;
         };
         let is_generated = |line| [HEADING, INCOMPLETE].contains(&line) || is_plain_result(line);
@@ -112,8 +113,8 @@ impl OldList {
     /// Whether the file is known to be a list, rather than a test that was specified by mistake.
     pub fn is_list(&self) -> bool {
         match self {
-            Self::Updated(_) => true,
-            Self::Replaced { text, .. } => text.starts_with(HEADING),
+            Self::ToUpdate(_) => true,
+            Self::ToReplace { text, .. } => text.starts_with(HEADING),
         }
     }
 }
@@ -139,11 +140,11 @@ impl Expectations {
             old,
             find,
             cases,
-            skipped_or_unrun: BTreeSet::new(),
+            skipped_or_unrecordable: BTreeSet::new(),
             tests: BTreeMap::new(),
             subtests: BTreeMap::new(),
             skipped_by_list: Cell::default(),
-            unrun: BTreeSet::new(),
+            unrecordable: BTreeSet::new(),
             is_overridden: false,
             takes_over: false,
             taken_over: Cell::default(),
@@ -156,12 +157,12 @@ impl Expectations {
         // Don't list an outcome that only occurs in a warm engine: allowing it would mask real
         // failures of a healthy test.
         let differs_warm = report.fails_as_flaky && report.attempts().any(TestReport::is_warm);
-        let has_result = report.output.is_some() && !has_lost_subtests(report) && !differs_warm;
-        if !has_result {
-            self.unrun.insert(key.clone());
+        let is_recordable = report.output.is_some() && !has_lost_subtests(report) && !differs_warm;
+        if !is_recordable {
+            self.unrecordable.insert(key.clone());
         }
-        if report.outcome == Outcome::Skip || !has_result {
-            self.skipped_or_unrun.insert(key);
+        if report.outcome == Outcome::Skip || !is_recordable {
+            self.skipped_or_unrecordable.insert(key);
             return;
         }
         let strict = report
@@ -206,15 +207,15 @@ impl Expectations {
     fn text(&self, end: &RunEnd) -> Option<Vec<u8>> {
         let is_complete = end.conclusion().gaps.is_empty();
         match &self.old {
-            OldList::Updated(old_text) => Some(self.updated(old_text)),
+            OldList::ToUpdate(old_text) => Some(self.updated(old_text)),
             // Don't replace an existing list after an incomplete run: a test may have finished in
             // only some variants, and nothing is known about tests that were never listed.
-            OldList::Replaced { text, .. }
+            OldList::ToReplace { text, .. }
                 if !is_complete && text.lines().any(|line| name_in(line).is_some()) =>
             {
                 None
             }
-            OldList::Replaced { text, is_narrowed } => {
+            OldList::ToReplace { text, is_narrowed } => {
                 let mut lines = self.new_list(is_complete);
                 lines.extend(self.lines_for_other_tests(text, *is_narrowed));
                 Some((lines.join("\n") + "\n").into_bytes())
@@ -229,28 +230,31 @@ impl Expectations {
         } else if self.keeps_shared_line.get() {
             NextRun::Unknown("lines that also cover other tests were kept".into())
         } else {
-            NextRun::after(end, self.skipped_by_list.get() + self.unrun.len() as u64)
+            NextRun::after(
+                end,
+                self.skipped_by_list.get() + self.unrecordable.len() as u64,
+            )
         }
     }
 
     /// Describes what was written, and what that means for the next run.
-    fn result(&self, next_run: &NextRun) -> String {
+    fn describe_update(&self, next_run: &NextRun) -> String {
         let path = self.file.path().display();
-        let tests_with = |has: fn(&PartResult) -> bool,
-                          subtests_match: fn(&SubtestResults) -> bool| {
-            let tests = self.tests.iter().filter(|(name, parts)| {
-                let mut subtests = self
-                    .subtests
-                    .get(*name)
-                    .into_iter()
-                    .flat_map(BTreeMap::values);
-                parts.values().any(has) || subtests.any(subtests_match)
-            });
-            counted(tests.count(), "test")
-        };
+        let count_tests_with =
+            |has: fn(&PartResult) -> bool, subtests_match: fn(&SubtestResults) -> bool| {
+                let tests = self.tests.iter().filter(|(name, parts)| {
+                    let mut subtests = self
+                        .subtests
+                        .get(*name)
+                        .into_iter()
+                        .flat_map(BTreeMap::values);
+                    parts.values().any(has) || subtests.any(subtests_match)
+                });
+                counted(tests.count(), "test")
+            };
         match self.old {
-            OldList::Updated(_) => {
-                let tests = tests_with(
+            OldList::ToUpdate(_) => {
+                let tests = count_tests_with(
                     |result| result.is_unexpected,
                     SubtestResults::has_unexpected,
                 );
@@ -262,16 +266,17 @@ impl Expectations {
                     "updated {path} for {tests} with an unexpected outcome{taken_over}; a new run {next_run}"
                 )
             }
-            OldList::Replaced { .. } => {
+            OldList::ToReplace { .. } => {
                 format!(
                     "wrote {} to {path}; a new run with --expectations {path} {next_run}",
-                    tests_with(PartResult::is_notable, SubtestResults::has_failures)
+                    count_tests_with(PartResult::is_notable, SubtestResults::has_failures)
                 )
             }
         }
     }
 
-    /// Returns the lines of an old list that a complete run does not replace.
+    /// Returns the old lines that a complete run does not replace, plus new lines that preserve the
+    /// expectations of modes that did not run.
     fn lines_for_other_tests(&self, old: &str, is_narrowed: bool) -> Vec<String> {
         let Some(mut lines) = ListLines::read(old) else {
             return Vec::new();
@@ -285,7 +290,7 @@ impl Expectations {
             .cases
             .skipped_tests()
             .map(|test| key_of(&test.name))
-            .chain(self.skipped_or_unrun.clone())
+            .chain(self.skipped_or_unrecordable.clone())
         {
             lines.record_skip(&test);
         }
@@ -331,9 +336,9 @@ impl Expectations {
         if !is_complete {
             lines.push(INCOMPLETE.to_owned());
         }
-        let is_listed =
+        let needs_line =
             |parts: &BTreeMap<TestPart, PartResult>| parts.values().any(PartResult::is_notable);
-        let listed = || self.tests.iter().filter(|(_, parts)| is_listed(parts));
+        let listed = || self.tests.iter().filter(|(_, parts)| needs_line(parts));
         // A test that ran in only one mode may have another, unselected mode, which its line must
         // not cover. Finding out requires a slow lookup in the tree, so only these tests are looked
         // up.
@@ -368,8 +373,8 @@ impl Expectations {
     }
 
     /// Returns the subtests of each test and variant, with the test's key and the prefix of their
-    /// lines. The prefix includes the variant unless only the default one ran. Otherwise, a failure
-    /// in one variant would be allowed in all.
+    /// lines. The prefix includes the variant unless only the default one ran. A line without a
+    /// variant would allow the failure in all variants.
     fn subtests(&self) -> Vec<(&String, String, &SubtestResults)> {
         let mut all = Vec::new();
         for (name, variants) in &self.subtests {
@@ -502,10 +507,10 @@ impl Expectations {
         // Insert new lines after the last line for the same file, so that they override earlier
         // ones and stay together.
         let mut after: BTreeMap<usize, Vec<String>> = BTreeMap::new();
-        for (name, written, subtests) in changed {
+        for (name, prefix, subtests) in changed {
             let numbers = found.get(name).map_or(&[][..], |test| &test.subtest_lines);
             let last = numbers.iter().copied().max().unwrap_or(usize::MAX);
-            let added = subtests.update(&written, &mut lines, numbers);
+            let added = subtests.update(&prefix, &mut lines, numbers);
             after.entry(last).or_default().extend(added);
         }
         let mut updated = Vec::new();
@@ -528,7 +533,7 @@ fn changes(old: &[u8], new: &[u8]) -> String {
         let mut lines = own
             .lines()
             .filter(|line| !other.contains(line) && name_in(line).is_some());
-        for line in lines.by_ref().take(MAX_CHANGES) {
+        for line in lines.by_ref().take(MAX_PRINTED_CHANGES) {
             let line = format!("  {sign} {}", untrusted_text(line, SHORT));
             text.push_str(&format!(
                 "\n{}",
@@ -606,7 +611,7 @@ fn has_other_mode(test: &ListedTest, ran: &BTreeMap<TestPart, PartResult>) -> bo
 }
 
 /// Returns a test's lines in a new list. Each mode has its own line if the modes differ or only one
-/// ran. Each variant has its own line unless all match the default one, since a shared line would
+/// ran. Variants share a line only if they all match the default one, since a shared line would
 /// allow a failure in a variant that passes.
 fn lines_of(
     name: &str,
@@ -688,7 +693,7 @@ impl Reporter for Expectations {
                             self.file.delivery.accept();
                         }
                         let changes = changes(self.old.bytes(), &text);
-                        notice!("runner: {}{changes}", self.result(&next_run));
+                        notice!("runner: {}{changes}", self.describe_update(&next_run));
                     }
                     Err(error) => notice!("runner: {error}"),
                 },

@@ -63,7 +63,7 @@ impl Github {
     fn annotation(&self, report: &TestReport) -> String {
         let mut properties = Vec::new();
         if let Some(SourcePlace { file, line }) = SourcePlace::find(report) {
-            let path = self.in_workspace(self.context.root.join(file));
+            let path = self.relative_to_workspace(self.context.root.join(file));
             let path = path.to_slashed().unwrap_or_else(|| path.to_string_lossy());
             properties.push(format!("file={}", escape_property(&path)));
             properties.extend(line.map(|line| format!("line={line}")));
@@ -81,7 +81,7 @@ impl Github {
 
     /// Makes a path relative to the workspace, if it is inside it. The root is canonical, but
     /// GitHub's variable may contain symlinks.
-    fn in_workspace(&self, path: PathBuf) -> PathBuf {
+    fn relative_to_workspace(&self, path: PathBuf) -> PathBuf {
         let Some(workspace) = &self.step.workspace else {
             return path;
         };

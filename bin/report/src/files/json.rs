@@ -28,6 +28,7 @@ pub struct Json {
     file: ReportFile,
     context: Context,
     cases: Arc<dyn Cases>,
+    /// All attempts of the tests that were flaky or had an unexpected result.
     results: Vec<Record>,
     refuted: Vec<Record>,
     largest_rss: Top<Record>,

@@ -93,13 +93,13 @@ impl Junit {
             status.set_message(reason);
             return status;
         }
-        let mut failed = report.failed_attempts();
+        let mut unexpected = report.unexpected_attempts();
         if !report.counts_as_failure() {
             let mut status = TestCaseStatus::success();
-            status.add_reruns(failed.map(|attempt| self.rerun(attempt)));
+            status.add_reruns(unexpected.map(|attempt| self.rerun(attempt)));
             return status;
         }
-        let first = failed.next().unwrap_or(report);
+        let first = unexpected.next().unwrap_or(report);
         let mut status = TestCaseStatus::non_success(kind(first));
         let text = failure::expectation(first);
         status
@@ -108,7 +108,7 @@ impl Junit {
         if let Some(described) = self.described(first, &text) {
             status.set_description(described);
         }
-        status.add_reruns(failed.map(|attempt| self.rerun(attempt)));
+        status.add_reruns(unexpected.map(|attempt| self.rerun(attempt)));
         status
     }
 

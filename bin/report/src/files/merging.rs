@@ -35,7 +35,7 @@ pub(super) fn update(file: &Destination, old: &[u8], new: &[u8]) -> io::Result<(
 /// because an update replaces the file. Returns `None` if the lock is unavailable, as on some file
 /// systems.
 fn lock_directory_of(file: &Destination) -> Option<File> {
-    let directory = file.parent().ok()?.0.open_as_file().ok()?;
+    let directory = file.open_parent().ok()?.0.open_as_file().ok()?;
     let until = Instant::now() + LOCK_TIMEOUT;
     loop {
         match directory.try_lock() {
@@ -49,7 +49,7 @@ fn lock_directory_of(file: &Destination) -> Option<File> {
 }
 
 /// Performs a three-way merge: returns `current` minus the lines that `new` removed from `old`,
-/// followed by the lines that it added. Line order is not significant.
+/// followed by the lines that it added. Lines are matched by content, not by position.
 fn merged(old: &[u8], new: &[u8], current: &[u8]) -> Vec<u8> {
     if current == old || current == new {
         return new.to_vec();

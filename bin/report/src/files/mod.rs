@@ -29,9 +29,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_messages::{RunEnd, System};
 use flotilla_os::files::{
-    check_not_locked, is_device, is_held_in_place, is_pipe, make_private, mark_as_being_written,
+    check_not_locked, is_char_device, is_held_in_place, is_pipe, make_private,
+    mark_as_being_written,
 };
-use flotilla_os::stdio::{names_stream, open_pipe_if_read, standard_stream, wait_for_room};
+use flotilla_os::stdio::{names_stream, open_pipe_if_has_reader, standard_stream, wait_for_room};
 use flotilla_os::{Access, Destination, PathExt, ReadRoot};
 use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_file};
 
@@ -75,8 +76,8 @@ impl ReportFiles {
         self
     }
 
-    /// Fails if a report would overwrite something that the user wrote or built. If the user
-    /// forgets an option's value, the first test argument is consumed as the value.
+    /// Fails if a report would overwrite something that the user wrote or built. This can happen
+    /// if the user forgets an option's value, so that a test argument becomes the report's path.
     fn check_not_user_file(&self, path: &Path) -> Result<(), ReportError> {
         if names_stream(path) {
             return Ok(());
@@ -103,15 +104,15 @@ impl ReportFiles {
     /// # Errors
     /// [`ReportError`] if another report goes to the same file, or the file belongs to a suite or
     /// cannot be written.
-    pub fn file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
+    pub fn reserve_file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
         self.check_not_user_file(path)?;
         self.reserve_list_file(path)
     }
 
-    /// Like [`Self::file`], but for an expectation list, which may be located among its tests.
+    /// Like [`Self::reserve_file`], but for an expectation list, which may be among its tests.
     ///
     /// # Errors
-    /// As for [`Self::file`].
+    /// As for [`Self::reserve_file`].
     pub fn reserve_list_file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
         let destination = self.reserve(path)?;
         ReportFile::checked(path, destination, Arc::clone(&self.delivery))
@@ -141,9 +142,9 @@ impl ReportFiles {
     /// unless `append` is set.
     ///
     /// # Errors
-    /// As for [`Self::file`].
-    pub fn log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
-        let file = self.open_log(path, append, &Access::Usual)?;
+    /// As for [`Self::reserve_file`].
+    pub fn open_log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
+        let file = self.open_log_file(path, append, &Access::Usual)?;
         Ok(self.report_log(path, file))
     }
 
@@ -156,7 +157,7 @@ impl ReportFiles {
         }
     }
 
-    fn open_log(
+    fn open_log_file(
         &mut self,
         path: &Path,
         append: bool,
@@ -173,12 +174,12 @@ impl ReportFiles {
         open().map_err(|source| ReportError::new(path, source))
     }
 
-    /// Like [`Self::log`], but keeps the file open in `opened` for later runs, or reuses the file
-    /// that is already there. The file is locked, which signals to readers that more data may
+    /// Like [`Self::open_log`], but keeps the file open in `opened` for later runs, or reuses the
+    /// file that is already there. The file is locked, which signals to readers that more data may
     /// follow. Only its owner can read it.
     ///
     /// # Errors
-    /// As for [`Self::file`].
+    /// As for [`Self::reserve_file`].
     pub fn persistent_log(
         &mut self,
         path: &Path,
@@ -190,8 +191,8 @@ impl ReportFiles {
                 file
             }
             None => {
-                let file = opened.insert(self.open_log(path, false, &Access::Private)?);
-                if file.metadata().is_ok_and(|file| file.is_file()) {
+                let file = opened.insert(self.open_log_file(path, false, &Access::Private)?);
+                if file.metadata().is_ok_and(|meta| meta.is_file()) {
                     if let Err(error) = mark_as_being_written(file) {
                         log::debug!("cannot lock {}: {error}", path.display());
                     }
@@ -241,7 +242,7 @@ impl ReportFiles {
                 .map_err(|source| ReportError::new(path, source))?;
         }
         // A terminal or /dev/null accepts any number of reports.
-        if special_kind(path, &destination).is_some_and(is_device) {
+        if special_kind(path, &destination).is_some_and(is_char_device) {
             return Ok(destination);
         }
         let new = destination.path().to_owned();
@@ -443,7 +444,7 @@ impl ReportFile {
         Ok(())
     }
 
-    /// Writes the whole file, and reports an error on standard error.
+    /// Writes the whole file. If that fails, prints the error to standard error.
     pub fn write_or_warn(&self, bytes: &[u8]) {
         if let Err(error) = self.write(bytes) {
             notice!("runner: {error}");
@@ -549,7 +550,7 @@ impl Target {
             return Ok(once(Sink::Stream(file)));
         }
         match special_kind(path, &destination) {
-            Some(kind) if is_pipe(kind) => Ok(once(Sink::Pipe(open_pipe_if_read(path)?))),
+            Some(kind) if is_pipe(kind) => Ok(once(Sink::Pipe(open_pipe_if_has_reader(path)?))),
             Some(_) => Ok(once(Sink::Device(open_device(path)?))),
             None if path.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
             None => {
@@ -598,17 +599,17 @@ mod tests {
         fs::create_dir(path("sub")).unwrap();
         std::os::unix::fs::symlink("a", path("link")).unwrap();
         let mut files = ReportFiles::default();
-        files.log(&path("a"), true).unwrap();
+        files.open_log(&path("a"), true).unwrap();
         for same in ["a", "./a", "sub/../a", "link"] {
-            let error = files.file(&path(same)).unwrap_err().to_string();
+            let error = files.reserve_file(&path(same)).unwrap_err().to_string();
             assert!(
                 error.starts_with("cannot write two reports to one file: "),
                 "{same}: {error}"
             );
         }
-        files.file(&path("sub/a")).unwrap();
+        files.reserve_file(&path("sub/a")).unwrap();
         for _ in 0..2 {
-            files.file(Path::new("/dev/null")).unwrap();
+            files.reserve_file(Path::new("/dev/null")).unwrap();
         }
     }
 
@@ -618,8 +619,8 @@ mod tests {
         let path = |name: &str| dir.path().join(name);
         std::os::unix::fs::symlink("later", path("link")).unwrap();
         let mut files = ReportFiles::default();
-        files.file(&path("link")).unwrap();
-        assert!(files.file(&path("later")).is_err());
+        files.reserve_file(&path("link")).unwrap();
+        assert!(files.reserve_file(&path("later")).is_err());
     }
 
     #[test]
@@ -631,7 +632,7 @@ mod tests {
             .block_on(async {
                 let dir = tempfile::tempdir().unwrap();
                 let mut files = ReportFiles::default();
-                let file = files.file(&dir.path().join("r")).unwrap();
+                let file = files.reserve_file(&dir.path().join("r")).unwrap();
                 assert!(files.finish(std::future::pending()).await);
                 drop(dir);
                 file.write(b"x").unwrap_err();

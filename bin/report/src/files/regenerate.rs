@@ -43,7 +43,7 @@ pub struct Regenerate {
     /// The files that could not be read, and cannot be written either.
     unwritable: BTreeMap<PathBuf, io::Error>,
     /// The number of unexpected outcomes that each file's new contents would fix.
-    fixed: BTreeMap<PathBuf, u64>,
+    fix_counts: BTreeMap<PathBuf, u64>,
     /// When the run began.
     started: SystemTime,
     /// The contents of each file to be replaced, as of when its first test finished.
@@ -77,23 +77,23 @@ enum Update {
 
 impl Regenerate {
     /// Creates a reporter that lists the written files on `console`. A file that cannot be written
-    /// is tracked in `files` as a lost report.
+    /// is tracked in `reports` as a lost report.
     pub fn new(
         console: Console,
         context: Context,
         test_root: Option<PathBuf>,
-        files: &ReportFiles,
+        reports: &ReportFiles,
     ) -> Self {
         Self {
             console,
             context,
             test_root,
-            delivery: Arc::clone(&files.delivery),
+            delivery: Arc::clone(&reports.delivery),
             files: BTreeMap::new(),
             paths_by_canonical: BTreeMap::new(),
             skip_messages: Vec::new(),
             unwritable: BTreeMap::new(),
-            fixed: BTreeMap::new(),
+            fix_counts: BTreeMap::new(),
             started: SystemTime::now(),
             old_contents: BTreeMap::new(),
         }
@@ -123,12 +123,12 @@ impl Regenerate {
             .entry(canonical(&path))
             .or_insert(path)
             .clone();
-        let mut is_fixed = !report.as_expected;
+        let mut would_be_fixed = !report.as_expected;
         let skips_before = self.skip_messages.len();
         for attempt in report.attempts() {
             let (Some(case), Some(output)) = (&attempt.case, &attempt.output) else {
                 // The test did not run, perhaps because the path is not a regular file.
-                match check_expected(self.root_of(&path), &path) {
+                match writable_destination(self.root_of(&path), &path) {
                     Err(error) => {
                         self.unwritable.insert(path.clone(), error);
                     }
@@ -159,7 +159,7 @@ impl Regenerate {
                             continue;
                         }
                         Update::None => {
-                            is_fixed = false;
+                            would_be_fixed = false;
                             continue;
                         }
                         Update::New(new) => {
@@ -189,8 +189,8 @@ impl Regenerate {
                 }
             }
         }
-        if is_fixed && self.skip_messages.len() == skips_before {
-            *self.fixed.entry(path).or_default() += 1;
+        if would_be_fixed && self.skip_messages.len() == skips_before {
+            *self.fix_counts.entry(path).or_default() += 1;
         }
     }
 
@@ -204,13 +204,13 @@ impl Regenerate {
     /// Whether a file changed during the run. Also compares the contents, since Windows preserves
     /// timestamps on rename.
     fn was_edited(&self, path: &Path) -> bool {
-        let Ok(file) = path.metadata() else {
+        let Ok(metadata) = path.metadata() else {
             return false;
         };
-        let nanoseconds = FileStamp::from(&file).changed.try_into();
-        let changed = UNIX_EPOCH + Duration::from_nanos(nanoseconds.unwrap_or_default());
+        let nanoseconds = FileStamp::from(&metadata).changed.try_into();
+        let changed_at = UNIX_EPOCH + Duration::from_nanos(nanoseconds.unwrap_or_default());
         let content = self.context.root.read(path).unwrap_or_default();
-        (self.started..SystemTime::now()).contains(&changed)
+        (self.started..SystemTime::now()).contains(&changed_at)
             || content != *self.old_contents.get(path).unwrap_or(&Vec::new())
     }
 
@@ -221,7 +221,7 @@ impl Regenerate {
         for (path, error) in std::mem::take(&mut self.unwritable) {
             self.delivery.fail(&path, error);
         }
-        let mut changed = 0;
+        let mut changed_count = 0;
         let counts = &end.summary.counts;
         let mut unfixed = counts.unexpected + counts.flaky_failures;
         for (path, wanted) in std::mem::take(&mut self.files) {
@@ -238,19 +238,22 @@ impl Regenerate {
             let verb = if path.exists() { "Updated" } else { "Created" };
             match write_expected(self.root_of(&path), &path, &new) {
                 Ok(()) => {
-                    changed += 1;
+                    changed_count += 1;
                     self.delivery.note_written(&path);
-                    unfixed = unfixed.saturating_sub(self.fixed.remove(&path).unwrap_or_default());
+                    unfixed =
+                        unfixed.saturating_sub(self.fix_counts.remove(&path).unwrap_or_default());
                     self.console.line(&format!("{verb} {shown}"));
                 }
                 Err(error) => self.delivery.fail(&path, error),
             }
         }
-        if changed == 0 {
+        if changed_count == 0 {
             self.console.line("No expected files changed.");
         } else {
-            self.console
-                .line(&format!("{} changed.", counted(changed, "expected file")));
+            self.console.line(&format!(
+                "{} changed.",
+                counted(changed_count, "expected file")
+            ));
         }
         let next_run = NextRun::after(end, unfixed);
         if next_run == NextRun::Passes {
@@ -303,7 +306,7 @@ fn decide_update(
     if outcome == Outcome::Crash {
         return Update::Skipped("it crashed".into());
     }
-    if stream.cut() > 0 {
+    if stream.cut_bytes() > 0 {
         return Update::Skipped("its output is longer than --max-output".into());
     }
     let new = match &case.judge {
@@ -318,9 +321,9 @@ fn decide_update(
             None => return Update::Skipped("its output is longer than --max-output".into()),
         },
         Judge::Lines(rules) if rules.comments => {
-            (leading_comments(old) + &lines(output)).into_bytes()
+            (leading_comments(old) + &compared_lines(output)).into_bytes()
         }
-        Judge::Lines(_) => lines(output).into_bytes(),
+        Judge::Lines(_) => compared_lines(output).into_bytes(),
         // The user's own files are compared as bytes.
         Judge::Checks(checks) => match replace(&checks.replacements, &stream.bytes) {
             Ok(replaced) => replaced.into_owned(),
@@ -328,7 +331,7 @@ fn decide_update(
         },
         _ => return Update::None,
     };
-    checked(case, output, old, new)
+    update_if_passing(case, output, old, new)
 }
 
 /// Returns a reason if the test's expected-output file may contain something other than output.
@@ -336,8 +339,8 @@ fn why_unsafe_to_overwrite(case: &TestCase, root: &Path) -> Option<&'static str>
     let path = PathBuf::from(case.expected_file.as_ref()?.resolve(root));
     let real = canonical(&path);
     let is_expected_file = |arg: &Arg| canonical(&root.join(arg.resolve(root))) == real;
-    let is_run = matches!(&case.program, Program::Shell(program) if is_expected_file(program));
-    if is_run || case.args.iter().chain(case.input()).any(is_expected_file) {
+    let is_program = matches!(&case.program, Program::Shell(program) if is_expected_file(program));
+    if is_program || case.args.iter().chain(case.input()).any(is_expected_file) {
         return Some("its expected file is also its source or its input");
     }
     // A link to a file with another extension may point at the source of a test that is not in this
@@ -351,8 +354,8 @@ fn canonical(path: &Path) -> PathBuf {
     path.real_path().unwrap_or_else(|_| path.to_owned())
 }
 
-/// Returns the new content, if the test passes with it and is expected to pass.
-fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Update {
+/// Accepts the new contents only if the test passes with them and is expected to pass.
+fn update_if_passing(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Update {
     if !case.expectation.allows(Outcome::Pass) {
         return if new == old {
             Update::None
@@ -362,11 +365,11 @@ fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Update
     }
     // Alternative judges accept other results, such as running out of memory. Such output should
     // not be saved.
-    let mut first = case.judge.clone();
-    if let Judge::Checks(checks) = &mut first {
+    let mut primary = case.judge.clone();
+    if let Judge::Checks(checks) = &mut primary {
         checks.alternatives.clear();
     }
-    let judged = judge(&first, output, Some(&new));
+    let judged = judge(&primary, output, Some(&new));
     match judged.outcome {
         Outcome::Pass => Update::New(new),
         _ => Update::Skipped(judged.why.unwrap_or_else(|| "it would still fail".into())),
@@ -422,8 +425,9 @@ fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> S
     text.lines().map(|line| template(line) + "\n").collect()
 }
 
-/// Returns the lines of the output that are compared.
-fn lines(output: &Output) -> String {
+/// Returns the lines of stdout that are compared: those between the first two lines that start with
+/// `==`, or all lines if there are fewer than two of those.
+fn compared_lines(output: &Output) -> String {
     let stdout = output.stdout.text();
     let all: Vec<&str> = stdout.lines().collect();
     let blocks: Vec<_> = all.split(|line| line.starts_with("==")).collect();
@@ -449,7 +453,7 @@ fn with_final_newline(mut text: String) -> String {
 /// Fails if the file is read-only (even if the user could override that), is outside the tree at
 /// `root`, or is [protected](is_protected), and on I/O errors.
 fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    check_expected(root, path)?;
+    writable_destination(root, path)?;
     if let Some(dir) = path.parent()
         && !dir.is_dir()
         && let Ok(inside) = dir.strip_prefix(root)
@@ -457,7 +461,7 @@ fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
         WriteRoot::open(root)?.create_dirs(inside)?;
     }
 
-    let (target, permissions) = check_expected(root, path)?;
+    let (target, permissions) = writable_destination(root, path)?;
     let access = permissions.map_or(Access::Usual, Access::Like);
     target.replace(bytes, access)
 }
@@ -466,7 +470,10 @@ fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
 ///
 /// # Errors
 /// As for [`write_expected`], to the extent that this can be known in advance.
-fn check_expected(root: &Path, path: &Path) -> io::Result<(Destination, Option<Permissions>)> {
+fn writable_destination(
+    root: &Path,
+    path: &Path,
+) -> io::Result<(Destination, Option<Permissions>)> {
     // Several tests may share a file through symlinks. Check the resolved target, and never follow
     // a symlink after that.
     let destination = ReadRoot::default().destination(path);

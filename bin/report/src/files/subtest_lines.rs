@@ -13,7 +13,7 @@ use flotilla_suites::expectations::subtests::{self, SEPARATOR};
 struct SubtestResult {
     statuses: BTreeSet<SubtestStatus>,
     /// The number of attempts in which the subtest finished.
-    attempts: usize,
+    attempt_count: usize,
     /// Whether the subtest had an unexpected result or was missing.
     is_unexpected: bool,
     /// Whether the subtest needs a line even if it did not fail.
@@ -35,7 +35,7 @@ impl SubtestResult {
 pub struct SubtestResults {
     /// The subtests by label, which is also the order of their lines.
     by_label: BTreeMap<String, SubtestResult>,
-    attempts: usize,
+    attempt_count: usize,
     /// Whether the file may now reach subtests whose lines are marked with [`MISSING_WORD`].
     may_reach_more: bool,
 }
@@ -46,12 +46,12 @@ impl SubtestResults {
         let Some(subtests) = attempt.subtests() else {
             return;
         };
-        self.attempts += 1;
+        self.attempt_count += 1;
         self.may_reach_more |= !is_known_crash_or_timeout(attempt, subtests);
         for subtest in &subtests.results {
             let result = self.by_label.entry(subtest.label()).or_default();
             result.statuses.insert(subtest.status);
-            result.attempts += 1;
+            result.attempt_count += 1;
             result.is_unexpected |= !subtest.as_expected;
         }
         for label in &subtests.missing {
@@ -65,7 +65,7 @@ impl SubtestResults {
         }
         // Keep a line for the last subtest, to record how far the file ran. Without it, a known
         // error would mask a new error that occurs earlier.
-        if let Some(last) = subtests.named().last()
+        if let Some(last) = subtests.without_harness().last()
             && !subtests.is_complete()
         {
             let result = self.by_label.entry(last.label()).or_default();
@@ -120,13 +120,18 @@ impl SubtestResults {
         if statuses.is_empty() {
             statuses = before.to_vec();
         }
-        written_line(test, label, &statuses, result.attempts < self.attempts)
+        written_line(
+            test,
+            label,
+            &statuses,
+            result.attempt_count < self.attempt_count,
+        )
     }
 
     /// Returns the lines of a new list, where the file is called `test`.
     pub fn new_lines(&self, test: &str) -> Vec<String> {
         let listed = self.by_label.iter();
-        let listed = listed.filter(|(_, result)| result.needs_line() && result.attempts > 0);
+        let listed = listed.filter(|(_, result)| result.needs_line() && result.attempt_count > 0);
         listed
             .map(|(label, _)| self.line(test, label, &[]))
             .collect()
@@ -168,7 +173,10 @@ impl SubtestResults {
                 let is_kept = result.needs_line() || !comment.is_empty();
                 *line = is_kept.then(|| changed.into_bytes());
                 unlisted.remove(&label);
-            } else if self.may_reach_more && !rule.must_match && result.attempts == self.attempts {
+            } else if self.may_reach_more
+                && !rule.must_match
+                && result.attempt_count == self.attempt_count
+            {
                 // The subtest is reached again, so it must not vanish unnoticed from now on.
                 let changed = written_line(name, &label, &rule.statuses, false) + comment;
                 *line = Some(changed.into_bytes());

@@ -21,7 +21,7 @@ pub struct Tap {
     /// Output buffered until the plan is known. `None` once the plan has been written or deferred.
     held: Option<String>,
     has_plan: bool,
-    done: u64,
+    finished_count: u64,
 }
 
 impl Tap {
@@ -43,7 +43,7 @@ impl Tap {
             write,
             held: Some(String::new()),
             has_plan: false,
-            done: 0,
+            finished_count: 0,
         }
     }
 
@@ -68,17 +68,17 @@ impl Tap {
             Some(reason) => {
                 // Some readers, such as tap2junit, look only at test points, so add a failing one
                 // as well as bailing out.
-                let number = self.done + 1;
+                let number = self.finished_count + 1;
                 let reason = on_one_line(&reason);
                 self.add(&format!(
                     "not ok {number} every test has a result\nBail out! {reason}\n"
                 ));
             }
-            None if !self.has_plan => self.add(&format!("1..{}\n", self.done)),
+            None if !self.has_plan => self.add(&format!("1..{}\n", self.finished_count)),
             None => {
                 // The plan includes repetitions that there was no time to run, so report them as
                 // skipped.
-                for number in (self.done + 1..).take(end.not_run.len()) {
+                for number in (self.finished_count + 1..).take(end.not_run.len()) {
                     self.add(&format!("ok {number} # skip no time was left\n"));
                 }
             }
@@ -94,9 +94,9 @@ impl Reporter for Tap {
                 complete: true,
             } => self.release(Some(*tests)),
             EventKind::Finished(report) => {
-                self.done += 1;
-                self.add(&test_point(self.done, report));
-                if self.done > MAX_HELD {
+                self.finished_count += 1;
+                self.add(&test_point(self.finished_count, report));
+                if self.finished_count > MAX_HELD {
                     self.release(None);
                 }
             }
@@ -128,7 +128,7 @@ fn test_point(number: u64, report: &TestReport) -> String {
     };
     let status = if is_ok { "ok" } else { "not ok" };
     let millis = report.duration().as_secs_f64() * 1000.0;
-    let details = match report.failed_attempts().next() {
+    let details = match report.unexpected_attempts().next() {
         _ if is_tolerated => details("flaky", report),
         _ if !report.as_expected => details("fail", report),
         Some(failure) => details("flaky", failure),
@@ -139,7 +139,7 @@ fn test_point(number: u64, report: &TestReport) -> String {
     )
 }
 
-/// Formats what an attempt printed.
+/// Formats the YAML fields of a failed attempt: its severity, exit code, reason and output.
 fn details(severity: &str, attempt: &TestReport) -> String {
     let is_crash = attempt.outcome == Outcome::Crash && severity != "flaky";
     let mut text = format!(

@@ -34,7 +34,10 @@ impl WptReport {
     }
 
     fn note(&mut self, report: &TestReport) {
-        let results = report.subtests().into_iter().flat_map(Subtests::named);
+        let results = report
+            .subtests()
+            .into_iter()
+            .flat_map(Subtests::without_harness);
         let subtests = results.map(|subtest| {
             let message = Some(&subtest.message).filter(|message| !message.is_empty());
             json!({"name": subtest.name, "status": subtest.status.as_str(), "message": message})
@@ -78,7 +81,7 @@ fn status_of(report: &TestReport) -> (&'static str, Option<&String>) {
     (status, Some(&harness.message))
 }
 
-fn millis(time: SystemTime) -> u128 {
+fn unix_millis(time: SystemTime) -> u128 {
     time.duration_since(UNIX_EPOCH)
         .unwrap_or_default()
         .as_millis()
@@ -96,8 +99,8 @@ impl Reporter for WptReport {
             EventKind::Finished(report) if report.name.suite == WPT => self.note(report),
             EventKind::RunFinished(end) => {
                 let document = json!({
-                    "time_start": millis(self.begun),
-                    "time_end": millis(event.at),
+                    "time_start": unix_millis(self.begun),
+                    "time_end": unix_millis(event.at),
                     "run_info": {"product": self.product, "incomplete": end.conclusion().incomplete_because()},
                     "results": Vec::from_iter(self.results.values()),
                 });

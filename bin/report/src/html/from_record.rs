@@ -53,7 +53,7 @@ pub fn page_of(
     let about = AboutRun {
         title: run_title(&reader),
         project: project(&reader),
-        since: store
+        failing_since: store
             .map(|store| failing_since(store, &reader, &results))
             .unwrap_or_default(),
         facts: facts(&reader),
@@ -106,8 +106,8 @@ fn warn_if_unfinished(reader: &RunReader) {
 fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
     let info = reader.info();
     let command = command_line(info.argv.iter().map(|word| os_string(word)));
-    let parts = format!("{} runs; the details below are from the first", info.merged);
-    let merged = (info.merged > 1).then_some(("Merged", parts));
+    let note = format!("{} runs; the details below are from the first", info.merged);
+    let merged = (info.merged > 1).then_some(("Merged", note));
     let own = [
         ("Command", command),
         ("Checkout", info.root.clone()),
@@ -189,17 +189,17 @@ fn failing_since(
                 continue;
             }
         };
-        let run = label(&earlier);
+        let title = label(&earlier);
         open.retain(|test, first| {
             let RecordedResult::Verdict(verdict) = then.result_of(test) else {
                 return true;
             };
             let text = match first {
                 _ if verdict.is_failure() => {
-                    format!("Failing since at least {}.", first.insert(run.clone()))
+                    format!("Failing since at least {}.", first.insert(title.clone()))
                 }
-                Some(first) => format!("Failing since {first}. Last passed in {run}."),
-                None => format!("New failure. Last passed in {run}."),
+                Some(first) => format!("Failing since {first}. Last passed in {title}."),
+                None => format!("New failure. Last passed in {title}."),
             };
             since.insert((test.name.clone(), test.variant.clone()), text);
             verdict.is_failure()

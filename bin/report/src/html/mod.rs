@@ -50,7 +50,7 @@ pub struct AboutRun {
     /// What was tested, such as `v8 at 1a2b3c4d5e`.
     pub project: String,
     /// When each failed test started failing, keyed by path and variation.
-    pub since: HashMap<(String, String), String>,
+    pub failing_since: HashMap<(String, String), String>,
     /// Names and values for the page's footer.
     pub facts: Vec<(&'static str, String)>,
     /// The run's state. Unless the run has finished, its last event is synthesised.
@@ -109,7 +109,7 @@ impl HtmlReport {
             .causes
             .into_iter()
             .filter_map(|(test, name, cause)| {
-                let since = about.since.get(&(name.path(), name.variation()));
+                let since = about.failing_since.get(&(name.path(), name.variation()));
                 let texts = [cause.as_str(), since.map_or("", String::as_str)];
                 Some((*rows.by_id.get(&test)?, texts.map(|text| rows.intern(text))))
             })
@@ -163,7 +163,7 @@ impl HtmlReport {
         if let Some(scorer) = &mut self.scorer {
             scorer.note(report);
         }
-        if report.failed_attempts().next().is_some() {
+        if report.unexpected_attempts().next().is_some() {
             let of = |attempt| {
                 self.evidence_budget
                     .spend(|| AttemptEvidence::new(attempt, &self.context))
@@ -533,7 +533,7 @@ impl PageRows {
     /// Returns one row per attempt: test, preceding idle time, duration, verdict, time queued,
     /// transfer time.
     fn slot(&mut self, spans: &[Span]) -> Vec<[u64; 6]> {
-        let mut free = 0;
+        let mut free_at = 0;
         let row = |span: &Span| {
             let test = *self.by_id.get(&span.test)? as u64;
             let verdict = self.intern(span.verdict.map_or("", Verdict::as_str)) as u64;
@@ -544,7 +544,7 @@ impl PageRows {
                 span.times.transfer,
             ]
             .map(micros);
-            let pause = start - std::mem::replace(&mut free, end);
+            let pause = start - std::mem::replace(&mut free_at, end);
             Some([test, pause, end - start, verdict, queued, transfer])
         };
         spans.iter().filter_map(row).collect()

@@ -36,7 +36,7 @@ fn the_data_of_a_page() {
         matrix: None,
         title,
         project: String::new(),
-        since: [].into(),
+        failing_since: [].into(),
         facts: Vec::new(),
         state,
         changes: None,

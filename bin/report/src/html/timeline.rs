@@ -68,11 +68,11 @@ struct SeenMachine {
     started: Vec<CaseId>,
     spans: Vec<SeenSpan>,
     marks: Vec<TrackMark>,
-    /// When the peer started preparing, and the bytes sent to it since.
+    /// While the peer is preparing: when it started, and the bytes sent to it since.
     transfer: Option<(Duration, u64)>,
     has_joined: bool,
     /// The largest number of slots that the peer has joined with.
-    slots: Option<usize>,
+    slot_count: Option<usize>,
 }
 
 impl SeenMachine {
@@ -134,12 +134,12 @@ pub struct Timeline {
     /// The name of the runner's machine.
     local_name: String,
     /// The runner's number of slots, or `None` for merged shards.
-    local_slots: Option<usize>,
+    local_slot_count: Option<usize>,
     /// Keyed by peer name. The runner's machine is `None` and sorts first.
     machines: BTreeMap<Option<String>, SeenMachine>,
     open: BTreeMap<CaseId, OpenSpan>,
     /// For each test that is waiting for a rerun, the number of its last attempt.
-    reruns: BTreeMap<CaseId, u32>,
+    last_attempts: BTreeMap<CaseId, u32>,
     /// The peer that the latest event was about, if any.
     last_updated_peer: Option<String>,
     now: Duration,
@@ -153,7 +153,7 @@ impl Timeline {
     pub fn new(machine: String, jobs: Option<usize>) -> Self {
         Self {
             local_name: machine,
-            local_slots: jobs,
+            local_slot_count: jobs,
             ..Self::default()
         }
     }
@@ -167,9 +167,9 @@ impl Timeline {
         let track = |(peer, mut machine): (Option<String>, SeenMachine)| {
             machine.abort_transfer(self.now);
             let (name, jobs) = match peer {
-                None => (self.local_name.clone(), self.local_slots),
-                Some(peer) if self.local_slots.is_none() => (peer, None),
-                Some(peer) => (peer, machine.slots),
+                None => (self.local_name.clone(), self.local_slot_count),
+                Some(peer) if self.local_slot_count.is_none() => (peer, None),
+                Some(peer) => (peer, machine.slot_count),
             };
             Track {
                 name,
@@ -187,10 +187,10 @@ impl Timeline {
         self.machines.entry(peer.map(str::to_owned)).or_default()
     }
 
-    fn result(&mut self, report: &TestReport) {
+    fn record_result(&mut self, report: &TestReport) {
         let test = report.test;
         let duration = report.duration();
-        let ended = self.now;
+        let ended_at = self.now;
         if self
             .open
             .get(&test)
@@ -204,7 +204,7 @@ impl Timeline {
         }
         // No start event is sent for confirmations or speculative duplicates, so derive their start
         // from the duration.
-        let start = started.unwrap_or(ended.saturating_sub(duration));
+        let start = started.unwrap_or(ended_at.saturating_sub(duration));
         let span = Span {
             test,
             name: report.name.clone(),
@@ -215,7 +215,7 @@ impl Timeline {
         };
         self.machine(report.place.peer())
             .spans
-            .push(SeenSpan { span, ended });
+            .push(SeenSpan { span, ended_at });
     }
 
     /// Ends the open attempt of a test, if there is one, without a result.
@@ -228,14 +228,14 @@ impl Timeline {
         else {
             return;
         };
-        let ended = until.unwrap_or(self.now);
-        span.duration = ended.saturating_sub(span.start);
+        let ended_at = until.unwrap_or(self.now);
+        span.duration = ended_at.saturating_sub(span.start);
         self.machine(place.peer())
             .spans
-            .push(SeenSpan { span, ended });
+            .push(SeenSpan { span, ended_at });
     }
 
-    fn placed(&mut self, placement: &Placement) {
+    fn record_placement(&mut self, placement: &Placement) {
         match (&placement.why, self.open.get_mut(&placement.test)) {
             // The attempt on the peer has finished, but no event records when, so give it zero
             // duration.
@@ -245,7 +245,7 @@ impl Timeline {
         }
     }
 
-    fn peer(&mut self, PeerUpdate { peer, role }: &PeerUpdate) {
+    fn record_peer_update(&mut self, PeerUpdate { peer, role }: &PeerUpdate) {
         let now = self.now;
         self.last_updated_peer = Some(peer.clone());
         let machine = self.machine(Some(peer));
@@ -255,7 +255,7 @@ impl Timeline {
                 machine.transfer = Some((now, 0));
             }
             PeerRole::Joined { sent, slots } => {
-                machine.slots = machine.slots.max(*slots);
+                machine.slot_count = machine.slot_count.max(*slots);
                 machine.join(now, *sent);
             }
             // Waiting for a busy peer does not count as a transfer.
@@ -307,16 +307,16 @@ impl Reporter for Timeline {
                 );
             }
             EventKind::Rerun(report) => {
-                self.result(report);
-                self.reruns.insert(report.test, report.attempt);
+                self.record_result(report);
+                self.last_attempts.insert(report.test, report.attempt);
             }
-            EventKind::Finished(report) => match self.reruns.remove(&report.test) {
+            EventKind::Finished(report) => match self.last_attempts.remove(&report.test) {
                 // The rerun produced no result, so the previous attempt is the verdict.
                 Some(attempt) if attempt == report.attempt => self.abandon(report.test),
-                _ => self.result(report),
+                _ => self.record_result(report),
             },
-            EventKind::Placed(placement) => self.placed(placement),
-            EventKind::Peer(update) => self.peer(update),
+            EventKind::Placed(placement) => self.record_placement(placement),
+            EventKind::Peer(update) => self.record_peer_update(update),
             EventKind::Sending { peer, sent, .. } => {
                 self.machine(Some(peer)).transfer.get_or_insert((now, 0)).1 = *sent;
             }
@@ -338,7 +338,7 @@ impl Reporter for Timeline {
 pub struct Span {
     /// The test.
     pub test: CaseId,
-    /// The test's names.
+    /// The test's name.
     pub name: TestName,
     /// When the attempt started, relative to the start of the run.
     pub start: Duration,
@@ -363,49 +363,51 @@ pub struct SeenSpan {
     /// The attempt. Its `start` is when the start was reported.
     pub span: Span,
     /// When the end was reported.
-    pub ended: Duration,
+    pub ended_at: Duration,
 }
 
 impl SeenSpan {
     fn latest_end(&self) -> Duration {
-        self.ended.min(self.span.end())
+        self.ended_at.min(self.span.end())
     }
 }
 
 /// Assigns attempts to slots, in chronological order and without overlaps. `jobs` is the machine's
 /// number of slots, if known.
 fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
-    seen.sort_by_key(|seen| (seen.span.start, seen.ended));
+    seen.sort_by_key(|seen| (seen.span.start, seen.ended_at));
     let mut slots: Vec<Vec<SeenSpan>> = Vec::new();
     // The slots, ordered by the reported end of their last attempt, and by its latest possible end.
-    let mut by_report = BTreeSet::new();
-    let mut by_end = BTreeSet::new();
+    let mut by_reported_end = BTreeSet::new();
+    let mut by_latest_end = BTreeSet::new();
     for one in seen {
         // A slot whose end was reported is certainly free. Prefer the one that reported most
         // recently.
-        let reported = by_report.range(..=(one.span.start, usize::MAX)).next_back();
+        let reported = by_reported_end
+            .range(..=(one.span.start, usize::MAX))
+            .next_back();
         let is_full = Some(slots.len()) == jobs;
-        let likely = by_end
+        let likely = by_latest_end
             .first()
             .filter(|(end, _)| is_full || *end <= one.span.start);
         let slot = reported.or(likely).map_or(slots.len(), |(_, slot)| *slot);
         match slots.get(slot).and_then(|slot| slot.last()) {
             Some(last) => {
-                by_report.remove(&(last.ended, slot));
-                by_end.remove(&(last.latest_end(), slot));
+                by_reported_end.remove(&(last.ended_at, slot));
+                by_latest_end.remove(&(last.latest_end(), slot));
             }
             None => slots.push(Vec::new()),
         }
-        by_report.insert((one.ended, slot));
-        by_end.insert((one.latest_end(), slot));
+        by_reported_end.insert((one.ended_at, slot));
+        by_latest_end.insert((one.latest_end(), slot));
         slots[slot].push(one);
     }
-    slots.into_iter().map(timed).collect()
+    slots.into_iter().map(fit_start_times).collect()
 }
 
 /// Shifts each attempt in a slot earlier, until it ends before its end was reported and before the
 /// next attempt starts.
-fn timed(mut slot: Vec<SeenSpan>) -> Vec<Span> {
+fn fit_start_times(mut slot: Vec<SeenSpan>) -> Vec<Span> {
     let mut next = Duration::MAX;
     for attempt in slot.iter_mut().rev() {
         next = attempt
@@ -414,12 +416,12 @@ fn timed(mut slot: Vec<SeenSpan>) -> Vec<Span> {
             .saturating_sub(attempt.span.duration);
         attempt.span.start = next;
     }
-    // A peer may report durations that do not fit into the run, so push back any attempts that
+    // A peer may report durations that do not fit into the run, so delay any attempts that
     // still overlap.
-    let mut free = Duration::ZERO;
+    let mut free_at = Duration::ZERO;
     let after_another = |SeenSpan { mut span, .. }| {
-        span.start = span.start.max(free);
-        free = span.end();
+        span.start = span.start.max(free_at);
+        free_at = span.end();
         span
     };
     slot.into_iter().map(after_another).collect()
@@ -437,8 +439,8 @@ pub fn trace(tracks: &[Track]) -> String {
             event["tid"] = (pid + thread).into();
             lines.push(event.to_string());
         };
-        add(0, naming("process_name", &track.name));
-        add(0, naming("thread_name", "events"));
+        add(0, metadata_event("process_name", &track.name));
+        add(0, metadata_event("thread_name", "events"));
         for mark in &track.marks {
             add(0, mark_event(mark));
         }
@@ -447,7 +449,7 @@ pub fn trace(tracks: &[Track]) -> String {
         for (slot, spans) in (1..).zip(&track.slots) {
             add(
                 slot,
-                naming("thread_name", &format!("slot {slot:0digits$}")),
+                metadata_event("thread_name", &format!("slot {slot:0digits$}")),
             );
             for span in spans {
                 add(slot, span_event(span));
@@ -461,7 +463,7 @@ pub fn trace(tracks: &[Track]) -> String {
     )
 }
 
-fn naming(what: &str, name: &str) -> Value {
+fn metadata_event(what: &str, name: &str) -> Value {
     json!({"ph": "M", "name": what, "args": {"name": shown(name)}})
 }
 
@@ -504,7 +506,7 @@ mod tests {
     /// starts and ends.
     fn laid_out(attempts: &[[u64; 3]], jobs: Option<usize>) -> Vec<Vec<(u128, u128)>> {
         let seen = |times: &[u64; 3]| {
-            let [start, duration, ended] = times.map(Duration::from_micros);
+            let [start, duration, ended_at] = times.map(Duration::from_micros);
             let name = TestCase::for_tests("a").name;
             let span = Span {
                 test: CaseId(0),
@@ -514,7 +516,7 @@ mod tests {
                 verdict: None,
                 times: Times::default(),
             };
-            SeenSpan { span, ended }
+            SeenSpan { span, ended_at }
         };
         let slots = lay_out(attempts.iter().map(seen).collect(), jobs);
         let times = |span: &Span| (span.start.as_micros(), span.end().as_micros());

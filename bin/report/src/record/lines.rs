@@ -16,7 +16,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use super::RecordError;
 use super::form::test::ResultForm;
 use super::form::{EventLine, LineBody, MAX_LINE_BYTES, TestKey};
-use super::store::{COMPRESSED, GrowingFile, SKIPPABLE, ZIP, record_in};
+use super::store::{GrowingFile, SKIPPABLE_MAGIC, ZIP_MAGIC, ZSTD_MAGIC, record_in};
 
 /// The cost of a long line is rechecked after every chunk of this many bytes.
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -74,8 +74,8 @@ impl LogLines {
         file.by_ref().take(4).read_to_end(&mut start)?;
         let whole = |file| Box::new(io::Cursor::new(start.clone()).chain(GrowingFile(file)));
         let packed: Box<dyn Read> = match start.first_chunk() {
-            Some(&ZIP) => Box::new(record_in(file)?),
-            Some(&(SKIPPABLE | COMPRESSED)) => whole(file),
+            Some(&ZIP_MAGIC) => Box::new(record_in(file)?),
+            Some(&(SKIPPABLE_MAGIC | ZSTD_MAGIC)) => whole(file),
             _ => return Ok(Self::new(path, whole(file))),
         };
         let mut decoder = zstd::Decoder::new(packed)?;
@@ -168,9 +168,9 @@ pub struct LogCost {
     /// The length of the lines in bytes.
     pub length: u64,
     /// The weight of the arguments in the first line of the log. Reports repeat them in every command.
-    command: u64,
+    command_weight: u64,
     /// The weight of the heaviest path that reports substitute into a command argument.
-    heaviest_path: u64,
+    max_path_weight: u64,
     tests: HashMap<TestKey, Mentions>,
 }
 
@@ -178,7 +178,7 @@ pub struct LogCost {
 #[derive(Debug, Default)]
 struct Mentions {
     count: u64,
-    heaviest: u64,
+    max_cost: u64,
 }
 
 impl LogCost {
@@ -193,7 +193,7 @@ impl LogCost {
         match body {
             LineBody::RunStarted(start) => {
                 let words = start.run.again_argv.iter().chain(&start.run.builtin_argv);
-                self.command = words
+                self.command_weight = words
                     .map(|word| weight(word.as_bytes()) + VALUE_OVERHEAD)
                     .sum();
                 self.note_path(&start.run.root);
@@ -225,42 +225,42 @@ impl LogCost {
     }
 
     fn note_path(&mut self, path: &str) {
-        self.heaviest_path = self.heaviest_path.max(weight(path.as_bytes()));
+        self.max_path_weight = self.max_path_weight.max(weight(path.as_bytes()));
     }
 
     /// Charges for a line that mentions a test. Reports look up a test's name, labels and case by
     /// its key, so each additional mention may repeat the heaviest one.
     fn mention(&mut self, key: TestKey, cost: u64) {
-        let repeated = |test: &Mentions| test.heaviest.saturating_mul(test.count.saturating_sub(1));
+        let repeated = |test: &Mentions| test.max_cost.saturating_mul(test.count.saturating_sub(1));
         let test = self.tests.entry(key).or_default();
         let before = repeated(test);
         test.count += 1;
-        test.heaviest = test.heaviest.max(cost);
+        test.max_cost = test.max_cost.max(cost);
         let more = repeated(test) - before;
         self.charge(more);
     }
 
     /// Adds the cost of a result and its attempts, whose commands grow when paths are substituted.
     fn add_attempts(&mut self, result: &ResultForm) {
-        let mut command = 0;
+        let mut command_cost = 0;
         if let Some(case) = &result.case {
             // The path of a generated file contains the test's name, so count the name as a path.
             self.note_path(&result.test.name);
             self.note_path(result.test.detail.as_deref().unwrap_or_default());
             self.note_path(case.compiled_file.as_deref().unwrap_or_default());
-            let compiled = case
+            let compiled_count = case
                 .argv
                 .iter()
                 .filter(|word| word.starts_with("%{"))
                 .count();
             // Add one path for the `cd` to the root.
-            let paths = 1 + case.paths.len() + case.embedded_paths.len() + compiled;
-            command = self.command + self.heaviest_path * paths as u64;
+            let path_count = 1 + case.paths.len() + case.embedded_paths.len() + compiled_count;
+            command_cost = self.command_weight + self.max_path_weight * path_count as u64;
         }
-        self.charge(command);
+        self.charge(command_cost);
         let looked_up =
             serde_json::to_vec(&(&result.test, &result.labels, &result.case)).unwrap_or_default();
-        self.mention(result.key, line_cost(&looked_up) + command);
+        self.mention(result.key, line_cost(&looked_up) + command_cost);
         for attempt in result.earlier.iter().chain(result.refuted.as_deref()) {
             self.add_attempts(attempt);
         }

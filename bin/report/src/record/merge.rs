@@ -8,7 +8,7 @@ use flotilla_messages::{RunStats, TestName};
 
 use super::RecordError;
 use super::form::run::{BuildForm, EndForm, RunInfo, StartForm};
-use super::form::{CountsForm, EventLine, LineBody, TestForm, TestKey, micros};
+use super::form::{CountsForm, EventLine, LineBody, TestForm, TestKey, unix_micros};
 use super::lines::LogCost;
 use super::reader::{RunReader, RunState};
 use super::store::RecordStore;
@@ -19,7 +19,7 @@ use crate::text::format::clause;
 /// # Errors
 /// Fails if the log is corrupt or still being written, or if the store cannot be written.
 pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, RecordError> {
-    add(store, &mut || {
+    write_record(store, &mut || {
         let mut line = reader.next_line()?;
         if line.is_none() {
             reader.check_ended()?;
@@ -89,7 +89,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         labels: if matrix.len() > 1 { labels } else { Vec::new() },
         started_us: parts
             .iter()
-            .map(|part| micros(part.started()))
+            .map(|part| unix_micros(part.started()))
             .min()
             .unwrap_or_default(),
         counts: vec![RunStats::default().into(); parts.len()],
@@ -103,7 +103,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         {
             merger.add_start(*start);
         }
-        merger.heads.push(next_of_whole(part)?);
+        merger.heads.push(next_line_of_finished_run(part)?);
     }
     if let Some(start) = &mut merger.start
         && matrix.len() > 1
@@ -117,10 +117,10 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         start.run.matrix = matrix;
     }
     merger.parts = parts;
-    let merged = add(store, &mut || merger.next_line());
+    let merged = write_record(store, &mut || merger.next_line());
     // If a part is still running or was killed, report that instead of the mismatch. Finding out
     // requires reading each log to its end.
-    let unfinished = |part: &mut RunReader| {
+    let unfinished_error = |part: &mut RunReader| {
         part.play(&mut |_| {})
             .ok()
             .and_then(|()| check_whole(part).err())
@@ -129,7 +129,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         RecordError::Merge(_) => merger
             .parts
             .iter_mut()
-            .find_map(unfinished)
+            .find_map(unfinished_error)
             .unwrap_or(error),
         error => error,
     })
@@ -164,7 +164,7 @@ fn labels(parts: &[RunReader]) -> Vec<String> {
 }
 
 /// Writes all lines to a new record, and removes the record on failure.
-fn add(
+fn write_record(
     store: &RecordStore,
     next: &mut dyn FnMut() -> Result<Option<EventLine>, RecordError>,
 ) -> Result<u64, RecordError> {
@@ -187,14 +187,14 @@ fn add(
     Ok(number)
 }
 
-fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
+fn next_line_of_finished_run(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
     match reader.next_line()? {
         None => check_whole(reader).map(|()| None),
         line => Ok(line),
     }
 }
 
-/// Fails unless a fully read log contains the end of its run.
+/// Fails unless a fully read log contains the end of its run, and its results are valid.
 fn check_whole(reader: &mut RunReader) -> Result<(), RecordError> {
     reader.check_ended()?;
     reader.check_valid()?;
@@ -271,7 +271,7 @@ impl Merger {
         // The counts of a merged line are the sum of the latest counts of all parts. The last lines
         // of the parts are gathered in `end`, which follows when all parts are exhausted.
         while let Some((part, line)) = self.take_earliest() {
-            self.heads[part] = next_of_whole(&mut self.parts[part])?;
+            self.heads[part] = next_line_of_finished_run(&mut self.parts[part])?;
             self.counts[part] = line.counts;
             self.elapsed_ns = self.elapsed_ns.max(line.elapsed_ns);
             if let Some(body) = self.adopt(part, line.body)? {

@@ -16,7 +16,8 @@ use flotilla_os::files::is_being_written;
 use super::RecordError;
 use super::form::run::{EndForm, MINOR_VERSION, RunBrief, RunInfo, StartForm};
 use super::form::{
-    CountsForm, EventLine, LineBody, bounded, each, micros, nanos, os_string, place_of, time_of,
+    CountsForm, EventLine, LineBody, bounded, each, nanos, os_string, place_of, time_of,
+    unix_micros,
 };
 use super::lines::{LogLines, NextLine};
 use super::store::is_original;
@@ -46,7 +47,7 @@ pub struct RunReader {
     is_own: bool,
     state: RunState,
     /// Only lines that contain this string are parsed.
-    wanted: String,
+    line_filter: String,
     cases: Arc<RecordedCases>,
     /// Recomputes what the last line omits, such as the flaky tests, in the same way as during the
     /// run.
@@ -125,7 +126,7 @@ impl RunReader {
             number: None,
             is_own: false,
             state: RunState::Running,
-            wanted: String::new(),
+            line_filter: String::new(),
             cases: Arc::default(),
             progress: Progress::new(begun),
             begun,
@@ -144,7 +145,7 @@ impl RunReader {
     pub fn only_lines_with(self, text: &str) -> Self {
         let quoted = serde_json::Value::from(text).to_string();
         Self {
-            wanted: quoted[1..quoted.len() - 1].to_owned(),
+            line_filter: quoted[1..quoted.len() - 1].to_owned(),
             ..self
         }
     }
@@ -258,7 +259,7 @@ impl RunReader {
     }
 
     /// Passes all available events to `consumer`. The last one is always the end of the run, which
-    /// is [synthesised](Self::missing_end) if the log has none.
+    /// is [synthesised](Self::synthesise_missing_end) if the log has none.
     ///
     /// # Errors
     /// Fails if the log is corrupt.
@@ -266,14 +267,14 @@ impl RunReader {
         for event in self.by_ref() {
             consumer(&event?);
         }
-        if let Some(end) = self.missing_end() {
+        if let Some(end) = self.synthesise_missing_end() {
             consumer(&end);
         }
         Ok(())
     }
 
     /// Returns a final event for an incomplete log, so that no report shows it as a complete run.
-    pub fn missing_end(&mut self) -> Option<Event> {
+    pub fn synthesise_missing_end(&mut self) -> Option<Event> {
         let reason = match self.state {
             RunState::Finished => return None,
             RunState::Running => "it was still running when its log was read",
@@ -284,10 +285,10 @@ impl RunReader {
         } = self.progress.status(self.latest);
         let end = RunEnd::broken(stats, elapsed, reason.into());
         let body = LineBody::RunFinished(EndForm::new(end));
-        self.event(EventLine {
+        self.replay_line(EventLine {
             body,
             counts: stats.into(),
-            time_us: micros(at),
+            time_us: unix_micros(at),
             elapsed_ns: nanos(elapsed),
         })
     }
@@ -316,7 +317,7 @@ impl RunReader {
             }
             if str::from_utf8(&self.lines.line)
                 .map_err(|error| self.lines.invalid(&error))?
-                .contains(&self.wanted)
+                .contains(&self.line_filter)
                 && let Some(line) = self.lines.parse()?
             {
                 break Some(line);
@@ -337,7 +338,7 @@ impl RunReader {
     }
 
     /// Converts a line into an event, if reporters need it.
-    fn event(
+    fn replay_line(
         &mut self,
         EventLine {
             body,
@@ -424,7 +425,7 @@ impl Iterator for RunReader {
                 Ok(line) => line,
                 Err(error) => return Some(Err(error)),
             };
-            if let Some(event) = self.event(line) {
+            if let Some(event) = self.replay_line(line) {
                 return Some(Ok(event));
             }
         }
@@ -522,7 +523,7 @@ impl Cases for RecordedCases {
         })
     }
 
-    fn skipped(&self) -> u64 {
+    fn skipped_count(&self) -> u64 {
         self.known().skipped.len() as u64
     }
 

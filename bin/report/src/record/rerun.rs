@@ -8,11 +8,11 @@ use super::RerunForm;
 pub type Rerun = RerunForm;
 
 impl Rerun {
-    /// Returns the command that reruns `failed` tests. Drops the failure limit if it would stop the
-    /// rerun before all failed and unfinished tests have run.
-    pub(crate) fn command_for(&self, failed: usize) -> &str {
+    /// Returns the command that reruns the failed tests. Drops the failure limit if it would stop
+    /// the rerun before all failed and unfinished tests have run.
+    pub(crate) fn command_for(&self, failed_count: usize) -> &str {
         let reaches =
-            |limit: NonZeroU64| u64::try_from(failed).is_ok_and(|failed| failed >= limit.get());
+            |limit: NonZeroU64| u64::try_from(failed_count).is_ok_and(|count| count >= limit.get());
         if self.limit.is_some_and(reaches) {
             &self.unlimited
         } else {

@@ -23,7 +23,7 @@ pub struct Secrets(Vec<Secret>);
 struct Secret {
     text: String,
     /// The [`ends`] of the value, as escaped in JSON.
-    escaped: [String; 2],
+    escaped_ends: [String; 2],
     replacement: String,
 }
 
@@ -56,20 +56,20 @@ impl Secret {
         let mut pieces: Vec<String> = text.split(ELLIPSIS).map(String::from).collect();
         // `starts` and `rests` have the longest parts first, so as much of the value as possible is
         // replaced on each side of each ellipsis.
-        for after in 1..pieces.len() {
-            let before = pieces[after - 1].trim_end_matches(PADDING);
+        for index in 1..pieces.len() {
+            let before = pieces[index - 1].trim_end_matches(PADDING);
             if before.contains(head)
                 && let Some(part) = starts.iter().find(|part| before.ends_with(**part))
             {
                 let range = before.len() - part.len()..before.len();
-                pieces[after - 1].replace_range(range, &self.replacement);
+                pieces[index - 1].replace_range(range, &self.replacement);
             }
-            let rest = pieces[after].trim_start_matches(PADDING);
+            let rest = pieces[index].trim_start_matches(PADDING);
             if rest.contains(tail)
                 && let Some(part) = rests.iter().find(|part| rest.starts_with(**part))
             {
-                let start = pieces[after].len() - rest.len();
-                pieces[after].replace_range(start..start + part.len(), &self.replacement);
+                let start = pieces[index].len() - rest.len();
+                pieces[index].replace_range(start..start + part.len(), &self.replacement);
             }
         }
         pieces.join(ELLIPSIS)
@@ -105,7 +105,7 @@ impl Secrets {
     /// Drops values that only list these variants. The log includes them anyway, and `runner why`
     /// reads them from the recorded command line.
     #[must_use]
-    pub fn without(mut self, variants: &[String]) -> Self {
+    pub fn without_variants(mut self, variants: &[String]) -> Self {
         self.0.retain(|secret| {
             !secret
                 .text
@@ -134,12 +134,12 @@ impl Secrets {
 
     fn push(&mut self, text: String, replacement: String) {
         if self.0.iter().all(|known| known.text != text) {
-            let escaped = ends(&text).map(|end| {
+            let escaped_ends = ends(&text).map(|end| {
                 let quoted = Value::from(end).to_string();
                 quoted[1..quoted.len() - 1].to_owned()
             });
             self.0.push(Secret {
-                escaped,
+                escaped_ends,
                 text,
                 replacement,
             });
@@ -147,7 +147,7 @@ impl Secrets {
     }
 
     /// Redacts the last line of `lines`, which starts at offset `start`.
-    pub(crate) fn hide(&self, lines: &mut Vec<u8>, start: usize) {
+    pub(crate) fn redact_last_line(&self, lines: &mut Vec<u8>, start: usize) {
         if self.0.is_empty() {
             return;
         }
@@ -155,7 +155,7 @@ impl Secrets {
         if self
             .0
             .iter()
-            .flat_map(|secret| &secret.escaped)
+            .flat_map(|secret| &secret.escaped_ends)
             .any(|end| line.contains(end))
         {
             let mut value = serde_json::from_str(&line).unwrap_or_default();
@@ -205,7 +205,7 @@ mod tests {
         let mut secrets = Secrets::default();
         secrets.add("KEY", value);
         let mut lines = format!("{line}\n").into_bytes();
-        secrets.hide(&mut lines, 0);
+        secrets.redact_last_line(&mut lines, 0);
         serde_json::from_slice(&lines).unwrap()
     }
 

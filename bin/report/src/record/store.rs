@@ -224,7 +224,7 @@ impl RecordStore {
     /// progress. Returns a lower bound on the number of bytes that may still be added.
     pub fn prune(&self, kept: u64) -> u64 {
         let mut size = 0_u64;
-        for (newer, number) in self
+        for (newer_count, number) in self
             .numbers()
             .unwrap_or_default()
             .into_iter()
@@ -232,7 +232,7 @@ impl RecordStore {
             .enumerate()
         {
             size = size.saturating_add(self.size(number));
-            let is_beyond = newer >= MAX_RUNS || size > MAX_BYTES;
+            let is_beyond = newer_count >= MAX_RUNS || size > MAX_BYTES;
             if is_beyond
                 && number != kept
                 && self.file(number).is_ok_and(|file| !is_being_written(&file))
@@ -245,16 +245,16 @@ impl RecordStore {
 
     /// Returns the size of a record in bytes, or 0 if its file is missing or inaccessible.
     pub fn size(&self, number: u64) -> u64 {
-        self.path(number).metadata().map_or(0, |file| file.len())
+        self.path(number).metadata().map_or(0, |meta| meta.len())
     }
 }
 
 /// The maximum total size of a store in bytes, and therefore of a single record.
 pub const MAX_BYTES: u64 = 200_000_000;
 /// The first bytes of a frame that decoders skip (RFC 8878, 3.1.2).
-pub const SKIPPABLE: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
+pub const SKIPPABLE_MAGIC: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
 /// The first bytes of a compressed frame.
-pub const COMPRESSED: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
+pub const ZSTD_MAGIC: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
 
 /// A record that is being written.
 pub struct RecordFile {
@@ -277,13 +277,17 @@ impl RecordFile {
             // The file is new, so only a reader can hold the lock, and only briefly. Retry.
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
-        let mark = if is_own { mark(&file)? } else { Vec::new() };
+        let identity_frame = if is_own {
+            identity_frame(&file)?
+        } else {
+            Vec::new()
+        };
 
         let mut file = LimitedFile {
             file,
             room: max_file_size().min(MAX_BYTES),
         };
-        file.write_all(&mark)?;
+        file.write_all(&identity_frame)?;
         let mut encoder = zstd::Encoder::new(file, 1)?;
         encoder.include_checksum(true)?;
         // Neighbouring lines are similar, so a larger window or table would only waste memory.
@@ -340,7 +344,12 @@ impl Write for LimitedFile {
 }
 
 fn skippable(content: &[u8]) -> Vec<u8> {
-    [&SKIPPABLE, &(content.len() as u32).to_le_bytes(), content].concat()
+    [
+        &SKIPPABLE_MAGIC,
+        &(content.len() as u32).to_le_bytes(),
+        content,
+    ]
+    .concat()
 }
 
 /// Returns a frame that pads a record to `min_file_size`, or nothing if it is already large enough.
@@ -356,7 +365,7 @@ fn padding(record: &File, min_file_size: u64) -> io::Result<Vec<u8>> {
 
 /// Returns a record's first frame: the file's identity, which a checkout or an archive cannot
 /// forge.
-fn mark(file: &File) -> io::Result<Vec<u8>> {
+fn identity_frame(file: &File) -> io::Result<Vec<u8>> {
     Ok(skippable(
         identity(file)?.map(u64::to_le_bytes).as_flattened(),
     ))
@@ -364,7 +373,7 @@ fn mark(file: &File) -> io::Result<Vec<u8>> {
 
 /// Whether this is the original file that a runner wrote during its run, rather than a copy.
 pub fn is_original(file: &File) -> bool {
-    let Ok(wanted) = mark(file) else {
+    let Ok(wanted) = identity_frame(file) else {
         return false;
     };
     let mut found = vec![0; wanted.len()];
@@ -400,7 +409,7 @@ impl Read for GrowingFile {
 }
 
 /// The first bytes of a zip file.
-pub const ZIP: [u8; 4] = *b"PK\x03\x04";
+pub const ZIP_MAGIC: [u8; 4] = *b"PK\x03\x04";
 /// The name of the record in the zip file.
 const ENTRY: &str = "events.ndjson.zst";
 

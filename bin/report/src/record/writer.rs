@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 use super::RecordError;
 use super::form::run::{EndForm, NotRunForm, RunInfo, StartForm};
 use super::form::test::{EmptyForm, NoticeForm, PlacedForm, ResultForm, SendingForm, StartedForm};
-use super::form::{EventLine, LineBody, MAX_LINE_BYTES, micros, nanos, peer_of, text_of};
+use super::form::{EventLine, LineBody, MAX_LINE_BYTES, nanos, peer_of, text_of, unix_micros};
 use super::secrets::Secrets;
 use super::store::RecordFile;
 
@@ -201,9 +201,9 @@ struct Sinks {
 }
 
 impl Sinks {
-    fn run(mut self, encoder: &Encoder, events: &Receiver<Box<Event>>) -> Self {
+    fn run(mut self, encoder: &Encoder, queue: &Receiver<Box<Event>>) -> Self {
         let mut lines = Vec::new();
-        let mut next = events.recv();
+        let mut next = queue.recv();
         while let Ok(event) = next {
             let ends = is_last(&event);
             encoder.encode(*event, &mut lines, &mut |lines| {
@@ -214,7 +214,7 @@ impl Sinks {
             if ends {
                 break;
             }
-            next = match events.try_recv() {
+            next = match queue.try_recv() {
                 Ok(event) => Ok(event),
                 Err(_) => {
                     // The queue is empty, so flush for the readers. Then pause to let more events
@@ -222,7 +222,7 @@ impl Sinks {
                     self.write(&mut lines);
                     self.on_record(RecordFile::flush);
                     thread::park_timeout(PAUSE);
-                    events.recv()
+                    queue.recv()
                 }
             };
         }
@@ -274,11 +274,11 @@ impl Spool {
         let (sender, receiver) = mpsc::channel();
         let (failed, failure) = oneshot::channel();
         let backlog = Arc::new(AtomicUsize::new(0));
-        let left = Arc::clone(&backlog);
+        let thread_backlog = Arc::clone(&backlog);
         thread::Builder::new()
             .name("events".into())
             .spawn(move || {
-                if let Err(error) = run_spool(&receiver, &mut *file, &left) {
+                if let Err(error) = run_spool(&receiver, &mut *file, &thread_backlog) {
                     let _ = failed.send(error);
                 }
             })?;
@@ -355,7 +355,7 @@ pub struct Encoder {
     /// The trees, or `None` if the run stopped before opening them.
     pub products: Option<Arc<Products>>,
     /// Finds the file that was assembled and kept for a failed test.
-    pub failed_file: Box<FindFile>,
+    pub find_failed_file: Box<FindFile>,
     /// The values to redact.
     pub secrets: Secrets,
 }
@@ -444,11 +444,11 @@ impl Encoder {
         let line = EventLine {
             body,
             counts: stats.into(),
-            time_us: micros(at),
+            time_us: unix_micros(at),
             elapsed_ns: nanos(elapsed),
         };
         line.write(out);
-        self.secrets.hide(out, start);
+        self.secrets.redact_last_line(out, start);
     }
 
     fn end(&self, end: RunEnd) -> LineBody {
@@ -476,7 +476,7 @@ impl Encoder {
             .as_mut()
             .filter(|case| case.compiled_from.is_some())
         {
-            case.compiled_file = (self.failed_file)(&form.id).map(text_of);
+            case.compiled_file = (self.find_failed_file)(&form.id).map(text_of);
         }
         form
     }

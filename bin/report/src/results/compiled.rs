@@ -29,19 +29,19 @@ pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> i
         .assemble(root, |path| root.read(path))
         .map_err(io::Error::other)?;
     // The tree controls these names, including those of the links, so confine all writes to `dir`.
-    let kept = root.directory_destination(dir).create_directory()?;
+    let destination = root.directory_destination(dir).create_directory()?;
     let path = kept_path(Path::new(""), case);
     let parent = path.parent().unwrap_or(Path::new(""));
-    kept.create_dirs(parent)?;
-    kept.replace(&path, &assembled.file)?;
+    destination.create_dirs(parent)?;
+    destination.replace(&path, &assembled.file)?;
     if let Some(harness) = assembled.harness {
-        kept.replace(&harness_path(&path), &harness)?;
+        destination.replace(&harness_path(&path), &harness)?;
     }
     for beside in &recipe.beside {
         let Some(name) = Path::new(beside).file_name() else {
             continue;
         };
-        match kept.link(&parent.join(name), &root.join(beside)) {
+        match destination.link(&parent.join(name), &root.join(beside)) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
             _ => {}
         }
@@ -133,9 +133,9 @@ pub(crate) fn remove_old(parent_dir: &Path) {
     let Ok(entries) = parent_dir.read_dir() else {
         return;
     };
-    let changed =
+    let with_mtime =
         |entry: fs::DirEntry| Some((entry.metadata().ok()?.modified().ok()?, entry.path()));
-    let mut runs: Vec<_> = entries.flatten().filter_map(changed).collect();
+    let mut runs: Vec<_> = entries.flatten().filter_map(with_mtime).collect();
     runs.sort();
     for (_, path) in runs.iter().rev().skip(MAX_RUNS - 1) {
         if let Err(error) = fs::remove_dir_all(path) {

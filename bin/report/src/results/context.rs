@@ -79,7 +79,7 @@ pub struct Context {
     /// such list.
     pub update_command: String,
     /// The directory for the per-cause test lists, if they are written.
-    pub cause_lists: Option<PathBuf>,
+    pub cause_lists_dir: Option<PathBuf>,
     /// Whether the run updates the files of expected output.
     pub updates_expected: bool,
     /// The test selection, excluding the shard: [`RunInfo::selection`].
@@ -99,7 +99,7 @@ impl Context {
     /// The [selection](Self::selection) of a run without TESTS and filters.
     pub const ALL_TESTS: &str = "all tests";
 
-    /// Returns the context of a run in this tree that has no tests.
+    /// Returns a minimal context for this tree, for a run without tests.
     pub fn new(root: ReadRoot) -> Self {
         Self {
             root,
@@ -109,7 +109,7 @@ impl Context {
     }
 
     /// Returns `info` with the fields that [`Self::from_record`] needs filled in.
-    pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
+    pub fn fill_run_info(&self, info: RunInfo) -> RunInfo {
         let (index, count) = self.shard;
         RunInfo {
             root: text_of(self.root.as_os_str()),
@@ -156,7 +156,7 @@ impl Context {
             again_env: info.again_env.clone(),
             test_command: info.test_command.clone(),
             update_command: info.update_command.clone(),
-            cause_lists: None,
+            cause_lists_dir: None,
             updates_expected: false,
             shard: info.shard.as_ref().map_or((0, 1), |shard| {
                 (shard.number.saturating_sub(1), shard.count)
@@ -236,8 +236,8 @@ impl Context {
         }
     }
 
-    /// Returns the command for a failed test: the engine's command, if the generated file can be
-    /// saved.
+    /// Saves a failed test's generated file, and returns the engine's command that uses it. Falls
+    /// back to [`Self::command`] if there is no file to save, or it cannot be saved.
     pub fn save_file_for_command(&self, case: &TestCase) -> Vec<u8> {
         if self.kept.is_none()
             && let Some(recipe) = &case.recipe

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::name::typed;
+use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::{Outcome, Place, TestName, TestReport};
 use flotilla_suites::TEST262;
 use unicode_width::UnicodeWidthStr;
@@ -216,7 +216,7 @@ impl Group<'_> {
             files.sort_by_key(|(path, _)| path.len());
         }
         for (path, message) in files.into_iter().take(max_examples) {
-            lines.push(format!("{indent}  {}", typed(path)));
+            lines.push(format!("{indent}  {}", quote_if_ambiguous(path)));
             if !self.cause.is_some_and(|cause| cause.ends_with(message)) {
                 lines.extend(message_line(&format!("{indent}    "), message, console));
             }
@@ -243,7 +243,10 @@ pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
             let labels = Vec::from_iter(names.iter().map(label));
             let has_commas = labels.iter().any(|label| label.contains(','));
             let labels = labels.join(if has_commas { "; " } else { ", " });
-            (typed(&first.path()).into_owned(), format!(" [{labels}]"))
+            (
+                quote_if_ambiguous(&first.path()).into_owned(),
+                format!(" [{labels}]"),
+            )
         }
     };
     // Keep the name next to its verdict, however long it is. Only the labels may wrap.

@@ -94,7 +94,7 @@ pub fn streams(report: &TestReport, console: &Console) -> String {
     };
     for (name, captured) in [("stderr", &output.stderr), ("stdout", &output.stdout)] {
         if captured.total > 0 {
-            let cut = if captured.cut() > 0 {
+            let cut = if captured.cut_bytes() > 0 {
                 ", cut by --max-output"
             } else {
                 ""
@@ -195,10 +195,10 @@ const MAX_DIFFERENCE_LINES: usize = 40;
 fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
     // The first line is a title.
     let all: Vec<&str> = difference.lines().skip(1).collect();
-    let (names, body) = all.split_at(all.len().min(2));
+    let (headers, body) = all.split_at(all.len().min(2));
     let colored = |line: &&str| console.styled(style_in_diff(line), line);
     let mut lines = vec!["--- difference ---".to_owned()];
-    lines.extend(names.iter().map(|line| (*line).to_owned()));
+    lines.extend(headers.iter().map(|line| (*line).to_owned()));
     lines.extend(body.iter().take(MAX_DIFFERENCE_LINES).map(colored));
     if let more @ 1.. = body.len().saturating_sub(MAX_DIFFERENCE_LINES) {
         lines.push(format!(
@@ -239,11 +239,11 @@ pub fn expectation(report: &TestReport) -> String {
         .case
         .as_ref()
         .and_then(|case| case.expectation.reason.as_ref());
-    let reason = clause("\n", rule, "");
+    let rule = clause("\n", rule, "");
     let doubt = clause("\nDoubtful: ", report.doubt(), "");
     let changed = clause("\nIt ", report.changed.note(), ".");
     format!(
-        "expected {expected}, got {}{other}{compared}{why}{reason}{doubt}{changed}",
+        "expected {expected}, got {}{other}{compared}{why}{rule}{doubt}{changed}",
         report.outcome
     )
 }
@@ -259,8 +259,8 @@ pub fn unexpected_subtests(report: &TestReport) -> Vec<UnexpectedSubtest<'_>> {
 
 /// Returns a line for each unexpected subtest that the failure's reason does not already mention.
 pub fn remaining_subtests(report: &TestReport) -> Vec<String> {
-    let named = usize::from(report.outcome == Outcome::Fail);
-    let further = unexpected_subtests(report).into_iter().skip(named);
+    let named_count = usize::from(report.outcome == Outcome::Fail);
+    let further = unexpected_subtests(report).into_iter().skip(named_count);
     further.map(|subtest| subtest.to_string()).collect()
 }
 
@@ -370,7 +370,7 @@ const LINE_BYTES: usize = 1000;
 /// stream.
 pub fn shown_stream(captured: &Captured, color: bool) -> String {
     let (head, tail) = captured.parts();
-    let (mut first, mut last) = match captured.cut() {
+    let (mut first, mut last) = match captured.cut_bytes() {
         0 => {
             let mut all = split_lines(head.trim_ascii_end());
             if all.len() <= 2 * LINES {
@@ -384,16 +384,16 @@ pub fn shown_stream(captured: &Captured, color: bool) -> String {
             split_lines(tail.trim_ascii_end()),
         ),
     };
-    let all = first.len() + last.len();
+    let line_count = first.len() + last.len();
     first.truncate(LINES);
     last.drain(..last.len().saturating_sub(LINES));
     let mut parts = vec![printable_lines(&first, color)];
-    if let more @ 1.. = all - first.len() - last.len() {
+    if let more @ 1.. = line_count - first.len() - last.len() {
         parts.push(format!(
             "... {more} lines omitted: --junit=FILE includes them ..."
         ));
     }
-    if let cut @ 1.. = captured.cut() {
+    if let cut @ 1.. = captured.cut_bytes() {
         parts.push(cut_note(cut));
     }
     parts.push(printable_lines(&last, color));

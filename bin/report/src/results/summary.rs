@@ -12,15 +12,15 @@ pub fn summary_line(summary: &Summary) -> String {
         text if text.is_empty() => text,
         text => format!(" ({text})"),
     };
-    let passed = of_these(&[(counts.cached, "cached")]);
-    let failed = of_these(&[(counts.crashed, "crashed"), (counts.timed_out, "timed out")]);
+    let passed_detail = of_these(&[(counts.cached, "cached")]);
+    let failed_detail = of_these(&[(counts.crashed, "crashed"), (counts.timed_out, "timed out")]);
     let known = counts.known_failures;
     let mut parts = nonzero(&[
-        (counts.passed(), &format!("passed{passed}")),
-        (counts.failed(), &format!("failed{failed}")),
+        (counts.passed(), &format!("passed{passed_detail}")),
+        (counts.failed(), &format!("failed{failed_detail}")),
         (counts.passed_unexpectedly, "passed unexpectedly"),
         (counts.flaky, "flaky"),
-        (known, known_failures(known)),
+        (known, known_failures_label(known)),
         (summary.skipped, "skipped"),
     ]);
     parts.extend(summary.not_run_text());
@@ -66,7 +66,11 @@ pub(crate) struct SubtestCounts {
 impl SubtestCounts {
     /// Counts the subtests of a test.
     pub(crate) fn note(&mut self, report: &TestReport) {
-        for result in report.subtests().into_iter().flat_map(Subtests::named) {
+        for result in report
+            .subtests()
+            .into_iter()
+            .flat_map(Subtests::without_harness)
+        {
             let count = match (result.status == SubtestStatus::Pass, result.as_expected) {
                 _ if result.status == SubtestStatus::Skip => &mut self.skipped,
                 (true, true) => &mut self.passed,
@@ -84,7 +88,10 @@ impl SubtestCounts {
             (self.passed, "passed"),
             (self.failed, "failed"),
             (self.passed_unexpectedly, "passed unexpectedly"),
-            (self.known_failures, known_failures(self.known_failures)),
+            (
+                self.known_failures,
+                known_failures_label(self.known_failures),
+            ),
             (self.skipped, "skipped"),
         ];
         let all: u64 = counts.iter().map(|(count, _)| count).sum();
@@ -98,7 +105,7 @@ impl SubtestCounts {
     }
 }
 
-fn known_failures(count: u64) -> &'static str {
+fn known_failures_label(count: u64) -> &'static str {
     if count == 1 {
         "known failure"
     } else {

@@ -31,12 +31,12 @@ fn log_of(events: &[Event]) -> String {
         argv: vec!["runner".into(), "mjsunit".into()],
         ..RunInfo::default()
     };
-    let info = Context::for_tests().recorded_in(info);
+    let info = Context::for_tests().fill_run_info(info);
     let encoder = Encoder {
         info,
         cases: Arc::new(Known),
         products: None,
-        failed_file: Box::new(|_| None),
+        find_failed_file: Box::new(|_| None),
         secrets: Secrets::default(),
     };
     let mut log = Vec::new();
@@ -81,19 +81,19 @@ fn reports(
         )),
         Box::new(Footer::new(console(), cases(), &context(), true, None)),
         Box::new(Junit::new(
-            files.file(&paths[0]).unwrap(),
+            files.reserve_file(&paths[0]).unwrap(),
             "all",
             context(),
             cases(),
         )),
         Box::new(Json::new(
-            files.file(&paths[1]).unwrap(),
+            files.reserve_file(&paths[1]).unwrap(),
             context(),
             cases(),
             5,
         )),
-        Box::new(Flakiness::new(files.file(&paths[2]).unwrap())),
-        Box::new(Schedule::new(files.log(&paths[3], false).unwrap())),
+        Box::new(Flakiness::new(files.reserve_file(&paths[2]).unwrap())),
+        Box::new(Schedule::new(files.open_log(&paths[3], false).unwrap())),
     ];
     events.for_each(|event| {
         reporters

@@ -71,7 +71,7 @@ fn file(path: &Path) -> ReportFile {
 }
 
 fn log(path: &Path) -> ReportLog {
-    ReportFiles::default().log(path, false).unwrap()
+    ReportFiles::default().open_log(path, false).unwrap()
 }
 
 /// A source of cases that knows every test of the run.
@@ -337,7 +337,7 @@ fn flakiness() {
 fn expectations() {
     assert_snapshot!(written("r.txt", |path| Expectations::new(
         file(path),
-        OldList::Replaced {
+        OldList::ToReplace {
             text: String::new(),
             is_narrowed: false
         },

@@ -30,7 +30,7 @@ pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
     while let Some(at) = rest.find(needs_escaping) {
         let (plain, from) = rest.split_at(at);
         out.push_str(plain);
-        if let Some(sequence) = colors(from) {
+        if let Some(sequence) = color_sequence(from) {
             if color {
                 out.push_str(sequence);
                 colored = !matches!(sequence, "\x1b[m" | RESET);
@@ -53,8 +53,8 @@ pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// Whether `text` is printable ASCII, which is the common case. The loop has no early exit so that
-/// it can be vectorised.
+/// Whether `text` has only printable ASCII, newlines and tabs, which is the common case. The loop
+/// has no early exit so that it can be vectorised.
 fn is_plain(text: &str) -> bool {
     text.bytes().fold(true, |plain, byte| {
         plain & ((byte.wrapping_sub(b' ') < 95) | (byte == b'\n') | (byte == b'\t'))
@@ -149,7 +149,7 @@ pub fn for_stdout(text: &str) -> Cow<'_, str> {
 }
 
 /// Returns the colour sequence (`ESC [ numbers m`) at the start of `text`, if any.
-fn colors(text: &str) -> Option<&str> {
+fn color_sequence(text: &str) -> Option<&str> {
     let numbers = text.strip_prefix("\x1b[")?;
     let end = numbers.find(|char: char| !(char.is_ascii_digit() || matches!(char, ';' | ':')))?;
     numbers[end..]
@@ -219,7 +219,7 @@ mod tests {
         ) {
             let mut shown = printable(text.as_bytes(), color).into_owned();
             prop_assert_eq!(printable(shown.as_bytes(), color).into_owned(), shown.clone());
-            while let Some((at, sequence)) = (0..shown.len()).find_map(|at| Some((at, colors(shown.get(at..)?)?.len()))) {
+            while let Some((at, sequence)) = (0..shown.len()).find_map(|at| Some((at, color_sequence(shown.get(at..)?)?.len()))) {
                 prop_assert!(color);
                 shown.replace_range(at..at + sequence, "");
             }

@@ -287,7 +287,7 @@ impl<'a> TestSearch<'a> {
             id: Some(report.id.clone()),
             subtests: subtest_lines(report),
             output: report
-                .failed_attempts()
+                .unexpected_attempts()
                 .last()
                 .map(excerpt)
                 .unwrap_or_default(),
@@ -502,7 +502,7 @@ pub struct RunResult {
     pub verdict: &'static str,
     /// The peer that ran the test.
     pub peer: Option<String>,
-    /// The duration of the test's process.
+    /// The duration of the test's process, in seconds.
     pub duration: Option<f64>,
     /// The options of the run that can change an outcome, each with its value.
     #[serde(skip)]

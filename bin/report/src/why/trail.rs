@@ -104,12 +104,12 @@ impl Trails {
                 | Why::Group
                 | Why::Serial
         );
-        let present = if is_in_turn && place.peer().is_none() {
+        let joined_peer_count = if is_in_turn && place.peer().is_none() {
             self.machines.joined_peer_count()
         } else {
             None
         };
-        let peers = match present {
+        let peers_note = match joined_peer_count {
             None => "",
             Some(0) => "; no peer was ready then",
             Some(_) => "; peers were taking tests too",
@@ -121,7 +121,7 @@ impl Trails {
             cause: why.word(),
             is_obvious: self.machines.joined_peer_count().is_none()
                 && matches!(why, Why::Next { .. } | Why::Share { .. }),
-            reason: format!("{why}{peers}"),
+            reason: format!("{why}{peers_note}"),
             listed: self.listings.get(listing).map_or(at, |(_, at)| *at),
         }
     }
@@ -314,7 +314,7 @@ struct PeerActivity {
     is_joined: bool,
     /// When the current preparation started.
     #[serde(skip)]
-    preparing: Option<f64>,
+    preparing_since: Option<f64>,
     /// The time span of the last preparation: connecting, sending the inputs, and setting them up.
     #[serde(skip)]
     prepared: Range<f64>,
@@ -333,11 +333,11 @@ impl PeerActivity {
         }
     }
 
-    fn change(&mut self, at: f64, role: &PeerRole) {
-        let since = self.preparing.take();
+    fn record_role(&mut self, at: f64, role: &PeerRole) {
+        let since = self.preparing_since.take();
         match role {
             PeerRole::Asked => {
-                self.preparing = Some(at);
+                self.preparing_since = Some(at);
                 self.note_unused("it was contacted, but was not ready yet");
             }
             PeerRole::Idle { reason } => self.note_unused(reason),
@@ -367,11 +367,11 @@ impl MachineUsage {
         let at = event.elapsed.as_secs_f64();
         match &event.kind {
             EventKind::RunStarted(header) => self.local_only.clone_from(&header.local_only),
-            EventKind::Peer(PeerUpdate { peer, role }) => self.peer(peer).change(at, role),
+            EventKind::Peer(PeerUpdate { peer, role }) => self.peer(peer).record_role(at, role),
             EventKind::Sending { peer, sent, total } => {
                 let peer = self.peer(peer);
                 if !peer.is_joined {
-                    peer.preparing.get_or_insert(at);
+                    peer.preparing_since.get_or_insert(at);
                     peer.note_unused(&format!(
                         "it was not ready yet: {} of {} of inputs were sent",
                         bytes(*sent),
@@ -384,12 +384,12 @@ impl MachineUsage {
                     self.mark_used(peer).rechecked += 1;
                 }
             }
-            EventKind::Finished(report) => self.verdict(report),
+            EventKind::Finished(report) => self.record_verdict(report),
             _ => {}
         }
     }
 
-    fn verdict(&mut self, report: &TestReport) {
+    fn record_verdict(&mut self, report: &TestReport) {
         self.mark_place_used(&report.place).tests += 1;
         for attempt in report.attempts() {
             self.mark_place_used(&attempt.place).busy += attempt.duration().as_secs_f64();

@@ -46,16 +46,16 @@ async fn check_network(mut network: Network, needs: &NetworkNeeds<'_>) -> Machin
     };
     let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
     network.find(needs).await;
-    let checks = match network.peers.take() {
+    let peer_rows = match network.peers.take() {
         Some(peers) => check_all(peers).await,
         None => Vec::new(),
     };
-    let has_unusable = checks.iter().any(|row| !row.is_used)
+    let has_unusable = peer_rows.iter().any(|row| !row.is_used)
         || network
             .why_no_peers
             .as_ref()
             .is_some_and(|why| !why.is_expected);
-    rows.extend(checks);
+    rows.extend(peer_rows);
     if let Some(address) = &needs.request.machines.launch.join.listen {
         let details = format!("those that join at {} during a run", address.text);
         rows.push(ExecutorRow::new(
@@ -99,8 +99,8 @@ async fn check_all(peers: PeersOptions) -> Vec<ExecutorRow> {
         .map(check_target)
         .collect();
     let mut rows = Vec::new();
-    for row in checks {
-        rows.extend(row.await);
+    for check in checks {
+        rows.extend(check.await);
     }
     rows
 }

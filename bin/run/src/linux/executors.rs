@@ -70,10 +70,11 @@ fn resolved(path: &Path, root: &Path) -> PathBuf {
 }
 
 /// Returns the files that may contain credentials and could end up among a tree's inputs.
-pub(super) fn credentials(machines: &Machines, root: &Path) -> Vec<PathBuf> {
+pub(super) fn credential_files(machines: &Machines, root: &Path) -> Vec<PathBuf> {
     let Machines { remote, launch, .. } = machines;
-    let keys = [&remote.key, &remote.certificate, &launch.join.secret_file];
-    keys.into_iter()
+    let files = [&remote.key, &remote.certificate, &launch.join.secret_file];
+    files
+        .into_iter()
         .flatten()
         .map(|path| resolved(path, root))
         .chain([root.join("runner.toml")])
@@ -101,7 +102,7 @@ impl Executors {
             slurm,
             join,
         } = machines.launch.clone();
-        let path = |path: &Path| resolved(path, root);
+        let resolve = |path: &Path| resolved(path, root);
         let mut all = Self::default();
         for host in ssh.hosts {
             all.add(
@@ -134,7 +135,7 @@ impl Executors {
             let directory = slurm
                 .directory
                 .as_deref()
-                .map(path)
+                .map(resolve)
                 .or(cache.map(Path::to_path_buf));
             all.launch.slurm = Some(SlurmOptions {
                 pilots,
@@ -146,7 +147,7 @@ impl Executors {
             });
         }
         if let Some(address) = join.listen {
-            let file = join.secret_file.as_deref().map(path);
+            let file = join.secret_file.as_deref().map(resolve);
             let variable = request.environment.variable(JOIN_SECRET_VARIABLE);
             let secret = JoinSecret::find(file.as_deref(), variable)?;
             all.listen = Some((address.value, secret.keys(&join.id.unwrap_or_default())?));
@@ -157,17 +158,17 @@ impl Executors {
             args: ssh.args,
             store: ssh.store,
         };
-        all.launch.binaries = worker_binaries
+        all.launch.binaries_dir = worker_binaries
             .as_deref()
-            .map(path)
-            .or_else(|| installed_workers(program));
+            .map(resolve)
+            .or_else(|| installed_workers_dir(program));
         if let Some(url) = remote.url.clone() {
             all.add(&url.value.authority, Reach::Gateway);
-            all.gateway = Some(gateway(url.value, remote, &path, &all.launch, cache)?);
+            all.gateway = Some(gateway(url.value, remote, &resolve, &all.launch, cache)?);
         }
         if let Some(dir) = all
             .launch
-            .binaries
+            .binaries_dir
             .as_ref()
             .filter(|dir| !all.targets.is_empty() && !dir.is_dir())
         {
@@ -205,7 +206,7 @@ impl Executors {
 fn gateway(
     url: RemoteUrl,
     remote: RemoteTable,
-    path: &dyn Fn(&Path) -> PathBuf,
+    resolve: &dyn Fn(&Path) -> PathBuf,
     launch: &LaunchOptions,
     cache: Option<&Path>,
 ) -> Result<Arc<dyn Gateway>, ExecutorsError> {
@@ -217,7 +218,7 @@ fn gateway(
 
     const DEFAULT_JOBS: NonZeroU16 = NonZeroU16::MIN.saturating_add(31);
     let [ca, certificate, key] =
-        [remote.ca, remote.certificate, remote.key].map(|file| file.as_deref().map(path));
+        [remote.ca, remote.certificate, remote.key].map(|file| file.as_deref().map(resolve));
     if key.is_some() && certificate.is_none() {
         return Err(ExecutorsError::NoCertificate);
     }
@@ -247,7 +248,7 @@ fn gateway(
         },
         digest_cache_dir: cache.map(|dir| dir.join("remote")),
         builtin: crate::helper_commands::shell_command(&launch.program),
-        binaries: launch.binaries.clone(),
+        binaries: launch.binaries_dir.clone(),
     })))
 }
 
@@ -279,7 +280,7 @@ fn gateway(
 
 /// Returns the installation's directory of static worker binaries, if it exists:
 /// `PREFIX/lib/flotilla` for a program in `PREFIX/bin`.
-fn installed_workers(program: &Path) -> Option<PathBuf> {
+fn installed_workers_dir(program: &Path) -> Option<PathBuf> {
     let bin = program.parent().filter(|dir| dir.ends_with("bin"))?;
     Some(bin.with_file_name("lib").join("flotilla")).filter(|dir| dir.is_dir())
 }
@@ -291,7 +292,7 @@ mod tests {
     #[test]
     fn workers_are_found_only_beside_the_bin_of_an_installation() {
         let prefix = tempfile::tempdir().unwrap();
-        let found = |program: &str| installed_workers(&prefix.path().join(program));
+        let found = |program: &str| installed_workers_dir(&prefix.path().join(program));
         assert_eq!(found("bin/runner"), None);
         let workers = prefix.path().join("lib/flotilla");
         std::fs::create_dir_all(&workers).unwrap();

@@ -21,7 +21,7 @@ use flotilla_net::host::{self, HostError};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::{Home, HomeError, Identity};
 use flotilla_net::trust::{PersistentTrust, Policy};
-use flotilla_os::machine::allow_open_files;
+use flotilla_os::machine::raise_open_file_limit;
 use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
@@ -31,7 +31,7 @@ use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Inputs, LocalOnly, Outside, RESERVED};
 use tokio::task::JoinHandle;
 
-use super::executors::{Executors, ExecutorsError, credentials};
+use super::executors::{Executors, ExecutorsError, credential_files};
 use super::fingerprint::fingerprints;
 use super::foreign::{ForeignBuild, foreign_builds};
 use super::outside_files::{OutsideFileError, home_with_key, outside_files};
@@ -66,7 +66,7 @@ pub struct Network {
     pub why_no_peers: Option<NoPeers>,
     /// Why peers with daemons are not used, when the run still has workers or a gateway.
     pub(super) why_no_daemons: Option<NoPeers>,
-    /// Machines that the daemon has discovered but the run cannot use, with the reasons.
+    /// Machines that were discovered or specified but that the run cannot use, with the reasons.
     pub unusable: Vec<PeerUpdate>,
     /// The builds that this machine cannot run.
     pub(super) foreign: Vec<ForeignBuild>,
@@ -222,7 +222,7 @@ impl Network {
     ///
     /// # Errors
     /// Fails if some tests cannot run anywhere.
-    pub async fn join(&mut self, needs: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
+    pub async fn find_and_check(&mut self, needs: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
         if let Some(build) = self.foreign.first()
             && needs.request.policy.baseline.is_some()
         {
@@ -397,7 +397,7 @@ impl Network {
             Reliance::Optional | Reliance::OnHome => DAEMON_TIMEOUT,
         };
         let response = self
-            .query_daemon(home, &identity, needs.slots, timeout)
+            .claim_slots_and_get_peers(home, &identity, needs.slots, timeout)
             .await;
         let cache = home.path().join("data/inputs");
         if reliance == Reliance::Named {
@@ -422,7 +422,13 @@ impl Network {
             .collect();
         let reasons: Vec<String> = peers
             .iter()
-            .filter_map(|peer| Some(format!("{}: {}", names.name(peer), why_unusable(peer)?)))
+            .filter_map(|peer| {
+                Some(format!(
+                    "{}: {}",
+                    names.name(peer),
+                    reportable_obstacle(peer)?
+                ))
+            })
             .collect();
         let reasons = if reasons.is_empty() {
             String::new()
@@ -477,7 +483,8 @@ impl Network {
         Ok(targets)
     }
 
-    /// Builds the options for a run on these peers.
+    /// Builds the options for a run on these peers. Raises the open file limit for them, and marks
+    /// those that still do not fit as unusable.
     fn options(
         &mut self,
         needs: &NetworkNeeds<'_>,
@@ -494,7 +501,7 @@ impl Network {
         found.targets.splice(..0, targets.iter().cloned());
         let mut infra_wait = DEFAULT_INFRA_WAIT;
         if listen.is_some() {
-            allow_open_files(descriptors_for(needs.slots) + DESCRIPTORS_FOR_WORKERS);
+            raise_open_file_limit(descriptors_for(needs.slots) + DESCRIPTORS_FOR_WORKERS);
             infra_wait = DEFAULT_WAIT_FOR_WORKERS;
         }
         // A worker needs three pipes instead of one socket, so count each worker twice.
@@ -520,8 +527,8 @@ impl Network {
             trusted: found.trusted,
             after: after.map(|seconds| Duration::from_secs(seconds.into())),
             platforms,
-            cache: found.cache,
-            bases: needs
+            stat_cache_file: found.cache,
+            bases_dir: needs
                 .request
                 .environment
                 .cache_directory
@@ -539,7 +546,7 @@ impl Network {
     }
 
     /// Asks the local daemon for peers, and claims slots.
-    async fn query_daemon(
+    async fn claim_slots_and_get_peers(
         &mut self,
         home: &Home,
         identity: &Identity,
@@ -621,7 +628,7 @@ fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
 
 /// Returns why a trusted peer that is online cannot be used. Offline peers are not worth a message
 /// in every run.
-fn why_unusable(peer: &PeerView) -> Option<String> {
+fn reportable_obstacle(peer: &PeerView) -> Option<String> {
     if peer.present && !peer.chain.is_empty() {
         peer.obstacle.clone()
     } else {
@@ -646,7 +653,11 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
         )
     });
     let status = |(peer, name): (&PeerView, String)| {
-        let role = match (why_unusable(peer), peer.obstacle.as_ref()?, &peer.remedy) {
+        let role = match (
+            reportable_obstacle(peer),
+            peer.obstacle.as_ref()?,
+            &peer.remedy,
+        ) {
             (Some(reason), ..) => PeerRole::Out { reason },
             (None, obstacle, Some(remedy)) => PeerRole::Idle {
                 reason: format!("{obstacle}: {remedy}"),
@@ -813,7 +824,7 @@ fn selection(
     Ok(Selection {
         root: ReadRoot::restricted(root, allowed).map_err(PeersError::Tree)?,
         chosen: inputs.chosen,
-        withheld: credentials(machines, root)
+        withheld: credential_files(machines, root)
             .into_iter()
             .chain(home_with_key(machines.home.clone(), root))
             .collect(),
@@ -824,7 +835,7 @@ fn selection(
 /// Returns how many of `peers` can be used while leaving enough file descriptors for `slots`. Warns
 /// if that is not all of them.
 fn raise_file_limit_for_peers(slots: usize, peers: usize) -> usize {
-    let (affordable, limit) = peers_within_limit(slots, peers, allow_open_files);
+    let (affordable, limit) = peers_within_limit(slots, peers, raise_open_file_limit);
     if affordable < peers {
         notice!(
             "runner: warning: the limit of {limit} open files (ulimit -n) is too low for {peers} peers: \
@@ -834,15 +845,19 @@ fn raise_file_limit_for_peers(slots: usize, peers: usize) -> usize {
     affordable
 }
 
-/// Returns how many of `peers` fit within the open file limit, and that limit. `allow` tries to
-/// raise the limit to its argument and returns the resulting limit.
-fn peers_within_limit(slots: usize, peers: usize, allow: impl Fn(u64) -> u64) -> (usize, u64) {
+/// Returns how many of `peers` fit within the open file limit, and that limit. `raise_limit` tries
+/// to raise the limit to its argument and returns the resulting limit.
+fn peers_within_limit(
+    slots: usize,
+    peers: usize,
+    raise_limit: impl Fn(u64) -> u64,
+) -> (usize, u64) {
     // Each peer needs one descriptor for its connection and one for the file being sent.
     const PER_PEER: u64 = 2;
     // The descriptors reserved for the rest of the process already cover this many peers.
     const FREE_PEERS: u64 = 8;
     let reserved = descriptors_for(slots) - FREE_PEERS * PER_PEER;
-    let limit = allow(reserved.saturating_add(PER_PEER * peers as u64));
+    let limit = raise_limit(reserved.saturating_add(PER_PEER * peers as u64));
     let fitting = (limit.saturating_sub(reserved) / PER_PEER).max(1);
     (fitting.min(peers as u64) as usize, limit)
 }

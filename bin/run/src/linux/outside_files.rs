@@ -83,7 +83,7 @@ pub fn outside_files(
 struct Rule<'a> {
     root: &'a Path,
     inputs: &'a Inputs,
-    /// The canonical path of `peerd`'s home.
+    /// The part of `peerd`'s home that is never sent; see [`home_with_key`].
     home: Option<PathBuf>,
     /// The canonical paths under which the tree may refer to anything.
     allowed: Vec<PathBuf>,
@@ -179,9 +179,10 @@ impl<'a> Rule<'a> {
         }
         // A data file is allowed if it is next to its program. That is not enough if its directory
         // is inside the tree, because the tree can contain a link to anywhere.
-        let is_beside_link = real_parent(path).is_some_and(|dir| !dir.starts_with(self.root));
+        let is_parent_outside_tree =
+            real_parent(path).is_some_and(|dir| !dir.starts_with(self.root));
         let mut targets = programs.iter().flat_map(|program| program.real_path());
-        is_beside_link
+        is_parent_outside_tree
             || self.is_in_build(path)
             || targets.any(|target| target.parent() == real.parent())
     }

@@ -4,7 +4,7 @@
 //! checkout.
 
 use flotilla_execution::sandbox::Sandbox;
-use flotilla_messages::{ListCommand, ListOutput, ListRunner, StartError};
+use flotilla_messages::{ListCommand, ListOutput, ListRunner, ListRunnerError};
 use flotilla_os::process::Launcher;
 use flotilla_sandbox::SandboxOptions;
 use flotilla_sandbox::confine::{Confinement, TEMP_DIR};
@@ -72,7 +72,7 @@ struct SandboxedCommands {
 }
 
 impl ListRunner for SandboxedCommands {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, ListRunnerError> {
         Ok(list_confined(
             &job_process_command(),
             self.confinement.clone(),

@@ -51,7 +51,7 @@ pub(super) async fn finish(mut closing: Closing) -> Finished {
     }
     closing
         .recording
-        .wait_for_log(&closing.files, interrupted())
+        .prune_and_wait_for_log(&closing.files, interrupted())
         .await;
     closing.note_losses();
     closing.write_documents();

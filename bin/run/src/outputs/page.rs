@@ -18,7 +18,7 @@ use crate::request::{Environment, Request};
 pub(super) struct Page {
     file: ReportFile,
     /// The environment in which to open a browser, if `--open` was given.
-    opened_in: Option<Environment>,
+    browser_environment: Option<Environment>,
     /// A temporary directory for the record of a run that would otherwise not be recorded.
     pub(super) temp_store_dir: Option<TempDir>,
 }
@@ -44,8 +44,8 @@ impl Page {
             flotilla_os::create_dirs(cache).map_err(failed)?;
         }
         Ok(Self {
-            file: files.file(path)?,
-            opened_in: request
+            file: files.reserve_file(path)?,
+            browser_environment: request
                 .outputs
                 .opens_html
                 .then(|| request.environment.clone()),
@@ -73,7 +73,7 @@ impl Page {
 
     /// Opens the page in a browser, if that was requested and the page was written.
     pub(super) fn show(&self) {
-        if let Some(environment) = &self.opened_in
+        if let Some(environment) = &self.browser_environment
             && !self.file.is_lost()
         {
             open_in_browser(self.file.path(), environment);

@@ -18,7 +18,7 @@ use flotilla_suites::has_suite;
 use super::page::Page;
 use crate::request::{Outputs, Request};
 use crate::tree::omitted::test_root;
-use crate::tree::repository::checked_out;
+use crate::tree::repository::head_commit;
 
 /// The `--events` file, once it has been opened. It stays open across all runs of a command;
 /// otherwise the reader of a pipe would see EOF after the first run.
@@ -52,8 +52,8 @@ impl EventsFile {
     }
 }
 
-/// Validates the `--events` path, given the directory that contains the suites. If the user forgets
-/// FILE, a TESTS argument is parsed in its place.
+/// Validates the `--events` path, given the directory that contains the suites. In
+/// `runner --events mjsunit`, the suite is taken as the file name, so a test could be overwritten.
 fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
     // `/dev/stderr` may resolve to a file that is being appended to.
     let is_stream = path.starts_with("-") || names_stream(path);
@@ -92,8 +92,9 @@ pub struct Recording {
     /// The log after the tests have finished.
     tail: Option<LogTail>,
     /// The maximum size of this record before more old records must be pruned.
-    max_size: u64,
-    why_unrecorded: Option<String>,
+    room_after_prune: u64,
+    /// Why the record is missing or incomplete.
+    record_problem: Option<String>,
 }
 
 impl Recording {
@@ -146,7 +147,7 @@ impl Recording {
             match store.create(true) {
                 Ok(file) => record = Some(file),
                 Err(error) => {
-                    self.why_unrecorded = Some(format!("this run is not recorded: {error}"));
+                    self.record_problem = Some(format!("this run is not recorded: {error}"));
                 }
             }
             self.replaced = replaced;
@@ -159,7 +160,7 @@ impl Recording {
         match LogWriter::start(encoder(), record, events) {
             Ok(writer) => Some(self.writer.insert(writer).reporter()),
             Err(error) => {
-                self.why_unrecorded = Some(format!(
+                self.record_problem = Some(format!(
                     "this run is not recorded: cannot start a thread: {error}"
                 ));
                 self.lose_events(error, files);
@@ -168,9 +169,9 @@ impl Recording {
         }
     }
 
-    /// Waits until the record is complete except for its last line, or until `interrupted`
-    /// resolves.
-    pub(super) async fn wait_for_log(
+    /// Prunes old records, and waits until the record is complete except for its last line, or
+    /// until `interrupted` resolves.
+    pub(super) async fn prune_and_wait_for_log(
         &mut self,
         files: &ReportFiles,
         interrupted: impl Future<Output = ()>,
@@ -180,7 +181,7 @@ impl Recording {
         };
         // Prune old records while the last lines are being written.
         if let (Some(store), Some(number)) = (&self.store, self.number) {
-            self.max_size = store.prune(number);
+            self.room_after_prune = store.prune(number);
         }
         self.tail = tokio::select! {
             biased;
@@ -188,7 +189,7 @@ impl Recording {
             () = interrupted => None,
         };
         if self.tail.is_none() {
-            self.why_unrecorded = Some("the record of this run is incomplete".into());
+            self.record_problem = Some("the record of this run is incomplete".into());
             self.lose_events(io::Error::other("the log was cut short"), files);
         }
     }
@@ -244,10 +245,10 @@ impl Recording {
     /// incomplete, the reason.
     pub(super) fn close(mut self, end: &Event) -> (Option<u64>, Option<String>) {
         if let Some(Err(error)) = self.tail.take().map(|tail| tail.end_record(end)) {
-            self.why_unrecorded = Some(format!("the record of this run is incomplete: {error}"));
+            self.record_problem = Some(format!("the record of this run is incomplete: {error}"));
         }
         if let (Some(store), Some(number)) = (&self.store, self.number)
-            && store.size(number) > self.max_size
+            && store.size(number) > self.room_after_prune
         {
             store.prune(number);
         }
@@ -264,7 +265,7 @@ impl Recording {
         }
         let is_kept = self.temp_store_dir().is_none();
         let number = if is_kept { self.number } else { None };
-        (number, self.why_unrecorded)
+        (number, self.record_problem)
     }
 }
 
@@ -288,7 +289,7 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
         root: text_of(&request.subject.root),
         cwd: environment.here.as_ref().map(text_of).unwrap_or_default(),
         env_names,
-        commit: checked_out(&request.subject.root),
+        commit: head_commit(&request.subject.root),
         ..RunInfo::default()
     }
 }

@@ -87,7 +87,7 @@ impl<'a> Reporters<'a> {
     }
 
     fn file(&mut self, path: Option<&PathBuf>) -> Option<ReportFile> {
-        let file = self.files.file(path?);
+        let file = self.files.reserve_file(path?);
         self.ok_or_note_error(file)
     }
 
@@ -129,7 +129,7 @@ impl<'a> Reporters<'a> {
         if console.time {
             self.add(
                 Stage::Live,
-                Times::new(self.console(), context.clone(), self.cutoff()),
+                Times::new(self.console(), context.clone(), self.slow_tests_cutoff()),
             );
         }
         if repeats.is_several() {
@@ -140,7 +140,7 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    fn cutoff(&self) -> usize {
+    fn slow_tests_cutoff(&self) -> usize {
         self.outputs
             .reports
             .slow_tests_cutoff
@@ -217,7 +217,7 @@ impl<'a> Reporters<'a> {
                     file,
                     context.clone(),
                     Arc::clone(&self.cases),
-                    self.cutoff(),
+                    self.slow_tests_cutoff(),
                 ),
             );
         }
@@ -228,13 +228,13 @@ impl<'a> Reporters<'a> {
             self.add(Stage::Document, WptReport::new(file));
         }
         if let Some(path) = &paths.ci_test_completion {
-            let log = self.files.log(path, true);
+            let log = self.files.open_log(path, true);
             if let Some(log) = self.ok_or_note_error(log) {
                 self.add(Stage::Live, Completion::new(log));
             }
         }
         if let Some(path) = &paths.logfile {
-            let log = self.files.log(path, false);
+            let log = self.files.open_log(path, false);
             if let Some(log) = self.ok_or_note_error(log) {
                 self.add(Stage::Log, Tap::to_file(log));
             }
@@ -306,7 +306,7 @@ impl<'a> Reporters<'a> {
         let bytes = self.files.old_content(path)?;
         let is_projects_list = self.outputs.reports.is_projects_list;
         let old = match index {
-            Some(_) => OldList::Updated(bytes),
+            Some(_) => OldList::ToUpdate(bytes),
             None if is_projects_list && !bytes.is_empty() => {
                 return Err(ReportError::UnreadList(path.to_owned()));
             }
@@ -317,7 +317,7 @@ impl<'a> Reporters<'a> {
         let file = if old.is_list() {
             self.files.reserve_list_file(path)?
         } else {
-            self.files.file(path)?
+            self.files.reserve_file(path)?
         };
         if let Some(line) = old.first_lost_line() {
             return Err(ReportError::EditedList(path.to_owned(), line));
@@ -358,11 +358,11 @@ impl<'a> Reporters<'a> {
             }
         }
         if let Some(path) = schedule {
-            let log = self.files.log(&path, false)?;
+            let log = self.files.open_log(&path, false)?;
             self.add(Stage::Live, Schedule::new(log));
         }
         if let Some(path) = memory {
-            let started = SystemMemory::start(self.files.log(&path, false)?);
+            let started = SystemMemory::start(self.files.open_log(&path, false)?);
             self.add(
                 Stage::Live,
                 started.map_err(|source| ReportError::new(&path, source))?,
@@ -488,7 +488,7 @@ pub fn discard_old(request: &Request) {
     ];
     for path in results.into_iter().flatten() {
         if path.is_file()
-            && let Ok(file) = files.file(path)
+            && let Ok(file) = files.reserve_file(path)
         {
             file.discard_old();
         }
@@ -501,7 +501,7 @@ pub fn reserve_list(outputs: &Outputs, files: &mut ReportFiles) {
         && list.is_file()
     {
         // A list that is not writable cannot be overwritten anyway.
-        let _ = files.file(list);
+        let _ = files.reserve_file(list);
     }
 }
 

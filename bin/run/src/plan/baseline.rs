@@ -27,11 +27,11 @@ pub enum BaselineError {
     NotUtf8(PathBuf),
 }
 
-/// Returns the baseline for the tests of `tree`.
+/// Returns the baseline for the tests of `products`.
 ///
 /// # Errors
 /// [`BaselineError`]
-pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, BaselineError> {
+pub fn find(policy: &BaselinePolicy, products: &Products) -> Result<Baseline, BaselineError> {
     let tolerates_failures = policy.tolerates_failures;
     let missing = |source| BaselineError::Missing(policy.path.clone(), source);
     // Symlinks are not resolved, because an engine may look for its snapshot next to the path it
@@ -41,7 +41,7 @@ pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, Baseli
     let text = path
         .to_str()
         .ok_or_else(|| BaselineError::NotUtf8(path.clone()))?;
-    let mut programs: Vec<String> = tree.programs().into_iter().map(name_of).collect();
+    let mut programs: Vec<String> = products.programs().into_iter().map(name_of).collect();
     programs.sort();
     if is_dir {
         if !programs.iter().any(|name| path.join(name).is_file()) {
@@ -58,23 +58,23 @@ pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, Baseli
     }
     Ok(Baseline {
         dir: path.parent().unwrap_or(&path).display().to_string(),
-        engine: Some((replaced_engine(tree), file_name(text).into())),
+        engine: Some((replaced_engine(products), file_name(text).into())),
         tolerates_failures,
     })
 }
 
 /// Returns the name of the program that a single-file baseline replaces.
-fn replaced_engine(tree: &Products) -> String {
+fn replaced_engine(products: &Products) -> String {
     // If the tests use only one program, such as a GoogleTest binary, it need not be the main
     // engine. A program outside the tree, such as `sh`, is not part of the build.
-    if let [only] = tree.programs()[..] {
+    if let [only] = products.programs()[..] {
         let is_outside =
             matches!(only, Program::Shell(path) if Path::new(&path.relative()).is_absolute());
         if !is_outside {
             return name_of(only);
         }
     }
-    name_of(&tree.main_engine())
+    name_of(&products.main_engine())
 }
 
 fn name_of(program: &Program) -> String {

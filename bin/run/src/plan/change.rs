@@ -113,7 +113,7 @@ impl Change {
     fn parse(diff: &[u8]) -> Option<Self> {
         let mut change = Self::default();
         let mut previous: &[u8] = b"";
-        let mut headers = 0;
+        let mut header_count = 0;
         for line in diff.split(|byte| *byte == b'\n') {
             if let (Some(old), Some(new)) =
                 (previous.strip_prefix(b"--- "), line.strip_prefix(b"+++ "))
@@ -131,19 +131,19 @@ impl Change {
                 change.files.insert(flotilla_os::os_string(name).into());
             } else if line.starts_with(b"diff ") {
                 // Count these headers too, because a binary file has no `---` and `+++` lines.
-                headers += 1;
+                header_count += 1;
             } else if matches!(line, [b'+' | b'-', ..]) && !line.starts_with(b"--- ") {
                 change.add_words(line, LINE_WEIGHT);
             }
             previous = line;
         }
-        (change.files.len().max(headers) <= MAX_FILES).then_some(change)
+        (change.files.len().max(header_count) <= MAX_FILES).then_some(change)
     }
 
     fn add_words(&mut self, text: &[u8], weight: f32) {
         for word in words(text) {
-            let known = self.words.entry(word.to_ascii_lowercase()).or_default();
-            *known = known.max(weight);
+            let max_weight = self.words.entry(word.to_ascii_lowercase()).or_default();
+            *max_weight = max_weight.max(weight);
         }
     }
 

@@ -40,7 +40,7 @@ impl RunFiles {
     /// Returns the files that are known without a plan: the settings, the files they refer to, and
     /// the tree's default engine.
     pub fn from_request(request: &Request) -> Self {
-        let mut files = Self::named_by(request);
+        let mut files = Self::from_settings(request);
         files.searched.insert(files.test_root.clone());
         // Ignore errors: if a build cannot be read, its engine's path is unknown.
         let builds = TreeSetup::new(request).and_then(|setup| setup.describe());
@@ -59,7 +59,7 @@ impl RunFiles {
         cases: &dyn Cases,
         request: &Request,
     ) -> Self {
-        let mut files = Self::named_by(request);
+        let mut files = Self::from_settings(request);
         files.inputs.extend(products.describing_files());
         for engine in fixed_engines(products, request) {
             files.add_engine(engine, &library_path(request));
@@ -115,20 +115,20 @@ impl RunFiles {
     }
 
     /// Returns the settings files and the files that the request refers to.
-    fn named_by(request: &Request) -> Self {
+    fn from_settings(request: &Request) -> Self {
         let Request {
             subject,
             environment,
             ..
         } = request;
         let root = &subject.root;
-        let mut named = subject.settings_files();
-        named.extend(subject.engine());
-        named.extend_from_slice(&subject.suites.gtest);
+        let mut inputs = subject.settings_files();
+        inputs.extend(subject.engine());
+        inputs.extend_from_slice(&subject.suites.gtest);
         if subject.no_config {
-            named.retain(|path| *path != root.join(SETTINGS_FILE));
+            inputs.retain(|path| *path != root.join(SETTINGS_FILE));
         } else {
-            named.extend(
+            inputs.extend(
                 environment
                     .config_directory
                     .iter()
@@ -136,10 +136,10 @@ impl RunFiles {
             );
         }
         if let Some(list) = &request.selection.test_list {
-            named.extend(std::path::absolute(list));
+            inputs.extend(std::path::absolute(list));
         }
         Self {
-            inputs: named.iter().map(|path| root.join(path)).collect(),
+            inputs: inputs.iter().map(|path| root.join(path)).collect(),
             searched: subject
                 .suites
                 .test262

@@ -143,8 +143,8 @@ impl<'a> Git<'a> {
             return Err(GitError::Option);
         }
         let top = self.top_level(self.root)?;
-        let named = self.run(self.root, &["rev-parse", "--revs-only", revision])?;
-        if named.starts_with(b"^") || named.trim_ascii_end().contains(&b'\n') {
+        let resolved = self.run(self.root, &["rev-parse", "--revs-only", revision])?;
+        if resolved.starts_with(b"^") || resolved.trim_ascii_end().contains(&b'\n') {
             return Err(GitError::Range(revision.into()));
         }
         let mut changed = self.differing(&top, revision)?;
@@ -255,7 +255,11 @@ impl<'a> Git<'a> {
         // objects.
         let env = BTreeMap::from([("GIT_ALLOW_PROTOCOL".into(), String::new())]);
         let mut argv: Vec<OsString> = vec!["git".into(), "-C".into(), dir.into()];
-        argv.extend(named_repository(dir, environment).into_iter().flatten());
+        argv.extend(
+            repository_args_from_env(dir, environment)
+                .into_iter()
+                .flatten(),
+        );
         argv.extend(READ_ONLY.iter().chain(args).map(OsString::from));
         let unset_env = HOOK_VARIABLES.map(String::from).to_vec();
         let command = ListCommand {
@@ -287,7 +291,7 @@ impl<'a> Git<'a> {
 
 /// Returns the options that locate the repository of `dir`, if it is only identified by environment
 /// variables. A bare repository's hook may specify a working directory, which then has no `.git`.
-fn named_repository(dir: &Path, environment: &Environment) -> Option<[OsString; 4]> {
+fn repository_args_from_env(dir: &Path, environment: &Environment) -> Option<[OsString; 4]> {
     let named = |variable| Path::new(environment.variable(variable)?).real_path().ok();
     let repository = named("GIT_DIR")?;
     let top = named("GIT_WORK_TREE")?;

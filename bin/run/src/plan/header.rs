@@ -27,7 +27,7 @@ pub fn header(products: &Products, parts: HeaderParts) -> RunHeader {
         name_part: products.name_part().map(String::from),
         forecast: parts.forecast.then(|| forecast(products)),
         unused_rules: if parts.unused {
-            products.unused_rules()
+            products.unused_expectation_warnings()
         } else {
             Vec::new()
         },
@@ -54,7 +54,7 @@ fn rounds(repeats: Repeats) -> Option<Rounds> {
     };
     Some(Rounds {
         count,
-        seeds: repeats.has_seeds(),
+        seeds: repeats.varies_seed(),
     })
 }
 

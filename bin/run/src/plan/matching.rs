@@ -11,8 +11,10 @@ use crate::request::{Request, Selection, SelectionSnapshot, Subject};
 use crate::tree::engines::NotGoogleTest;
 use crate::tree::omitted::{self, MissingData};
 
+/// Resolves the variants in `names` against the listed tests.
+///
 /// Fails if a TESTS or `--exclude` argument matches no test, or if nothing is left to run.
-pub(super) fn check(
+pub(super) fn resolve_and_check(
     products: &Products,
     names: &mut PrintedNames,
     without_data: &[MissingData],
@@ -24,8 +26,8 @@ pub(super) fn check(
     for entry in &unmatched {
         lines.push(omitted::no_match_message(entry));
     }
-    let (not_excluded, ineffective) = products.ineffective_exclusions();
-    for entry in &not_excluded {
+    let (unmatched_exclusions, ineffective) = products.ineffective_exclusions();
+    for entry in &unmatched_exclusions {
         lines.push(format!("--exclude: {}", omitted::no_match_message(entry)));
     }
     if !lines.is_empty() {
@@ -43,9 +45,9 @@ pub(super) fn check(
             );
         }
     }
-    let without_variant = names.resolve(products);
+    let name_with_unknown_variant = names.resolve(products);
     products.check_any_left(&|id| names.allow_id(products, id))?;
-    match without_variant {
+    match name_with_unknown_variant {
         Some(name) => Err(PlanError::NoSuchVariant(name)),
         None => Ok(()),
     }

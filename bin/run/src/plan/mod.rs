@@ -93,7 +93,7 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
         .and_then(|limit| Instant::now().checked_add(limit));
     if let Some(list) = &request.outputs.reports.write_expectations
         && intent == Intent::Run
-        && names_tests(list, request)
+        && selects_tests(list, request)
     {
         return Err(PlanError::ListNamesTests(list.clone()));
     }
@@ -110,7 +110,7 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
 }
 
 /// Whether the `--write-expectations` path would select tests if it were a TESTS argument.
-fn names_tests(list: &Path, request: &Request) -> bool {
+fn selects_tests(list: &Path, request: &Request) -> bool {
     if list
         .extension()
         .is_some_and(|end| end == "txt" || end == "list")
@@ -168,13 +168,13 @@ impl Plan {
             rerun: snapshot
                 .rerun
                 .as_ref()
-                .map(|last| rerun::in_tree(last, &products)),
+                .map(|last| rerun::with_current_ids(last, &products)),
             products,
             selectors,
             snapshot,
             for_run,
         };
-        plan.check_selection(request, intent)?;
+        plan.resolve_selection(request, intent)?;
         if matches!(intent, Intent::Run | Intent::Check) {
             plan.cases = plan.runnable_cases(request)?;
         }
@@ -231,25 +231,25 @@ impl Plan {
         Arc::new(OrderedCases::new(Arc::clone(&self.products), cases, inputs))
     }
 
-    /// Checks that the TESTS arguments match tests, and reports what is skipped.
-    fn check_selection(&mut self, request: &Request, intent: Intent) -> Result<(), PlanError> {
+    /// Resolves the TESTS arguments, checks that they match tests, and reports what is skipped.
+    fn resolve_selection(&mut self, request: &Request, intent: Intent) -> Result<(), PlanError> {
         let products = &*self.products;
         let test_root = omitted::test_root(&request.subject);
         let without_data = omitted::missing_data(&self.root, &test_root, |suite| {
             products.may_lack_data(suite)
         });
-        matching::check(products, &mut self.names, &without_data, request)?;
-        let is_for_any = omitted::selects_across_suites(products, &self.selectors);
+        matching::resolve_and_check(products, &mut self.names, &without_data, request)?;
+        let is_across_suites = omitted::selects_across_suites(products, &self.selectors);
         // Missing data is an error only for test262, because other suites still have some tests
         // without theirs.
         if intent != Intent::List
-            && !is_for_any
+            && !is_across_suites
             && let Some(data) = without_data.iter().find(|data| data.suite == TEST262)
         {
             return Err(PlanError::NoData(data.line.clone()));
         }
         if request.outputs.prints_header() {
-            omitted::warn_of_missing_data(&without_data, is_for_any);
+            omitted::warn_of_missing_data(&without_data, is_across_suites);
             // A run prints this in its header instead.
             if intent == Intent::List
                 && let Some(word) = products.name_part()

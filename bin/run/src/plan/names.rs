@@ -78,15 +78,15 @@ impl PrintedNames {
 
     /// Whether one of these selectors, such as a directory or a pattern, selects its tests in all
     /// variants. That lifts the restrictions of other arguments.
-    pub fn select_all_variants(&self, selectors: &[impl AsRef<str>]) -> bool {
+    pub fn any_selects_all_variants(&self, selectors: &[impl AsRef<str>]) -> bool {
         let has_variant = |text: &str| self.with_variant.contains(text);
         selectors.iter().any(|text| !has_variant(text.as_ref()))
     }
 
     /// Like [`Self::allow`], for a test of the tree.
-    pub fn allow_id(&self, tree: &Products, id: CaseId) -> bool {
+    pub fn allow_id(&self, products: &Products, id: CaseId) -> bool {
         !self.restricts_variants()
-            || tree
+            || products
                 .name_of(id)
                 .is_none_or(|name| self.allow(&name.path(), &name.variation()))
     }
@@ -100,18 +100,21 @@ impl PrintedNames {
     /// `mjsunit/a` in that variant, and only means a test literally called `mjsunit/a (stress)` if
     /// there is no such variant. Returns the first name whose test exists but does not run in the
     /// given variant.
-    pub fn resolve(&mut self, tree: &Products) -> Option<String> {
+    pub fn resolve(&mut self, products: &Products) -> Option<String> {
         if !self.restricts_variants() {
             return None;
         }
         let mut variations: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for name in tree.listing().filter_map(|listed| tree.name_of(listed.id)) {
+        for name in products
+            .listing()
+            .filter_map(|listed| products.name_of(listed.id))
+        {
             variations
                 .entry(name.path())
                 .or_default()
                 .insert(name.variation());
         }
-        let mut without_variant = None;
+        let mut name_with_unknown_variant = None;
         for (path, limits) in &self.limits {
             for limit in limits {
                 let name = format!("{path} ({limit})");
@@ -120,19 +123,22 @@ impl PrintedNames {
                 let is_test = variations.contains_key(&name);
                 match variations.get(path).map(runs) {
                     Some(true)
-                        if is_test && tree.selected_by(&name).iter().all(|text| *text == name) =>
+                        if is_test
+                            && products.selected_by(&name).iter().all(|text| *text == name) =>
                     {
                         self.shadowed.insert(name);
                     }
-                    Some(false) if !is_test => without_variant = without_variant.or(Some(name)),
+                    Some(false) if !is_test => {
+                        name_with_unknown_variant = name_with_unknown_variant.or(Some(name));
+                    }
                     _ => {}
                 }
             }
         }
         let mut limits = std::mem::take(&mut self.limits);
-        limits.retain(|path, _| !self.select_all_variants(&tree.selected_by(path)));
+        limits.retain(|path, _| !self.any_selects_all_variants(&products.selected_by(path)));
         self.limits = limits;
-        without_variant
+        name_with_unknown_variant
     }
 }
 

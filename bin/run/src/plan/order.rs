@@ -58,7 +58,7 @@ pub struct OrderInputs {
 
 /// A run's tests, in start order.
 pub struct OrderedCases {
-    tree: Arc<Products>,
+    products: Arc<Products>,
     cases: Arc<dyn Cases>,
     inputs: OrderInputs,
     /// Whether the entries are sorted at all. This and the order itself are computed only once, so
@@ -77,7 +77,7 @@ pub struct OrderedCases {
 #[derive(Clone, Copy, Debug)]
 struct Candidate {
     entry: Entry,
-    length: Duration,
+    duration: Duration,
     /// How much the test has in common with the change; 0 unless it is among the related tests.
     score: f32,
 }
@@ -94,10 +94,10 @@ struct TestFile {
 }
 
 impl OrderedCases {
-    /// Orders `cases`, which are some or all of the tests of `tree`.
-    pub fn new(tree: Arc<Products>, cases: Arc<dyn Cases>, inputs: OrderInputs) -> Self {
+    /// Orders `cases`, which are some or all of the tests of `products`.
+    pub fn new(products: Arc<Products>, cases: Arc<dyn Cases>, inputs: OrderInputs) -> Self {
         Self {
-            tree,
+            products,
             cases,
             inputs,
             is_sorted: OnceLock::new(),
@@ -107,7 +107,8 @@ impl OrderedCases {
         }
     }
 
-    /// Whether there is any information to improve on the discovery order.
+    /// Waits for the history to load, and returns whether there is any information to improve on
+    /// the discovery order.
     fn wait_for_ordering_data(&self) -> bool {
         let OrderInputs { known, change, .. } = &self.inputs;
         let timeout = self.limit(HISTORY_TIMEOUT);
@@ -183,7 +184,7 @@ impl OrderedCases {
         let known = self.inputs.known.as_ref();
         let candidate = |entry: Entry| Candidate {
             entry,
-            length: known
+            duration: known
                 .and_then(|known| known.expected_duration(entry.history_key))
                 .unwrap_or(if entry.slow {
                     SLOW_DURATION
@@ -194,13 +195,13 @@ impl OrderedCases {
         };
         let mut candidates: Vec<_> = entries.into_iter().map(candidate).collect();
         if let Some(change) = &self.inputs.change {
-            self.find_likely(&mut candidates, change);
+            self.prioritize_likely_failures(&mut candidates, change);
         }
         arrange(candidates, self.inputs.slots)
     }
 
     /// Assigns priorities and scores to the likely failures.
-    fn find_likely(&self, candidates: &mut [Candidate], change: &Change) {
+    fn prioritize_likely_failures(&self, candidates: &mut [Candidate], change: &Change) {
         // The variants of a test are consecutive, so comparing with the last file is enough.
         let mut files: Vec<TestFile> = Vec::new();
         let mut file_of = Vec::new();
@@ -258,7 +259,7 @@ impl OrderedCases {
         for file in files {
             let mut text = None;
             if Instant::now() < deadline {
-                text = self.tree.distinctive_source(file.id);
+                text = self.products.distinctive_source(file.id);
             }
             search.add(&file.name, text.as_deref());
         }
@@ -269,7 +270,7 @@ impl OrderedCases {
 impl Cases for OrderedCases {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
         // Repeated tests keep their round order, because the rounds may be endless.
-        let is_sorted = || !self.tree.repeats().is_several() && self.wait_for_ordering_data();
+        let is_sorted = || !self.products.repeats().is_several() && self.wait_for_ordering_data();
         if !self.is_sorted.get_or_init(is_sorted) {
             return self.cases.entries();
         }
@@ -295,8 +296,8 @@ impl Cases for OrderedCases {
         self.cases.source_file(id)
     }
 
-    fn skipped(&self) -> u64 {
-        self.cases.skipped()
+    fn skipped_count(&self) -> u64 {
+        self.cases.skipped_count()
     }
 
     fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
@@ -319,7 +320,7 @@ fn arrange(mut candidates: Vec<Candidate>, slots: usize) -> Vec<Entry> {
     candidates.sort_by_key(
         |Candidate {
              entry,
-             length,
+             duration,
              score,
          }| {
             let class = match entry.priority {
@@ -332,15 +333,15 @@ fn arrange(mut candidates: Vec<Candidate>, slots: usize) -> Vec<Entry> {
                 class,
                 !is_constrained(entry),
                 Reverse(score.to_bits()),
-                Reverse(*length),
+                Reverse(*duration),
             )
         },
     );
-    let per_slot = |length: Duration| length.as_secs_f64() / slots.max(1) as f64;
-    let ideal_time = per_slot(candidates.iter().map(|candidate| candidate.length).sum());
+    let per_slot = |duration: Duration| duration.as_secs_f64() / slots.max(1) as f64;
+    let ideal_time = per_slot(candidates.iter().map(|candidate| candidate.duration).sum());
     let mut longest: Vec<usize> = (0..candidates.len()).collect();
     longest.retain(|&index| !is_constrained(&candidates[index].entry));
-    longest.sort_by_key(|&index| Reverse(candidates[index].length));
+    longest.sort_by_key(|&index| Reverse(candidates[index].duration));
     longest.truncate(slots.saturating_sub(1));
     let mut longest = VecDeque::from(longest);
 
@@ -354,22 +355,24 @@ fn arrange(mut candidates: Vec<Candidate>, slots: usize) -> Vec<Entry> {
             .is_some_and(|priority| priority != Priority::Failed);
         while may_be_overtaken
             && let Some(&long) = longest.front()
-            && elapsed + candidates[long].length.as_secs_f64() > IDEAL_SHARE * ideal_time
+            && elapsed + candidates[long].duration.as_secs_f64() > IDEAL_SHARE * ideal_time
         {
             longest.pop_front();
             if long > index {
                 let Candidate {
-                    mut entry, length, ..
+                    mut entry,
+                    duration,
+                    ..
                 } = candidates[long];
                 entry.priority.get_or_insert(Priority::Long);
                 order.push(entry);
                 is_placed[long] = true;
-                elapsed += per_slot(length);
+                elapsed += per_slot(duration);
             }
         }
         if !is_placed[index] {
             order.push(candidate.entry);
-            elapsed += per_slot(candidate.length);
+            elapsed += per_slot(candidate.duration);
         }
     }
     order
@@ -470,7 +473,7 @@ mod tests {
                 priority,
                 ..fake::entry(number)
             },
-            length: Duration::from_secs(seconds),
+            duration: Duration::from_secs(seconds),
             score: if priority == Some(Priority::Related) {
                 1.0
             } else {

@@ -50,8 +50,8 @@ impl Cases for SelectedCases {
         self.cases.source_file(id)
     }
 
-    fn skipped(&self) -> u64 {
-        self.cases.skipped()
+    fn skipped_count(&self) -> u64 {
+        self.cases.skipped_count()
     }
 
     fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
@@ -61,27 +61,27 @@ impl Cases for SelectedCases {
 
 /// Returns the `cases` that failed, were flaky or did not run last time, or `None` if there are
 /// none. With `prints_notices`, prints how many there are. If `cases` are all the tests of a tree
-/// (`unfiltered_tree`), also warns about failed tests that are not among them.
+/// (`unfiltered_products`), also warns about failed tests that are not among them.
 pub fn select_for_rerun(
     cases: Arc<dyn Cases>,
     last: &LastRun,
-    unfiltered_tree: Option<&Products>,
+    unfiltered_products: Option<&Products>,
     prints_notices: bool,
 ) -> Option<Arc<dyn Cases>> {
     let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
     let is_present = |id: &&String| present.contains(&history_key(id));
-    if prints_notices && let Some(tree) = unfiltered_tree {
+    if prints_notices && let Some(products) = unfiltered_products {
         warn_of_missing(
             last.failed
                 .iter()
                 .filter(|id| !is_present(id))
                 .map(|id| IdParts::new(id))
                 .collect(),
-            tree,
+            products,
         );
     }
     let count = |ids: &[String]| ids.iter().filter(is_present).count();
-    let when = if last.is_recorded {
+    let when = if last.is_from_record {
         "in that run"
     } else {
         "last time"
@@ -99,15 +99,15 @@ pub fn select_for_rerun(
 }
 
 /// Prints why these failed tests are not rerun.
-fn warn_of_missing(missing: Vec<IdParts<'_>>, tree: &Products) {
+fn warn_of_missing(missing: Vec<IdParts<'_>>, products: &Products) {
     if missing.is_empty() {
         return;
     }
-    let paths: HashSet<String> = tree
+    let paths: HashSet<String> = products
         .trees()
         .flat_map(flotilla_suites::Tree::selected_names)
         .collect();
-    let selected = tree
+    let selected = products
         .descriptions()
         .into_iter()
         .next()
@@ -139,13 +139,13 @@ fn warn_of_missing(missing: Vec<IdParts<'_>>, tree: &Products) {
 /// Translates the ids from a recorded run to the ids in this tree, since an id depends on which
 /// variants are selected. Ids from the history are left unchanged, because only a result with the
 /// same id clears a failure there.
-pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
-    if !last.is_recorded {
+pub fn with_current_ids(last: &LastRun, products: &Products) -> LastRun {
+    if !last.is_from_record {
         return last.clone();
     }
-    let ids: Vec<String> = tree
+    let ids: Vec<String> = products
         .listing()
-        .filter_map(|listed| tree.stable_id(listed.id))
+        .filter_map(|listed| products.stable_id(listed.id))
         .collect();
     let exact: HashSet<&String> = ids.iter().collect();
     let by_name: BTreeMap<IdParts<'_>, &String> =
@@ -171,7 +171,7 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
     LastRun {
         unrun: Vec::from_iter(&unrun - &failed),
         failed: Vec::from_iter(failed),
-        is_recorded: true,
+        is_from_record: true,
         ..LastRun::default()
     }
 }
@@ -223,7 +223,7 @@ pub fn tests_to_rerun(mut reader: RunReader) -> Result<LastRun, PlanError> {
         unrun: Vec::from_iter(unrun),
         failed: Vec::from_iter(failed),
         unfinished: unfinished.collect(),
-        is_recorded: true,
+        is_from_record: true,
     };
     if !lists_all_unrun {
         if last.is_empty() {

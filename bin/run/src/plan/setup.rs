@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
-    Description, Listings, NodeContext, Options, Products, Repeats, Shell, Tree, Warming,
+    Description, ListingContext, NodeContext, Options, Products, Repeats, Shell, Tree, Warming,
 };
 
 use super::commands::command_runner;
@@ -17,7 +17,7 @@ use crate::tree::builds::{self, Choice};
 use crate::tree::{environment, preparation};
 
 /// The default percentage of warm results that are verified by a rerun in a fresh process.
-const CHECKED_PERCENT: f64 = 1.0;
+const DEFAULT_CHECKED_PERCENT: f64 = 1.0;
 
 /// What the caller will do with the selected tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl TreeSetup {
         }
         options.list_only = intent == Intent::List;
         let env = environment::for_tests(request, environment::LISTING_RULES);
-        options.listings = Listings {
+        options.listings = ListingContext {
             runner: Some(command_runner(request, env).into()),
             timeout: request
                 .policy
@@ -167,7 +167,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         no_sorting: request.policy.order == Order::Listed,
         cache: request.cache_directory().map(PathBuf::from),
         here: environment.here.clone(),
-        variables: Arc::new(text_variables(environment)),
+        variables: Arc::new(suite_variables(environment)),
         ..Options::default()
     }
 }
@@ -179,8 +179,8 @@ fn warming(request: &Request) -> Option<Warming> {
         return None;
     }
     let options = &request.invocation.test262;
-    let checked = options.warm_check.unwrap_or(CHECKED_PERCENT) / 100.0;
-    let mut warming = Warming::new(options.warm_tests()?, checked);
+    let checked_fraction = options.warm_check.unwrap_or(DEFAULT_CHECKED_PERCENT) / 100.0;
+    let mut warming = Warming::new(options.warm_tests()?, checked_fraction);
     warming.is_typed = request.typed.iter().any(|key| key == "warm");
     let reports = &request.outputs.reports;
     if reports.write_expectations.is_some() {
@@ -193,7 +193,7 @@ fn warming(request: &Request) -> Option<Warming> {
 
 /// Returns the environment variables that suites read: the sanitizer options, LANG, and ASAN for
 /// older versions of Node.js.
-fn text_variables(environment: &Environment) -> BTreeMap<String, String> {
+fn suite_variables(environment: &Environment) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
     for name in SANITIZER_OPTIONS.into_iter().chain(["LANG", "ASAN"]) {
         if let Some(value) = environment.variable(name).and_then(|value| value.to_str()) {

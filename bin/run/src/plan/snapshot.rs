@@ -65,11 +65,11 @@ pub(super) fn take_snapshot_in(
 /// Returns the selectors to pass to the tree: TESTS plus the entries of `--test-list`.
 pub(super) fn selectors(selection: &Selection, snapshot: &SelectionSnapshot) -> Vec<String> {
     let listed = snapshot.list.iter().flat_map(|list| &list.tests);
-    let typed = selection
+    let all = selection
         .tests
         .iter()
         .chain(listed.map(|(_line, test)| test));
-    typed.map(|test| Selection::selector(test)).collect()
+    all.map(|test| Selection::selector(test)).collect()
 }
 
 /// Collects the facts that the filters need and the tree cannot provide.
@@ -129,8 +129,8 @@ fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> 
 }
 
 fn recorded_run(run: &RunRef, setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
-    let history = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
-    rerun::tests_to_rerun(RecordStore::beside(&history).open(run)?)
+    let history_file = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
+    rerun::tests_to_rerun(RecordStore::beside(&history_file).open(run)?)
 }
 
 fn flaky_names(setup: &TreeSetup, request: &Request) -> Result<Vec<String>, PlanError> {

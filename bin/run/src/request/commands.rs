@@ -13,7 +13,7 @@ use flotilla_report::record::{RequestForm, RunRef};
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{SelectOptions, SuiteOptions};
 
-use super::{Builds, Invocation, MAX_FAILURES, Request};
+use super::{Builds, DEFAULT_MAX_FAILURES, Invocation, Request};
 
 /// The maximum total length, in bytes, of the TESTS arguments that a suggested command repeats.
 /// Longer arguments are omitted, so the command may also run tests that failed in earlier runs.
@@ -82,7 +82,7 @@ impl Request {
             command: self.command(&[&start[..], &end].concat()),
             unlimited: self.command(&[start, unlimited, end].concat()),
             is_exact,
-            limit: NonZeroU64::new(limit.unwrap_or(MAX_FAILURES)),
+            limit: NonZeroU64::new(limit.unwrap_or(DEFAULT_MAX_FAILURES)),
             page: self.outputs.record.then(|| self.page_command()),
         }
     }
@@ -185,7 +185,7 @@ impl Request {
     /// entries of `--test-list`.
     pub fn form(&self, tests: &[String]) -> RequestForm {
         let [given, selection, invocation] = self.result_affecting_values().map(Values::by_key);
-        let mut subject = self.subject.sources();
+        let mut subject = self.subject.settings_source_options();
         subject.extend(given);
         RequestForm {
             subject,
@@ -218,7 +218,7 @@ impl Request {
     }
 
     fn source_args(&self) -> Vec<OsString> {
-        let sources = self.subject.sources();
+        let sources = self.subject.settings_source_options();
         sources
             .iter()
             .flat_map(|(key, value)| args_for_option(key, value, None))

@@ -35,7 +35,7 @@ pub struct LastRun {
     /// ids for these.
     pub unfinished: BTreeSet<(String, String)>,
     /// Whether this was read from a run record rather than from the history.
-    pub is_recorded: bool,
+    pub is_from_record: bool,
 }
 
 impl LastRun {
@@ -48,19 +48,19 @@ impl LastRun {
     pub fn names(&self) -> Vec<String> {
         let unfinished = self.unfinished.iter().map(|(path, _)| path.as_str());
         let names: BTreeSet<&str> = self
-            .all()
+            .ids()
             .map(|id| IdParts::new(id).path)
             .chain(unfinished)
             .collect();
         names.into_iter().map(String::from).collect()
     }
 
-    /// The history keys of all tests.
+    /// The history keys of the tests that have ids, which excludes `unfinished`.
     pub fn keys(&self) -> HashSet<u64> {
-        self.all().map(|id| history_key(id)).collect()
+        self.ids().map(|id| history_key(id)).collect()
     }
 
-    fn all(&self) -> impl Iterator<Item = &String> {
+    fn ids(&self) -> impl Iterator<Item = &String> {
         self.failed.iter().chain(&self.unrun)
     }
 }

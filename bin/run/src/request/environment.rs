@@ -39,7 +39,7 @@ pub struct Environment {
 
 impl Environment {
     /// Returns the directory for the lists of tests that `--show-known` writes.
-    pub fn cause_lists(&self) -> Option<PathBuf> {
+    pub fn cause_lists_dir(&self) -> Option<PathBuf> {
         Some(self.cache_directory.as_ref()?.join("causes"))
     }
 
@@ -86,14 +86,14 @@ pub enum ProgramError {
 pub struct CurrentExe {
     path: Result<PathBuf, ProgramError>,
     /// The file's size and modification time at startup.
-    version: Option<(u64, SystemTime)>,
+    size_and_mtime: Option<(u64, SystemTime)>,
 }
 
 impl CurrentExe {
     /// Records the current size and modification time of the file at `path`.
     pub fn new(path: io::Result<PathBuf>) -> Self {
         Self {
-            version: path.as_deref().ok().and_then(version),
+            size_and_mtime: path.as_deref().ok().and_then(size_and_mtime),
             path: path.map_err(|error| ProgramError::Unknown(Arc::new(error))),
         }
     }
@@ -105,7 +105,7 @@ impl CurrentExe {
     /// incompatible with this one.
     pub fn path(&self) -> Result<&Path, ProgramError> {
         let path = self.path.as_ref().map_err(ProgramError::clone)?;
-        if version(path) != self.version {
+        if size_and_mtime(path) != self.size_and_mtime {
             return Err(ProgramError::Changed(path.clone()));
         }
         Ok(path)
@@ -118,7 +118,7 @@ impl Default for CurrentExe {
     }
 }
 
-fn version(program: &Path) -> Option<(u64, SystemTime)> {
+fn size_and_mtime(program: &Path) -> Option<(u64, SystemTime)> {
     let found = program.metadata().ok()?;
     Some((found.len(), found.modified().ok()?))
 }

@@ -208,7 +208,7 @@ impl FromStr for RemoteUrl {
             return Err("credentials belong in remote.headers in runner.toml");
         }
         // The colons of an IPv6 address are in brackets.
-        let port = if authority.ends_with(']') {
+        let host_and_port = if authority.ends_with(']') {
             None
         } else {
             authority.rsplit_once(':')
@@ -216,7 +216,7 @@ impl FromStr for RemoteUrl {
         let is_invalid = |letter: char| !letter.is_ascii_graphic();
         if authority.is_empty()
             || text.contains(is_invalid)
-            || port
+            || host_and_port
                 .is_some_and(|(host, port)| host.is_empty() || port.parse::<NonZeroU16>().is_err())
         {
             return Err(EXPECTED);

@@ -36,7 +36,7 @@ option_group! {
 
         /// Run each test under tools/run-valgrind.py.
         #[arg(long, help_heading = heading::SPECIAL_RUNS)]
-        pub valgrind: bool [typed_only history],
+        pub valgrind: bool [command_line_only history],
 
         /// Directory in which tests create their temporary files [default: NODE_TEST_DIR, falling
         /// back to TMPDIR].

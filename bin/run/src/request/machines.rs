@@ -89,7 +89,7 @@ option_group! {
         /// flotilla in the user's data directory].
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
-        pub home: Option<PathBuf> [typed_only],
+        pub home: Option<PathBuf> [command_line_only],
 
         /// The options for ssh, Slurm and Remote Execution, as they were typed.
         #[arg(skip)] #[serde(skip)]

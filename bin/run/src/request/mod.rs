@@ -39,13 +39,13 @@ pub use self::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUr
 pub use self::invocation::Invocation;
 pub use self::machines::{ExecutorOptions, Machines};
 pub use self::outputs::{ConsoleOutput, LiveOptions, Outputs, ReportOptions};
-pub use self::policy::{BaselinePolicy, CutOff, MAX_FAILURES, Order, Policy};
+pub use self::policy::{BaselinePolicy, CutOff, DEFAULT_MAX_FAILURES, Order, Policy};
 pub use self::sandbox_view::SandboxView;
 pub use self::selection::Selection;
 pub use self::subject::{BUILTIN, Builds, Subject};
 
-/// What to run. To run something else, derive a new request: `Request { policy, ..request.clone()
-/// }`.
+/// What to run. To run something else, derive a new request:
+/// `Request { policy, ..request.clone() }`.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     /// What is tested.

@@ -80,22 +80,22 @@ option_group! {
 
         /// Print each command before it runs.
         #[arg(short, long)]
-        pub verbose: bool [typed_only],
+        pub verbose: bool [command_line_only],
 
         /// Run one test at a time, on this machine, and print its output as it arrives. Results are
         /// not affected.
         #[arg(long, alias = "nocapture", conflicts_with_all = ["network", "peer", "local_jobs"])]
-        pub no_capture: bool [typed_only],
+        pub no_capture: bool [command_line_only],
 
         /// Before the run, print how many tests are expected to pass, fail and so on. With --list,
         /// no tests are run.
         #[arg(long)]
-        pub report: bool [typed_only],
+        pub report: bool [command_line_only],
 
         /// Before the run, print status file rules that match no test. With --list, no tests are
         /// run.
         #[arg(long)]
-        pub warn_unused: bool [typed_only],
+        pub warn_unused: bool [command_line_only],
 
         /// Whether an earlier run has already printed the header and the warnings for these tests.
         #[arg(skip)] #[serde(skip)]
@@ -134,31 +134,31 @@ option_group! {
         /// Append a line for each result to this file.
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
-        pub ci_test_completion: Option<PathBuf> [typed_only],
+        pub ci_test_completion: Option<PathBuf> [command_line_only],
 
         /// Write the outcome of every attempt to this file in Chromium's JSON Test Results Format
         /// (version 3).
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
-        pub flakiness_results: Option<PathBuf> [typed_only],
+        pub flakiness_results: Option<PathBuf> [command_line_only],
 
         /// Write Web Platform Tests results to this file in the JSON format used by wpt.fyi.
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
-        pub wptreport: Option<PathBuf> [typed_only],
+        pub wptreport: Option<PathBuf> [command_line_only],
 
         /// Write the start and end time of every attempt to this file [default: test_schedule.log
         /// next to the --json-report file, if the upstream runner writes one].
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
-        pub log_test_schedule: Option<PathBuf> [typed_only],
+        pub log_test_schedule: Option<PathBuf> [command_line_only],
 
         /// Write a conformance report to this file. It counts passing tests by directory, feature
         /// and edition, or by module for Node.js. The extension selects the format: .html for a
         /// page, .svg for a badge, .json for JSON, and anything else for Markdown. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::TEST262)]
         #[serde(with = "PathList")]
-        pub conformance: Vec<PathBuf> [typed_only],
+        pub conformance: Vec<PathBuf> [command_line_only],
 
         /// The list in which to record the tests that did not pass (`--write-expectations`).
         #[arg(skip)] #[serde(skip)]
@@ -177,13 +177,13 @@ option_group! {
         /// Write an HTML report to this file. It is self-contained and works offline.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
         #[serde(with = "OnePath")]
-        pub html: Option<PathBuf> [typed_only],
+        pub html: Option<PathBuf> [command_line_only],
 
         /// Stream run events to this file, one JSON object per line. If FILE is '-', events go to
         /// standard output and all other output goes to standard error.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
         #[serde(with = "OnePath")]
-        pub events: Option<PathBuf> [typed_only],
+        pub events: Option<PathBuf> [command_line_only],
 
         /// Label for this run in the matrix that 'runner runs merge' produces [default: its
         /// platform and build].
@@ -194,13 +194,13 @@ option_group! {
         /// memory_stats.log next to the --json-report file, if the upstream runner writes one].
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
-        pub log_system_memory: Option<PathBuf> [typed_only],
+        pub log_system_memory: Option<PathBuf> [command_line_only],
 
         /// Save the source that the engine runs for each test to this directory, with the harness
         /// prepended.
         #[arg(long, value_name = "DIR", help_heading = heading::TEST262)]
         #[serde(with = "OnePath")]
-        pub keep_compiled: Option<PathBuf> [typed_only],
+        pub keep_compiled: Option<PathBuf> [command_line_only],
     }
 }
 

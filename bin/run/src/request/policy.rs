@@ -7,7 +7,7 @@ use flotilla_scheduler::ConfirmResults;
 use flotilla_suites::Repeats;
 
 /// The default number of unexpected outcomes that stops a run, as in V8.
-pub const MAX_FAILURES: u64 = 100;
+pub const DEFAULT_MAX_FAILURES: u64 = 100;
 
 /// How many times and in which order tests run, when a run stops, and what makes it fail.
 #[derive(Clone, Debug, Default, PartialEq)]

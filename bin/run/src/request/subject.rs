@@ -61,16 +61,16 @@ option_group! {
 
         /// Comma-separated pairs of architecture and mode, such as x64.release,ia32.debug.
         #[arg(long, value_name = "ARCH.MODE", conflicts_with_all = ["arch", "mode"])]
-        pub arch_and_mode: Option<String> [typed_only],
+        pub arch_and_mode: Option<String> [command_line_only],
 
         /// Use the latest build in out.gn.
         #[arg(long, conflicts_with_all = ["outdir", "buildbot"], help_heading = heading::V8)]
-        pub gn: bool [typed_only],
+        pub gn: bool [command_line_only],
 
         /// Look for builds in OUTDIR/MODE, like V8's bots. MODE is used verbatim (for example,
         /// Release).
         #[arg(long, help_heading = heading::V8)]
-        pub buildbot: bool [typed_only],
+        pub buildbot: bool [command_line_only],
     }
 }
 
@@ -93,7 +93,7 @@ impl Subject {
 
     /// Returns the options, other than the root, that determine which settings are read and from
     /// where. The tree's settings cannot set these.
-    pub(super) fn sources(&self) -> OptionValues {
+    pub(super) fn settings_source_options(&self) -> OptionValues {
         let mut values = OptionValues::new();
         for (key, is_set) in [("no-config", self.no_config), ("sandbox", self.sandbox)] {
             if is_set {
@@ -106,7 +106,7 @@ impl Subject {
         values
     }
 
-    /// Returns the options other than the root and those in [`Self::sources`].
+    /// Returns the options other than the root and those in [`Self::settings_source_options`].
     pub(super) fn values(&self) -> Values {
         let mut builds = self.builds.clone();
         builds.shell = self.shell_name.clone().or(builds.shell);

@@ -19,20 +19,20 @@ use flotilla_suites::Conventions;
 
 use super::context::RunContext;
 use super::record::{RunError, RunRecord, Stop, print_error};
-use super::reporting::{Reporting, Verdicts, outputs_in_tree, report_context};
+use super::reporting::{Reporting, Verdicts, outputs_for_tree, report_context};
 use crate::helper_commands::{reaper_command, shell_command};
 use crate::history::History;
 use crate::linux::{self, Network};
 use crate::machines::NetworkNeeds;
 use crate::outputs::{Reporters, Stage, keys};
 use crate::plan::{HeaderParts, Plan, header, keeps_order};
-use crate::request::{CutOff, MAX_FAILURES, Outputs, Request};
+use crate::request::{CutOff, DEFAULT_MAX_FAILURES, Outputs, Request};
 use crate::slots::local_slots;
 use crate::tree::engines::fixed_engines;
 use crate::tree::{environment, omitted};
 
 /// The default number of failed tests above which none is rerun, as in V8.
-const DEFAULT_MAX_RERUN: u64 = 100;
+const DEFAULT_RERUN_FAILURES_MAX: u64 = 100;
 /// The default number of crashes and hangs whose stacks are shown.
 const DEFAULT_STACKS: u32 = 5;
 
@@ -63,12 +63,12 @@ impl Execution<'_> {
         } = self;
         let program = request.environment.program.path()?;
         let signals = context.signals()?;
-        let outputs = outputs_in_tree(request, &self.plan.products);
+        let outputs = outputs_for_tree(request, &self.plan.products);
         let header = self.begin();
         let mut executors = tokio::select! {
             biased;
             reason = context.signalled() => return Err(Stop::Signal(reason)),
-            executors = self.executors(program) => executors?,
+            executors = self.connect_executors(program) => executors?,
         };
         let cases = self.plan.ordered_cases(
             request,
@@ -121,10 +121,10 @@ impl Execution<'_> {
         let finished = reporters.finish(end).await;
         let are_results_accepted = finished.end.is_accepted && !writes_unread_list;
         let history = self.plan.for_run.history.take();
-        let is_history_written = history.is_none_or(|history| history.close(are_results_accepted));
+        let is_history_ok = history.is_none_or(|history| history.close(are_results_accepted));
         executors.network.close().await;
         // The history and the record share a directory and a disk, so one error message is enough.
-        if is_history_written && let Some(why) = &finished.why_unrecorded {
+        if is_history_ok && let Some(why) = &finished.why_unrecorded {
             notice!("runner: {why}");
         }
         Ok(RunRecord {
@@ -146,7 +146,7 @@ impl Execution<'_> {
             if let Some(seed) = products.shuffle_seed() {
                 Console::monochrome().line(&random_order(seed));
             }
-        } else if products.repeats().has_seeds() && !products.follows(Conventions::PASSES_SEED) {
+        } else if products.repeats().varies_seed() && !products.follows(Conventions::PASSES_SEED) {
             notice!(
                 "runner: warning: checkouts this old pass no seed to tests, so all runs are the same"
             );
@@ -159,8 +159,8 @@ impl Execution<'_> {
         header(products, parts)
     }
 
-    /// Finds the other machines.
-    async fn executors(&self, program: &Path) -> Result<Executors, RunError> {
+    /// Determines the local slots, and connects to the other machines.
+    async fn connect_executors(&self, program: &Path) -> Result<Executors, RunError> {
         let Self { request, plan, .. } = self;
         let slots = local_slots(&request.machines)?;
         let needs = NetworkNeeds {
@@ -179,7 +179,7 @@ impl Execution<'_> {
             );
         }
         network.listen()?;
-        network.join(&needs).await?;
+        network.find_and_check(&needs).await?;
         Ok(Executors { slots, network })
     }
 
@@ -266,7 +266,7 @@ impl Execution<'_> {
         let network = &mut executors.network;
         let exec = self.exec_settings(reporter_context);
         let default_max_fail = if products.limits_failures() {
-            MAX_FAILURES
+            DEFAULT_MAX_FAILURES
         } else {
             0
         };
@@ -301,7 +301,9 @@ impl Execution<'_> {
             confirm_results: policy.confirm_results,
             reruns: Reruns {
                 count: policy.retries,
-                max_tests: policy.rerun_failures_max.unwrap_or(DEFAULT_MAX_RERUN),
+                max_tests: policy
+                    .rerun_failures_max
+                    .unwrap_or(DEFAULT_RERUN_FAILURES_MAX),
                 never_alone: policy.hunts_flaky_tests,
             },
             flaky_fails: policy

@@ -26,7 +26,7 @@ use crate::tree::omitted::{self, OmittedReporter};
 
 /// Returns the outputs with `--quiet` applied, if it was given or one of the tree's quiet variables
 /// is set.
-pub(super) fn outputs_in_tree(request: &Request, products: &Products) -> Outputs {
+pub(super) fn outputs_for_tree(request: &Request, products: &Products) -> Outputs {
     let mut outputs = request.outputs.clone();
     let Some(console) = &mut outputs.console else {
         return outputs;
@@ -109,8 +109,8 @@ pub(super) fn report_context(
         update_command: request.update_command().unwrap_or_default(),
         // With `--test-list`, write no lists: they would soon evict the one that the user is
         // working on.
-        cause_lists: match selection.test_list {
-            None => environment.cause_lists(),
+        cause_lists_dir: match selection.test_list {
+            None => environment.cause_lists_dir(),
             Some(_) => None,
         },
         selection: selection.describe(&plan.selectors, &request.invocation),
@@ -172,18 +172,18 @@ impl<'a> Reporting<'a> {
             reporters.add(
                 Stage::Live,
                 OmittedReporter {
-                    tree: Arc::clone(products),
+                    products: Arc::clone(products),
                     coverage_dir,
                     is_verbose: outputs.is_verbose(),
                 },
             );
         }
         if let Some(warming) = &plan.options.warm
-            && products.unused_options(&["warm".into()]).is_empty()
+            && products.unused_option_warnings(&["warm".into()]).is_empty()
         {
             reporters.add(Stage::Live, WarmGuard(warming.clone()));
         }
-        reporters.add_summary(self.rerun());
+        reporters.add_summary(self.rerun_command());
         // Register the list first, so that no log can claim its file and truncate it.
         reporters.add_expectations(Some((products, &request.subject)));
         reporters.add_reports();
@@ -211,7 +211,7 @@ impl<'a> Reporting<'a> {
 
     /// Returns the command that reruns the failed tests. It requires the history, which records
     /// which tests failed.
-    fn rerun(&self) -> Option<Rerun> {
+    fn rerun_command(&self) -> Option<Rerun> {
         if self.plan.for_run.history.is_none() || !self.outputs.history {
             return None;
         }
@@ -245,10 +245,10 @@ impl<'a> Reporting<'a> {
         let mut info = RunInfo {
             configuration: history::configuration(&descriptions, request),
             jobs: self.slots,
-            rerun: self.rerun(),
+            rerun: self.rerun_command(),
             by_module: products.scoring() == Some(Scoring::ByModule),
             by_subtest: products.scoring() == Some(Scoring::BySubtest),
-            ..context.recorded_in(run_info(request, &plan.selectors))
+            ..context.fill_run_info(run_info(request, &plan.selectors))
         };
         // In a rerun, each shard runs its own failures, so there is no common list to compare.
         if let Some(shard) = &mut info.shard
@@ -268,8 +268,8 @@ impl<'a> Reporting<'a> {
             info,
             cases: Arc::<Products>::clone(products),
             products: Some(Arc::clone(products)),
-            failed_file: Box::new(move |id| failed_files.written(id)),
-            secrets: request.secrets().without(&variants),
+            find_failed_file: Box::new(move |id| failed_files.written(id)),
+            secrets: request.secrets().without_variants(&variants),
         }
     }
 }

@@ -76,7 +76,7 @@ pub(super) fn finish(
         info: run_info(request, &request.selection.tests),
         cases,
         products: None,
-        failed_file: Box::new(|_| None),
+        find_failed_file: Box::new(|_| None),
         secrets: request.secrets(),
     });
 

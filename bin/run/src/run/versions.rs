@@ -8,7 +8,7 @@ use flotilla_suites::{Scoring, is_test262};
 use crate::engine_version::{query_version, version_args};
 use crate::plan::Plan;
 use crate::request::Request;
-use crate::tree::repository::checked_out;
+use crate::tree::repository::head_commit;
 
 /// Returns the versions to report with a run's scores, as far as they are known.
 pub(super) fn versions(request: &Request, plan: &Plan) -> Versions {
@@ -28,7 +28,7 @@ pub(super) fn versions(request: &Request, plan: &Plan) -> Versions {
     if let Some(checkout) = checkout.map(|dir| root.join(dir))
         && flotilla_os::is_repository(&checkout)
     {
-        versions.suite = checked_out(&checkout);
+        versions.suite = head_commit(&checkout);
     }
     // Shards are scored once they are merged, so each must record the engine's version.
     if !request.outputs.reports.conformance.is_empty() || request.selection.shard.is_some() {

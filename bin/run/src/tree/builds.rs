@@ -34,7 +34,7 @@ pub enum BuildsError {
     NoMode,
     /// `--gn` was given, but the directory contains no build.
     #[error("no build in {} (--gn)", .0.display())]
-    NoGn(PathBuf),
+    NoGnBuild(PathBuf),
     /// One of several products has no build.
     #[error("no build for {product} in {}", .outdir.display())]
     Missing {
@@ -50,7 +50,7 @@ impl BuildsError {
     /// the tree.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::ArchAndMode(_) | Self::Empty { .. } | Self::NoMode | Self::NoGn(_) => {
+            Self::ArchAndMode(_) | Self::Empty { .. } | Self::NoMode | Self::NoGnBuild(_) => {
                 ExitCode::Usage
             }
             Self::Missing { .. } => ExitCode::Broken,
@@ -154,8 +154,8 @@ fn archs_with_modes(builds: &Builds) -> Result<Vec<ArchAndMode>, BuildsError> {
     Ok(pairs)
 }
 
-/// Checks that one of several selected builds exists, since the built-in shell is no substitute for
-/// any of them.
+/// Checks that the build for `choice` exists. When several builds are selected, the built-in shell
+/// is no substitute for any of them.
 ///
 /// # Errors
 /// [`BuildsError::Missing`], with the build's label.
@@ -219,18 +219,18 @@ fn plain_mode(mode: &str) -> String {
     mode.strip_suffix("_x64").unwrap_or(mode).to_lowercase()
 }
 
-/// The most recently changed directory in `dir`.
+/// Returns the most recently modified directory in `dir` (the tree's `out.gn`), relative to `root`.
 fn latest(root: &ReadRoot, dir: &Path) -> Result<PathBuf, BuildsError> {
     let entries = root.list(dir).into_iter().flatten().flatten();
-    let built = entries.filter_map(|entry| {
+    let dirs = entries.filter_map(|entry| {
         let found = std::fs::metadata(entry.path())
             .ok()
             .filter(std::fs::Metadata::is_dir)?;
         Some((found.modified().ok()?, entry.file_name()))
     });
-    let (_, name) = built
+    let (_, name) = dirs
         .max()
-        .ok_or_else(|| BuildsError::NoGn(dir.to_owned()))?;
+        .ok_or_else(|| BuildsError::NoGnBuild(dir.to_owned()))?;
     Ok(Path::new(OUT_GN).join(name))
 }
 

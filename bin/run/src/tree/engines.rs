@@ -51,7 +51,7 @@ pub fn is_loose_program(path: &Path) -> bool {
 pub struct NotGoogleTest(PathBuf);
 
 impl NotGoogleTest {
-    /// Finds an executable among TESTS arguments that selected nothing.
+    /// Finds an executable outside any suite among TESTS arguments that selected nothing.
     pub fn among(tests: &[impl AsRef<Path>]) -> Option<Self> {
         let program = tests
             .iter()

@@ -12,7 +12,7 @@ use flotilla_messages::{Event, EventKind, ExitCode, Omission, Reporter, SkippedT
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::{clause, counted};
-use flotilla_suites::{OnMissing, Products, Unmatched, default_test_root, guide};
+use flotilla_suites::{OnMissing, Products, Unmatched, default_test_root, guide_topic};
 
 use crate::request::{Selection, Subject};
 
@@ -31,15 +31,15 @@ pub fn test_root(subject: &Subject) -> PathBuf {
     let root = &subject.root;
     match (&subject.suites.test_root, &subject.suites.test262) {
         (Some(dir), _) => root.join(dir),
-        (None, Some(checkout)) if guide(root).is_none() => checkout.join("test"),
+        (None, Some(checkout)) if guide_topic(root).is_none() => checkout.join("test"),
         (None, _) => root.join(default_test_root(root)),
     }
 }
 
 /// Warns about suites that have fewer tests, or none, because their data is missing. If the
-/// selectors match any suite (`is_for_any`), lists the suites on a single line.
-pub fn warn_of_missing_data(without_data: &[MissingData], is_for_any: bool) {
-    if is_for_any && !without_data.is_empty() {
+/// selectors [apply across suites](selects_across_suites), lists the suites on a single line.
+pub fn warn_of_missing_data(without_data: &[MissingData], is_across_suites: bool) {
+    if is_across_suites && !without_data.is_empty() {
         let suites: Vec<&str> = without_data.iter().map(|data| data.suite).collect();
         let suites = suites.join(", ");
         notice!("runner: not searched, because their data is missing (--download-data): {suites}");
@@ -53,26 +53,26 @@ pub fn warn_of_missing_data(without_data: &[MissingData], is_for_any: bool) {
 /// Whether every selector can match tests in any suite, such as `*array*` or a substring of a name.
 /// Such selectors only ask for the tests that are available, so they do not request suites whose
 /// programs are not built.
-pub fn selects_across_suites(tree: &Products, selectors: &[String]) -> bool {
-    let is_for_any = |text: &String| {
+pub fn selects_across_suites(products: &Products, selectors: &[String]) -> bool {
+    let has_suite_glob = |text: &String| {
         text.split('/')
             .next()
             .is_some_and(|suite| suite.contains('*'))
     };
-    tree.name_part().is_some() || !selectors.is_empty() && selectors.iter().all(is_for_any)
+    products.name_part().is_some() || !selectors.is_empty() && selectors.iter().all(has_suite_glob)
 }
 
 /// Prints the `typed` options that no suite uses, the tree's warnings, and the programs that are
-/// not built. If the selectors match any suite, lists the unbuilt suites on a single line.
-pub fn print_tree_notices(tree: &Products, selectors: &[String], typed: &[String]) {
-    for warning in [tree.unused_options(typed), tree.warnings()].concat() {
+/// not built. If the selectors apply across suites, lists the unbuilt suites on a single line.
+pub fn print_tree_notices(products: &Products, selectors: &[String], typed: &[String]) {
+    for warning in [products.unused_option_warnings(typed), products.warnings()].concat() {
         notice!("runner: warning: {warning}");
     }
-    for reason in &tree.gaps().refused {
+    for reason in &products.gaps().refused {
         notice!("runner: {reason}");
     }
-    let missing = &tree.gaps().missing;
-    if selects_across_suites(tree, selectors) && !missing.is_empty() {
+    let missing = &products.gaps().missing;
+    if selects_across_suites(products, selectors) && !missing.is_empty() {
         let suites: BTreeSet<&str> = missing
             .iter()
             .map(|missing| missing.suite.as_str())
@@ -87,12 +87,12 @@ pub fn print_tree_notices(tree: &Products, selectors: &[String], typed: &[String
 }
 
 /// The maximum number of skipped tests to list.
-const MAX_SKIPPED: usize = 10;
+const MAX_LISTED_SKIPPED: usize = 10;
 
 /// Prints why tests that were requested by name do not run.
-pub fn print_skipped_by_name(tree: &Products) {
-    let skipped = tree.skipped_by_name();
-    for SkippedTest { name, skip, .. } in skipped.iter().take(MAX_SKIPPED) {
+pub fn print_skipped_by_name(products: &Products) {
+    let skipped = products.named_but_skipped();
+    for SkippedTest { name, skip, .. } in skipped.iter().take(MAX_LISTED_SKIPPED) {
         let override_hint = if skip.is_overridden_by_run_skipped() {
             "; --run-skipped runs it"
         } else {
@@ -100,8 +100,8 @@ pub fn print_skipped_by_name(tree: &Products) {
         };
         notice!("runner: skipped: {}: {skip}{override_hint}", name.path());
     }
-    if skipped.len() > MAX_SKIPPED {
-        let more = skipped.len() - MAX_SKIPPED;
+    if skipped.len() > MAX_LISTED_SKIPPED {
+        let more = skipped.len() - MAX_LISTED_SKIPPED;
         notice!("runner: skipped: {more} more tests; --list-format=json has the reasons");
     }
 }
@@ -111,25 +111,29 @@ pub const REFUSED: ExitCode = ExitCode::Broken;
 
 /// Returns the reasons why a run cannot pass regardless of its results: rejected suites and, unless
 /// the settings allow them, unbuilt programs and unsupported suites.
-pub fn omissions(tree: &Products, selection: &Selection, selectors: &[String]) -> Vec<Omission> {
+pub fn omissions(
+    products: &Products,
+    selection: &Selection,
+    selectors: &[String],
+) -> Vec<Omission> {
     // Keep only the first line. The rest, such as a traceback, was printed before the run.
     let refused = |reason: &String| Omission {
         reason: reason.lines().next().unwrap_or_default().into(),
         exit_code: REFUSED,
     };
-    let mut omissions = Vec::from_iter(tree.gaps().refused.iter().map(refused));
-    let skips_by_default = selects_across_suites(tree, selectors);
+    let mut omissions = Vec::from_iter(products.gaps().refused.iter().map(refused));
+    let skips_by_default = selects_across_suites(products, selectors);
     let missing = selection.options.missing;
     if missing.map_or(skips_by_default, |missing| missing == OnMissing::Skip) {
         return omissions;
     }
-    let unbuilt: BTreeSet<String> = tree
+    let unbuilt: BTreeSet<String> = products
         .gaps()
         .missing
         .iter()
         .map(|missing| missing.suite.clone())
         .collect();
-    let unsupported = BTreeSet::from_iter(tree.gaps().unsupported.clone());
+    let unsupported = BTreeSet::from_iter(products.gaps().unsupported.clone());
     for (what, suites) in [
         ("suites whose programs are not built", unbuilt),
         ("unsupported suites", unsupported),
@@ -148,8 +152,8 @@ pub fn omissions(tree: &Products, selection: &Selection, selectors: &[String]) -
 
 /// A reporter that prints notices about tests that did not run, where that does not fail the run.
 pub struct OmittedReporter {
-    /// The trees.
-    pub tree: Arc<Products>,
+    /// The builds that are tested.
+    pub products: Arc<Products>,
     /// The directory to which sanitizers write coverage.
     pub coverage_dir: Option<PathBuf>,
     /// Whether to print every reason for skipping tests, rather than only the most common one.
@@ -166,22 +170,22 @@ impl Reporter for OmittedReporter {
 
 impl OmittedReporter {
     fn report(&self) {
-        print_not_understood(self.tree.gaps().not_understood_count);
-        let mut reasons = self.tree.unsupported_counts();
-        reasons.sort_by_key(|(_, tests)| Reverse(*tests));
+        print_not_understood(self.products.gaps().not_understood_count);
+        let mut reasons = self.products.unsupported_counts();
+        reasons.sort_by_key(|(_, count)| Reverse(*count));
         let others = reasons.split_off(if self.is_verbose {
             reasons.len()
         } else {
             reasons.len().min(1)
         });
-        let more: u64 = others.iter().map(|(_, tests)| tests).sum();
+        let more: u64 = others.iter().map(|(_, count)| count).sum();
         let more = clause(
             "; and ",
             (more > 0).then_some(more),
             " for other reasons, which -v lists",
         );
-        for (reason, tests) in reasons {
-            let tests = counted(tests, "test");
+        for (reason, count) in reasons {
+            let tests = counted(count, "test");
             notice!("runner: warning: skipped {tests}: {reason}{more}");
         }
         if let Some(dir) = &self.coverage_dir {
@@ -197,8 +201,8 @@ impl OmittedReporter {
 }
 
 /// Prints how many parts of a tree were not understood, if any.
-pub fn print_not_understood(parts: usize) {
-    let message = match parts {
+pub fn print_not_understood(part_count: usize) {
+    let message = match part_count {
         0 => return,
         1 => "1 part of this checkout was not understood: see the warning.".to_owned(),
         many => format!("{many} parts of this checkout were not understood: see the warnings."),

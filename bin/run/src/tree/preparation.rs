@@ -31,7 +31,7 @@ pub enum PreparationError {
     CoverageDir(PathBuf),
     /// The path is not UTF-8, so it cannot be passed to sanitizers in a string.
     #[error("invalid --sancov-dir: {0} is not UTF-8")]
-    CoverageName(String),
+    CoverageDirNotUtf8(String),
     /// The directory for temporary files cannot be used.
     #[error("cannot write temporary files to {} (--temp-dir, NODE_TEST_DIR or TMPDIR): {}", .0.display(), .1)]
     TempDir(PathBuf, #[source] io::Error),
@@ -42,7 +42,7 @@ impl PreparationError {
     /// the machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Valgrind | Self::Python | Self::CoverageDir(_) | Self::CoverageName(_) => {
+            Self::Valgrind | Self::Python | Self::CoverageDir(_) | Self::CoverageDirNotUtf8(_) => {
                 ExitCode::Usage
             }
             Self::TempDir(..) => ExitCode::Broken,
@@ -80,7 +80,7 @@ pub fn coverage_dir(named: &Path) -> Result<PathBuf, PreparationError> {
     let found = found.ok_or_else(|| PreparationError::CoverageDir(named.to_owned()))?;
     if found.to_str().is_none() {
         let shown = with_bytes_shown(found.as_os_str().as_encoded_bytes());
-        return Err(PreparationError::CoverageName(shown.into_owned()));
+        return Err(PreparationError::CoverageDirNotUtf8(shown.into_owned()));
     }
     Ok(found)
 }

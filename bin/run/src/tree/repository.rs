@@ -13,7 +13,7 @@ const MAX_BYTES: u64 = 1 << 20;
 
 /// Returns the commit that is checked out in the repository containing `root`. Returns `None`
 /// outside a repository, or if its references are stored in a reftable.
-pub fn checked_out(root: &Path) -> Option<String> {
+pub fn head_commit(root: &Path) -> Option<String> {
     let top = repository_of(root)?;
     let git = linked_git_dir(top).or_else(|| top.join(".git").real_path().ok())?;
     let common = git.join(lines(&git.join("commondir")).next().unwrap_or_default());
@@ -59,7 +59,7 @@ mod tests {
             let path = dir.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, format!("{text}\n")).unwrap();
-            checked_out(&dir.path().join("tree/below"))
+            head_commit(&dir.path().join("tree/below"))
         };
         let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(40));
         assert_eq!(after(".git/HEAD", "ref: refs/heads/main"), None);

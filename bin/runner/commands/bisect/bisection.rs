@@ -17,7 +17,7 @@ use super::tester::{TestRound, Tester};
 
 /// The number of runs in each round of measuring the failure rate. Rounds continue until there are
 /// enough failures.
-const MEASURING_ROUNDS: [u32; 7] = [1, 9, 20, 30, 40, 100, 300];
+const RUNS_PER_MEASURING_ROUND: [u32; 7] = [1, 9, 20, 30, 40, 100, 300];
 /// After this many passes without a failure, the tests are assumed not to fail.
 const MAX_PASSES: u32 = 100;
 /// A test with this many distinct failures, none of them frequent, has a message that varies from
@@ -82,7 +82,7 @@ impl Bisection<'_> {
             };
         }
         // Verify each recorded pass: it may have been luck, or due to uncommitted changes.
-        for recorded in self.tester.recorded_passes(&self.question.tests()) {
+        for recorded in self.tester.recorded_passing_commits(&self.question.tests()) {
             let Ok(commit) = self.history.ancestor(&recorded) else {
                 continue;
             };
@@ -103,10 +103,10 @@ impl Bisection<'_> {
         if !top.starts_with(&test_root) {
             self.checkout.pin(&Pinned::directory(&test_root))?;
         }
-        let mut files = self.tester.files();
+        let mut files = self.tester.plan_test_files();
         if files.is_err() {
             self.checkout.pin(&Pinned::directory(&top))?;
-            files = self.tester.files();
+            files = self.tester.plan_test_files();
         }
         self.pinned = Pinned::new(&files?, &top, &self.checkout.tracked_files()?);
         self.checkout.remember_untracked(&self.pinned)?;
@@ -122,7 +122,7 @@ impl Bisection<'_> {
 
     /// Determines which tests fail at the starting commit, in which ways, and at what rate.
     fn measure(&mut self) -> Result<(), BisectError> {
-        for runs in MEASURING_ROUNDS {
+        for runs in RUNS_PER_MEASURING_ROUND {
             let samples = match self.tester.run(&self.question.tests(), runs, false)? {
                 TestRound::Ran(samples) => samples,
                 TestRound::Untestable(problem) => return Err(BisectError::Untestable(problem)),
@@ -136,7 +136,7 @@ impl Bisection<'_> {
                     reason.unwrap_or("no test ran").into(),
                 ));
             }
-            self.question.measure(&samples, runs);
+            self.question.add_samples(&samples, runs);
             let rate = self.question.highest_rate();
             print_progress(&format!(
                 "  {} of {} failed",
@@ -171,7 +171,7 @@ impl Bisection<'_> {
     /// Judges the commit that should be good. If tests fail there, tries dropping them from the
     /// question, and then unpinning the files that may be the engine.
     fn establish_good(&mut self, commit: &str) -> Result<Finding, BisectError> {
-        let runs = self.runs_per_commit(&self.history.search(commit)?);
+        let runs = self.runs_per_commit(&self.history.new_search(commit)?);
         print_progress(&format!(
             "A commit counts as good if the tests pass in {}. Checking the good commit first.",
             counted(runs, "run")
@@ -233,7 +233,7 @@ impl Bisection<'_> {
         let mut suspects = first_bad.commits().to_vec();
         let declared = self.pinned.clone();
         let mut latest = first_bad.clone();
-        while let Some(other) = self.search_without_hidden_harness(good, &latest)? {
+        while let Some(other) = self.search_with_hidden_harness_pinned(good, &latest)? {
             suspects.extend_from_slice(other.commits());
             latest = other;
         }
@@ -278,7 +278,7 @@ impl Bisection<'_> {
     /// Searches again if the blamed commit may only have changed a harness that no test declares.
     /// Such a file is read at test time, so its current version makes the blamed commit's parent
     /// fail without a rebuild.
-    fn search_without_hidden_harness(
+    fn search_with_hidden_harness_pinned(
         &mut self,
         good: &str,
         first_bad: &FirstBad,
@@ -331,14 +331,14 @@ impl Bisection<'_> {
             return Ok(false);
         };
         let parent = self.history.ancestor(&format!("{first}^"))?;
-        let runs = self.runs_per_commit(&self.history.search(&parent)?);
+        let runs = self.runs_per_commit(&self.history.new_search(&parent)?);
         let finding = self.judge(&parent, runs)?;
         Ok(matches!(finding, Finding::SameFailure(_)))
     }
 
     /// Searches only if the tests still pass at the good commit, given the currently pinned files.
     fn search_if_good(&mut self, good: &str) -> Result<Option<FirstBad>, BisectError> {
-        let runs = self.runs_per_commit(&self.history.search(good)?);
+        let runs = self.runs_per_commit(&self.history.new_search(good)?);
         match self.judge(good, runs)? {
             Finding::Passes => self.search(good).map(Some),
             _ => Ok(None),
@@ -346,10 +346,10 @@ impl Bisection<'_> {
     }
 
     fn search(&mut self, good: &str) -> Result<FirstBad, BisectError> {
-        let mut search = self.history.search(good)?;
+        let mut search = self.history.new_search(good)?;
         let mut failing_otherwise = Vec::new();
         loop {
-            let commit = match search.step() {
+            let commit = match search.next_step() {
                 Step::Judge(commit) => commit,
                 Step::Found(commit) => return Ok(FirstBad::Commit(commit)),
                 Step::Range(commits) => {
@@ -428,7 +428,8 @@ impl Bisection<'_> {
         )
     }
 
-    /// Runs each test of the question `runs` times, or until one fails.
+    /// Runs each test of the question `runs` times, or until one fails. If no test can run, retries
+    /// with the status files of `commit`.
     fn test(&mut self, commit: &str, runs: u32) -> Result<Finding, BisectError> {
         // Run the first round to completion, so that an unrelated failure in one test does not hide
         // the failure of the next.

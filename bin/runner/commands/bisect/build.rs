@@ -31,20 +31,20 @@ pub struct Build {
     /// Kills the build if this process is killed.
     reaper: ReaperGuard,
     /// The engine files that a build is known to write.
-    products: BTreeSet<PathBuf>,
+    written_engines: BTreeSet<PathBuf>,
 }
 
 impl Build {
     /// Prepares to run a shell command. `reaper` is the command that starts the reaper.
     pub fn new(command: &str, timeout: Duration, reaper: &[OsString]) -> Result<Self, BisectError> {
-        let words = System::HOST.shell_words(command);
+        let words = System::HOST.shell_argv(command);
         let run = RunId::random();
         Ok(Self {
             argv: words.into_iter().map(OsString::from).collect(),
             timeout,
             reaper: ReaperGuard::spawn(reaper, &run, None, TypedKeys::Untouched)?,
             run,
-            products: BTreeSet::new(),
+            written_engines: BTreeSet::new(),
         })
     }
 
@@ -64,7 +64,7 @@ impl Build {
     ) -> Result<Option<String>, BisectError> {
         let mut times = Vec::new();
         for engine in engines {
-            if self.products.contains(engine) && modified(engine).is_some() {
+            if self.written_engines.contains(engine) && modified(engine).is_some() {
                 std::fs::remove_file(engine).map_err(BisectError::at("delete", engine))?;
             }
             times.push(modified(engine));
@@ -72,7 +72,7 @@ impl Build {
         let output = self.output(dir, signal)?;
         for (engine, before) in engines.iter().zip(times) {
             if modified(engine) != before {
-                self.products.insert(engine.clone());
+                self.written_engines.insert(engine.clone());
             }
         }
 

@@ -34,16 +34,20 @@ impl FailureRate {
         self.failures >= MIN_FAILURES
     }
 
-    /// Returns the number of passes that make a commit good, in a search among `commits`.
+    /// Returns the number of passes that make a commit good, in a search of `commit_count` commits.
     ///
-    /// Every bad commit is an opportunity for error, and `bad_commits` have been seen so far.
+    /// Every bad commit is an opportunity for error, and `bad_commit_count` have been seen so far.
     /// Skipped commits and merges can make a search encounter more than planned. The number of runs
     /// is then doubled, which makes the additional risk negligible.
-    pub fn runs_per_commit(self, commits: usize, bad_commits: usize) -> u32 {
+    pub fn runs_per_commit(self, commit_count: usize, bad_commit_count: usize) -> u32 {
         // One more step checks the good commit itself.
-        let steps = (commits.max(1) as f64).log2().ceil() + 1.0;
+        let steps = (commit_count.max(1) as f64).log2().ceil() + 1.0;
         let runs = (STEPS_ERROR / steps).ln() / (1.0 - self.lower_bound()).ln();
-        let factor = if (bad_commits as f64) < steps { 1 } else { 2 };
+        let factor = if (bad_commit_count as f64) < steps {
+            1
+        } else {
+            2
+        };
         factor * runs.ceil() as u32
     }
 

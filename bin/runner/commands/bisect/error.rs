@@ -15,11 +15,11 @@ use super::confidence::FailureRate;
 #[derive(Debug, thiserror::Error)]
 pub enum BisectError {
     #[error("cannot bisect: {0}")]
-    Prepare(#[from] io::Error),
+    Io(#[from] io::Error),
     #[error("cannot bisect: {0}")]
     Reaper(#[from] ReaperError),
     #[error(transparent)]
-    Start(#[from] ProcessError),
+    Spawn(#[from] ProcessError),
     #[error("cannot test the commit that is checked out: {0}")]
     Plan(#[source] Box<RunError>),
     #[error("git {command} failed:\n{stderr}")]
@@ -92,9 +92,9 @@ impl BisectError {
         match self {
             Self::Interrupted(reason) => reason.signal_exit_code(),
             Self::Plan(error) => error.exit_code(),
-            Self::Prepare(_)
+            Self::Io(_)
             | Self::Reaper(_)
-            | Self::Start(_)
+            | Self::Spawn(_)
             | Self::Git { .. }
             | Self::File { .. }
             | Self::NotRestored(_)

@@ -213,7 +213,7 @@ impl Repository {
     }
 
     /// Resolves a revision to a commit id, if the repository contains it.
-    pub fn commit(&self, revision: &str) -> Result<Option<String>, BisectError> {
+    pub fn resolve_commit(&self, revision: &str) -> Result<Option<String>, BisectError> {
         let commit = format!("{revision}^{{commit}}");
         match self.text(["rev-parse", "--verify", "--end-of-options", &commit]) {
             Ok(id) => Ok(Some(id)),
@@ -267,13 +267,13 @@ impl Repository {
     /// Returns the subset of `files` that is neither tracked nor ignored.
     pub fn untracked(&self, files: &[&Path]) -> Result<Vec<PathBuf>, BisectError> {
         let command = ["ls-files", "--others", "--exclude-standard", "-z", "--"];
-        let listing = self.run_for_each(&command, files)?;
+        let listing = self.run_in_batches(&command, files)?;
         Ok(records(&listing).map(to_path).collect())
     }
 
     /// Runs a command with `arguments` appended, in batches like xargs. Does nothing if there are
     /// no arguments.
-    pub fn run_for_each(
+    pub fn run_in_batches(
         &self,
         command: &[&str],
         arguments: &[impl AsRef<OsStr>],

@@ -45,9 +45,9 @@ impl History {
         }
     }
 
-    /// Resolves a revision to a commit, which must be an ancestor of the starting commit.
+    /// Resolves a revision to a commit, which must be a proper ancestor of the starting commit.
     pub fn ancestor(&self, revision: &str) -> Result<String, BisectError> {
-        let Some(commit) = self.repository.commit(revision)? else {
+        let Some(commit) = self.repository.resolve_commit(revision)? else {
             return Err(BisectError::NoRevision(revision.into()));
         };
         let command = ["merge-base", "--is-ancestor", &commit, &self.start];
@@ -58,7 +58,7 @@ impl History {
     }
 
     /// Creates a search over the commits after `good`.
-    pub fn search(&self, good: &str) -> Result<Search, BisectError> {
+    pub fn new_search(&self, good: &str) -> Result<Search, BisectError> {
         let range = format!("{good}..{}", self.start);
         let command = [
             "rev-list",
@@ -103,12 +103,12 @@ impl History {
     /// Returns the author, the message and the changed files of a commit that has a parent.
     pub fn description(&self, commit: &str) -> Result<String, BisectError> {
         let format = "commit %H%nAuthor: %aN <%aE>%nDate:   %ad%n%n%w(0,4,4)%B";
-        let head = self.formatted(commit, format)?;
+        let header = self.formatted(commit, format)?;
         let parent = format!("{commit}^");
         let files = self
             .repository
             .text(["diff-tree", "--stat", &parent, commit, "--"])?;
-        Ok(format!("{head}\n\n{files}"))
+        Ok(format!("{header}\n\n{files}"))
     }
 
     fn formatted(&self, commit: &str, format: &str) -> Result<String, BisectError> {

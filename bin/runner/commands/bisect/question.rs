@@ -90,13 +90,13 @@ pub struct Symptom {
     pub count: u32,
     /// Whether the secondary output was also the same in all those runs. If so, a failure with
     /// different secondary output is a different failure.
-    is_steady: bool,
+    has_steady_details: bool,
 }
 
 impl Symptom {
     fn add(&mut self, failure: &Failure) {
         self.count += 1;
-        self.is_steady &= !self.failure.hints_differ(failure);
+        self.has_steady_details &= !self.failure.details_differ(failure);
         // Only some crashes in a run get a stack trace, so prefer one that has it. Without one, any
         // crash with the same signal would make a commit bad.
         if self.failure.lacks_frames() {
@@ -127,7 +127,7 @@ impl Question {
     }
 
     /// Adds samples from the starting commit, where each test ran `runs` times.
-    pub fn measure(&mut self, samples: &Samples, runs: u32) {
+    pub fn add_samples(&mut self, samples: &Samples, runs: u32) {
         self.runs += runs;
         for (test, samples) in samples {
             for sample in samples {
@@ -140,7 +140,7 @@ impl Question {
                         test: test.clone(),
                         failure: Failure::clone(failure),
                         count: 1,
-                        is_steady: true,
+                        has_steady_details: true,
                     }),
                 }
             }
@@ -165,7 +165,8 @@ impl Question {
             return false;
         };
         let symptom = &self.symptoms[index];
-        self.takes_any_failure || !(symptom.is_steady && symptom.failure.hints_differ(failure))
+        self.takes_any_failure
+            || !(symptom.has_steady_details && symptom.failure.details_differ(failure))
     }
 
     /// Returns the names of the tests that fail, in order.
@@ -278,7 +279,7 @@ mod tests {
     #[test]
     fn a_crash_is_known_by_its_stack_even_if_the_first_one_had_none() {
         let mut question = Question::new(false);
-        question.measure(
+        question.add_samples(
             &of("a", vec![crash(None), crash(Some("parse")), crash(None)]),
             3,
         );
@@ -301,7 +302,7 @@ mod tests {
             samples.extend(of(test, vec![crash(None); count]));
         }
         let mut question = Question::new(false);
-        question.measure(&samples, 10);
+        question.add_samples(&samples, 10);
         question.drop_rare_symptoms();
         assert_eq!(question.tests(), ["always", "often"]);
         assert_eq!(question.lowest_rate().failures, 5);
@@ -310,7 +311,7 @@ mod tests {
     #[test]
     fn a_commit_is_good_only_if_each_run_has_passed() {
         let mut question = Question::new(false);
-        question.measure(&of("a", vec![crash(None)]), 1);
+        question.add_samples(&of("a", vec![crash(None)]), 1);
         let passes = of("a", vec![Sample::Passed; 2]);
         assert!(matches!(question.judge(&passes, 2), Finding::Passes));
         assert!(matches!(question.judge(&passes, 3), Finding::NotRun { .. }));

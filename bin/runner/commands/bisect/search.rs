@@ -107,7 +107,7 @@ impl Search {
     }
 
     /// Returns the commit to judge next, or the result of the search.
-    pub fn step(&self) -> Step {
+    pub fn next_step(&self) -> Step {
         let cleared = self.cleared();
         let bad = self.first_bad(&cleared);
         let suspects = self.suspects(bad, &cleared);
@@ -239,7 +239,7 @@ mod tests {
         let mut search = Search::new(listing, "0");
         let mut judged = 0;
         loop {
-            let id = match search.step() {
+            let id = match search.next_step() {
                 Step::Judge(id) => id,
                 answer => return (answer, judged),
             };

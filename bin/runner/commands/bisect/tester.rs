@@ -96,8 +96,9 @@ impl<'a> Tester<'a> {
         omitted::test_root(&self.request.subject)
     }
 
-    /// Plans the tests that the user has selected, and returns their files.
-    pub fn files(&mut self) -> Result<TestFiles, BisectError> {
+    /// Plans the tests that the user has selected, and returns their files. Also sets the masks
+    /// and the record store.
+    pub fn plan_test_files(&mut self) -> Result<TestFiles, BisectError> {
         let request = &self.request;
         let subject = &request.subject;
         let plan = match self.context.plan(request, Intent::Check) {
@@ -217,7 +218,7 @@ impl<'a> Tester<'a> {
     }
 
     /// Returns the commits at which these tests passed in recorded runs, most recent first.
-    pub fn recorded_passes(&self, tests: &[String]) -> Vec<String> {
+    pub fn recorded_passing_commits(&self, tests: &[String]) -> Vec<String> {
         let Some(store) = &self.store else {
             return Vec::new();
         };

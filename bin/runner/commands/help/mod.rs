@@ -55,12 +55,12 @@ fn for_tree(args: &[OsString]) -> String {
     let root = value_among(args, "--root")
         .map(PathBuf::from)
         .or_else(|| find_root(&std::env::current_dir().ok()?));
-    let topic = root.and_then(|root| flotilla_suites::guide(&root));
+    let topic = root.and_then(|root| flotilla_suites::guide_topic(&root));
     MAIN.replace("{guide}\n", topic.and_then(guide).unwrap_or(START))
 }
 
 /// Prints the help requested by a run's options. `generated` is clap's help, used for `--help-all`.
-pub fn of_run(args: &[OsString], generated: &clap::Error) -> ExitCode {
+pub fn print_run_help(args: &[OsString], generated: &clap::Error) -> ExitCode {
     // clap does not report whether `-h`, `--help` or `--help-all` was passed, so check the
     // arguments.
     let printed = if has_arg_starting_with(args, "--help-") {

@@ -65,7 +65,7 @@ impl<'a> Records<'a> {
         if let Some((store, _)) = self.found.get() {
             return Ok(store.clone());
         }
-        let (history, has_tree) =
+        let (history_file, has_tree) =
             match resolve(&self.args, &Mode::Inquiry, self.environment, &print_note) {
                 Ok(request) => (TreeSetup::new(&request)?.history_file(&request)?, true),
                 Err(Refusal {
@@ -80,7 +80,7 @@ impl<'a> Records<'a> {
                 ),
                 Err(refusal) => return Err(refusal.into()),
             };
-        let store = RecordStore::beside(&history.ok_or(PlanError::NoRecords)?);
+        let store = RecordStore::beside(&history_file.ok_or(PlanError::NoRecords)?);
         Ok(self.found.get_or_init(|| (store, has_tree)).0.clone())
     }
 
@@ -173,7 +173,7 @@ pub fn write_file(
 ) -> Result<ExitCode, CommandError> {
     check_output_name(path)?;
     let mut files = ReportFiles::for_tree(&records.root());
-    let file = files.file(path)?;
+    let file = files.reserve_file(path)?;
     write(&file)?;
     file.announce();
     let is_delivered = actix_rt::System::new().block_on(files.finish(interrupted()));

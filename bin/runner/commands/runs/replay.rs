@@ -76,7 +76,8 @@ pub struct ReplayArgs {
 
 /// Replays a run, and returns its exit code.
 pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandError> {
-    args.files().try_for_each(|file| check_output_name(file))?;
+    args.output_files()
+        .try_for_each(|file| check_output_name(file))?;
     let mut reader = loop {
         match records.open(&args.run) {
             // The first line of the log is not written yet.
@@ -91,7 +92,7 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
         notice!("runner: replaying {}", run_title(&reader));
     }
     if args.verbose {
-        read_cases(records, &args.run, &reader)?;
+        preload_cases(records, &args.run, &reader)?;
     }
     let repeats = repeats(reader.header().rounds);
     let (shows, reported) = shown(&args.console(), repeats, args.write_expectations.is_some());
@@ -103,7 +104,7 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     // Only write per-cause test lists if a command could rerun them. A merged run of several
     // configurations has no such command.
     if !context.test_command.is_empty() {
-        context.cause_lists = records.environment.cause_lists();
+        context.cause_lists_dir = records.environment.cause_lists_dir();
     }
     let outputs = args.outputs(&context, records.environment);
     let reporters = reporters(
@@ -127,7 +128,7 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
         std::thread::sleep(POLL_INTERVAL);
     }
     reader.check_ended()?;
-    if let Some(end) = reader.missing_end() {
+    if let Some(end) = reader.synthesise_missing_end() {
         relay.event(last.insert(end));
         notice!(
             "runner: {} was killed, or its log is truncated",
@@ -140,13 +141,13 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     // lower bound.
     let mut code = reader.brief().conclusion.exit_code;
     if let Some(EventKind::RunFinished(end)) = last.map(|event| event.kind) {
-        let known = end.omissions.len();
+        let recorded_omission_count = end.omissions.len();
         let finished = actix_rt::System::new().block_on(reporters.finish(*end));
         if finished.end.is_accepted && args.write_expectations.is_some() {
             code = finished.end.conclusion().exit_code;
         }
-        for lost in &finished.end.omissions[known..] {
-            code = code.max(lost.exit_code);
+        for omission in &finished.end.omissions[recorded_omission_count..] {
+            code = code.max(omission.exit_code);
         }
     }
     if let Some(cause) = reader.cause() {
@@ -193,7 +194,7 @@ fn reporters<'a>(
 
 /// Pre-reads the log, because a command is printed when its test starts but is only logged when the
 /// test finishes.
-fn read_cases(records: &Records, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
+fn preload_cases(records: &Records, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
     for event in records.open(&reader.number().map_or_else(|| run.clone(), RunRef::Number))? {
         if let EventKind::Finished(report) | EventKind::Rerun(report) = event?.kind
             && let Some(case) = report.case
@@ -205,7 +206,7 @@ fn read_cases(records: &Records, run: &RunRef, reader: &RunReader) -> Result<(),
 }
 
 impl ReplayArgs {
-    fn files(&self) -> impl Iterator<Item = &PathBuf> {
+    fn output_files(&self) -> impl Iterator<Item = &PathBuf> {
         let reports = &self.reports;
         [
             &reports.json_report,

@@ -341,9 +341,9 @@ fn intended_reason_for_command(
     if let [_python, wrapper, rest @ ..] = theirs
         && wrapper.ends_with("/predictable_wrapper.py")
     {
-        let same = (ours == rest)
+        let reason = (ours == rest)
             .then_some("runner repeats the tests of a predictable build without a wrapper");
-        return same.or_else(|| intended_reason_for_command(ours, rest, options));
+        return reason.or_else(|| intended_reason_for_command(ours, rest, options));
     }
     let mut different = ours
         .iter()

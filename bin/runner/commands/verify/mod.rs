@@ -85,7 +85,8 @@ pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
 /// A test that `runner` lists.
 struct OurTest {
     listed: Listed,
-    /// Whether this test has been paired with one of the upstream runner's.
+    /// Whether this test has been paired with one of the upstream runner's, or reported as
+    /// unrunnable in place of a pairing.
     is_paired: bool,
 }
 
@@ -200,7 +201,7 @@ impl Comparison<'_> {
                 continue;
             }
             differs = true;
-            let first = || CauseGroup {
+            let new_group = || CauseGroup {
                 count: 0,
                 example: format!("{name} ({variant})"),
                 sides: difference.sides(),
@@ -208,7 +209,7 @@ impl Comparison<'_> {
             findings
                 .causes
                 .entry(difference.cause())
-                .or_insert_with(first)
+                .or_insert_with(new_group)
                 .count += 1;
         }
         findings.different += u64::from(differs);

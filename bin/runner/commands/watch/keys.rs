@@ -63,7 +63,10 @@ impl Keyboard {
     pub fn wait(&mut self, timeout: Duration) -> Option<Key> {
         let start = Instant::now();
         loop {
-            let typed = self.reaper.as_mut().map(ReaperGuard::read_keys);
+            let typed = self
+                .reaper
+                .as_mut()
+                .map(ReaperGuard::set_modes_and_read_keys);
             for byte in typed.unwrap_or_default() {
                 match byte {
                     b'\n' | b'\r' | b'r' => return Some(Key::Again),

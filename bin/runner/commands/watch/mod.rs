@@ -53,8 +53,8 @@ pub fn main(args: &Args, first: &Request, print_note: &dyn Fn(String)) -> ExitCo
             }
             Ok(Wakeup::Change(change)) => change,
         };
-        let start = if can_redraw() { CLEAR_SCREEN } else { "\n" };
-        console.write_after(start, format!("{title}\n").as_bytes());
+        let separator = if can_redraw() { CLEAR_SCREEN } else { "\n" };
+        console.write_after(separator, format!("{title}\n").as_bytes());
         // This fails if the runner's own executable was replaced or removed. Exit before a new
         // round overwrites the last reports.
         if let Err(error) = first.environment.program.path() {

@@ -41,7 +41,7 @@ const MAX_CHAINED_ROUNDS: u32 = 2;
 /// The maximum size, in bytes, of a file whose content is compared.
 const MAX_COMPARED_BYTES: u64 = 1 << 20;
 
-/// The state of each file; `None` if it does not exist.
+/// The state of each file; `None` if it is missing or is a directory.
 type Stamps = BTreeMap<PathBuf, Option<FileStamp>>;
 
 /// What ends the wait for the next round.
@@ -65,7 +65,7 @@ pub struct WatchedFiles {
     outputs: BTreeSet<PathBuf>,
     /// The number of consecutive rounds triggered by a change during the previous round.
     chained_rounds: u32,
-    /// The error that made the last round select nothing, if any.
+    /// The error that ended the last round, if any.
     error: Option<String>,
 }
 
@@ -104,12 +104,12 @@ impl WatchedFiles {
         let mut earlier = std::mem::take(&mut self.stamps);
         self.content_digests.clear();
         for path in self.files.inputs.iter().chain(&self.files.named) {
-            let now = stamp(path);
-            let state = earlier.remove(path).unwrap_or(now);
+            let current = stamp(path);
+            let state = earlier.remove(path).unwrap_or(current);
             self.stamps.insert(path.clone(), state);
             // A file that changed after the round started may have been read in its old state, so
             // don't record its current content.
-            if state == now && !self.files.engines.contains(path) {
+            if state == current && !self.files.engines.contains(path) {
                 self.content_digests
                     .extend(content_digest(path).map(|digest| (path.clone(), digest)));
             }
@@ -121,8 +121,8 @@ impl WatchedFiles {
         self.error = record.error.as_ref().map(ToString::to_string);
         let mut edited = Stamps::new();
         for (path, state) in &mut self.stamps {
-            let now = stamp(path);
-            if now == *state || self.files.engines.contains(path) {
+            let current = stamp(path);
+            if current == *state || self.files.engines.contains(path) {
                 continue;
             }
             if state.is_none() && self.files.named.contains(path) {
@@ -136,9 +136,9 @@ impl WatchedFiles {
                 .get(path)
                 .is_some_and(|before| Some(*before) == content_digest(path));
             if is_written || is_same || self.outputs.contains(path) {
-                *state = now;
+                *state = current;
             } else {
-                edited.insert(path.clone(), now);
+                edited.insert(path.clone(), current);
             }
         }
         let has_new_engine = record.end.summary.stopped == Some(StopReason::EngineChanged);
@@ -192,8 +192,8 @@ impl WatchedFiles {
             let polled_at = Instant::now();
             let mut is_quiet = polled_at.saturating_duration_since(last_change) >= QUIET_TIME;
             for (path, state) in &mut seen {
-                let now = stamp(path);
-                if std::mem::replace(state, now) != now {
+                let current = stamp(path);
+                if std::mem::replace(state, current) != current {
                     last_change = Instant::now();
                     is_quiet = false;
                 }
@@ -209,11 +209,12 @@ impl WatchedFiles {
                 return Ok(Wakeup::Change(change));
             }
             if seen == self.stamps && suites.take_settled_change(&self.files) {
-                let is_later = suites.changes > 1;
-                if self.selects_more(context)?
-                    && (is_later || !self.count_chained_round("the selection has changed"))
+                let changed_after_round = suites.changes > 1;
+                if self.needs_new_round(context)?
+                    && (changed_after_round
+                        || !self.count_chained_round("the selection has changed"))
                 {
-                    if is_later {
+                    if changed_after_round {
                         self.chained_rounds = 0;
                     }
                     return Ok(Wakeup::Change("The selected tests have changed.".into()));
@@ -229,9 +230,9 @@ impl WatchedFiles {
 
     /// Returns the first changed file. While an engine is missing, only settings files are
     /// considered, because a build removes the engine long before it links the new one.
-    fn first_change<'a>(&self, now: &'a Stamps) -> Option<&'a Path> {
+    fn first_change<'a>(&self, current: &'a Stamps) -> Option<&'a Path> {
         let has_engines = self.files.engines.iter().all(|engine| engine.exists());
-        for (path, state) in now {
+        for (path, state) in current {
             if self.stamps.get(path) != Some(state)
                 && (has_engines || path.ends_with(SETTINGS_FILE))
             {
@@ -243,7 +244,7 @@ impl WatchedFiles {
 
     /// Whether a round would now run a test that the last one did not, or fail with a different
     /// error.
-    fn selects_more(&self, context: &RunContext) -> Result<bool, StopReason> {
+    fn needs_new_round(&self, context: &RunContext) -> Result<bool, StopReason> {
         let mut silent = self.request.clone();
         silent.outputs.console = None;
         match context.plan(&silent, Intent::Check) {

@@ -163,19 +163,19 @@ impl Inquiry<'_> {
             asked: test.name(),
             ..TestAnswer::default()
         };
-        let mentions = store
+        let searched = store
             .as_ref()
-            .map(|store| records::mentions(store, &test, &mut answer.notes))
+            .map(|store| records::search_all_runs(store, &test, &mut answer.notes))
             .unwrap_or_default();
         let last = reader.as_ref().and_then(RunReader::number);
         // Explain the latest run that contains the test, or the latest overall if none does.
-        let best = mentions
+        let best = searched
             .iter()
-            .max_by_key(|mention| (!mention.findings.is_empty(), mention.number))
-            .map(|mention| mention.number);
+            .max_by_key(|run| (!run.findings.is_empty(), run.number))
+            .map(|run| run.number);
         if self.run.is_none() && best != last {
             if let Some(run) = &reader
-                && let Some(last) = mentions.iter().find(|mention| Some(mention.number) == last)
+                && let Some(last) = searched.iter().find(|run| Some(run.number) == last)
             {
                 let cause = clause(
                     ": ",
@@ -194,7 +194,7 @@ impl Inquiry<'_> {
         }
         match reader {
             Some(mut run) => {
-                add_run(&mut answer, &mut run, &test, mentions)?;
+                add_run(&mut answer, &mut run, &test, searched)?;
                 if answer.results.is_empty() {
                     answer.absent = cause_of_absence(&run, run.state(), &test, tree.as_ref().ok());
                 }
@@ -248,19 +248,19 @@ impl Inquiry<'_> {
         test: &AskedTest,
         tree: Result<CurrentTree, CommandError>,
     ) -> CommandError {
-        let recorded = || records::nearest_test(self.named_or_last().ok()?, &test.path);
+        let nearest_recorded = || records::nearest_test(self.named_or_last().ok()?, &test.path);
         let message =
             |near: Option<String>| format!("no test matches '{text}'{}", hint(near.as_deref()));
         CommandError::NoMatch(match tree {
             Ok(tree) if tree.names().is_empty() => tree
                 .misspelling_message()
-                .unwrap_or_else(|| message(recorded())),
+                .unwrap_or_else(|| message(nearest_recorded())),
             Ok(_) => format!(
                 "no test matches '{text}': {} has no such variant",
                 test.path
             ),
             Err(error) if error.exit_code() != ExitCode::Usage => return error,
-            Err(error) => match recorded() {
+            Err(error) => match nearest_recorded() {
                 None => return error,
                 near => message(near),
             },
@@ -315,7 +315,7 @@ fn add_run(
     answer: &mut TestAnswer,
     reader: &mut RunReader,
     test: &AskedTest,
-    all: Vec<records::Mention>,
+    all: Vec<records::SearchedRun>,
 ) -> Result<(), CommandError> {
     let (mut results, machines) = records::search(reader, test)?;
     let earlier = records::earlier(all, reader, &results);

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_history::{DatabaseError, HistoryReader, TestHistory};
-use flotilla_messages::name::typed;
+use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::{Cases, EventKind};
 use flotilla_report::format::{command_line, date};
@@ -17,7 +17,7 @@ use super::current_tree::deciding_options;
 use flotilla_run::request::IdParts;
 
 /// A recorded run's findings for a test, without the details of where it ran and why.
-pub struct Mention {
+pub struct SearchedRun {
     /// The run's number.
     pub number: u64,
     /// Whether the run is in progress, finished or cut short.
@@ -31,7 +31,11 @@ pub struct Mention {
 
 /// Searches all runs in a store for a test, and returns them sorted by start time. Unreadable runs
 /// add a note instead.
-pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) -> Vec<Mention> {
+pub fn search_all_runs(
+    store: &RecordStore,
+    test: &AskedTest,
+    notes: &mut Vec<String>,
+) -> Vec<SearchedRun> {
     let name = test
         .path
         .split_once('/')
@@ -42,7 +46,7 @@ pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) 
         let state = store
             .brief(number)
             .map_or(reader.state(), |_| RunState::Finished);
-        Ok(Mention {
+        Ok(SearchedRun {
             number,
             state,
             configuration: reader.info().configuration.clone(),
@@ -69,7 +73,11 @@ fn is_copy(run: &RunReader) -> bool {
 /// Returns the findings from runs of the same configuration that precede `run`, whose own findings
 /// are `results`. A run opened from a file has no predecessors. Findings duplicated by imported or
 /// merged runs are counted once.
-pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> Vec<Vec<Finding>> {
+pub fn earlier(
+    mut all: Vec<SearchedRun>,
+    run: &RunReader,
+    results: &[Finding],
+) -> Vec<Vec<Finding>> {
     all.truncate(
         all.iter()
             .position(|earlier| Some(earlier.number) == run.number())
@@ -84,7 +92,7 @@ pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> V
         .iter()
         .map(|finding| (key(finding, run.started()), is_copy(run)))
         .collect();
-    for Mention {
+    for SearchedRun {
         findings,
         started,
         is_copy,
@@ -99,8 +107,8 @@ pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> V
     all.into_iter().map(|earlier| earlier.findings).collect()
 }
 
-/// Returns the outcome changes that a test's latest `results` do not show. The history is kept
-/// longer than the records.
+/// Returns the outcome changes in the test history that the latest `results` do not show. The
+/// history reaches further back than the run records.
 pub fn older_changes(
     store: &RecordStore,
     configuration: &str,
@@ -187,7 +195,7 @@ pub fn label(reader: &RunReader) -> RunLabel {
 pub fn first_failure(reader: RunReader) -> Option<String> {
     reader.flatten().find_map(|event| match event.kind {
         EventKind::Finished(report) if !report.as_expected => {
-            Some(typed(&report.name.path()).into_owned())
+            Some(quote_if_ambiguous(&report.name.path()).into_owned())
         }
         _ => None,
     })

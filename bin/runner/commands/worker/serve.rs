@@ -10,7 +10,7 @@ use flotilla_daemon::{Joining, RunnerAt, StoreAt, WorkerError, serve_runner};
 use flotilla_messages::{ExitCode, JOIN_SECRET_VARIABLE};
 use flotilla_net::join::{JoinSecret, SecretError};
 use flotilla_os::host_name;
-use flotilla_os::machine::allow_open_files;
+use flotilla_os::machine::raise_open_file_limit;
 use flotilla_run::request::{Environment, expanded};
 
 use super::options::WorkerCommand;
@@ -107,7 +107,7 @@ impl WorkerCommand {
             work.jobs = NonZeroU16::new(jobs);
         }
         let jobs = work.jobs();
-        allow_open_files(1024 + 10 * u64::from(jobs));
+        raise_open_file_limit(1024 + 10 * u64::from(jobs));
         let settings = work.settings(Some(&flotilla_os::machine::program_path()?));
         let mut term = signal(SignalKind::terminate())?;
         let mut hup = signal(SignalKind::hangup())?;

@@ -44,9 +44,9 @@ pub(super) fn load(assignments: &[String], environment: &Environment) -> Result<
 fn layer(assignment: &str) -> Result<Table, ConfigError> {
     let parse = || {
         let (name, value) = assignment.split_once('=').ok_or(SettingError::Syntax)?;
-        SettingKey::named(SECTIONS, name)?.table(value.trim(), check)
+        SettingKey::named(SECTIONS, name)?.parse_value(value.trim(), check)
     };
-    parse().map_err(|source| ConfigError::Option {
+    parse().map_err(|source| ConfigError::Set {
         option: assignment.to_owned(),
         source,
     })

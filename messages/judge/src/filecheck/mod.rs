@@ -34,7 +34,7 @@ const OPEN_END: usize = usize::MAX;
 /// was truncated, only its beginning is checked.
 pub(crate) fn failure(stdout: &Captured, test: &[u8]) -> Option<String> {
     let failure = check(stdout, test, Budget::FULL).err()?;
-    if stdout.cut() > 0
+    if stdout.cut_bytes() > 0
         && matches!(
             failure,
             Failure::Mismatch { .. } | Failure::Unchecked { .. }
@@ -66,7 +66,7 @@ fn check(stdout: &Captured, test: &[u8], budget: Budget) -> Result<(), Failure> 
     if directives.is_empty() {
         return Err(Failure::NoDirectives);
     }
-    Matcher::new(&text, budget).run(&directives, stdout.cut() > 0)
+    Matcher::new(&text, budget).run(&directives, stdout.cut_bytes() > 0)
 }
 
 /// The reason why a test fails. Its `Display` output is shown to users.
@@ -183,7 +183,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
         match directive.kind {
             DirectiveKind::Check | DirectiveKind::Same => {
                 let pattern = self.compile(directive)?;
-                self.find(directive, &pattern)?;
+                self.match_and_advance(directive, &pattern)?;
             }
             DirectiveKind::Count(count) => {
                 let mut pattern = self.compile(directive)?;
@@ -196,12 +196,12 @@ impl<'t, 'd> Matcher<'t, 'd> {
                     if has_variables && repetition > 0 {
                         pattern = self.compile(directive)?;
                     }
-                    self.find(directive, &pattern)?;
+                    self.match_and_advance(directive, &pattern)?;
                 }
             }
-            DirectiveKind::Next => self.next(directive)?,
-            DirectiveKind::Empty => self.empty(directive)?,
-            DirectiveKind::Dag => self.dag(directive)?,
+            DirectiveKind::Next => self.match_next(directive)?,
+            DirectiveKind::Empty => self.match_empty(directive)?,
+            DirectiveKind::Dag => self.match_dag(directive)?,
             DirectiveKind::Label => {
                 self.check_excluded(self.rest.end)?;
                 // Every label was found up front, so the queue has an entry for this one.
@@ -228,12 +228,12 @@ impl<'t, 'd> Matcher<'t, 'd> {
     }
 
     fn compile(&mut self, directive: &Directive) -> Result<Pattern, Failure> {
-        let start = if directive.kind == DirectiveKind::Next {
+        let prefix = if directive.kind == DirectiveKind::Next {
             NEXT_LINE
         } else {
             ""
         };
-        Pattern::new(start, &directive.pieces, &self.variables, &mut self.budget)
+        Pattern::new(prefix, &directive.pieces, &self.variables, &mut self.budget)
             .map_err(|error| Failure::unchecked(directive, error))
     }
 
@@ -254,7 +254,11 @@ impl<'t, 'd> Matcher<'t, 'd> {
     }
 
     /// Searches from the current position, or in the rest of the current line.
-    fn find(&mut self, directive: &Directive, pattern: &Pattern) -> Result<(), Failure> {
+    fn match_and_advance(
+        &mut self,
+        directive: &Directive,
+        pattern: &Pattern,
+    ) -> Result<(), Failure> {
         let mut within = self.rest.clone();
         if directive.kind == DirectiveKind::Same
             && let Some(end) = self.end_of_line()
@@ -265,21 +269,21 @@ impl<'t, 'd> Matcher<'t, 'd> {
             return Err(self.missing(directive, &within));
         };
         self.move_to(directive, found.range.end)?;
-        self.set(directive, pattern, &found)
+        self.set_variables(directive, pattern, &found)
     }
 
-    fn next(&mut self, directive: &Directive) -> Result<(), Failure> {
-        self.skip_line(directive)?;
+    fn match_next(&mut self, directive: &Directive) -> Result<(), Failure> {
+        self.move_to_line_end(directive)?;
         let pattern = self.compile(directive)?;
         let Some(found) = self.search(directive, &pattern, self.rest.clone())? else {
             return Err(self.not_next(directive));
         };
         self.move_to(directive, found.range.end)?;
-        self.set(directive, &pattern, &found)
+        self.set_variables(directive, &pattern, &found)
     }
 
-    fn empty(&mut self, directive: &Directive) -> Result<(), Failure> {
-        self.skip_line(directive)?;
+    fn match_empty(&mut self, directive: &Directive) -> Result<(), Failure> {
+        self.move_to_line_end(directive)?;
         let rest = &self.text[self.rest.start..];
         if !rest.starts_with("\n\n") && rest.contains(|c| c != '\n') {
             return Err(self.not_next(directive));
@@ -288,12 +292,12 @@ impl<'t, 'd> Matcher<'t, 'd> {
     }
 
     /// Searches the text that the other CHECK-DAGs in the sequence have not matched.
-    fn dag(&mut self, directive: &Directive) -> Result<(), Failure> {
+    fn match_dag(&mut self, directive: &Directive) -> Result<(), Failure> {
         let pattern = self.compile(directive)?;
         for gap in self.dag_matches.gaps(&self.rest) {
             if let Some(found) = self.search(directive, &pattern, gap)? {
                 self.dag_matches.add(found.range.clone());
-                return self.set(directive, &pattern, &found);
+                return self.set_variables(directive, &pattern, &found);
             }
         }
         Err(self.missing(directive, &self.rest))
@@ -325,14 +329,14 @@ impl<'t, 'd> Matcher<'t, 'd> {
         }
     }
 
-    fn set(
+    fn set_variables(
         &mut self,
         directive: &Directive,
         pattern: &Pattern,
         found: &Found<'_>,
     ) -> Result<(), Failure> {
         pattern
-            .set(found, &mut self.variables)
+            .set_variables(found, &mut self.variables)
             .map_err(|error| Failure::unchecked(directive, error))
     }
 
@@ -343,7 +347,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
     }
 
     /// Moves to the end of the current line, except at the very start of the output.
-    fn skip_line(&mut self, directive: &Directive) -> Result<(), Failure> {
+    fn move_to_line_end(&mut self, directive: &Directive) -> Result<(), Failure> {
         if self.rest.start == 0 {
             return Ok(());
         }
@@ -369,7 +373,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
 }
 
 /// The minimum pattern length, in characters, for suggesting a possible match, as in filecheck.
-const HINT_CHARS: usize = 5;
+const MIN_HINT_CHARS: usize = 5;
 
 /// Failure messages.
 impl Matcher<'_, '_> {
@@ -420,7 +424,7 @@ impl Matcher<'_, '_> {
         if !matches!(directive.kind, DirectiveKind::Next | DirectiveKind::Same) {
             shorten(&mut pieces);
         }
-        while approximate_chars(&pieces) >= HINT_CHARS {
+        while approximate_chars(&pieces) >= MIN_HINT_CHARS {
             let found =
                 Pattern::new("", &pieces, &self.variables, &mut budget).and_then(|pattern| {
                     pattern.search(
@@ -449,7 +453,7 @@ impl Matcher<'_, '_> {
 /// Halves the last piece if it is a long literal, and removes it otherwise.
 fn shorten(pieces: &mut Vec<Piece>) {
     if let Some(Piece::Literal(text)) = pieces.pop()
-        && text.chars().count() > HINT_CHARS
+        && text.chars().count() > MIN_HINT_CHARS
     {
         let half = text.chars().count() / 2;
         pieces.push(Piece::Literal(text.chars().take(half).collect()));

@@ -42,7 +42,7 @@ pub(super) enum CheckError {
     #[error("filecheck 1.0.1 miscounts the groups of its regular expression")]
     Miscounted,
     #[error("it captures {}, which is not a number", quoted(.0))]
-    NoNumber(String),
+    NotANumber(String),
     #[error(transparent)]
     TooManySteps(#[from] TooManySteps),
     #[error("the end of the output is missing")]
@@ -74,9 +74,13 @@ impl Budget {
     const FREE_BACKTRACKS: usize = 100;
 
     /// Compiles a regular expression, charging the cost to the budget.
-    fn compile(&mut self, source: &str, backtracks: usize) -> Result<PythonPattern, CheckError> {
+    fn compile(
+        &mut self,
+        source: &str,
+        backtrack_limit: usize,
+    ) -> Result<PythonPattern, CheckError> {
         self.spend(Self::COMPILING + source.len() * Self::COMPILING_A_BYTE)?;
-        PythonPattern::with_limit(source, backtracks).map_err(|error| CheckError::Regex {
+        PythonPattern::with_limit(source, backtrack_limit).map_err(|error| CheckError::Regex {
             regex: source.to_owned(),
             source: error,
         })
@@ -108,41 +112,41 @@ pub(super) struct Found<'t> {
 }
 
 impl Pattern {
-    /// Compiles pieces. `start`, a regular expression without groups, precedes them.
+    /// Compiles pieces. `prefix`, a regular expression without groups, precedes them.
     pub(super) fn new(
-        start: &str,
+        prefix: &str,
         pieces: &[Piece],
         variables: &Variables,
         budget: &mut Budget,
     ) -> Result<Self, CheckError> {
-        let mut source = String::from(start);
+        let mut source = String::from(prefix);
         let mut captures: Vec<Capture> = Vec::new();
         // filecheck counts `(?:` as a group, and `((` as only one. Its count determines what a
         // variable captures, so reproduce the miscount.
         let count_groups = |regex| GROUP.find_iter(regex).count();
-        let mut groups = 0;
+        let mut group_count = 0;
         for piece in pieces {
             match piece {
                 Piece::Literal(text) => source.push_str(&with_any_space(text)),
                 Piece::Regex(regex) if regex.contains('|') => {
                     source.extend(["(", regex, ")"]);
-                    groups += count_groups(regex) + 1;
+                    group_count += count_groups(regex) + 1;
                 }
                 Piece::Regex(regex) => {
                     source.push_str(regex);
-                    groups += count_groups(regex);
+                    group_count += count_groups(regex);
                 }
                 Piece::Capture { name, regex, value } => {
                     if let Some(name) = name {
                         captures.retain(|earlier| earlier.name != *name);
                         captures.push(Capture {
                             name: name.clone(),
-                            group: groups + 1,
+                            group: group_count + 1,
                             value: *value,
                         });
                     }
                     source.extend(["(", regex, ")"]);
-                    groups += count_groups(regex) + 1;
+                    group_count += count_groups(regex) + 1;
                 }
                 Piece::Variable(name) => {
                     // A variable captured on this same line has no value yet, so it becomes a
@@ -191,11 +195,13 @@ impl Pattern {
         };
         budget.spend(Budget::SEARCHING)?;
         let mut searched = self.regex.search(input());
-        let mut backtracks = Budget::FREE_BACKTRACKS;
+        let mut backtrack_limit = Budget::FREE_BACKTRACKS;
         while searched.is_err() {
-            backtracks *= 4;
-            budget.spend(backtracks.saturating_mul(Budget::BACKTRACKING))?;
-            searched = budget.compile(&self.source, backtracks)?.search(input());
+            backtrack_limit *= 4;
+            budget.spend(backtrack_limit.saturating_mul(Budget::BACKTRACKING))?;
+            searched = budget
+                .compile(&self.source, backtrack_limit)?
+                .search(input());
         }
         let found = searched?.and_then(|groups| {
             Some(Found {
@@ -209,7 +215,7 @@ impl Pattern {
     }
 
     /// Sets the variables that a match has captured.
-    pub(super) fn set(
+    pub(super) fn set_variables(
         &self,
         found: &Found<'_>,
         variables: &mut Variables,
@@ -225,7 +231,7 @@ impl Pattern {
             };
             let in_decimal = |radix| match i128::from_str_radix(text, radix) {
                 Ok(number) => Ok(number.to_string()),
-                Err(_) => Err(CheckError::NoNumber(text.into())),
+                Err(_) => Err(CheckError::NotANumber(text.into())),
             };
             let value = match capture.value {
                 ValueKind::Text => text.to_owned(),

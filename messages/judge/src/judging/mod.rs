@@ -49,10 +49,10 @@ impl LongStream<'_> {
     /// starting from the first.
     pub fn read(&mut self, bytes: &[u8]) {
         /// The chunk size, which bounds the copies that the watcher makes.
-        const PIECE: usize = 64 << 10;
+        const PIECE_BYTES: usize = 64 << 10;
         let new = || Box::new(Watcher::new(self.judge, self.expected, self.stream));
         let watcher = self.watcher.get_or_insert_with(new);
-        for piece in bytes.chunks(PIECE) {
+        for piece in bytes.chunks(PIECE_BYTES) {
             watcher.read(piece);
         }
         if self.stream == Stream::Stdout && self.judge.subtests().is_some() {
@@ -99,7 +99,7 @@ impl<'a> Judging<'a> {
         let stderr = Printed::new(&output.stderr, watched(&mut self.stderr));
         if let Judge::Allocations { .. } = self.judge {
             let hash = || judge_lines(self.judge, self.expected, Stream::Stdout, &stdout);
-            return self.allocations.next(output, hash);
+            return self.allocations.record_run(output, hash);
         }
         let judgement = self.judge_streams(output, &stdout, &stderr, regexes);
         // Output that cannot be judged is a failure, even for a negative test.
@@ -131,7 +131,7 @@ impl<'a> Judging<'a> {
             }
             if let Some(why) = &mut first.why
                 && !checks.alternatives.is_empty()
-                && output.stdout.cut() + output.stderr.cut() > 0
+                && output.stdout.cut_bytes() + output.stderr.cut_bytes() > 0
             {
                 why.push_str(
                     "; the other judges cannot read output that is longer than --max-output",
@@ -234,7 +234,7 @@ pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgeme
 }
 
 /// Strips the markers and records that were printed only for the judge. Call this after judging.
-pub fn remove_reports(judge: &Judge, output: &mut Output) {
+pub fn strip_judge_markers(judge: &Judge, output: &mut Output) {
     if let Judge::Subtests(_) = judge {
         subtests::remove_records(&mut output.stdout);
     }
@@ -262,10 +262,10 @@ fn failure<'t>(
     regexes: &RegexCache,
 ) -> CheckResult {
     let exit = output.exit;
-    let stdout_lines = || judge_lines(judge, expected, Stream::Stdout, stdout);
+    let judge_stdout_lines = || judge_lines(judge, expected, Stream::Stdout, stdout);
     match judge {
         Judge::ExitCode => Ok(exit_failure(exit)),
-        Judge::ExitCodes(codes) => match exit {
+        Judge::ZeroOrExitCodes(codes) => match exit {
             Exit::Code(code) if codes.contains(&code) => Ok(None),
             _ => Ok(exit_failure(exit)),
         },
@@ -275,14 +275,14 @@ fn failure<'t>(
             ..
         } => match template::wrong_exit(exit, *fails) {
             Some(why) if *exit_code_counts => Ok(Some(why)),
-            _ => stdout_lines(),
+            _ => judge_stdout_lines(),
         },
         Judge::Lines(rules) if rules.blank_passes && exit.success() && stdout.is_blank()? => {
             Ok(None)
         }
         Judge::Lines(rules) => match exit_failure(exit) {
             Some(why) if rules.exit_code_counts => Ok(Some(why)),
-            _ => stdout_lines(),
+            _ => judge_stdout_lines(),
         },
         Judge::FileCheck { fails, with_stderr } => {
             if let Some(why) = fails.and_then(|fails| template::wrong_exit(exit, fails)) {
@@ -311,8 +311,8 @@ fn failure<'t>(
             let difference = || golden_failure(checks, expected, stdout, stderr);
             checks::failure(output, stdout, stderr, difference, checks, regexes)
         }
-        Judge::GrokDump => grokdump::failure(stdout, stdout_lines()?),
-        Judge::PlausibleGrokDump => match stdout_lines()? {
+        Judge::GrokDump => grokdump::failure(stdout, judge_stdout_lines()?),
+        Judge::PlausibleGrokDump => match judge_stdout_lines()? {
             None => grokdump::missing(stdout),
             why => Ok(why),
         },
@@ -325,7 +325,7 @@ fn failure<'t>(
         } => {
             let completion = || match marks_end {
                 true => test262::early_end(exit, stdout),
-                false => stdout_lines(),
+                false => judge_stdout_lines(),
             };
             let host = HostPatterns { uncaught, regexes };
             test262::failure(
@@ -370,7 +370,7 @@ fn judge_lines(
     printed: &Printed<'_>,
 ) -> CheckResult {
     match (printed.watched(), line_reader(judge, expected, stream)) {
-        (Some(watched), _) => watched.lines.clone(),
+        (Some(watched), _) => watched.lines_result.clone(),
         (None, Some(reader)) => reader.judge(printed.bytes()?),
         (None, None) => Ok(None),
     }
@@ -540,7 +540,7 @@ mod tests {
 
     #[test]
     fn some_other_exit_codes_may_pass_too() {
-        let fuzzer = Judge::ExitCodes(vec![255]);
+        let fuzzer = Judge::ZeroOrExitCodes(vec![255]);
         for (exit, expected) in [
             (Exit::Code(0), Outcome::Pass),
             (Exit::Code(255), Outcome::Pass),

@@ -77,8 +77,8 @@ pub fn check_driver(output: &Output) -> Result<Option<String>, DriverError> {
         (Some((SubtestStatus::Error, message)), _) | (_, Some(Subtest { message, .. })) => {
             Err(DriverError::Fails(untrusted_lines(message, LONG)))
         }
-        (None, _) if records.skipped.is_none() => Err(DriverError::NoEventLoop),
+        (None, _) if records.skip_reason.is_none() => Err(DriverError::NoEventLoop),
         _ if output.timed_out => Err(DriverError::DoesNotExit),
-        _ => Ok(records.skipped),
+        _ => Ok(records.skip_reason),
     }
 }

@@ -40,7 +40,7 @@ pub(super) fn judge(
             PASS
         }
         Outcome::Skip => {
-            records.skipped = of_process.why;
+            records.skip_reason = of_process.why;
             PASS
         }
         _ => of_process,
@@ -55,12 +55,12 @@ pub(super) fn judge(
         return (because(Outcome::Fail, why), None);
     }
     // A skip discards unfinished subtests, but does not hide earlier failures or missing subtests.
-    let skipped = match process {
-        Outcome::Pass => records.skipped.take(),
+    let skip_reason = match process {
+        Outcome::Pass => records.skip_reason.take(),
         _ => None,
     };
     let mut harness = None;
-    if skipped.is_some() {
+    if skip_reason.is_some() {
         records.subtests.retain(|subtest| !subtest.is_unfinished());
     } else if process == Outcome::Pass {
         harness = conclude_harness(&mut records, exit, is_exit_consistent);
@@ -74,7 +74,7 @@ pub(super) fn judge(
     subtests.results.extend(records.rejections);
     subtests.results.extend(harness);
     apply_rules(&mut subtests, &expected.rules);
-    if let Some(reason) = skipped {
+    if let Some(reason) = skip_reason {
         subtests.missing.retain(|label| label != HARNESS_WORD);
         if explanation(&subtests).is_none() {
             return (because(Outcome::Skip, reason), None);
@@ -135,11 +135,11 @@ fn conclude_harness(
 /// Marks the results that the rules do not allow, and records the rules that matched no subtest.
 fn apply_rules(subtests: &mut Subtests, rules: &[SubtestRule]) {
     let mut by_name: HashMap<Option<&str>, usize> = HashMap::new();
-    let mut patterns: Vec<usize> = Vec::new();
+    let mut pattern_indices: Vec<usize> = Vec::new();
     for (index, rule) in rules.iter().enumerate() {
         if rule.is_pattern() {
-            patterns.retain(|earlier| rules[*earlier].pieces != rule.pieces);
-            patterns.push(index);
+            pattern_indices.retain(|earlier| rules[*earlier].pieces != rule.pieces);
+            pattern_indices.push(index);
         } else {
             by_name.insert(rule.pieces.first().map(String::as_str), index);
         }
@@ -147,7 +147,9 @@ fn apply_rules(subtests: &mut Subtests, rules: &[SubtestRule]) {
     let mut is_matched = vec![false; rules.len()];
     for result in &mut subtests.results {
         let name = result.name.as_deref();
-        let matching = patterns.iter().filter(|index| rules[**index].matches(name));
+        let matching = pattern_indices
+            .iter()
+            .filter(|index| rules[**index].matches(name));
         let mut in_force = None;
         for index in matching.chain(by_name.get(&name)) {
             is_matched[*index] = true;
@@ -159,9 +161,9 @@ fn apply_rules(subtests: &mut Subtests, rules: &[SubtestRule]) {
             None => result.status == SubtestStatus::Pass,
         };
     }
-    let mut in_force: Vec<usize> = by_name.into_values().chain(patterns).collect();
-    in_force.sort_unstable();
-    for index in in_force {
+    let mut effective_indices: Vec<usize> = by_name.into_values().chain(pattern_indices).collect();
+    effective_indices.sort_unstable();
+    for index in effective_indices {
         if rules[index].must_match && !is_matched[index] {
             subtests.missing.push(rules[index].label());
         }
@@ -180,14 +182,14 @@ fn explanation(subtests: &Subtests) -> Option<String> {
 
 /// Appends the subtest that the file had reached to the reason for a crash or timeout.
 fn with_progress(mut judgement: Judgement, subtests: &Subtests) -> Judgement {
-    let mut named = subtests.named();
+    let mut named = subtests.without_harness();
     let running = named.find(|subtest| subtest.status == SubtestStatus::Timeout);
-    let place = if running.is_some() { "in" } else { "following" };
+    let preposition = if running.is_some() { "in" } else { "following" };
     if let Some(why) = &mut judgement.why
-        && let Some(subtest) = running.or_else(|| subtests.named().last())
+        && let Some(subtest) = running.or_else(|| subtests.without_harness().last())
     {
         let label = untrusted_text(subtest.label(), SHORT);
-        why.push_str(&format!(" {place} the subtest {label}"));
+        why.push_str(&format!(" {preposition} the subtest {label}"));
     }
     judgement
 }

@@ -53,7 +53,7 @@ pub struct Records {
     /// Whether a record could not be read, so that results may be missing.
     pub is_damaged: bool,
     /// The reason why the driver skipped the test, if it did.
-    pub skipped: Option<String>,
+    pub skip_reason: Option<String>,
     /// Whether the subtests exceeded a size limit.
     pub exceeds_limits: bool,
     /// Whether stderr must be searched for rejected promises, because the driver could not listen
@@ -138,11 +138,15 @@ impl Records {
                 self.ports.push((actual.into(), usual.into()));
             }
             ["", "subtest", name] => {
-                self.add(SubtestStatus::NotRun, self.text(name)?, String::new());
+                self.add(
+                    SubtestStatus::NotRun,
+                    self.decode_field(name)?,
+                    String::new(),
+                );
             }
             ["", "status", index, status, message, line] => {
                 let index: usize = index.parse().ok()?;
-                let message = self.text(message)?;
+                let message = self.decode_field(message)?;
                 self.message_bytes += message.len();
                 let subtest = self.subtests.get_mut(index)?;
                 subtest.status = SubtestStatus::named(status)?;
@@ -152,12 +156,12 @@ impl Records {
                 }
             }
             ["", "harness", status, message] => {
-                self.harness = Some((SubtestStatus::named(status)?, self.text(message)?));
+                self.harness = Some((SubtestStatus::named(status)?, self.decode_field(message)?));
             }
-            ["", "error", message] => self.add_error(self.text(message)?),
+            ["", "error", message] => self.add_error(self.decode_field(message)?),
             ["", "check-stderr"] => self.checks_stderr = true,
             ["", "ignore-stderr"] => self.checks_stderr = false,
-            ["", "skip", reason] => self.skipped = Some(self.text(reason)?),
+            ["", "skip", reason] => self.skip_reason = Some(self.decode_field(reason)?),
             _ => return None,
         }
         Some(())
@@ -165,7 +169,7 @@ impl Records {
 
     /// Unquotes a field and replaces the server's actual ports with the usual ones, so that names
     /// are stable across runs.
-    fn text(&self, field: &str) -> Option<String> {
+    fn decode_field(&self, field: &str) -> Option<String> {
         let (mut text, _) = unquote(field)?.ok()?;
         if self.ports.is_empty() {
             return Some(text);
@@ -259,7 +263,7 @@ pub fn remove(stdout: &mut Captured) {
     };
     let [head, tail] = [head, tail].map(without_records);
     *stdout = Captured {
-        total: stdout.cut() + (head.len() + tail.len()) as u64,
+        total: stdout.cut_bytes() + (head.len() + tail.len()) as u64,
         tail: tail.len(),
         bytes: [head, tail].concat(),
     };

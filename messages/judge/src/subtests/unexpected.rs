@@ -14,7 +14,8 @@ pub struct UnexpectedSubtest<'a> {
     pub label: String,
     /// The subtest's status, or `None` if it is missing.
     pub status: Option<SubtestStatus>,
-    /// The failure message that the test printed. May be empty.
+    /// The test's failure message, which may be empty, or a fixed phrase for a subtest that passes
+    /// unexpectedly or is missing.
     pub message: &'a str,
     /// The line of the test's file, if it is known.
     pub line: Option<usize>,

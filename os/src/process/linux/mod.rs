@@ -26,7 +26,7 @@ pub(super) const HAS_METER: bool = true;
 
 /// The reaper's name for `ps` and `killall`. It differs from the runner's name: otherwise `killall`
 /// would kill both.
-const NAME: &std::ffi::CStr = c"flotilla-reaper";
+const REAPER_NAME: &std::ffi::CStr = c"flotilla-reaper";
 
 /// How long the reaper keeps trying if processes do not die.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ impl GroupGuard {
 
 /// Sets this process's name to the reaper's.
 pub(super) fn name_reaper() {
-    let _ = rustix::thread::set_name(NAME);
+    let _ = rustix::thread::set_name(REAPER_NAME);
 }
 
 /// Kills every process of the run until no more are found. Returns whether that succeeded.
@@ -90,8 +90,8 @@ pub(super) fn end_all(run: &RunId) -> bool {
     let this_process = getpid();
     let begun = Instant::now();
     let marked = |pid| matches!(procfs::read_mark(pid, &needle), Mark::Of(_));
-    let mut clean = 0;
-    while let Some(pause) = CLEAN_SCAN_DELAYS.get(clean) {
+    let mut clean_scans = 0;
+    while let Some(pause) = CLEAN_SCAN_DELAYS.get(clean_scans) {
         if begun.elapsed() > KILL_TIMEOUT {
             return false;
         }
@@ -100,9 +100,9 @@ pub(super) fn end_all(run: &RunId) -> bool {
             return false;
         };
         let found = processes.filter(|&pid| pid != this_process && marked(pid));
-        let killed = found.map(|pid| procfs::kill(pid, marked)).count();
-        clean = if killed == 0 { clean + 1 } else { 0 };
-        if killed > 0 {
+        let kill_count = found.map(|pid| procfs::kill(pid, marked)).count();
+        clean_scans = if kill_count == 0 { clean_scans + 1 } else { 0 };
+        if kill_count > 0 {
             // Killed processes need a moment to die.
             thread::sleep(Duration::from_millis(1));
         }

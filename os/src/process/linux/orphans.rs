@@ -156,7 +156,7 @@ impl Orphans {
     }
 
     /// Kills the orphans of finished leases. Costs one system call when there are none.
-    pub fn test_ended(&self, lease: LeaseId, is_over: &dyn Fn(LeaseId) -> bool) {
+    pub fn kill_after_test(&self, lease: LeaseId, is_over: &dyn Fn(LeaseId) -> bool) {
         let mut settled = match self.settled.try_lock() {
             Ok(settled) => settled,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
@@ -171,20 +171,20 @@ impl Orphans {
         }
         let until = Instant::now() + SCAN_TIMEOUT;
         while Instant::now() < until {
-            match self.scan(Some(is_over)) {
+            match self.scan_and_kill(Some(is_over)) {
                 Ok(Scan {
-                    left,
+                    children_list,
                     killed,
                     running_leases,
                     ..
                 }) if killed.is_empty() => {
                     *settled = Settled {
-                        list: left,
+                        list: children_list,
                         running_leases,
                     };
                     return;
                 }
-                Ok(scan) => await_end(&scan.killed),
+                Ok(scan) => wait_and_reap(&scan.killed),
                 Err(error) => {
                     log::warn!("cannot look for leftover processes: {error}");
                     return;
@@ -198,26 +198,27 @@ impl Orphans {
     pub fn end_all(&self) -> bool {
         let _settled = crate::lock(&self.settled);
         let until = Instant::now() + LAST_SCAN_TIMEOUT;
-        while let Ok(scan) = self.scan(None) {
+        while let Ok(scan) = self.scan_and_kill(None) {
             if scan.killed.is_empty() && !scan.unsure {
                 return true;
             }
             if Instant::now() >= until {
                 break;
             }
-            await_end(&scan.killed);
+            wait_and_reap(&scan.killed);
         }
         false
     }
 
-    /// Scans the list of children once. `is_over` is `None` when all leases have finished.
-    fn scan(&self, is_over: Option<&dyn Fn(LeaseId) -> bool>) -> io::Result<Scan> {
-        let left = list(&self.children)?;
+    /// Scans the list of children once, reaping those that have exited and killing those of
+    /// finished leases. `is_over` is `None` when all leases have finished.
+    fn scan_and_kill(&self, is_over: Option<&dyn Fn(LeaseId) -> bool>) -> io::Result<Scan> {
+        let children_list = list(&self.children)?;
         let mut scan = Scan {
-            left,
+            children_list,
             ..Scan::default()
         };
-        for pid in pids(&scan.left).filter(|pid| !self.spared.contains(pid)) {
+        for pid in pids(&scan.children_list).filter(|pid| !self.spared.contains(pid)) {
             // Nothing else reaps the main thread's children, so the PID cannot have been reused.
             if reap(pid) {
                 scan.reaped = true;
@@ -241,7 +242,7 @@ impl Orphans {
         }
         if scan.reaped || scan.unsure {
             // This list is stale or uncertain, so it must not be cached as settled.
-            scan.left.clear();
+            scan.children_list.clear();
         }
         Ok(scan)
     }
@@ -260,7 +261,7 @@ fn left_behind(pid: Pid) -> Option<LeftBehind> {
 /// What one scan found and did.
 #[derive(Default)]
 struct Scan {
-    left: Vec<u8>,
+    children_list: Vec<u8>,
     killed: Vec<Pid>,
     running_leases: BTreeSet<LeaseId>,
     reaped: bool,
@@ -268,7 +269,7 @@ struct Scan {
 }
 
 /// Waits briefly for killed processes to exit, and reaps them.
-fn await_end(killed: &[Pid]) {
+fn wait_and_reap(killed: &[Pid]) {
     let until = Instant::now() + KILL_WAIT;
     for &pid in killed {
         exits_by(pid, until);

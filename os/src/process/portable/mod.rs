@@ -44,7 +44,7 @@ impl Orphans {
 
     pub fn reap_ended(&self) {}
 
-    pub fn test_ended(&self, _: LeaseId, _is_over: &dyn Fn(LeaseId) -> bool) {}
+    pub fn kill_after_test(&self, _: LeaseId, _is_over: &dyn Fn(LeaseId) -> bool) {}
 
     pub fn end_all(&self) -> bool {
         true

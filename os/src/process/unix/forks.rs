@@ -27,7 +27,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, getpid, getppid, setpg
 
 use super::end_watch::EndWatch;
 use super::persistent::PersistentProcess;
-use super::preparation::follow_parent;
+use super::preparation::set_parent_death_signal;
 use super::spawn::reap;
 
 /// The server side of the protocol. The process must be single-threaded.
@@ -47,7 +47,7 @@ impl ForkServer {
         Ok(Self { socket, last: None })
     }
 
-    /// Waits for the arguments of the next test.
+    /// Waits for the arguments of the next test, then reaps the previous fork.
     ///
     /// # Errors
     /// The worker has disconnected.
@@ -79,7 +79,7 @@ impl ForkServer {
         let Some(child) = fork()? else {
             // Die with the server: if it is killed before sending this PID, the worker cannot kill
             // this process.
-            let _ = follow_parent(Signal::KILL);
+            let _ = set_parent_death_signal(Signal::KILL);
             if getppid() != Some(server) {
                 return Err(io::Error::other("the server has ended"));
             }

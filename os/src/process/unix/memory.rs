@@ -53,7 +53,7 @@ impl Meter {
     }
 
     /// Returns the time until the next reading; `None` if none is planned.
-    pub(super) fn rest(&self, now: Instant) -> Option<Duration> {
+    pub(super) fn time_to_next_reading(&self, now: Instant) -> Option<Duration> {
         let is_readable = self
             .source
             .as_ref()
@@ -149,7 +149,7 @@ mod tests {
         let mut now = begun;
         let mut looks = Vec::new();
         for _ in 0..9 {
-            now += meter.rest(now).unwrap_or(ms(0));
+            now += meter.time_to_next_reading(now).unwrap_or(ms(0));
             meter.read_if_due(now, false, &mut buffer);
             looks.push((now - begun).as_millis());
         }
@@ -165,7 +165,10 @@ mod tests {
         let now = Instant::now();
         let mut meter = Meter::new(rustix::process::getpid(), now, false);
         meter.read(now, &mut [0; 4096]);
-        assert_eq!((meter.rest(now), meter.seen()), (None, Memory::default()));
+        assert_eq!(
+            (meter.time_to_next_reading(now), meter.seen()),
+            (None, Memory::default())
+        );
     }
 
     #[test]

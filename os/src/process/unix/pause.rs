@@ -32,7 +32,7 @@ pub(crate) struct ProcessClock {
     guard: GroupGuard,
     state: Mutex<ClockState>,
     /// The directory in /proc of the worker's thread.
-    thread: OnceLock<Option<PathBuf>>,
+    thread_dir: OnceLock<Option<PathBuf>>,
 }
 
 #[derive(Default)]
@@ -40,13 +40,13 @@ struct ClockState {
     /// The running process, until it is reaped.
     leader: Option<Pid>,
     /// The total time spent paused.
-    paused: Duration,
+    paused_time: Duration,
 }
 
 impl ClockState {
     fn now(&self) -> Instant {
         let now = Instant::now();
-        now.checked_sub(self.paused).unwrap_or(now)
+        now.checked_sub(self.paused_time).unwrap_or(now)
     }
 }
 
@@ -55,7 +55,7 @@ impl ProcessClock {
         Ok(Self {
             guard: GroupGuard::start()?,
             state: Mutex::default(),
-            thread: OnceLock::new(),
+            thread_dir: OnceLock::new(),
         })
     }
 
@@ -64,12 +64,12 @@ impl ProcessClock {
         self.state().now()
     }
 
-    /// Spawns a process, and returns its PID and the time just before it started.
-    pub(super) fn start(
+    /// Calls `spawn` and tracks the process. Returns its PID and the time just before the call.
+    pub(super) fn start_process(
         &self,
         spawn: impl FnOnce() -> io::Result<Pid>,
     ) -> io::Result<(Pid, Instant)> {
-        self.thread
+        self.thread_dir
             .get_or_init(|| Path::new("/proc/thread-self").canonicalize().ok());
         let mut state = self.state();
         let begun = state.now();
@@ -109,13 +109,13 @@ impl ProcessClock {
     }
 
     /// Resumes a child that Ctrl-Z reached before it had its own process group. Such a child is
-    /// stopped before its exec, which blocks [`start`](Self::start). This cannot happen on macOS,
+    /// stopped before its exec, which blocks [`Self::start_process`]. This cannot happen on macOS,
     /// where spawning is a single system call.
     fn resume_starting(&self) {
-        let Some(Some(thread)) = self.thread.get() else {
+        let Some(Some(thread_dir)) = self.thread_dir.get() else {
             return;
         };
-        let children = std::fs::read_to_string(thread.join("children")).unwrap_or_default();
+        let children = std::fs::read_to_string(thread_dir.join("children")).unwrap_or_default();
         for child in children
             .split(' ')
             .filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
@@ -140,7 +140,7 @@ pub struct PausedProcess<'a> {
 
 impl Drop for PausedProcess<'_> {
     fn drop(&mut self) {
-        self.state.paused += self.since.elapsed();
+        self.state.paused_time += self.since.elapsed();
         if let Some(leader) = self.stopped {
             signal(leader, Signal::CONT);
         }
@@ -179,11 +179,11 @@ impl SuspensionWatch {
     pub(super) fn poll_is_suspended(&mut self, now: Instant, clock: &ProcessClock) -> bool {
         if now >= self.next {
             self.next = now + CHECK_INTERVAL;
-            let last_signal = clock.state().leader.and_then(stopped_by);
+            let current_signal = clock.state().leader.and_then(stopped_by);
             if self.last_signal.is_some() {
-                self.confirmed_signal = last_signal;
+                self.confirmed_signal = current_signal;
             }
-            self.last_signal = last_signal;
+            self.last_signal = current_signal;
         }
         self.confirmed_signal.is_some()
     }
@@ -263,7 +263,7 @@ mod tests {
 
     fn start(clock: &ProcessClock, command: &mut Command) -> Pid {
         clock
-            .start(|| command.spawn().map(|child| Pid::from_child(&child)))
+            .start_process(|| command.spawn().map(|child| Pid::from_child(&child)))
             .unwrap()
             .0
     }

@@ -21,7 +21,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::worker::{Worker, drain, exit_from_status, read_ready, wait};
 use crate::process::output::{OutputSource, Stream};
-use crate::process::{Launch, Launcher, Limits, LongReader, StopStage, StopSwitch};
+use crate::process::{Launch, Launcher, Limits, LongOutputSink, StopStage, StopSwitch};
 
 /// The timeout for reads and writes on the process's socket.
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(10);
@@ -123,7 +123,7 @@ impl Worker {
         engine: &mut PersistentProcess,
         file: &Path,
         limits: Limits,
-        long: [LongReader<'_>; 2],
+        long: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
         engine.test_count += 1;
@@ -147,10 +147,10 @@ impl Worker {
             Stream::new(out, limits.cap, &mut long_out),
             Stream::new(err, limits.cap, &mut long_err),
         ];
-        self.await_end(&mut engine, streams, limits, switch)
+        self.close_input_and_wait(&mut engine, streams, limits, switch)
     }
 
-    fn await_end(
+    fn close_input_and_wait(
         &mut self,
         engine: &mut PersistentProcess,
         mut streams: [Stream<'_>; 2],
@@ -190,7 +190,7 @@ impl Worker {
         engine: &mut PersistentProcess,
         file: &Path,
         limits: Limits,
-        [long_out, long_err]: [LongReader<'_>; 2],
+        [long_out, long_err]: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
         let [out, err] = engine.sources();
@@ -213,7 +213,7 @@ impl Worker {
         let clock = &switch.clock;
         let started = SystemTime::now();
         let number = engine.test_count.wrapping_add(engine.offset);
-        let (_, begun) = clock.start(|| engine.send_request(number, file))?;
+        let (_, begun) = clock.start_process(|| engine.send_request(number, file))?;
         let age = || clock.now().saturating_duration_since(begun);
         while parse_answer(&streams[0].latest(), number)?.is_none() {
             let Some(rest) = limits.timeout.checked_sub(age()) else {
@@ -237,7 +237,7 @@ impl Worker {
                 if parse_answer(&streams[0].latest(), number)?.is_some() {
                     break;
                 }
-                let output = self.await_end(engine, streams, limits, switch);
+                let output = self.close_input_and_wait(engine, streams, limits, switch);
                 return Err(match output {
                     Some(output) => WarmError::Ended(Box::new(output)),
                     None if switch.drain_and_get_stage() > StopStage::Run => WarmError::Stopped,

@@ -34,13 +34,16 @@ pub(crate) fn take_step(step: PrepareStep) -> Result<(), PrepareError> {
         ),
         PrepareStep::Attendant => (
             "start a session",
-            setsid().and_then(|_| follow_parent(Signal::TERM)),
+            setsid().and_then(|_| set_parent_death_signal(Signal::TERM)),
         ),
         PrepareStep::Supervised => {
             // Install handlers, because exec resets handled signals to their default actions but
             // leaves ignored signals ignored.
             survive(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ]);
-            ("follow its supervisor", follow_parent(Signal::KILL))
+            (
+                "follow its supervisor",
+                set_parent_death_signal(Signal::KILL),
+            )
         }
         PrepareStep::NoCore => ("forbid core files", limit(Resource::Core, 0, 0)),
         // The hard limit is one byte higher, as in Node's tools/test.py.
@@ -66,12 +69,12 @@ pub(crate) fn execute(command: &mut Command) -> io::Error {
 
 /// Arranges for this process to receive `signal` when the thread that spawned it exits.
 #[cfg(target_os = "linux")]
-pub(super) fn follow_parent(signal: Signal) -> Result<(), Errno> {
+pub(super) fn set_parent_death_signal(signal: Signal) -> Result<(), Errno> {
     rustix::process::set_parent_process_death_signal(Some(signal))
 }
 
 /// Always fails: only Linux can signal a process when its parent exits.
 #[cfg(not(target_os = "linux"))]
-pub(super) fn follow_parent(_: Signal) -> Result<(), Errno> {
+pub(super) fn set_parent_death_signal(_: Signal) -> Result<(), Errno> {
     Err(Errno::NOTSUP)
 }

@@ -134,7 +134,7 @@ impl ReaperGuard {
 
     /// Changes the terminal's modes for this run, if it is in the foreground, and returns the keys
     /// that were typed since the last call. Errors are ignored: the run works in any mode.
-    pub fn read_keys(&mut self) -> Vec<u8> {
+    pub fn set_modes_and_read_keys(&mut self) -> Vec<u8> {
         let (Some(terminal), Some(pipe)) = (&mut self.terminal, &mut self.reaper.stdin) else {
             return Vec::new();
         };

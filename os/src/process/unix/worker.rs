@@ -22,7 +22,7 @@ use super::pause::{self, ProcessClock, SuspensionWatch};
 use super::persistent::PersistentProcess;
 use super::spawn::{Spawner, Starter, reap};
 use crate::process::backend::HAS_METER;
-use crate::process::output::{LongReader, OutputSource, PipeRead, Stream};
+use crate::process::output::{LongOutputSink, OutputSource, PipeRead, Stream};
 use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     Ended, Hang, HangInspector, Launch, Launcher, Limits, Orphans, ProcessError, StopStage,
@@ -40,7 +40,7 @@ pub struct Worker {
     /// process failed.
     watch: Option<Box<dyn EndWatch>>,
     /// Whether to measure the memory use of processes.
-    pub(crate) measures: bool,
+    pub(crate) measures_memory: bool,
     /// Whether process output is published live.
     pub(crate) is_viewed: bool,
     null: File,
@@ -61,7 +61,7 @@ impl Worker {
     pub(super) fn with(watch: Box<dyn EndWatch>) -> io::Result<Self> {
         Ok(Self {
             watch: Some(watch),
-            measures: false,
+            measures_memory: false,
             is_viewed: true,
             null: File::open("/dev/null")?,
             buffer: vec![0; BUFFER_SIZE].into_boxed_slice(),
@@ -79,7 +79,7 @@ impl Worker {
         launcher: &Launcher,
         launch: Launch<'_>,
         limits: Limits,
-        long: [LongReader<'_>; 2],
+        long: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Ended, ProcessError> {
         self.lingering
@@ -118,7 +118,7 @@ impl Worker {
                 self.watch = Some(watch);
                 Ok(ended)
             }
-            Ok(Supervised::Stopped) => {
+            Ok(Supervised::NeverStarted) => {
                 self.watch = Some(watch);
                 Ok(never_started())
             }
@@ -133,7 +133,7 @@ impl Worker {
             Err(SuperviseError::Connect(source))
                 if !matches!(launch.wiring, Wiring::Pipes | Wiring::OnePipe) =>
             {
-                Err(ProcessError::Prepare(format!(
+                Err(ProcessError::Setup(format!(
                     "cannot open a file or terminal for its output: {source}"
                 )))
             }
@@ -153,7 +153,7 @@ impl Worker {
         server: &mut PersistentProcess,
         args: &[OsString],
         limits: Limits,
-        long: [LongReader<'_>; 2],
+        long: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
         inspector: Option<&dyn HangInspector>,
     ) -> Option<Ended> {
@@ -171,7 +171,7 @@ impl Worker {
             },
         ) {
             Ok(Supervised::Ended(ended, None)) => Some(ended),
-            Ok(Supervised::Stopped) => Some(never_started()),
+            Ok(Supervised::NeverStarted) => Some(never_started()),
             Ok(Supervised::Ended(_, Some(_))) | Err(_) => None,
         }
     }
@@ -183,7 +183,7 @@ impl Worker {
         starter: &mut Starter<'_, '_>,
         watch: &mut dyn EndWatch,
         limits: Limits,
-        [long_out, long_err]: [LongReader<'_>; 2],
+        [long_out, long_err]: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
         Observers { orphans, inspector }: Observers<'_>,
     ) -> Result<Supervised, SuperviseError> {
@@ -195,7 +195,7 @@ impl Worker {
             started,
         }) = self.start(starter, switch)?
         else {
-            return Ok(Supervised::Stopped);
+            return Ok(Supervised::NeverStarted);
         };
         let clock = &switch.clock;
         let mut leader = Leader {
@@ -205,7 +205,7 @@ impl Worker {
         };
         watch.arm(child).map_err(SuperviseError::Follow)?;
 
-        let mut meter = Meter::new(child, begun, self.measures && HAS_METER);
+        let mut meter = Meter::new(child, begun, self.measures_memory && HAS_METER);
         let mut suspension = SuspensionWatch::new(begun);
         let live = self.is_viewed.then_some(&switch.output);
         let mut streams = [
@@ -232,8 +232,8 @@ impl Worker {
             let is_running = matches!(phase, Phase::Running { .. });
             let suspension_check = is_running.then(|| suspension.time_to_next_check(now));
             let timers = [
-                phase.rest(now),
-                meter.rest(now),
+                phase.time_to_deadline(now),
+                meter.time_to_next_reading(now),
                 suspension_check,
                 file_poll_interval,
             ];
@@ -267,7 +267,7 @@ impl Worker {
                     };
                 }
                 let times_out = matches!(phase, Phase::Running { .. })
-                    && phase.rest(now) == Some(Duration::ZERO);
+                    && phase.time_to_deadline(now) == Some(Duration::ZERO);
                 if times_out {
                     timed_out = true;
                     meter.read(now, &mut self.buffer);
@@ -289,7 +289,7 @@ impl Worker {
                 if ready.switch {
                     let stage = switch.drain_and_get_stage();
                     stopped |= stage > StopStage::Run;
-                    if let Some((signal, next)) = phase.stopped(clock.now(), stage) {
+                    if let Some((signal, next)) = phase.on_stop(clock.now(), stage) {
                         leader.signal(signal);
                         phase = next;
                     }
@@ -314,7 +314,7 @@ impl Worker {
             // now orphans, are still running.
             let is_group_alive = || {
                 file_poll_interval.is_some()
-                    && orphans.is_some_and(|(all, lease)| !all.left_by(lease).is_empty())
+                    && orphans.is_some_and(|(orphans, lease)| !orphans.left_by(lease).is_empty())
             };
             stopped |= read_until(
                 until,
@@ -374,15 +374,15 @@ impl Worker {
         starter: &mut Starter<'_, '_>,
         switch: &StopSwitch,
     ) -> Result<Option<Spawned>, SuperviseError> {
-        let pipes = retry_on_shortage(switch, || starter.connect(&self.null));
-        let Some([out, err]) = pipes.map_err(SuperviseError::Connect)? else {
+        let sources = retry_on_shortage(switch, || starter.connect(&self.null));
+        let Some([out, err]) = sources.map_err(SuperviseError::Connect)? else {
             return Ok(None);
         };
         let spawned = retry_on_shortage(switch, || {
             let started = SystemTime::now();
             switch
                 .clock
-                .start(|| starter.spawn(&self.null))
+                .start_process(|| starter.spawn(&self.null))
                 .map(|(child, begun)| (child, begun, started))
         });
         let spawned = spawned.map_err(SuperviseError::Spawn)?;
@@ -424,7 +424,7 @@ enum Supervised {
     /// `KILL_TIMEOUT`.
     Ended(Ended, Option<Pid>),
     /// The run was stopped before the process could be started.
-    Stopped,
+    NeverStarted,
 }
 
 /// The step that failed.
@@ -472,7 +472,7 @@ impl Phase {
     }
 
     /// Returns the signal and the next phase when the run is being stopped.
-    fn stopped(self, now: Instant, stage: StopStage) -> Option<(Signal, Self)> {
+    fn on_stop(self, now: Instant, stage: StopStage) -> Option<(Signal, Self)> {
         match (stage, self) {
             (StopStage::Terminate, Self::Running { .. }) => {
                 Some((Signal::TERM, Self::Terminating { until: now + GRACE }))
@@ -484,7 +484,7 @@ impl Phase {
         }
     }
 
-    fn rest(self, now: Instant) -> Option<Duration> {
+    fn time_to_deadline(self, now: Instant) -> Option<Duration> {
         let until = match self {
             Self::Running { deadline } => deadline?,
             Self::Terminating { until } | Self::Killed { until } => until,

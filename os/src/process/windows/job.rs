@@ -29,7 +29,7 @@ use windows_sys::Win32::System::Threading::{
 };
 
 /// The exit code of a process that was killed, as with V8's runner and `taskkill`.
-pub(super) const KILLED: u32 = 1;
+pub(super) const KILLED_EXIT_CODE: u32 = 1;
 
 /// How long a process may outlive its test without being reported, since a pipeline's processes do
 /// not exit simultaneously.
@@ -126,7 +126,7 @@ impl Job {
     /// Kills all processes.
     pub(super) fn kill(&self) {
         // SAFETY: The handle is open.
-        if unsafe { TerminateJobObject(self.handle.as_raw_handle(), KILLED) } == 0 {
+        if unsafe { TerminateJobObject(self.handle.as_raw_handle(), KILLED_EXIT_CODE) } == 0 {
             log::debug!("cannot end a job: {}", io::Error::last_os_error());
         }
     }

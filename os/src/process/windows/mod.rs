@@ -17,7 +17,7 @@ use flotilla_messages::Output;
 pub use self::job::starting_detached;
 pub use self::worker::Worker;
 use super::{
-    Ended, Hang, HangInspector, HungProcess, Launch, Launcher, Limits, LongReader, StopSwitch,
+    Ended, Hang, HangInspector, HungProcess, Launch, Launcher, Limits, LongOutputSink, StopSwitch,
     Wiring,
 };
 
@@ -77,7 +77,7 @@ mod absent {
             engine: &mut PersistentProcess,
             _: &Path,
             _: Limits,
-            _: [LongReader<'_>; 2],
+            _: [LongOutputSink<'_>; 2],
             _: &StopSwitch,
         ) -> Result<Output, flotilla_messages::warm::WarmError> {
             match *engine {}
@@ -97,7 +97,7 @@ mod absent {
             server: &mut PersistentProcess,
             _: &[OsString],
             _: Limits,
-            _: [LongReader<'_>; 2],
+            _: [LongOutputSink<'_>; 2],
             _: &StopSwitch,
             _: Option<&dyn HangInspector>,
         ) -> Option<Ended> {
@@ -148,7 +148,7 @@ pub mod reaper {
             Ok(())
         }
 
-        pub fn read_keys(&mut self) -> Vec<u8> {
+        pub fn set_modes_and_read_keys(&mut self) -> Vec<u8> {
             Vec::new()
         }
 

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant, SystemTime};
 use flotilla_messages::{Exit, Output, PrintedTo};
 use tempfile::NamedTempFile;
 
-use super::job::{Job, KILLED, forbid_dialogs};
-use crate::process::output::{LongReader, OutputSource, Stream};
+use super::job::{Job, KILLED_EXIT_CODE, forbid_dialogs};
+use crate::process::output::{LongOutputSink, OutputSource, Stream};
 use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     Ended, Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Wiring,
@@ -29,7 +29,7 @@ enum ThreadEvent {
 /// Runs processes one at a time.
 pub struct Worker {
     /// Whether to measure the memory use of processes.
-    pub(crate) measures: bool,
+    pub(crate) measures_memory: bool,
     /// Whether process output is published live.
     pub(crate) is_viewed: bool,
     buffer: Box<[u8]>,
@@ -43,7 +43,7 @@ impl Worker {
     pub fn new() -> io::Result<Self> {
         forbid_dialogs();
         Ok(Self {
-            measures: false,
+            measures_memory: false,
             is_viewed: true,
             buffer: vec![0; BUFFER_SIZE].into_boxed_slice(),
         })
@@ -59,7 +59,7 @@ impl Worker {
         launcher: &Launcher,
         launch: Launch<'_>,
         limits: Limits,
-        [long_out, long_err]: [LongReader<'_>; 2],
+        [long_out, long_err]: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Ended, ProcessError> {
         let mut command = launcher.command(launch)?;
@@ -70,7 +70,7 @@ impl Worker {
                 .map_or(Stdio::null(), Stdio::from),
         );
         let ([out, err], one_pipe) = connect(&mut command, launch.wiring).map_err(|error| {
-            ProcessError::Prepare(format!(
+            ProcessError::Setup(format!(
                 "cannot open a file or terminal for its output: {error}"
             ))
         })?;
@@ -159,7 +159,7 @@ impl Worker {
             stream.finish()
         });
         let mut output = Output {
-            exit: Exit::Code(code.unwrap_or(KILLED.cast_signed())),
+            exit: Exit::Code(code.unwrap_or(KILLED_EXIT_CODE.cast_signed())),
             timed_out,
             stdout,
             stderr,
@@ -168,7 +168,7 @@ impl Worker {
             left_behind,
             ..Output::default()
         };
-        if self.measures {
+        if self.measures_memory {
             output.memory = job.memory();
         }
         Ok(Ended {

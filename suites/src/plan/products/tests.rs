@@ -302,9 +302,9 @@ fn skipped_tests_are_listed_once_whatever_the_number_of_variants() {
     // Skipped tests are found with the entries.
     assert_eq!(
         (
-            products.skipped(),
+            products.skipped_count(),
             products.entries().count() > 0,
-            products.skipped()
+            products.skipped_count()
         ),
         (0, true, 1)
     );
@@ -321,5 +321,5 @@ fn skipped_tests_are_listed_once_whatever_the_number_of_variants() {
         id, "mjsunit/never@x64.debug",
         "it is skipped in every variant"
     );
-    assert!(products.skipped_by_name().is_empty());
+    assert!(products.named_but_skipped().is_empty());
 }

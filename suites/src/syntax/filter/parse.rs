@@ -42,7 +42,7 @@ pub(super) fn parse(text: &str) -> Result<FilterExpr, Problem> {
         depth: 0,
     };
     let expr = parser.expression()?;
-    match parser.peek_char() {
+    match parser.skip_space_and_peek() {
         None => Ok(expr),
         Some(')') => Err(parser.problem("this bracket was never opened")),
         Some(_) => Err(parser.problem("expected 'and', 'or' or the end")),
@@ -73,21 +73,21 @@ impl<'a> FilterParser<'a> {
     }
 
     /// Skips whitespace and returns the next character without consuming it.
-    fn peek_char(&mut self) -> Option<char> {
+    fn skip_space_and_peek(&mut self) -> Option<char> {
         let rest = self.rest();
         self.at += rest.len() - rest.trim_start().len();
         self.rest().chars().next()
     }
 
     fn take(&mut self, c: char) -> bool {
-        let found = self.peek_char() == Some(c);
+        let found = self.skip_space_and_peek() == Some(c);
         self.at += if found { c.len_utf8() } else { 0 };
         found
     }
 
     /// Returns the next word, which may be empty, without consuming it.
     fn peek_word(&mut self) -> &'a str {
-        self.peek_char();
+        self.skip_space_and_peek();
         let rest = self.rest();
         let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-');
         &rest[..rest.find(|c| !is_word(c)).unwrap_or(rest.len())]
@@ -125,7 +125,7 @@ impl<'a> FilterParser<'a> {
     }
 
     fn factor(&mut self) -> Result<FilterExpr, Problem> {
-        self.peek_char();
+        self.skip_space_and_peek();
         let start = self.at;
         if self.depth > MAX_DEPTH {
             return Err(self.problem(format!(
@@ -138,7 +138,7 @@ impl<'a> FilterParser<'a> {
         } else if self.take('(') {
             let inner = self.expression()?;
             if !self.take(')') {
-                return Err(match self.peek_char() {
+                return Err(match self.skip_space_and_peek() {
                     None => Problem::new(start, "this bracket is not closed"),
                     Some(_) => self.problem("expected 'and', 'or' or ')'"),
                 });
@@ -169,14 +169,14 @@ impl<'a> FilterParser<'a> {
                 });
             }
         };
-        if self.peek_char() == Some('(') {
+        if self.skip_space_and_peek() == Some('(') {
             return Err(self.problem(format!("'{word}' takes no argument")));
         }
         Ok(Predicate { at, property })
     }
 
     fn no_condition(&mut self, word: &str) -> Problem {
-        let found = match (word, self.peek_char()) {
+        let suggestion = match (word, self.skip_space_and_peek()) {
             ("", None) => return self.problem("expected a condition, found the end"),
             ("", Some(c)) => return self.problem(format!("expected a condition, found '{c}'")),
             ("and" | "or", _) => {
@@ -187,20 +187,20 @@ impl<'a> FilterParser<'a> {
         let forms: Vec<&str> = CONDITIONS.iter().map(|(_, form)| *form).collect();
         self.problem(format!(
             "unknown condition '{word}'{} (there are {})",
-            hint(found),
+            hint(suggestion),
             forms.join(", ")
         ))
     }
 
     /// Parses a parenthesised argument, and returns it with its position.
     fn argument(&mut self, form: &str) -> Result<(usize, Argument<'a>), Problem> {
-        self.peek_char();
+        self.skip_space_and_peek();
         let open = self.at;
         if !self.take('(') {
             return Err(self.problem(format!("expected an argument in brackets, as in {form}")));
         }
         let not_closed = || Problem::new(open, "this bracket is not closed");
-        self.peek_char();
+        self.skip_space_and_peek();
         let start = self.at;
         let rest = self.rest();
         let argument = if let Some(read) = unquote(rest) {
@@ -218,7 +218,7 @@ impl<'a> FilterParser<'a> {
             Argument::Bare(rest[..end].trim_end())
         };
         if !self.take(')') {
-            return Err(match self.peek_char() {
+            return Err(match self.skip_space_and_peek() {
                 None => not_closed(),
                 Some(_) => {
                     self.problem(r"expected ')'; within a regular expression, write \/ for /")

@@ -159,7 +159,7 @@ impl Collector {
                 }
                 // V8's line-based parser has no notion of null, so only YAML may leave the value
                 // empty.
-                let is_absent = null && !self.quirks.lines;
+                let is_absent = null && !self.quirks.line_based;
                 return if is_type || is_absent {
                     Ok(())
                 } else {
@@ -192,7 +192,7 @@ impl Collector {
 
     /// Returns the error for a `negative` of the wrong type.
     fn wrong_negative(&self) -> String {
-        let why = if self.quirks.lines {
+        let why = if self.quirks.line_based {
             "has no type"
         } else {
             "is not a mapping"

@@ -18,16 +18,16 @@ pub fn emit_events(text: &str, emit: Emit<'_>) -> Result<(), LineError> {
     // Lines may end in \r alone.
     let text = text.replace("\r\n", "\n");
     let before = text.len() - text.trim_start().len();
-    let blank = text[..before].split(['\n', '\r']).count() - 1;
+    let leading_blank_lines = text[..before].split(['\n', '\r']).count() - 1;
     let lines: Vec<&str> = text.trim().split(['\n', '\r']).collect();
     let entries = LineReader {
         lines: &lines,
         next: 0,
     }
     .dict("", 0);
-    let in_text = |(line, reason): LineError| (line + blank, reason);
+    let in_text = |(line, reason): LineError| (line + leading_blank_lines, reason);
     mapping(&entries.map_err(in_text)?, 1, &mut |event, line| {
-        emit(event, line + blank)
+        emit(event, line + leading_blank_lines)
     })
 }
 
@@ -137,10 +137,11 @@ impl<'a> LineReader<'a> {
             if list_item(line).is_some() {
                 return Ok(LineValue::List(self.list()?));
             }
-            let deeper = line.len() - line.trim_start().len();
-            if line.starts_with(indent) && deeper > indent.len() {
+            let next_indent_len = line.len() - line.trim_start().len();
+            if line.starts_with(indent) && next_indent_len > indent.len() {
                 return if line.contains(':') {
-                    self.dict(&line[..deeper], depth + 1).map(LineValue::Dict)
+                    self.dict(&line[..next_indent_len], depth + 1)
+                        .map(LineValue::Dict)
                 } else {
                     Ok(LineValue::Text(self.block()))
                 };

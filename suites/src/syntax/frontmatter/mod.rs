@@ -31,7 +31,7 @@ pub fn read(source: &[u8], quirks: Quirks) -> Result<Fields, FrontmatterError> {
         memmem::find(rest, CLOSE)
     };
     let Some(end) = end else {
-        return if quirks.lines {
+        return if quirks.line_based {
             Ok(Fields::default())
         } else {
             Err(FrontmatterError {
@@ -44,7 +44,7 @@ pub fn read(source: &[u8], quirks: Quirks) -> Result<Fields, FrontmatterError> {
     let in_file = |line: usize| first_line + line.saturating_sub(1);
     let mut collector = Collector::new(quirks);
     let mut take = |event: Event<'_>, line: usize| collector.event(event, line);
-    let result = if quirks.lines {
+    let result = if quirks.line_based {
         lines::emit_events(&text, &mut take)
     } else {
         collect::emit_yaml_events(&text, &mut take)
@@ -144,7 +144,7 @@ pub struct Quirks {
     /// Whether to parse line by line instead of as YAML, like test262-harness-py's
     /// `_monkeyYaml.py`, on which V8's expectations are based. Unterminated frontmatter is then
     /// treated as absent.
-    pub lines: bool,
+    pub line_based: bool,
     /// Whether the frontmatter extends from the first `/*---` to the last `---*/` of the file, as
     /// in V8's parser.
     pub greedy: bool,
@@ -155,13 +155,13 @@ pub struct Quirks {
 impl Quirks {
     /// No quirks: YAML, as test262 defines it.
     pub const NONE: Self = Self {
-        lines: false,
+        line_based: false,
         greedy: false,
         bare_negative: false,
     };
     /// The quirks of V8's parser.
     pub const V8: Self = Self {
-        lines: true,
+        line_based: true,
         greedy: true,
         bare_negative: false,
     };
@@ -190,7 +190,7 @@ pub struct FrontmatterError {
 impl FrontmatterError {
     /// Returns the error without its line number, as a clause about the test: `its frontmatter's
     /// 'flags' is not a list`. Errors from V8's parser are reported this way.
-    pub fn sentence(&self) -> String {
+    pub fn to_clause(&self) -> String {
         match self.reason.strip_prefix("it ") {
             Some(rest) => format!("its frontmatter {rest}"),
             None => format!("its frontmatter's {}", self.reason),
@@ -289,19 +289,19 @@ mod tests {
 
     #[test]
     fn an_error_is_a_sentence_about_its_test() {
-        let sentence = |reason: &str| {
+        let to_clause = |reason: &str| {
             FrontmatterError {
                 line: 1,
                 reason: reason.into(),
             }
-            .sentence()
+            .to_clause()
         };
         assert_eq!(
-            sentence("'flags' is not a list"),
+            to_clause("'flags' is not a list"),
             "its frontmatter's 'flags' is not a list"
         );
         assert_eq!(
-            sentence("it has no end (---*/)"),
+            to_clause("it has no end (---*/)"),
             "its frontmatter has no end (---*/)"
         );
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::expr::{Expr, Kind, parse_tokens};
-use super::token::{Spanned, Token, each_line, outside_brackets, split_name};
+use super::token::{Spanned, Token, each_line, find_outside_brackets, split_name};
 use super::{Diagnostic, Problem};
 
 /// The maximum number of values in one module's assignments. Without a limit, repeated sums could
@@ -337,7 +337,7 @@ enum Change<'t, 'a> {
 impl<'t, 'a> Change<'t, 'a> {
     /// Parses the tokens after the name. Returns `None` if they do not change it.
     fn parse(rest: &'t [Spanned<'a>]) -> Option<Self> {
-        let outside = |wanted: &str| outside_brackets(rest, wanted);
+        let outside = |wanted: &str| find_outside_brackets(rest, wanted);
         match rest.first()?.token {
             Token::Op("=") => Some(Self::Assign(&rest[1..])),
             Token::Op("+=") => Some(Self::Add(&rest[1..])),
@@ -347,7 +347,7 @@ impl<'t, 'a> Change<'t, 'a> {
                 Some(at) => {
                     let close = rest[..at].iter().rposition(|token| token.is_op("]"))?;
                     let is_one =
-                        outside_brackets(&rest[1..close], "[").is_none() && close + 1 == at;
+                        find_outside_brackets(&rest[1..close], "[").is_none() && close + 1 == at;
                     Some(if is_one {
                         Self::Element(&rest[1..close], &rest[at + 1..])
                     } else {

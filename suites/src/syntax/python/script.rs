@@ -44,7 +44,7 @@ pub struct Generated {
 /// # Errors
 /// The program is unsupported, fails, or exceeds a limit. The diagnostic includes the position.
 pub fn generate(file: &Path, text: &str) -> Result<Vec<Generated>, Diagnostic> {
-    let mut run = Run::default();
+    let mut run = Interpreter::default();
     let globals = run.new_scope(None);
     globals.set("Test", ObjectValue::TestFunction);
     globals.set("Template", ObjectValue::TemplateFunction);
@@ -61,7 +61,7 @@ pub fn generate(file: &Path, text: &str) -> Result<Vec<Generated>, Diagnostic> {
 }
 
 #[derive(Default)]
-struct Run {
+struct Interpreter {
     steps: usize,
     call_depth: usize,
     string_bytes: usize,
@@ -78,7 +78,7 @@ struct Arguments {
 }
 
 impl Arguments {
-    /// Returns the argument at this position or with this name.
+    /// Returns the argument at this position, or else removes and returns the one with this name.
     fn take(&mut self, position: usize, name: &str) -> Option<ObjectValue> {
         if let Some(value) = self.positional.get(position) {
             return Some(value.clone());
@@ -102,7 +102,7 @@ impl Arguments {
     }
 }
 
-impl Run {
+impl Interpreter {
     fn step(&mut self, at: usize) -> Result<(), Problem> {
         self.steps += 1;
         if self.steps > MAX_STEPS {
@@ -125,7 +125,7 @@ impl Run {
 
     /// Returns the value, or an error if it is nested too deeply, because comparing and dropping a
     /// value are recursive.
-    fn shallow(&mut self, at: usize, value: ObjectValue) -> Result<ObjectValue, Problem> {
+    fn check_depth(&mut self, at: usize, value: ObjectValue) -> Result<ObjectValue, Problem> {
         if self.depth(at, &value)? > MAX_DEPTH {
             return Err(Problem::new(
                 at,
@@ -195,7 +195,7 @@ impl Run {
                     let defaults = Rc::new(defaults.collect::<Result<Vec<_>, _>>()?);
                     let value =
                         ObjectValue::Function(Rc::clone(function), defaults, Rc::clone(scope));
-                    let value = self.shallow(0, value)?;
+                    let value = self.check_depth(0, value)?;
                     scope.set(&function.name, value);
                     None
                 }
@@ -258,7 +258,7 @@ impl Run {
                     .iter()
                     .map(|item| self.value(item, scope))
                     .collect::<Result<_, _>>()?;
-                self.shallow(expr.at, ObjectValue::List(Rc::new(items)))?
+                self.check_depth(expr.at, ObjectValue::List(Rc::new(items)))?
             }
             Kind::Dict(pairs) => {
                 let mut found: Vec<(ObjectValue, ObjectValue)> = Vec::with_capacity(pairs.len());
@@ -270,7 +270,7 @@ impl Run {
                         None => found.push((key, value)),
                     }
                 }
-                self.shallow(expr.at, ObjectValue::Dict(Rc::new(found)))?
+                self.check_depth(expr.at, ObjectValue::Dict(Rc::new(found)))?
             }
             Kind::Sum(terms) => {
                 let mut terms = terms.iter();

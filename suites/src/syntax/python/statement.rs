@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::Problem;
 use super::expr::{Expr, MAX_DEPTH, parse_tokens};
-use super::token::{Spanned, Token, outside_brackets, split_name, tokenize_python2};
+use super::token::{Spanned, Token, find_outside_brackets, split_name, tokenize_python2};
 
 /// A statement.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl<'t, 'a> Line<'t, 'a> {
 
     /// Returns the line's first word and the tokens after it. If the line does not begin with a
     /// name, returns an empty word and all tokens.
-    fn keyword(&self) -> (&'a str, &'t [Spanned<'a>]) {
+    fn split_first_word(&self) -> (&'a str, &'t [Spanned<'a>]) {
         split_name(self.tokens).unwrap_or(("", self.tokens))
     }
 }
@@ -120,7 +120,7 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
     }
 
     fn statement(&mut self, line: &Line<'t, 'a>, depth: usize) -> Result<Statement, Problem> {
-        let (word, rest) = line.keyword();
+        let (word, rest) = line.split_first_word();
         if word == "for"
             && let Some((name, rest)) = split_name(rest)
             && let Some(("in", values)) = split_name(rest)
@@ -133,11 +133,11 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
             ("if", condition) => {
                 let mut branches = vec![self.compound(line, condition, depth)?];
                 while let Some(next) = self.accept_clause(line, "elif") {
-                    branches.push(self.compound(next, next.keyword().1, depth)?);
+                    branches.push(self.compound(next, next.split_first_word().1, depth)?);
                 }
                 let otherwise = match self.accept_clause(line, "else") {
                     Some(next) => {
-                        if !matches!(next.keyword().1, [colon] if colon.is_op(":")) {
+                        if !matches!(next.split_first_word().1, [colon] if colon.is_op(":")) {
                             return Err(Problem::new(
                                 next.at(),
                                 "expected 'else:' alone on its line",
@@ -173,7 +173,7 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
         let next = self
             .lines
             .get(self.next)
-            .filter(|next| next.indent == line.indent && next.keyword().0 == word)?;
+            .filter(|next| next.indent == line.indent && next.split_first_word().0 == word)?;
         self.next += 1;
         Some(next)
     }
@@ -209,7 +209,7 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
 
     fn define(&mut self, line: &Line<'t, 'a>, depth: usize) -> Result<Statement, Problem> {
         let expected = || Problem::new(line.at(), "expected 'def name(parameters):'");
-        let (name, rest) = split_name(line.keyword().1).ok_or_else(expected)?;
+        let (name, rest) = split_name(line.split_first_word().1).ok_or_else(expected)?;
         let [open, inner @ .., close, colon] = rest else {
             return Err(expected());
         };
@@ -238,7 +238,7 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
 /// Splits tokens at the commas that are outside of all brackets.
 fn split_at_commas<'t, 'a>(mut tokens: &'t [Spanned<'a>]) -> Vec<&'t [Spanned<'a>]> {
     let mut pieces = Vec::new();
-    while let Some(comma) = outside_brackets(tokens, ",") {
+    while let Some(comma) = find_outside_brackets(tokens, ",") {
         pieces.push(&tokens[..comma]);
         tokens = &tokens[comma + 1..];
     }

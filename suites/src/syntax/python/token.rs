@@ -85,16 +85,16 @@ pub fn each_line<'a>(text: &'a str, mut take: impl FnMut(&[Spanned<'a>])) -> Res
     lines(text, true, &mut |line| take(line))
 }
 
-fn all_tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
+fn all_tokens(text: &str, unicode_escapes: bool) -> Result<Vec<Spanned<'_>>, Problem> {
     // Large enough for most files, which avoids copying the tokens when the vector grows.
     let mut tokens = Vec::with_capacity((text.len() / 6).min(1 << 16));
-    lines(text, unicode, &mut |line| tokens.append(line))?;
+    lines(text, unicode_escapes, &mut |line| tokens.append(line))?;
     Ok(tokens)
 }
 
 fn lines<'a>(
     text: &'a str,
-    unicode: bool,
+    unicode_escapes: bool,
     take: &mut dyn FnMut(&mut Vec<Spanned<'a>>),
 ) -> Result<(), Problem> {
     let mut tokens = Vec::new();
@@ -129,9 +129,9 @@ fn lines<'a>(
             c if c.is_alphabetic() || c == '_' || c == '"' || c == '\'' => {
                 let word = word(rest);
                 if rest[word.len()..].starts_with(['"', '\''])
-                    && let Some(raw) = string_prefix(word)
+                    && let Some(raw) = prefix_is_raw(word)
                 {
-                    let (value, len) = string(&rest[word.len()..], raw, unicode)
+                    let (value, len) = string(&rest[word.len()..], raw, unicode_escapes)
                         .map_err(|message| Problem::new(at, message))?;
                     tokens.push(Spanned {
                         token: Token::Str(value),
@@ -193,13 +193,13 @@ fn word(text: &str) -> &str {
         .bytes()
         .take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
         .count();
-    let others = text[ascii..].find(|c: char| !(c.is_alphanumeric() || c == '_'));
-    others.map_or(text, |end| &text[..ascii + end])
+    let non_ascii_len = text[ascii..].find(|c: char| !(c.is_alphanumeric() || c == '_'));
+    non_ascii_len.map_or(text, |end| &text[..ascii + end])
 }
 
 /// If `word` is a valid string literal prefix, returns whether it denotes a raw string. F-strings
 /// are code, not data, so their prefix is not accepted.
-fn string_prefix(word: &str) -> Option<bool> {
+fn prefix_is_raw(word: &str) -> Option<bool> {
     let lower = word.to_ascii_lowercase();
     match lower.as_str() {
         "" | "u" | "b" => Some(false),
@@ -210,7 +210,7 @@ fn string_prefix(word: &str) -> Option<bool> {
 
 /// Reads the string literal at the start of `text`. Returns its value and its length in bytes,
 /// including the quotes.
-fn string(text: &str, raw: bool, unicode: bool) -> Result<(String, usize), &'static str> {
+fn string(text: &str, raw: bool, unicode_escapes: bool) -> Result<(String, usize), &'static str> {
     const UNCLOSED: &str = "this string is not closed";
     let quote = &text[..1];
     let triple = ["\"\"\"", "'''"]
@@ -234,7 +234,7 @@ fn string(text: &str, raw: bool, unicode: bool) -> Result<(String, usize), &'sta
         match c {
             '\n' if triple.is_none() => return Err(UNCLOSED),
             '\\' => {
-                let (text, len) = escape(rest, raw, unicode).ok_or(UNCLOSED)?;
+                let (text, len) = escape(rest, raw, unicode_escapes).ok_or(UNCLOSED)?;
                 value.push_str(&text);
                 at += len;
             }
@@ -248,7 +248,7 @@ fn string(text: &str, raw: bool, unicode: bool) -> Result<(String, usize), &'sta
 
 /// Reads the escape sequence at the start of `text`. Returns its value and its length in bytes. As
 /// in Python, a backslash before a character without special meaning stays in the text.
-fn escape(text: &str, raw: bool, unicode: bool) -> Option<(String, usize)> {
+fn escape(text: &str, raw: bool, unicode_escapes: bool) -> Option<(String, usize)> {
     let c = text[1..].chars().next()?;
     let whole = 1 + c.len_utf8();
     if raw {
@@ -264,10 +264,10 @@ fn escape(text: &str, raw: bool, unicode: bool) -> Option<(String, usize)> {
         'b' => '\x08',
         'f' => '\x0c',
         'v' => '\x0b',
-        'x' | 'u' if c == 'x' || unicode => {
-            let digits = if c == 'x' { 2 } else { 4 };
-            return match code_point(text.get(2..2 + digits), 16) {
-                Some(c) => Some((c.into(), 2 + digits)),
+        'x' | 'u' if c == 'x' || unicode_escapes => {
+            let digit_count = if c == 'x' { 2 } else { 4 };
+            return match code_point(text.get(2..2 + digit_count), 16) {
+                Some(c) => Some((c.into(), 2 + digit_count)),
                 None => Some((text[..whole].into(), whole)),
             };
         }
@@ -291,7 +291,7 @@ fn code_point(digits: Option<&str>, radix: u32) -> Option<char> {
 }
 
 /// Returns the index of the first operator `wanted` that is outside of all brackets.
-pub fn outside_brackets(tokens: &[Spanned<'_>], wanted: &str) -> Option<usize> {
+pub fn find_outside_brackets(tokens: &[Spanned<'_>], wanted: &str) -> Option<usize> {
     let mut depth = 0_usize;
     tokens.iter().position(|token| {
         let Token::Op(op) = token.token else {

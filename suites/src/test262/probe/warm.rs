@@ -98,7 +98,7 @@ impl ShellProbe {
         for arg in args.iter_mut().filter(|arg| **arg == Arg::Harness) {
             arg.clone_from(&program);
         }
-        let (writable, dir) = (&self.files, self.dir.path());
+        let (writable, dir) = (&self.write_root, self.dir.path());
         let mut files = checks.iter().map(|check| {
             writable.replace(FILE.as_ref(), &check.file)?;
             Ok(dir.join(FILE))

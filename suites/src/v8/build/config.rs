@@ -170,7 +170,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::v8::dialect::{ConfigKeys, NEWEST, V9_2};
+    use crate::v8::dialect::{ConfigKeys, NEWEST_NUMBERED_DIALECT, V9_2};
     use crate::v8::runner_source::build_keys;
 
     fn keys(dialect: &Dialect) -> Keys {
@@ -181,7 +181,7 @@ mod tests {
         changes: &[(&str, Option<Value>)],
         lenient: bool,
     ) -> Result<ParsedBuildConfig, BuildConfigError> {
-        let ConfigKeys::Every { required, .. } = NEWEST.build.keys else {
+        let ConfigKeys::Every { required, .. } = NEWEST_NUMBERED_DIALECT.build.keys else {
             panic!()
         };
         let mut config: Map<String, Value> = required
@@ -197,8 +197,8 @@ mod tests {
         }
         read(
             &serde_json::to_vec(&config).unwrap(),
-            &NEWEST,
-            &keys(&NEWEST),
+            &NEWEST_NUMBERED_DIALECT,
+            &keys(&NEWEST_NUMBERED_DIALECT),
             lenient,
         )
     }
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn broken_configurations_are_refused_with_the_key() {
-        for dialect in [&V9_2, &NEWEST] {
+        for dialect in [&V9_2, &NEWEST_NUMBERED_DIALECT] {
             let refused = |text: &[u8]| {
                 read(text, dialect, &keys(dialect), false)
                     .unwrap_err()
@@ -269,7 +269,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_bytes_are_read_or_refused(text in "[{}\\[\\]\":,a-z0-9 ]{0,60}") {
-            for dialect in [&V9_2, &NEWEST] {
+            for dialect in [&V9_2, &NEWEST_NUMBERED_DIALECT] {
                 let _ = read(text.as_bytes(), dialect, &keys(dialect), true);
             }
         }

@@ -360,7 +360,7 @@ impl V8Build {
         };
     }
 
-    /// Whether the build has the property that corresponds to a build flag.
+    /// Whether the build has the property or variable that an option such as `--asan` declares.
     pub fn has_build_option(&self, option: &str) -> bool {
         match BUILD_OPTIONS.iter().find(|(name, _)| *name == option) {
             Some((_, property)) => self.has(*property),
@@ -400,8 +400,8 @@ fn by_name(keys: &Keys) -> Vec<Key> {
     }
 }
 
-/// Returns the options with the architecture and mode from a directory's name, unless they are
-/// already set.
+/// Returns the options with any unset architecture and mode taken from a directory's name, if that
+/// has the form `ARCH.MODE`. `None` if the directory has no UTF-8 name.
 fn options_from_dir_name(dir: &Path, options: &Options) -> Option<Options> {
     let name = dir.file_name()?.to_str()?;
     let (arch, mode) = name

@@ -10,7 +10,8 @@ use crate::kind::Mode;
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
 use crate::v8::dialect::{
-    ConfigKey, ConfigKeys, Dialect, NEWEST, Property, SANITIZED, V5_4, V7_0, V8_4, V9_2,
+    ConfigKey, ConfigKeys, Dialect, NEWEST_NUMBERED_DIALECT, Property, SANITIZED, V5_4, V7_0, V8_4,
+    V9_2,
 };
 use crate::{SuiteOptions, V8Options};
 
@@ -39,7 +40,7 @@ fn config(changes: &[(&str, Value)]) -> Vec<u8> {
 
 /// Returns the configuration of a build of the newest version.
 fn newest(changes: &[(&str, Value)]) -> Vec<u8> {
-    let ConfigKeys::Every { unbuilt, .. } = NEWEST.build.keys else {
+    let ConfigKeys::Every { unbuilt, .. } = NEWEST_NUMBERED_DIALECT.build.keys else {
         panic!()
     };
     let mut config: Map<String, Value> = unbuilt
@@ -135,14 +136,14 @@ fn every_key_of_a_newer_build_is_a_variable() {
         ("is_ios", true.into()),
         ("mips_arch_variant", "".into()),
     ];
-    let build = read(&NEWEST, &newest(&changes)).unwrap();
+    let build = read(&NEWEST_NUMBERED_DIALECT, &newest(&changes)).unwrap();
     assert_eq!(build.mode, Mode::Debug);
     assert!(
         build.has(Property::NoI18n)
             && build.has(Property::VerifyHeap)
             && !build.has(Property::SlowDchecks)
     );
-    let variables = variables(&build, &NEWEST, &[]);
+    let variables = variables(&build, &NEWEST_NUMBERED_DIALECT, &[]);
     assert!(is_true(&variables, "official_build") && is_true(&variables, "is_ios"));
     assert_eq!(variables.get("mode"), Some(&"debug".into()));
     assert_eq!(variables.get("system"), Some(&"ios".into()));
@@ -153,8 +154,15 @@ fn every_key_of_a_newer_build_is_a_variable() {
 
 #[test]
 fn a_simulator_is_recognized_by_its_key_unless_an_option_overrides_it() {
-    let build = read(&NEWEST, &newest(&[("simulator_run", true.into())])).unwrap();
-    assert!(is_true(&variables(&build, &NEWEST, &[]), "simulator_run"));
+    let build = read(
+        &NEWEST_NUMBERED_DIALECT,
+        &newest(&[("simulator_run", true.into())]),
+    )
+    .unwrap();
+    assert!(is_true(
+        &variables(&build, &NEWEST_NUMBERED_DIALECT, &[]),
+        "simulator_run"
+    ));
     let options = Options {
         v8: V8Options {
             dont_skip_slow_simulator_tests: true,
@@ -163,7 +171,7 @@ fn a_simulator_is_recognized_by_its_key_unless_an_option_overrides_it() {
         ..Options::default()
     };
     assert!(!is_true(
-        &build.variables(&options, &[], &NEWEST, &[]),
+        &build.variables(&options, &[], &NEWEST_NUMBERED_DIALECT, &[]),
         "simulator_run"
     ));
 }
@@ -184,13 +192,19 @@ fn simd_is_off_by_flags_and_for_some_architectures() {
             "no_simd_hardware",
         )
     };
-    assert!(!is_off(&NEWEST, "x64", &[]) && is_off(&NEWEST, "x64", &["--noenable-ssse3"]));
+    assert!(
+        !is_off(&NEWEST_NUMBERED_DIALECT, "x64", &[])
+            && is_off(&NEWEST_NUMBERED_DIALECT, "x64", &["--noenable-ssse3"])
+    );
     assert!(
         !is_off(&V9_2, "x64", &["--noenable-ssse3"]),
         "a comma is missing there"
     );
     assert!(is_off(&V9_2, "x64", &["--no-enable-ssse3"]));
-    assert!(is_off(&NEWEST, "loong64", &[]) && is_off(&NEWEST, "mips64el", &[]));
+    assert!(
+        is_off(&NEWEST_NUMBERED_DIALECT, "loong64", &[])
+            && is_off(&NEWEST_NUMBERED_DIALECT, "mips64el", &[])
+    );
     assert!(is_off(&V9_2, "mips64el", &[]), "only r6 with MSA has it");
 }
 
@@ -201,7 +215,7 @@ fn sanitizers_of_both_eras_are_sanitizers() {
         (
             "13.8",
             read(
-                &NEWEST,
+                &NEWEST_NUMBERED_DIALECT,
                 &newest(&[("ubsan", true.into()), ("use_sanitizer", true.into())]),
             )
             .unwrap(),
@@ -229,7 +243,7 @@ fn broken_configurations_are_refused_with_file_and_key() {
             .ends_with("lacks the key 'mips_arch_variant'")
     );
     assert!(
-        refused(&NEWEST, b"{\"asan\": true}")
+        refused(&NEWEST_NUMBERED_DIALECT, b"{\"asan\": true}")
             .ends_with("v8_build_config.json: lacks the key 'arch'")
     );
 }

@@ -118,8 +118,8 @@ impl V8Build {
         for key in &self.missing {
             variables.forget(key);
             // Variables that are computed from the key are unknown, too.
-            for (of, computed) in COMPUTED {
-                if key == of {
+            for (input, computed) in COMPUTED {
+                if key == input {
                     variables.forget(computed);
                 }
             }
@@ -130,7 +130,7 @@ impl V8Build {
     fn lacks_simd(&self, extra_flags: &[String], dialect: &Dialect, simd_mips: bool) -> bool {
         let rules = &dialect.build.no_simd;
         let arch = self.arch.as_str();
-        if rules.archs_without_msa.contains(&arch) {
+        if rules.archs_needing_msa.contains(&arch) {
             return !simd_mips;
         }
         extra_flags

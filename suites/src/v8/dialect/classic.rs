@@ -80,9 +80,9 @@ const PREPARSER_5: SuiteRules = SuiteRules {
 /// Until V8 5.0, the preparser suite also contains plain test files with expectations.
 const PREPARSER_4: SuiteRules = SuiteRules {
     listing: Listing::Templates {
-        throws: "--throws",
-        expectation: false,
-        files: true,
+        throws_arg: "--throws",
+        passes_error_name: false,
+        with_files: true,
     },
     ..PREPARSER_5
 };
@@ -167,7 +167,7 @@ const SIMDJS_5: SuiteRules = SuiteRules {
     name: "simdjs",
     order: MODE_BEFORE_SUITE,
     listing: Listing::SimdJs,
-    judging: Judging::Failed,
+    judging: Judging::Mozilla,
     ..CLASSIC
 };
 
@@ -313,9 +313,9 @@ const SUITES_3_14: Suites = Suites::new(&[
         shell: "preparser",
         shell_flags: &[],
         listing: Listing::Templates {
-            throws: "throws",
-            expectation: true,
-            files: true,
+            throws_arg: "throws",
+            passes_error_name: true,
+            with_files: true,
         },
         ..PREPARSER_5
     },
@@ -400,9 +400,9 @@ pub const V5_4: Dialect = Dialect {
             "x87",
             "arm64",
         ],
-        args_in_source: false,
-        slow: 2.0,
-        always: 1.0,
+        counts_source_flags: false,
+        slow_factor: 2.0,
+        overall_factor: 1.0,
         ..V7_0.timeouts
     },
     suites: &SUITES_5_4,
@@ -458,8 +458,8 @@ pub const V6_5: Dialect = Dialect {
     name: "V8 6.5",
     suites: &SUITES_6_5,
     timeouts: Timeouts {
-        slow: 1.0,
-        always: 2.0,
+        slow_factor: 1.0,
+        overall_factor: 2.0,
         ..V5_4.timeouts
     },
     ..V6_3
@@ -479,11 +479,11 @@ pub const V5_0: Dialect = Dialect {
     ..V5_2
 };
 
-/// V8 3.26 to 3.31. From 3.21 on, SLOW tests get no extra time.
+/// V8 3.26 to 3.31: SLOW tests get no extra time.
 pub const V3_31: Dialect = Dialect {
     name: "V8 3.31",
     timeouts: Timeouts {
-        slow: 1.0,
+        slow_factor: 1.0,
         ..V5_4.timeouts
     },
     ..V5_0
@@ -512,7 +512,7 @@ pub const V3_14: Dialect = Dialect {
     timeouts: Timeouts {
         slow_archs: &["android_arm", "android_ia32", "arm", "mipsel", "mips"],
         arg_factors: &[("--stress-opt", 4.0)],
-        slow: 1.0,
+        slow_factor: 1.0,
         ..V5_4.timeouts
     },
     suites: &SUITES_3_14,

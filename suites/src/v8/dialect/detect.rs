@@ -5,7 +5,7 @@ use std::fmt;
 use flotilla_os::ReadRoot;
 
 use super::newer::NEWEST_VERIFIED;
-use super::recent::{NEWEST, NEWEST_NUMBERED};
+use super::recent::{NEWEST_NUMBERED, NEWEST_NUMBERED_DIALECT};
 use super::versions::V9_2;
 use super::{Dialect, classic, newer, older, recent, versions};
 
@@ -92,15 +92,15 @@ impl fmt::Display for Detected {
 ///   apply.
 pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
     let runner = root.join("tools/testrunner");
-    let header = |name: &str| Version::defined_in(&root.text(name)?);
-    let version = header("include/v8-version.h");
+    let version_in = |name: &str| Version::defined_in(&root.text(name)?);
+    let version = version_in("include/v8-version.h");
     if runner.join("local/execution.py").is_file() && !runner.join("testproc").is_dir() {
         let (versions, fallback) = if runner.join("local/old_statusfile.py").is_file() {
             (classic::VERSIONS_IN_LINES, &classic::V3_14)
         } else {
             (classic::VERSIONS, &classic::V5_4)
         };
-        let version = version.or_else(|| header("src/version.cc"));
+        let version = version.or_else(|| version_in("src/version.cc"));
         let mut dialect = version
             .and_then(|version| Since::find([versions], version))
             .unwrap_or(fallback);
@@ -119,7 +119,7 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
             return Detected::from_newer_runner(root, Some(version));
         }
         let version_lists = [older::VERSIONS, versions::VERSIONS, recent::VERSIONS];
-        let dialect = Since::find(version_lists, version).unwrap_or(&NEWEST);
+        let dialect = Since::find(version_lists, version).unwrap_or(&NEWEST_NUMBERED_DIALECT);
         return Detected {
             version: Some(version),
             ..Detected::new(dialect)
@@ -139,7 +139,7 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
         return Detected::from_newer_runner(root, None);
     }
     Detected::new(if contains("build_config.py", "ensure_vars") {
-        &NEWEST
+        &NEWEST_NUMBERED_DIALECT
     } else if contains("local/variants.py", "INCOMPATIBLE_FLAGS_PER_VARIANT") {
         &V9_2
     } else if contains("standard_runner.py", "EXTRA_DEFAULT_FLAGS") {
@@ -159,7 +159,7 @@ fn by_keys(config: Option<&[u8]>) -> &'static Dialect {
     if config.is_some_and(named_by_gn) {
         &V9_2
     } else {
-        &NEWEST
+        &NEWEST_NUMBERED_DIALECT
     }
 }
 
@@ -356,7 +356,7 @@ mod tests {
             "tools/testrunner/build_config.py",
             "def ensure_vars(self, build_vars): pass",
         );
-        assert_eq!(tree(&[build_config]), NEWEST.name);
+        assert_eq!(tree(&[build_config]), NEWEST_NUMBERED_DIALECT.name);
         assert!(
             detected(
                 &[build_config, (variants, "def negate_flag(flag): pass")],
@@ -382,13 +382,13 @@ mod tests {
             assert!(found.assumed);
             found.dialect.name
         };
-        assert_eq!(name(None), NEWEST.name);
+        assert_eq!(name(None), NEWEST_NUMBERED_DIALECT.name);
         assert_eq!(
             name(Some("{\"arch\": \"x64\", \"v8_target_cpu\": \"x64\"}")),
-            NEWEST.name
+            NEWEST_NUMBERED_DIALECT.name
         );
         assert_eq!(name(Some("{\"v8_target_cpu\": \"x64\"}")), V9_2.name);
-        assert_eq!(name(Some("{")), NEWEST.name);
+        assert_eq!(name(Some("{")), NEWEST_NUMBERED_DIALECT.name);
     }
 
     #[test]

@@ -39,4 +39,4 @@ pub use classic::V5_4;
 #[cfg(test)]
 pub use older::{V7_0, V8_4};
 #[cfg(test)]
-pub use recent::NEWEST;
+pub use recent::NEWEST_NUMBERED_DIALECT;

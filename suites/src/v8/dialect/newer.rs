@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use flotilla_os::ReadRoot;
 
-use super::recent::{EXPERIMENTAL, NEWEST};
+use super::recent::{EXPERIMENTAL, NEWEST_NUMBERED_DIALECT};
 use super::{Dialect, FileCheckExit, Version};
 use crate::syntax::python::token::bare_tokens;
 
@@ -19,16 +19,16 @@ pub const NEWEST_VERIFIED: Version = Version::new(15, 6);
 const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
 const TEST_CASE: &str = "tools/testrunner/objects/testcase.py";
 const VARIANTS: &str = "tools/testrunner/local/variants.py";
-const LINES: &str = "tools/testrunner/outproc/base.py";
-const MESSAGE: &str = "tools/testrunner/outproc/message.py";
-const FILECHECK: &str = "tools/testrunner/outproc/filecheck.py";
+const BASE_OUTPROC: &str = "tools/testrunner/outproc/base.py";
+const MESSAGE_OUTPROC: &str = "tools/testrunner/outproc/message.py";
+const FILECHECK_OUTPROC: &str = "tools/testrunner/outproc/filecheck.py";
 
 /// Returns the rules of V8 13.8 plus the later changes detected in the tree at `root`, and a
 /// message for each rule that had to be assumed.
 pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
     let mut rules = Dialect {
         name: "V8 after 13.8",
-        ..NEWEST
+        ..NEWEST_NUMBERED_DIALECT
     };
     let mut code = RunnerCode {
         root,
@@ -42,7 +42,7 @@ pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
     if !root.join("tools/testrunner").is_dir() {
         let warning = format!(
             "there is no tools/testrunner; using the variants and flags of {}",
-            NEWEST.name
+            NEWEST_NUMBERED_DIALECT.name
         );
         return (rules, vec![warning]);
     }
@@ -60,10 +60,10 @@ struct RunnerCode<'a> {
 impl RunnerCode<'_> {
     fn detect_build_rules(&mut self, rules: &mut Dialect) {
         // These rules are additions, so the only old code to look for is the enclosing function.
-        let environment = "def _setup_env(";
+        let setup_env = "def _setup_env(";
         rules.corruption_api_disables_lsan =
-            self.is_new_or_warn(BASE_RUNNER, "memory_corruption_api", environment);
-        if self.is_new_or_warn(BASE_RUNNER, "sandbox_hardware_support", environment) {
+            self.is_new_or_warn(BASE_RUNNER, "memory_corruption_api", setup_env);
+        if self.is_new_or_warn(BASE_RUNNER, "sandbox_hardware_support", setup_env) {
             rules.hardware_sandbox_env = &[
                 ("LD_BIND_NOW", "1"),
                 ("GLIBC_TUNABLES", "glibc.pthread.rseq=0"),
@@ -111,14 +111,14 @@ impl RunnerCode<'_> {
 
     fn detect_judge_rules(&mut self, rules: &mut Dialect) {
         rules.lines_skip_unknown_flags = self.is_new_or_warn(
-            LINES,
+            BASE_OUTPROC,
             "startswith('Warning: unknown flag')",
             "'Warning: unknown flag --enable-slow-asserts.'",
         );
         // This change affects only indentation (`return False` moved out of the loop over the
         // blocks), which tokens do not show, so compare lines instead.
         let lines: Vec<&str> = self
-            .text(LINES)
+            .text(BASE_OUTPROC)
             .lines()
             .filter(|line| !line.trim().is_empty())
             .collect();
@@ -126,14 +126,14 @@ impl RunnerCode<'_> {
             .windows(2)
             .any(|two| two == ["          return True", "      return False"]);
         if self.is_new_or_warn(
-            MESSAGE,
+            MESSAGE_OUTPROC,
             "startswith('V8 is running with')",
             &format!("'{EXPERIMENTAL}'"),
         ) {
             rules.templates.ignored_prefixes = &["V8 is running with"];
         }
         rules.filecheck.with_stderr = self.is_new_or_warn(
-            FILECHECK,
+            FILECHECK_OUTPROC,
             "output.stderr.encode",
             "input=output.stdout.encode('utf-8'),",
         );
@@ -142,7 +142,7 @@ impl RunnerCode<'_> {
     /// Detects the rules of individual suites. No complete tree after 13.8 was available, so these
     /// rules are based on single files that other projects copied from V8.
     fn detect_suite_rules(&mut self, rules: &mut Dialect) {
-        if self.has(FILECHECK, "output.exit_code") {
+        if self.has(FILECHECK_OUTPROC, "output.exit_code") {
             let config = "test/filecheck/testcfg.py";
             rules.filecheck.exit = if self.has(
                 config,
@@ -166,7 +166,7 @@ impl RunnerCode<'_> {
     }
 
     /// Whether the new form of a rule applies, given a snippet of its new code and one of its old
-    /// code.
+    /// code. If neither is found, records a warning and returns true.
     fn is_new_or_warn(&mut self, file: &'static str, new: &str, old: &str) -> bool {
         if self.has(file, new) {
             return true;

@@ -66,9 +66,9 @@ pub(super) const INSPECTOR_7_6: SuiteRules = SuiteRules {
 pub(super) const PREPARSER: SuiteRules = SuiteRules {
     name: "preparser",
     listing: Listing::Templates {
-        throws: "--throws",
-        expectation: false,
-        files: false,
+        throws_arg: "--throws",
+        passes_error_name: false,
+        with_files: false,
     },
     variants: SuiteVariants::Default,
     order: &[Part::Extra, Part::Files, Part::Variant, Part::Status],
@@ -215,13 +215,13 @@ pub(super) const VERSIONS: &[Since] = &[
 pub const V9_1: Dialect = Dialect {
     name: "V8 9.1",
     timeouts: Timeouts {
-        builds: BUILDS_9_1,
+        build_factors: BUILD_FACTORS_9_1,
         ..TIMEOUTS_9_2
     },
     ..V9_2
 };
 
-const BUILDS_9_1: &[(&str, f64)] = &[
+const BUILD_FACTORS_9_1: &[(&str, f64)] = &[
     ("lite_mode", 2.0),
     ("predictable", 4.0),
     (SANITIZED, 1.5),
@@ -246,7 +246,7 @@ const TIMEOUTS_8_4: Timeouts = Timeouts {
     slow_archs: &[
         "arm", "arm64", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x",
     ],
-    builds: BUILDS_9_1,
+    build_factors: BUILD_FACTORS_9_1,
     ..TIMEOUTS_9_2
 };
 
@@ -269,13 +269,13 @@ pub const V8_4: Dialect = Dialect {
     ..V9_2
 };
 
-/// V8 7.9. From 7.7 on, modules are separate tests with the extension `.mjs`.
+/// V8 7.9. From 7.7 on, the extension `.mjs` marks a test as a module.
 pub const V7_9: Dialect = Dialect {
     name: "V8 7.9",
     runner_flags: &[],
     no_snapshot_flags: &["--no-turbo-verify-allocation"],
     timeouts: Timeouts {
-        slow_arch: 4.0,
+        slow_arch_factor: 4.0,
         ..TIMEOUTS_8_4
     },
     suites: &SUITES_7_8,
@@ -338,16 +338,16 @@ pub const V7_1: Dialect = Dialect {
 
 const TIMEOUTS_7_0: Timeouts = Timeouts {
     default: 60.0,
-    debug: 4.0,
-    slow_arch: 2.0,
+    debug_factor: 4.0,
+    slow_arch_factor: 2.0,
     slow_archs: &[
         "arm", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x", "arm64",
     ],
-    builds: &[("predictable", 2.0)],
+    build_factors: &[("predictable", 2.0)],
     arg_factors: &[("--stress-opt", 4.0), ("--noenable-vfp3", 2.0)],
-    args_in_source: true,
-    slow: 1.0,
-    always: 2.0,
+    counts_source_flags: true,
+    slow_factor: 1.0,
+    overall_factor: 2.0,
 };
 
 /// V8 6.9 and 7.0.

@@ -21,7 +21,7 @@ use crate::kind::TERM_GRACE;
 pub const NEWEST_NUMBERED: Version = Version::new(13, 8);
 
 /// The rules of [`NEWEST_NUMBERED`].
-pub const NEWEST: Dialect = V13_8;
+pub const NEWEST_NUMBERED_DIALECT: Dialect = V13_8;
 
 /// The versions at which the rules changed.
 pub const VERSIONS: &[Since] = &[
@@ -87,13 +87,13 @@ const V9_3: Dialect = Dialect {
     },
     heavy_is_slow: true,
     timeouts: Timeouts {
-        builds: BUILDS_9_3,
+        build_factors: BUILD_FACTORS_9_3,
         ..TIMEOUTS_9_2
     },
     ..V9_2
 };
 
-const BUILDS_9_3: &[(&str, f64)] = &[
+const BUILD_FACTORS_9_3: &[(&str, f64)] = &[
     ("lite_mode", 2.0),
     ("predictable", 4.0),
     ("tsan", 2.0),
@@ -427,7 +427,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("ubsan_vptr", "ubsan"),
 ];
 
-const BUILDS_11_5: &[(&str, f64)] = &[
+const BUILD_FACTORS_11_5: &[(&str, f64)] = &[
     ("full_debug", 4.0),
     ("lite_mode", 2.0),
     ("tsan", 2.0),
@@ -450,7 +450,7 @@ const V11_5: Dialect = Dialect {
         ..V11_4.build
     },
     timeouts: Timeouts {
-        builds: BUILDS_11_5,
+        build_factors: BUILD_FACTORS_11_5,
         ..V11_4.timeouts
     },
     ..V11_4
@@ -482,7 +482,7 @@ const SUITES_11_7: Suites = Suites::with(
         },
         SuiteRules {
             listing: Listing::Benchmarks {
-                second_gbemu: false,
+                loads_gbemu_part2: false,
             },
             ..BENCHMARKS
         },
@@ -596,7 +596,7 @@ const V12_9: Dialect = Dialect {
     ..V12_8
 };
 
-const BUILDS_13_2: &[(&str, f64)] = &[
+const BUILD_FACTORS_13_2: &[(&str, f64)] = &[
     ("full_debug", 4.0),
     ("lite_mode", 2.0),
     ("tsan", 2.0),
@@ -614,7 +614,7 @@ const V13_2: Dialect = Dialect {
     // The Android device type.
     none_variables: &["device_type"],
     timeouts: Timeouts {
-        builds: BUILDS_13_2,
+        build_factors: BUILD_FACTORS_13_2,
         ..V12_9.timeouts
     },
     ..V12_9

@@ -240,35 +240,35 @@ pub struct Timeouts {
     /// The base timeout in seconds, unless `--timeout` overrides it.
     pub default: f64,
     /// The factor for debug builds.
-    pub debug: f64,
+    pub debug_factor: f64,
     /// The factor for slow architectures.
-    pub slow_arch: f64,
+    pub slow_arch_factor: f64,
     /// The slow architectures, for trees that have no SLOW_ARCHS.
     pub slow_archs: &'static [&'static str],
     /// The factors for builds in which a given status variable is true, for trees that have no such
     /// table. [`SANITIZED`] matches any sanitizer.
-    pub builds: &'static [(&'static str, f64)],
+    pub build_factors: &'static [(&'static str, f64)],
     /// The factors for command-line arguments. A factor applies once, even if its argument is
     /// repeated.
     pub arg_factors: &'static [(&'static str, f64)],
-    /// Whether [`Self::arg_factors`] also apply if they occur only in the test's source.
-    pub args_in_source: bool,
+    /// Whether [`Self::arg_factors`] also apply to arguments that occur only in the test's source.
+    pub counts_source_flags: bool,
     /// The factor for tests marked SLOW.
-    pub slow: f64,
+    pub slow_factor: f64,
     /// A factor for all tests.
-    pub always: f64,
+    pub overall_factor: f64,
 }
 
 impl Timeouts {
-    /// Returns the product of the factors for a command line's arguments. `source` contains the
-    /// flags from the test's source.
-    pub fn factor_for_args(&self, args: &[Arg], source: &[String]) -> f64 {
+    /// Returns the product of the factors for a command line's arguments. `source_flags` contains
+    /// the flags from the test's source.
+    pub fn factor_for_args(&self, args: &[Arg], source_flags: &[String]) -> f64 {
         let mut product = 1.0;
         for (word, factor) in self.arg_factors {
             let is_word = |arg: &&Arg| matches!(arg, Arg::Text(text) if text == word);
             // `args` includes the source's flags. If those are to be ignored, the factor applies
             // only if the argument also occurs elsewhere.
-            let ignored = !self.args_in_source && source.iter().any(|flag| flag == word);
+            let ignored = !self.counts_source_flags && source_flags.iter().any(|flag| flag == word);
             if args.iter().filter(is_word).count() > usize::from(ignored) {
                 product *= factor;
             }
@@ -283,7 +283,7 @@ pub const SANITIZED: &str = "use_sanitizer";
 /// Where builds are, and whether they have a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// In `--outdir` or its `build`, with a `v8_build_config.json`.
+    /// In `--outdir` or its `build` subdirectory, with a `v8_build_config.json`.
     Configured,
     /// As [`Self::Configured`], or in `OUTDIR/ARCH.MODE`.
     PerMode,
@@ -414,5 +414,5 @@ pub struct NoSimd {
     pub without_lsx: bool,
     /// The build's architecture is one of these and it does not use MSA on revision 6. The other
     /// conditions do not apply to these architectures.
-    pub archs_without_msa: &'static [&'static str],
+    pub archs_needing_msa: &'static [&'static str],
 }

@@ -5,7 +5,7 @@ use crate::files::binary::Format;
 /// A part of a command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// The files; the test is last or nearly last.
+    /// The files to load: the test, and those that run before and after it.
     Files,
     /// `--random-seed=`
     Seed,
@@ -126,12 +126,12 @@ pub enum Listing {
     /// `*.pyt` files in the suite's directory generate the tests.
     Templates {
         /// The argument that makes the shell expect an error.
-        throws: &'static str,
+        throws_arg: &'static str,
         /// Whether the error's name follows that argument (V8 3).
-        expectation: bool,
+        passes_error_name: bool,
         /// Whether each `*.js` in the directory is a test as well, whose error may be in
         /// `preparser.expectation` (until V8 5.0).
-        files: bool,
+        with_files: bool,
     },
     /// Each file below certain directories is a test, run by a shell that is named after the
     /// directory.
@@ -153,7 +153,7 @@ pub enum Listing {
     Benchmarks {
         /// Whether `octane/gbemu-part1` loads its second part. From V8 11.7 on it does not, because
         /// of a bug in V8.
-        second_gbemu: bool,
+        loads_gbemu_part2: bool,
     },
     /// The suite has no tests.
     Nothing,
@@ -223,7 +223,7 @@ pub enum Judging {
     /// By test262's frontmatter, as V8 reads it.
     Test262,
     /// By the exit code and the word `FAILED!`. Tests whose name ends in `-n` must fail.
-    Failed,
+    Mozilla,
     /// promises-aplus: by what the suite's runner prints. Tests with `@negative` in their source
     /// must fail.
     Promises,

@@ -167,7 +167,7 @@ pub(super) const MOZILLA: SuiteRules = SuiteRules {
     per_directory_script: Some("shell.js"),
     flags: &["--expose-gc"],
     isolates: false,
-    judging: Judging::Failed,
+    judging: Judging::Mozilla,
     ..SUITE
 };
 
@@ -225,7 +225,9 @@ const FUZZERS: &[&str] = &[
 
 pub(super) const BENCHMARKS: SuiteRules = SuiteRules {
     name: "benchmarks",
-    listing: Listing::Benchmarks { second_gbemu: true },
+    listing: Listing::Benchmarks {
+        loads_gbemu_part2: true,
+    },
     ..SUITE
 };
 
@@ -427,13 +429,13 @@ const CONSTANTS: &[&str] = &[
 
 pub(super) const TIMEOUTS_9_2: Timeouts = Timeouts {
     default: 60.0,
-    debug: 4.0,
-    slow_arch: 4.5,
+    debug_factor: 4.0,
+    slow_arch_factor: 4.5,
     slow_archs: &[
         "arm", "arm64", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x", "riscv64",
     ],
     // ThreadSanitizer builds get two factors: one for `tsan`, and one for any sanitizer.
-    builds: &[
+    build_factors: &[
         ("lite_mode", 2.0),
         ("predictable", 4.0),
         ("tsan", 1.5),
@@ -446,9 +448,9 @@ pub(super) const TIMEOUTS_9_2: Timeouts = Timeouts {
         ("--no-opt", 2.0),
         ("--noenable-vfp3", 2.0),
     ],
-    args_in_source: true,
-    slow: 4.0,
-    always: 1.0,
+    counts_source_flags: true,
+    slow_factor: 4.0,
+    overall_factor: 1.0,
 };
 
 const MODE_BEFORE_EXTRA: &[Part] = &[
@@ -531,7 +533,7 @@ pub const V9_2: Dialect = Dialect {
             ],
             archs: &[],
             without_lsx: false,
-            archs_without_msa: &["mips64el", "mipsel"],
+            archs_needing_msa: &["mips64el", "mipsel"],
         },
     },
     asan_options_of_components: &[],

@@ -84,8 +84,8 @@ pub fn build_keys(root: &ReadRoot, dialect: &Dialect) -> Keys {
     }
 }
 
-/// Returns the variables for a tree without a build: the `known` ones, plus the keys specific to
-/// the tree's version, since status files may use those as well.
+/// Returns the variables for a tree without a build: the `known` ones, plus the other Boolean keys
+/// in its BUILD.gn, as false, since status files may use those as well.
 pub fn unbuilt_variables(root: &ReadRoot, known: &[(&str, bool)]) -> Vec<(String, bool)> {
     let mut unbuilt: Vec<_> = known
         .iter()
@@ -112,10 +112,10 @@ fn gn_keys(build_gn: &str) -> Vec<String> {
     };
     let action = &build_gn[start..];
     let action = &action[..action.find("\n}").unwrap_or(action.len())];
-    let Some(args) = action.find("args = [") else {
+    let Some(args_start) = action.find("args = [") else {
         return Vec::new();
     };
-    let lines = action[args..]
+    let lines = action[args_start..]
         .lines()
         .skip(1)
         .map(str::trim)
@@ -135,8 +135,8 @@ pub fn false_variables(root: &ReadRoot) -> Vec<String> {
     let body = &function(&text, "_get_statusfile_variables").unwrap_or_default();
     let table = between(body, "return {").or_else(|| between(body, "update({"));
     let mut found = Vec::new();
-    for parts in captures(table.unwrap_or_default(), "_: False") {
-        if let [Token::Str(name)] = parts[..] {
+    for captured in captures(table.unwrap_or_default(), "_: False") {
+        if let [Token::Str(name)] = captured[..] {
             found.push(name.clone());
         }
     }
@@ -219,12 +219,12 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
 fn status_names(base_runner: &str) -> Vec<(String, String)> {
     let tokens = tokens(base_runner);
     let mut found = Vec::new();
-    for parts in captures(&tokens, "_: self.build_config._ _") {
+    for captured in captures(&tokens, "_: self.build_config._ _") {
         if let [
             Token::Str(name),
             Token::Name(variable),
             Token::Op("," | "}"),
-        ] = parts[..]
+        ] = captured[..]
         {
             found.push((name.clone(), (*variable).to_owned()));
         }
@@ -237,7 +237,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::v8::dialect::{NEWEST, V7_0, V9_2};
+    use crate::v8::dialect::{NEWEST_NUMBERED_DIALECT, V7_0, V9_2};
 
     const CONFIG: &str = "class BuildConfig(object):\n  def __init__(self, build_config, options):\n    \
         if build_config['v8_target_cpu'] == 'x86':\n      self.arch = 'ia32'\n    \
@@ -302,7 +302,8 @@ mod tests {
             \"asan=$is_asan\",\n    \"brand_new=$v8_brand_new\",\n  ]\n}\n";
         std::fs::write(root.path().join(BUILD_GN), gn).unwrap();
         assert_eq!(gn_keys(gn), ["current_cpu", "asan", "brand_new"]);
-        let Keys::Every { unbuilt, .. } = build_keys(&root.path().into(), &NEWEST) else {
+        let Keys::Every { unbuilt, .. } = build_keys(&root.path().into(), &NEWEST_NUMBERED_DIALECT)
+        else {
             panic!()
         };
         let unbuilt = unbuilt_variables(&root.path().into(), unbuilt);

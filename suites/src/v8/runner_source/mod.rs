@@ -114,7 +114,8 @@ pub fn order(root: &ReadRoot) -> Option<Vec<Part>> {
     })
 }
 
-/// Returns the parts that a method concatenates.
+/// Returns the parts that a method concatenates. `None` if a part is unknown or repeated, or if
+/// there are too few for a whole command line.
 fn parts(text: &str, method: &str) -> Option<Vec<Part>> {
     let body = function(text, method)?;
     let mut parts = Vec::new();
@@ -173,8 +174,8 @@ fn factors_in_table(tokens: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
 /// Reads `if self.build_config.NAME: factor *= NUMBER`.
 fn factors_in_statements(body: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
     let mut found = Vec::new();
-    for parts in captures(body, "if self.build_config._: factor *= _") {
-        if let [Token::Name(name), Token::Number(number)] = parts[..] {
+    for captured in captures(body, "if self.build_config._: factor *= _") {
+        if let [Token::Name(name), Token::Number(number)] = captured[..] {
             found.push(((*name).to_owned(), number.parse().ok()?));
         }
     }

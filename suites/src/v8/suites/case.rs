@@ -72,16 +72,16 @@ impl PreparedTest for V8Test {
 
     /// Whether a predictable build runs an instance (V8's `PredictableFilterProc`). Tests that fail
     /// on purpose are skipped, because they print no hash of their allocations.
-    fn is_predictable(&self, context: &CaseContext<'_>) -> bool {
-        let rules = self.suite.tree.dialect().predictable;
-        if rules == Predictable::All {
+    fn runs_in_predictable_build(&self, context: &CaseContext<'_>) -> bool {
+        let predictable = self.suite.tree.dialect().predictable;
+        if predictable == Predictable::All {
             return true;
         }
         let expectation = self.expected(context, &self.flags(context));
         let (judge, _) = self.judging(&context.name.name, context.reverse);
         let inverted = match judge {
             Judge::Exception { inverted, .. } | Judge::Phrases { inverted, .. } => inverted,
-            Judge::Template { fails, .. } => fails && rules == Predictable::PositiveOnD8,
+            Judge::Template { fails, .. } => fails && predictable == Predictable::PositiveOnD8,
             _ => false,
         };
         !inverted && !expectation.outcomes.contains(&Outcome::Fail)
@@ -225,8 +225,8 @@ impl V8Test {
     /// Returns the expectation for an instance with these flags.
     pub fn expected(&self, context: &CaseContext<'_>, flags: &CommandFlags) -> Expectation {
         // V8 checks for contradictory flags once per test. For FAIL_PHASE_ONLY tests that happens
-        // before variants are applied, and the check is never repeated for the outcomes that
-        // variants recompute.
+        // before variants are applied, and variants then recompute the outcomes without checking
+        // again, so skip the check for them.
         if context.outcomes.has(Outcomes::FAIL_PHASE_ONLY) && self.suite.has_frontmatter() {
             return context.expectation(None);
         }
@@ -244,12 +244,12 @@ impl V8Test {
         } else {
             (Vec::new(), Vec::new())
         };
-        let file = [flags.source.as_slice(), &flags.suite, &flags.status].concat();
+        let file_flags = [flags.source.as_slice(), &flags.suite, &flags.status].concat();
         let flags = TestFlags {
             all: &all,
             without_extra: &without_extra,
             extra: &flags.extra,
-            file: &file,
+            file: &file_flags,
         };
         context.expectation(Some(flags))
     }
@@ -309,7 +309,10 @@ impl V8Test {
             }
             Judging::ExitCode => (Judge::ExitCode, None),
             // The exit code -1 means that the fuzzer rejects its input.
-            Judging::Fuzzer => (Judge::ExitCodes(vec![System::HOST.exit_code(-1)]), None),
+            Judging::Fuzzer => (
+                Judge::ZeroOrExitCodes(vec![System::HOST.exit_code(-1)]),
+                None,
+            ),
             Judging::FileCheck => {
                 let fails = match dialect.filecheck.exit {
                     FileCheckExit::Any | FileCheckExit::Unknown => None,
@@ -352,7 +355,7 @@ impl V8Test {
                 });
                 (judge, beside("-expected.txt"))
             }
-            Judging::Failed => {
+            Judging::Mozilla => {
                 let inverted = name.ends_with("-n");
                 (
                     Judge::Exception {

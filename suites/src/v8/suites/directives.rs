@@ -49,7 +49,7 @@ pub fn directives_of_file(
 ) -> io::Result<Result<FoundDirectives, SourceError>> {
     let mut found = FoundDirectives::default();
     let mut result = Ok(());
-    root.read_in_pieces(path, independent_start, |piece| {
+    root.read_in_pieces(path, safe_split_offset, |piece| {
         if result.is_ok() {
             result = add(&mut found, piece, supported, quoted);
         }
@@ -58,23 +58,23 @@ pub fn directives_of_file(
 }
 
 /// Returns an offset at which `source` can be split without changing its directives, or 0.
-fn independent_start(source: &[u8]) -> usize {
+fn safe_split_offset(source: &[u8]) -> usize {
     // The source has been read up to an arbitrary byte, so its last line may be incomplete. Cut
     // before that line, which is scanned again with the next chunk.
-    let line = memchr::memrchr(b'\n', source).map_or(0, |at| at + 1);
+    let line_start = memchr::memrchr(b'\n', source).map_or(0, |at| at + 1);
     // Any number of newlines may separate a directive from its slashes.
-    let text = source[..line]
+    let text_end = source[..line_start]
         .iter()
         .rposition(|byte| !is_space(*byte))
         .map_or(0, |last| last + 1);
-    if source[..text].ends_with(b"//") {
+    if source[..text_end].ends_with(b"//") {
         return 0;
     }
     // A long line of code can be cut too, provided that the remainder does not look like a line
     // that starts with a comment.
-    match memchr::memmem::find(&source[line..], b"//") {
-        None if source.len() - line > 1 && !source.ends_with(b"/") => source.len() - 1,
-        _ => line,
+    match memchr::memmem::find(&source[line_start..], b"//") {
+        None if source.len() - line_start > 1 && !source.ends_with(b"/") => source.len() - 1,
+        _ => line_start,
     }
 }
 
@@ -124,7 +124,7 @@ fn add(
             Some(b'F') if supported.flags && at >= flags_end && rest.starts_with(b"Flags:") => {
                 let text = line(rest, b"Flags:".len());
                 flags_end = start + b"Flags:".len() + text.len();
-                let text = lossy(text);
+                let text = decode_trimmed(text);
                 if quoted {
                     let words =
                         shlex::split(&text).map_err(|e| SourceError::Flags(text.clone(), e))?;
@@ -185,7 +185,7 @@ fn is_line(source: &[u8], at: usize, text: &[u8]) -> bool {
 }
 
 /// Decodes the bytes, trimming leading and trailing whitespace.
-fn lossy(text: &[u8]) -> String {
+fn decode_trimmed(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);
     text.trim_matches(|c| u8::try_from(c).is_ok_and(is_space))
         .into()
@@ -335,7 +335,7 @@ mod tests {
         fn a_cut_changes_no_directive(source in "(/|// |//|\n| |x|Flags:|Files:|MODULE|Environment Variables:|a=b){0,16}") {
             let source = source.as_bytes();
             for read in 0..=source.len() {
-                let (start, rest) = source.split_at(independent_start(&source[..read]));
+                let (start, rest) = source.split_at(safe_split_offset(&source[..read]));
                 let mut found = FoundDirectives::default();
                 let added = add(&mut found, start, ALL, true).and_then(|()| add(&mut found, rest, ALL, true));
                 let shown = |error: SourceError| error.to_string();

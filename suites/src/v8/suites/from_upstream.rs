@@ -29,14 +29,14 @@ pub fn judging(suite: &V8Suite, upstream: &UpstreamTest) -> Option<Judging> {
         Some("message") => Judging::Template,
         Some("filecheck") => Judging::FileCheck,
         Some("fuzzer") => Judging::Fuzzer,
-        Some("mozilla") => Judging::Failed,
+        Some("mozilla") => Judging::Mozilla,
         Some("test262") => Judging::Test262,
         Some("mkgrokdump") if matches!(usual, Judging::GrokDump | Judging::PlausibleGrokDump) => {
             usual
         }
         Some(_) => return None,
     };
-    let can_invert = matches!(judging, Judging::Failed | Judging::Test262);
+    let can_invert = matches!(judging, Judging::Mozilla | Judging::Test262);
     (can_invert || !upstream.is_true(INVERTED)).then_some(judging)
 }
 
@@ -105,8 +105,7 @@ fn program(suite: &V8Suite, path: &Path) -> Program {
     }
 }
 
-/// Returns the judge of the test with this name, and the file with which it usually compares the
-/// output.
+/// Returns the judge of the test with this name, and the default file of expected output.
 fn judge(
     suite: &Arc<V8Suite>,
     upstream: &UpstreamTest,

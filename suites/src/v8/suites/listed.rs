@@ -57,18 +57,24 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
         // Files are walked later.
         Listing::Files | Listing::Nothing => Ok(Vec::new()),
         Listing::Templates {
-            throws,
-            expectation,
-            files,
-        } => templates(dir, throws, expectation, files, inputs.run.root()),
+            throws_arg,
+            passes_error_name,
+            with_files,
+        } => templates(
+            dir,
+            throws_arg,
+            passes_error_name,
+            with_files,
+            inputs.run.root(),
+        ),
         Listing::Fuzzer { dirs, named_by } => {
             let configured = inputs.config.sub_tests.clone();
             let dirs = configured.unwrap_or_else(|| owned(dirs));
             fuzzer(inputs.run.root(), dir, dirs, named_by)
         }
-        Listing::Benchmarks { second_gbemu } => Ok(BENCHMARKS
+        Listing::Benchmarks { loads_gbemu_part2 } => Ok(BENCHMARKS
             .iter()
-            .map(|name| benchmark(dir, name, second_gbemu))
+            .map(|name| benchmark(dir, name, loads_gbemu_part2))
             .collect()),
         Listing::Binary(format) => binary_tests(format, inputs),
         Listing::ShellItself => Ok(vec![plain(
@@ -149,16 +155,16 @@ fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTe
         .into_path()
         .unwrap_or(text_arg(rules.shell));
     let mut tests = Vec::new();
-    let scripts = SuiteRules {
+    let python_rules = SuiteRules {
         extensions: &[".py"],
         ..*rules
     };
-    let scripts = walk_rules(&scripts, inputs.config, false);
+    let script_rules = walk_rules(&python_rules, inputs.config, false);
     let mut names = Vec::new();
     let visit = |file: FoundFile<'_>| names.push(file.name.to_owned());
     walk(
         &inputs.run.root().at(inputs.dir.path()),
-        &scripts,
+        &script_rules,
         |_| true,
         visit,
         &mut Vec::new(),
@@ -237,20 +243,20 @@ fn files(root: &ReadRoot, dir: &Path) -> Result<Vec<String>, OpenError> {
     Ok(names)
 }
 
-/// Lists the tests of preparser: V8 5.4 and, with `expectation`, V8 3.14
+/// Lists the tests of preparser: V8 5.4 and, with `passes_error_name`, V8 3.14
 /// `test/preparser/testcfg.py`.
 fn templates(
     dir: &ArgDir,
-    throws: &'static str,
-    expectation: bool,
+    throws_arg: &'static str,
+    passes_error_name: bool,
     with_files: bool,
     root: &ReadRoot,
 ) -> Result<Vec<ListedTest>, OpenError> {
     let names = files(root, dir.path())?;
     let mut tests = Vec::new();
     let throwing = |error: &str| {
-        let mut args = vec![text_arg(throws)];
-        if expectation {
+        let mut args = vec![text_arg(throws_arg)];
+        if passes_error_name {
             args.push(text_arg(error));
         }
         args
@@ -338,7 +344,7 @@ fn fuzzer(
     for kind in kinds {
         let visit = |file: FoundFile<'_>| {
             let name = format!("{kind}/{}", file.name);
-            let dirs = match named_by {
+            let fuzzer_name = match named_by {
                 NamedBy::First => name.split('/').next().unwrap_or_default().to_owned(),
                 NamedBy::All => name
                     .rsplit_once('/')
@@ -348,7 +354,7 @@ fn fuzzer(
             let args = vec![dir.arg(&name)];
             let source = Source::File(dir.join(&name));
             tests.push(ListedTest {
-                shell: Some(format!("v8_simple_{dirs}_fuzzer")),
+                shell: Some(format!("v8_simple_{fuzzer_name}_fuzzer")),
                 ..plain(name, args, source)
             });
         };
@@ -364,7 +370,7 @@ fn fuzzer(
 }
 
 /// Returns the test of one benchmark (V8 5.4 to 13.8 `test/benchmarks/testcfg.py`).
-fn benchmark(dir: &ArgDir, name: &str, second_gbemu: bool) -> ListedTest {
+fn benchmark(dir: &ArgDir, name: &str, loads_gbemu_part2: bool) -> ListedTest {
     let file = |name: &str| dir.arg(&format!("data/{name}.js"));
     let mut args = Vec::new();
     if name.starts_with("kraken/") {
@@ -376,7 +382,7 @@ fn benchmark(dir: &ArgDir, name: &str, second_gbemu: bool) -> ListedTest {
     }
     args.push(file(name));
     let more: &[&str] = match name {
-        "octane/gbemu-part1" if second_gbemu => &["octane/gbemu-part2"],
+        "octane/gbemu-part1" if loads_gbemu_part2 => &["octane/gbemu-part2"],
         "octane/typescript" => &["octane/typescript-compiler", "octane/typescript-input"],
         "octane/zlib" => &["octane/zlib-data"],
         _ => &[],
@@ -526,9 +532,9 @@ mod tests {
         ];
         let (root, dir) = tree(&files);
         let listing = Listing::Templates {
-            throws: "--throws",
-            expectation: false,
-            files: false,
+            throws_arg: "--throws",
+            passes_error_name: false,
+            with_files: false,
         };
         let found = listed(root.path(), &dir, listing).unwrap();
         assert_eq!(
@@ -550,9 +556,9 @@ mod tests {
         ];
         let (root, dir) = tree(&files);
         let listing = Listing::Templates {
-            throws: "throws",
-            expectation: true,
-            files: true,
+            throws_arg: "throws",
+            passes_error_name: true,
+            with_files: true,
         };
         let found = listed(root.path(), &dir, listing).unwrap();
         assert_eq!(
@@ -570,9 +576,9 @@ mod tests {
     fn a_broken_template_is_named_with_its_place() {
         let (root, dir) = tree(&[("b.pyt", "x = 1\nTest(x)\n")]);
         let listing = Listing::Templates {
-            throws: "--throws",
-            expectation: false,
-            files: false,
+            throws_arg: "--throws",
+            passes_error_name: false,
+            with_files: false,
         };
         let error = listed(root.path(), &dir, listing).unwrap_err().to_string();
         assert!(

@@ -62,7 +62,7 @@ impl Loader for Arc<V8Tree> {
         pattern_for(self.rules(name)?, dir, typed)
     }
 
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
+    fn candidate(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         let rules = self
             .rules(name)
             .ok_or_else(|| OpenError::UnsupportedSuite {
@@ -151,17 +151,17 @@ impl SuiteOpener<'_> {
             problems.clear();
         }
         let mut suite = self.suite(program, config, listed);
-        let path = unknown_code(tree, name, &suite.config_file());
+        let unknown_path = unknown_code(tree, name, &suite.config_file());
         let unknown_judging = unknown_judging(tree, name, &suite.config_file());
         let unreadable = match read_tables(&mut suite) {
-            Err(error) if path.is_none() => return Err(error),
+            Err(error) if unknown_path.is_none() => return Err(error),
             read => read.err().map(|error| error.to_string()),
         };
         Ok(Opened {
             suite: Some(Box::new(Arc::new(suite))),
             status,
             missing,
-            unknown: path.map(|path| UnknownCode { path, unreadable }),
+            unknown: unknown_path.map(|path| UnknownCode { path, unreadable }),
             unknown_judging,
             not_understood: problems,
             ..Opened::default()
@@ -233,9 +233,10 @@ impl SuiteOpener<'_> {
     fn missing_program(&self) -> Option<Missing> {
         // A shell specified by the user is not part of the build, so it is an error if that shell
         // is missing.
-        let is_named = self.rules.shell == D8 && matches!(self.run.options.shell, Shell::Path(_));
+        let is_user_shell =
+            self.rules.shell == D8 && matches!(self.run.options.shell, Shell::Path(_));
         let needs_one = self.run.build.dir.is_some()
-            && !is_named
+            && !is_user_shell
             && match self.rules.listing {
                 Listing::Fuzzer { .. } | Listing::Nothing => false,
                 Listing::Binary(_) => true,
@@ -305,16 +306,16 @@ fn variants(
     }
 }
 
-/// Returns the tests of one of V8's suites that a path in the suite's directory selects, or `None`
-/// if it selects none.
-pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: TypedPath<'_>) -> Option<Pattern> {
+/// Returns the pattern for the tests that a path in the directory of one of V8's suites selects, or
+/// `None` if it selects none.
+pub fn pattern_for(rules: &SuiteRules, suite_dir: &Path, typed: TypedPath<'_>) -> Option<Pattern> {
     let TypedPath {
         inside: rest,
         is_name,
         ..
     } = typed;
     let is_listed = !matches!(rules.listing, Listing::Files);
-    // The names of listed tests are the paths of their files, if they have any.
+    // A listed test that has a file is named by that file's path in the suite's directory.
     let dirs: &[&str] = if is_listed { &[""] } else { rules.test_dirs };
     let inside = |dir: &&str| match *dir {
         "" => Some(rest),
@@ -324,25 +325,25 @@ pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: TypedPath<'_>) -> Op
     // The longest of several matching directories wins, which leaves the shortest name.
     let mut found: Vec<&str> = dirs.iter().filter_map(inside).collect();
     found.sort_by_key(|name| name.len());
-    let is_dir = suite.join(rest).is_dir();
+    let is_dir = suite_dir.join(rest).is_dir();
     let Some(name) = found.first() else {
         // A directory above the tests selects all of them.
         let above = dirs.iter().any(|dir| Path::new(dir).starts_with(rest));
         return (is_dir && above).then_some(Pattern::All);
     };
     if is_listed {
-        return suite
+        return suite_dir
             .join(rest)
             .exists()
             .then(|| Pattern::from_path(name, is_dir));
     }
     let is_file_of_test =
-        rules.extensions.iter().any(|end| name.ends_with(end)) && suite.join(rest).is_file();
+        rules.extensions.iter().any(|end| name.ends_with(end)) && suite_dir.join(rest).is_file();
     // A test's name may also be the path of a directory or of another test's file. In that case,
     // the test is selected only if the argument was given as a name.
     let is_test = |name: &str| {
         dirs.iter()
-            .any(|dir| exists_with_extension(&suite.join(dir).join(name), rules))
+            .any(|dir| exists_with_extension(&suite_dir.join(dir).join(name), rules))
     };
     if is_test(name) && (is_name || !(is_dir || is_file_of_test)) {
         return Some(Pattern::Exact((*name).to_owned()));
@@ -354,7 +355,7 @@ pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: TypedPath<'_>) -> Op
         .extensions
         .iter()
         .find_map(|extension| name.strip_suffix(extension))?;
-    suite
+    suite_dir
         .join(rest)
         .is_file()
         .then(|| Pattern::Exact(stem.to_owned()))

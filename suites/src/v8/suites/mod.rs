@@ -204,8 +204,8 @@ fn use_last_dir(mut found: Vec<(String, FileKey)>, staging_once: bool) -> Vec<(S
     let Some(last_dir) = found.last().map(|(_, key)| key.dir).filter(|dir| *dir > 0) else {
         return found;
     };
-    let earlier = found.partition_point(|(_, key)| key.dir < last_dir);
-    let (earlier, last) = found.split_at_mut(earlier);
+    let last_start = found.partition_point(|(_, key)| key.dir < last_dir);
+    let (earlier, last) = found.split_at_mut(last_start);
     let last: HashSet<&str> = last.iter().map(|(name, _)| name.as_str()).collect();
     let mut once: HashSet<String> = HashSet::new();
     for (name, key) in earlier
@@ -229,7 +229,7 @@ fn use_last_dir(mut found: Vec<(String, FileKey)>, staging_once: bool) -> Vec<(S
 
 impl SuiteKind for Arc<V8Suite> {
     fn info(&self) -> SuiteInfo {
-        let common = self.needs_suite_program().then_some(&self.program);
+        let suite_program = self.needs_suite_program().then_some(&self.program);
         let others = self.programs.iter().map(|(_, program)| program);
         let places = self.test_dirs.iter().chain([&self.dir]);
         let checks_only_d8 = self.tree.dialect().predictable == Predictable::PositiveOnD8;
@@ -240,12 +240,12 @@ impl SuiteKind for Arc<V8Suite> {
         SuiteInfo {
             options,
             variants: self.variants.clone(),
-            programs: common.into_iter().chain(others).cloned().collect(),
+            programs: suite_program.into_iter().chain(others).cloned().collect(),
             directories: places.map(|place| place.path().to_owned()).collect(),
             is_unpredictable: checks_only_d8 && !self.is_on_d8(),
             instances_depend_on_source: self.has_frontmatter(),
             // A test262 test can be listed twice: for its two phases, or in its two directories.
-            is_listed_twice: self.has_frontmatter(),
+            may_be_listed_twice: self.has_frontmatter(),
             may_lack_data: true,
             ..SuiteInfo::default()
         }
@@ -344,7 +344,7 @@ impl SuiteKind for Arc<V8Suite> {
         );
         // Python test scripts spawn the suite's program, so it is needed for them too.
         let interpreted = self.programs.iter().any(|(name, _)| name == PYTHON);
-        let common = (self.needs_suite_program() || interpreted).then_some(&self.program);
+        let suite_program = (self.needs_suite_program() || interpreted).then_some(&self.program);
         let others = self
             .programs
             .iter()
@@ -355,7 +355,11 @@ impl SuiteKind for Arc<V8Suite> {
             probe: Some(self.probe_argument()),
             is_main: true,
         };
-        let engines = common.into_iter().chain(others).map(engine).collect();
+        let engines = suite_program
+            .into_iter()
+            .chain(others)
+            .map(engine)
+            .collect();
         Ok(Needs {
             paths,
             engines,
@@ -384,7 +388,7 @@ pub fn walk_rules(rules: &SuiteRules, config: &SuiteConfig, without_i18n: bool) 
         excluded_suffixes: owned(rules.excluded_suffixes),
         excluded_dirs,
         top_dirs: owned(rules.top_dirs),
-        hidden_dirs: Vec::new(),
+        walked_hidden_dirs: Vec::new(),
     }
 }
 

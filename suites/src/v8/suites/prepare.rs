@@ -73,29 +73,30 @@ fn plain(
     // The files are listed in the order in which d8 loads them: the harness and the source's `//
     // Files:` (in an order that depends on the suite and the version), scripts from META lines and
     // from the directories above the test, the test, and the files that finish the harness.
-    let mut named = Vec::new();
+    let mut directive_args = Vec::new();
     if found.file_name {
-        named.push(text_arg("-e"));
-        named.push(embedded(&test));
+        directive_args.push(text_arg("-e"));
+        directive_args.push(embedded(&test));
     }
     // These paths are relative to the parent of the directory that contains the suites.
-    let extra = found
-        .files
-        .iter()
-        .map(|file| suite.dir.arg_normalized(run.root(), &above(file)));
-    named.extend(extra);
-    let mut files = Vec::new();
+    let extra = found.files.iter().map(|file| {
+        suite
+            .dir
+            .arg_normalized(run.root(), &relative_to_suite(file))
+    });
+    directive_args.extend(extra);
+    let mut args = Vec::new();
     if rules.files_first {
-        files.append(&mut named);
+        args.append(&mut directive_args);
     }
     let without_harness = rules.harness_optional && run.options.v8.no_harness;
     if !(without_harness || rules.harness_optional && found.no_harness) {
-        files.extend_from_slice(&suite.before);
+        args.extend_from_slice(&suite.before);
     }
     if !without_harness {
-        files.extend(suite.number_fuzzer_file.clone());
+        args.extend(suite.number_fuzzer_file.clone());
     }
-    files.append(&mut named);
+    args.append(&mut directive_args);
     let by_name = suite.flag_tables.flags(name).unwrap_or(&suite.source_flags);
     let source_flags = by_name.iter().cloned().chain(found.flags).collect();
     let meta = if rules.directives.meta {
@@ -104,36 +105,36 @@ fn plain(
         Meta::default()
     };
     let test_dir = suite.dir_of(key);
-    files.extend(
+    args.extend(
         meta.scripts
             .iter()
             .map(|script| test_dir.arg_normalized(run.root(), script)),
     );
     if let Some(script) = rules.per_directory_script {
-        let directories = name
+        let nested_scripts = name
             .match_indices('/')
             .map(|(at, _)| format!("{}{script}", &name[..=at]));
-        let scripts = [script.to_owned()].into_iter().chain(directories);
-        files.extend(
+        let scripts = [script.to_owned()].into_iter().chain(nested_scripts);
+        args.extend(
             scripts
                 .filter(|script| test_dir.join(script).exists())
                 .map(|script| test_dir.arg(&script)),
         );
     }
     if found.module {
-        files.push(text_arg("--module"));
+        args.push(text_arg("--module"));
     }
-    files.push(test);
-    files.extend_from_slice(&suite.after);
+    args.push(test);
+    args.extend_from_slice(&suite.after);
     if rules.isolates && run.options.v8.isolates {
-        let again = files.clone();
-        files.push(text_arg("--isolate"));
-        files.extend(again);
+        let again = args.clone();
+        args.push(text_arg("--isolate"));
+        args.extend(again);
     }
     let mut env: BTreeMap<_, _> = owned_pairs(rules.env);
     env.extend(found.env.unwrap_or_default());
     Ok(V8TestData {
-        args: files,
+        args,
         source_flags,
         long: meta.long,
         negative: rules.judging == Judging::Promises
@@ -144,9 +145,9 @@ fn plain(
     })
 }
 
-/// Returns a path relative to the directory two levels above the suite's. Absolute paths stay as
-/// they are.
-fn above(file: &str) -> String {
+/// Converts a `// Files:` path, which is relative to the directory two levels above the suite's, to
+/// one relative to the suite's. Absolute paths stay as they are.
+fn relative_to_suite(file: &str) -> String {
     if Path::new(file).is_absolute() {
         file.into()
     } else {
@@ -207,7 +208,7 @@ pub enum SourceError {
     Variable(String),
     #[error("its script '{0}' is neither relative nor below {WPT_ROOT}")]
     Script(String),
-    #[error("{}", .0.sentence())]
+    #[error("{}", .0.to_clause())]
     Frontmatter(#[from] FrontmatterError),
     #[error(transparent)]
     Include(#[from] IncludeError),

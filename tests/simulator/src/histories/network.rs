@@ -191,7 +191,7 @@ impl Room {
         }) = self.machines[remote].listener.clone()
         else {
             let refused = End::PortClosed;
-            return self.transmit(socket, Frame::Control(Input::Unsecured(refused)));
+            return self.transmit(socket, Frame::Control(Input::SecuringFailed(refused)));
         };
         self.enter(pid);
         let admission = if port == WORK_PORT {
@@ -253,7 +253,7 @@ impl Room {
                 let secured = admission.allowance(key(*remote)).map(Input::Secured);
                 self.link(
                     socket,
-                    secured.unwrap_or(Input::Unsecured(End::TlsFailed(TlsFailure::Other(
+                    secured.unwrap_or(Input::SecuringFailed(End::TlsFailed(TlsFailure::Other(
                         "unknown key".into(),
                     )))),
                 );

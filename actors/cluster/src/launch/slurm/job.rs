@@ -26,10 +26,10 @@ pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a finishing run waits for the cancellation. After that, it continues in the background.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Copies of the binary that have not been used for this long are removed.
-const BINARY_AGE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const MAX_UNUSED_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// The group-write and world-write permission bits.
-const OTHERS_WRITE: u32 = 0o022;
+const GROUP_OR_OTHERS_WRITE: u32 = 0o022;
 /// The sticky bit: only an entry's owner can remove or rename it, as in `/tmp`.
 const STICKY: u32 = 0o1000;
 
@@ -206,6 +206,7 @@ fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
         .map(Into::into)
 }
 
+/// Creates the job directory, with links to the binaries, the batch script and the join secret.
 fn lay_out(dir: &Path, copies: &[(String, PathBuf)], secret: &JoinSecret) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(dir)?;
     copies
@@ -223,9 +224,9 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     let is_ours = path
         .symlink_metadata()
         .is_ok_and(|found| other_owner(&found).is_none());
-    let content = || flotilla_os::open(&path).and_then(|mut file| digest_of(&mut file));
+    let read_digest = || flotilla_os::open(&path).and_then(|mut file| digest_of(&mut file));
     if is_ours
-        && content().is_ok_and(|digest| binary.has_digest(digest))
+        && read_digest().is_ok_and(|digest| binary.has_digest(digest))
         && which::which(&path).is_ok()
     {
         if let Err(error) =
@@ -246,12 +247,13 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Removes copies of the binary that have not been used for [`BINARY_AGE`].
+/// Removes copies of the binary that have not been used for [`MAX_UNUSED_TIME`].
 fn remove_old_copies(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)?.flatten() {
         let is_copy = entry.file_name().as_encoded_bytes().starts_with(b"runner-");
-        let used = entry.metadata().and_then(|found| found.modified());
-        let is_old = used.is_ok_and(|used| used.elapsed().is_ok_and(|age| age > BINARY_AGE));
+        let last_used = entry.metadata().and_then(|found| found.modified());
+        let is_old =
+            last_used.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > MAX_UNUSED_TIME));
         if is_copy
             && is_old
             && let Err(error) = fs::remove_file(entry.path())
@@ -271,8 +273,8 @@ fn create_and_check_private(dir: &Path) -> io::Result<()> {
     check_path(dir)
 }
 
-/// Checks that no other user can modify `path` or its ancestors. Symlinks are checked rather than
-/// resolved, because the nodes may only know the directory by the configured path.
+/// Checks that no other user can modify `path` or its ancestors. Each symlink is checked as well as
+/// its target, because the nodes use the configured path rather than the canonical one.
 fn check_path(path: &Path) -> io::Result<()> {
     for part in path.ancestors() {
         let found = part.symlink_metadata()?;
@@ -284,7 +286,7 @@ fn check_path(path: &Path) -> io::Result<()> {
         }
         if found.is_symlink() {
             check_path(&part.with_file_name(fs::read_link(part)?))?;
-        } else if found.mode() & OTHERS_WRITE != 0 && found.mode() & STICKY == 0 {
+        } else if found.mode() & GROUP_OR_OTHERS_WRITE != 0 && found.mode() & STICKY == 0 {
             return Err(io::Error::other(format!(
                 "other users can write to {} (chmod go-w)",
                 part.display()

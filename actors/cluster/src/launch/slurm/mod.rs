@@ -286,7 +286,7 @@ impl TaskStates {
     fn note(&mut self, answer: Result<[String; 2], LaunchError>) -> Result<(), LaunchError> {
         let has_failed = answer.is_err();
         let [lines, message] = answer.unwrap_or_else(|error| [String::new(), error.to_string()]);
-        let listed: BTreeMap<_, _> = lines.lines().filter_map(task).collect();
+        let listed: BTreeMap<_, _> = lines.lines().filter_map(parse_task).collect();
         // With --clusters, or behind a wrapper, squeue exits with code 0 even after an error, so
         // check its message too.
         let is_error = has_failed || (listed.is_empty() && message.contains("error"));
@@ -333,7 +333,7 @@ impl TaskStates {
 
 /// Parses a line of `squeue` output. Returns `None` for unrelated text, such as a wrapper's "12
 /// hours are left".
-fn task(line: &str) -> Option<(u32, (String, String))> {
+fn parse_task(line: &str) -> Option<(u32, (String, String))> {
     let (number, rest) = line.trim().split_once(' ')?;
     let (state, reason) = rest.split_once(' ')?;
     if state.contains(char::is_lowercase) {

@@ -75,11 +75,11 @@ impl World {
         })
     }
 
-    fn over(&mut self, key: Option<Fingerprint>, joined: bool, again: bool) -> Vec<Effect> {
+    fn over(&mut self, key: Option<Fingerprint>, joined: bool, is_retryable: bool) -> Vec<Effect> {
         self.handle(Input::Over {
             peer: 0,
             key,
-            end: reset(joined, again),
+            end: reset(joined, is_retryable),
         })
     }
 
@@ -97,11 +97,11 @@ impl World {
     }
 }
 
-fn reset(joined: bool, again: bool) -> ProxyEnd {
+fn reset(joined: bool, is_retryable: bool) -> ProxyEnd {
     ProxyEnd {
         reason: Some("reset".into()),
         joined,
-        again,
+        is_retryable,
         blameless: None,
     }
 }
@@ -167,7 +167,7 @@ fn without_local_jobs_a_peer_that_the_daemon_reported_is_dialled_again() {
             [.., Effect::NoneLeft { .. }]
         )
     });
-    assert_eq!(last, Some(MAX_DIALS_ALONE + 1));
+    assert_eq!(last, Some(MAX_REDIALS_ALONE + 1));
 }
 
 #[test]
@@ -337,7 +337,7 @@ fn changes_of_a_peer_are_reported() {
 #[test]
 fn without_local_jobs_a_peer_is_dialled_a_few_times_before_the_run_ends() {
     let mut world = World::new(true, None);
-    for _ in 0..MAX_DIALS_ALONE {
+    for _ in 0..MAX_REDIALS_ALONE {
         assert_eq!(pauses(&world.over(Some(KEY), false, true)).len(), 1);
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
@@ -535,7 +535,7 @@ enum Step {
         peer: usize,
         key: bool,
         reason: bool,
-        again: bool,
+        is_retryable: bool,
     },
     PauseOver(usize),
     Distrusted(usize),
@@ -553,7 +553,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         4 => (0..4_usize).prop_map(Step::Join),
         2 => (0..4_usize, 0..3_u8).prop_map(|(peer, address)| Step::Usable { peer, address }),
-        8 => over.prop_map(|(peer, key, reason, again)| Step::Over { peer, key, reason, again }),
+        8 => over.prop_map(|(peer, key, reason, is_retryable)| Step::Over { peer, key, reason, is_retryable }),
         8 => (0..4_usize).prop_map(Step::PauseOver),
         1 => (0..4_usize).prop_map(Step::Distrusted),
         3 => (0..20_u64).prop_map(Step::Wait),
@@ -634,7 +634,7 @@ impl Model {
                     let nobody = !self.peers.values().any(|is| *is == Is::Here);
                     let may_wait = match self.last_left {
                         Some(then) => self.now < then + WAIT,
-                        None => self.failed[&peer] <= MAX_DIALS_ALONE,
+                        None => self.failed[&peer] <= MAX_REDIALS_ALONE,
                     };
                     assert!(!(self.alone && nobody) || may_wait);
                 }
@@ -703,7 +703,7 @@ impl Model {
                 peer,
                 key: answered,
                 reason,
-                again,
+                is_retryable,
             } => {
                 let was = self.peers.get(&peer).copied();
                 let has_proxy = matches!(was, Some(Is::Dialled | Is::Here));
@@ -715,14 +715,14 @@ impl Model {
                 let joined = was == Some(Is::Here);
                 self.last_left = joined.then_some(self.now).or(self.last_left);
                 let reason = reason.then(|| "reset".to_owned());
-                let comes_back = again && reason.is_some();
+                let comes_back = is_retryable && reason.is_some();
                 let is_dismissed = reason.is_none();
                 self.handle(Input::Over {
                     peer,
                     key,
                     end: ProxyEnd {
                         reason,
-                        ..reset(joined, again)
+                        ..reset(joined, is_retryable)
                     },
                 });
                 assert!(

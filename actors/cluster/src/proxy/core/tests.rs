@@ -92,7 +92,13 @@ impl Bench {
             each(self, second);
             matches!(
                 self.take(Input::Tick),
-                [.., Effect::Over(ProxyEnd { again: false, .. })]
+                [
+                    ..,
+                    Effect::Over(ProxyEnd {
+                        is_retryable: false,
+                        ..
+                    })
+                ]
             )
         })
     }
@@ -416,34 +422,36 @@ fn many_and_large_cases_go_in_messages_that_fit() {
 
 #[test]
 fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
-    let again = |input| {
+    let is_retryable = |input| {
         let mut bench = Bench::serving();
         match bench.take(input) {
             [
                 ..,
                 Effect::Over(ProxyEnd {
                     joined: true,
-                    again,
+                    is_retryable,
                     ..
                 }),
-            ] => *again,
+            ] => *is_retryable,
             other => panic!("{other:?}"),
         }
     };
-    assert!(again(Input::Ended(End::Cut("reset".into()))));
-    assert!(!again(Input::Ended(End::RefusedByUs {
+    assert!(is_retryable(Input::Ended(End::Cut("reset".into()))));
+    assert!(!is_retryable(Input::Ended(End::RefusedByUs {
         reason: "no".into()
     })));
-    assert!(!again(Input::Received(WorkMessage::Refused {
+    assert!(!is_retryable(Input::Received(WorkMessage::Refused {
         reason: "no".into()
     })));
     assert!(
-        !again(Input::Received(WorkMessage::Done)),
+        !is_retryable(Input::Received(WorkMessage::Done)),
         "it violated the protocol"
     );
-    assert!(!again(Input::LocalError("a file has changed".into())));
-    assert!(!again(Input::Distrusted("revoked".into())));
-    assert!(!again(Input::Stop));
+    assert!(!is_retryable(Input::LocalError(
+        "a file has changed".into()
+    )));
+    assert!(!is_retryable(Input::Distrusted("revoked".into())));
+    assert!(!is_retryable(Input::Stop));
 }
 
 #[test]
@@ -451,11 +459,15 @@ fn neither_bye_nor_silence_is_a_death() {
     let death = |input| match Bench::serving().take(input) {
         [
             Effect::ToScheduler(ExecutorEventKind::Died { death, .. }),
-            Effect::Over(ProxyEnd { again: true, .. }),
+            Effect::Over(ProxyEnd {
+                is_retryable: true, ..
+            }),
         ] => Some(*death),
         [
             Effect::ToScheduler(ExecutorEventKind::Lost { .. }),
-            Effect::Over(ProxyEnd { again: true, .. }),
+            Effect::Over(ProxyEnd {
+                is_retryable: true, ..
+            }),
         ] => None,
         other => panic!("{other:?}"),
     };

@@ -22,7 +22,7 @@ const MAX_DIALS: usize = 16;
 const MAX_DIALS_IF_BOUNDED: usize = 2;
 /// While the table has at most this many records, a key that loses trust keeps its entry. A revoked
 /// machine then keeps its name, and can be found if it is approved again.
-const MAX_TO_KEEP_DISTRUSTED: usize = 1024;
+const MAX_RECORDS_TO_KEEP_DISTRUSTED: usize = 1024;
 
 impl RegistryCore {
     /// Returns the address book if it has changed since the last call.
@@ -48,7 +48,7 @@ impl RegistryCore {
 
     pub(super) fn stop_finding(&mut self, now: Instant, key: Fingerprint) {
         self.search.distrust(key);
-        if self.table.len() > MAX_TO_KEEP_DISTRUSTED {
+        if self.table.len() > MAX_RECORDS_TO_KEEP_DISTRUSTED {
             self.change_entry(now, key, |entry| *entry = AddressEntry::default());
             self.table.change(now, key, |record| record.hint = None);
         }
@@ -73,7 +73,7 @@ impl RegistryCore {
 
     /// Records an address of a peer's Status port that comes from a link or the user, rather than
     /// only from a hint.
-    pub(super) fn locate(&mut self, now: Instant, key: Fingerprint, address: SocketAddr) {
+    pub(super) fn record_address(&mut self, now: Instant, key: Fingerprint, address: SocketAddr) {
         let address = canonical(address);
         let mut is_new = false;
         self.change_entry(now, key, |entry| {
@@ -124,7 +124,7 @@ impl RegistryCore {
                     self.accept_hint(now, from, hint);
                 }
                 // The neighbour's own hint may be the first information about its Work port.
-                self.check(now, from, effects);
+                self.check_work_port(now, from, effects);
             }
         }
     }
@@ -166,14 +166,14 @@ impl RegistryCore {
             entry.serial = signed.hint.serial;
             entry.hinted = hinted;
         });
-        let link = self
+        let last_link = self
             .table
             .get(&issuer)
             .and_then(|record| record.hello.as_ref());
-        match link {
+        match last_link {
             Some(&(mut address, _)) if is_from_issuer => {
                 address.set_port(signed.hint.status_port);
-                self.locate(now, issuer, address);
+                self.record_address(now, issuer, address);
             }
             _ => self.search.begin(now, issuer),
         }

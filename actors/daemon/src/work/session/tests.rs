@@ -449,7 +449,7 @@ fn a_large_output_goes_by_itself_and_an_expected_one_stays_behind() {
     let effects = bench.input(finished(2, Outcome::Fail, MAX_UPDATE_BYTES));
     assert_eq!(effects.len(), 2, "two messages");
     assert_eq!(text(&effects), [(0, 0), (1, 8), (2, MAX_UPDATE_BYTES)]);
-    let done = bench.core.done();
+    let done = bench.core.lease_counts();
     assert_eq!((done.ran, done.unexpected, done.others), (3, 1, 0));
 }
 

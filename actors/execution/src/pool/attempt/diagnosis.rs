@@ -9,7 +9,7 @@ use flotilla_messages::{Comparison, Judgement, Output, Stacks, Streams, TestCase
 use flotilla_os::process::{Launch, Limits, Worker};
 
 use super::process::{checked, until_judged};
-use super::{Attempt, SETUP_OUTPUT};
+use super::{Attempt, SETUP_OUTPUT_CAP};
 use crate::pool::baseline::{self, Rerun};
 use crate::pool::evidence::{RunEvidence, expected_output};
 use crate::pool::launch::TestLaunch;
@@ -31,7 +31,7 @@ impl<'a> Attempt<'a> {
         limits: Limits,
     ) -> bool {
         let smoke_tests = &self.control.smoke_tests;
-        smoke_tests.confirm(case, |smoke_test: &TestCase| {
+        smoke_tests.ensure_passed(case, |smoke_test: &TestCase| {
             let ran = self.run_smoke_test(smoke_test, launch, limits);
             ran.map_err(|error| self.for_client(error.to_string()).into())
         })
@@ -53,7 +53,7 @@ impl<'a> Attempt<'a> {
         };
         let limits = Limits {
             timeout: smoke_test.timeout,
-            cap: SETUP_OUTPUT,
+            cap: SETUP_OUTPUT_CAP,
             ..limits
         };
         // With --no-capture, a smoke test's error would appear to come from the test.
@@ -63,8 +63,8 @@ impl<'a> Attempt<'a> {
         Ok(ran?.map(|(output, _)| output))
     }
 
-    /// Runs a passing test on the baseline too, unless the baseline has already been shown to pass
-    /// a test.
+    /// With `--baseline-ok`, runs a passing test on the baseline too, until the baseline has passed
+    /// a test or the budget for these checks is used up.
     pub(super) fn try_baseline(&mut self, case: &TestCase) {
         let setup = self.setup();
         let budget = &self.control.baseline_budget;
@@ -151,7 +151,13 @@ impl Rerun for Attempt<'_> {
             expected,
             self.limits(&process, case),
             &mut |limits, long| {
-                worker.run(&setup.launcher, process.launch(), limits, long, self.switch)
+                worker.run(
+                    &setup.launcher,
+                    process.as_launch(),
+                    limits,
+                    long,
+                    self.switch,
+                )
             },
         );
         let evidence = RunEvidence {

@@ -21,10 +21,10 @@ use crate::executor::{BaselineCheck, Failed, LeaseId, LeaseResult};
 /// The grace period between SIGTERM and SIGKILL for a setup command that times out.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
 /// The maximum bytes captured per stream from a setup command or smoke test.
-const SETUP_OUTPUT: usize = 64 << 10;
+const SETUP_OUTPUT_CAP: usize = 64 << 10;
 /// The maximum size in bytes of the subtest results sent to a client. Results of this size fit in
 /// one frame together with both output streams.
-const MAX_SENT_SUBTESTS: usize = 3 << 19;
+const MAX_SENT_SUBTEST_BYTES: usize = 3 << 19;
 
 /// One attempt at a test, running on its slot's thread.
 pub(super) struct Attempt<'a> {
@@ -39,7 +39,7 @@ pub(super) struct Attempt<'a> {
     /// Receives the lock of a serial test, which must outlive the attempt and the test's orphans.
     pub(super) serial_lock: &'a mut Option<SerialLock>,
     /// Called once, just before the test's first process starts.
-    pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
+    pub(super) on_start: Option<&'a mut dyn FnMut(&TestCase)>,
     /// Called if the test passes and is then also run on the baseline.
     pub(super) on_baseline_check: &'a dyn Fn(BaselineCheck),
     /// Why earlier warm results are unreliable, if they are. Attached to the slot's next result.
@@ -54,9 +54,9 @@ impl<'a> Attempt<'a> {
         // Tests from other runs on this machine may conflict with this one. The daemon coordinates
         // HEAVY tests and groups, and the lock keeps serial tests apart even without a daemon.
         let permits = setup.permits.as_ref();
-        let permit = permits.and_then(|permits| permits.claim(&case, self.isolated));
-        while let Some(permit) = &permit
-            && !permit.wait(Permits::POLL_INTERVAL)
+        let claim = permits.and_then(|permits| permits.claim(&case, self.isolated));
+        while let Some(claim) = &claim
+            && !claim.wait(Permits::POLL_INTERVAL)
         {
             if self.switch.is_raised() {
                 return LeaseResult::Withdrawn;
@@ -73,7 +73,7 @@ impl<'a> Attempt<'a> {
             match self
                 .control
                 .setup_commands
-                .get_or_run(command, || self.run_setup(command))
+                .get_or_run(command, || self.run_setup_command(command))
             {
                 Some(Ok(())) => {}
                 None => return LeaseResult::Withdrawn,
@@ -155,7 +155,7 @@ impl<'a> Attempt<'a> {
         let limits = self.limits(&process, &case);
         self.announce(&case);
         let collector = self.collector(&process);
-        let mut launch = process.launch();
+        let mut launch = process.as_launch();
         if setup.exec.stacks > 0 && !case.expectation.allows(Outcome::Timeout) {
             launch.inspector = Some(&collector);
         }
@@ -175,7 +175,7 @@ impl<'a> Attempt<'a> {
             compiled: process.compiled.as_deref(),
             ..self.evidence(&case)
         };
-        if !self.confirm_engine(&case, process.launch(), limits) {
+        if !self.confirm_engine(&case, process.as_launch(), limits) {
             return LeaseResult::Withdrawn;
         }
         if judgement.outcome != Outcome::Pass && !case.expectation.allows(judgement.outcome) {
@@ -193,12 +193,12 @@ impl<'a> Attempt<'a> {
     /// Kills this lease's orphaned processes.
     fn end_orphans(&self) {
         if let Some(orphans) = &self.setup().orphans {
-            orphans.test_ended(self.lease, &|other| other == self.lease);
+            orphans.kill_after_test(self.lease, &|other| other == self.lease);
         }
     }
 
     /// Runs a setup command. Returns `None` if it was stopped.
-    fn run_setup(&mut self, command: &SetupCommand) -> Option<Result<(), SetupError>> {
+    fn run_setup_command(&mut self, command: &SetupCommand) -> Option<Result<(), SetupError>> {
         let setup = self.setup();
         let argv = command.argv(setup.launcher.root(), &setup.builtin);
         let marker = setup.run.value(self.lease);
@@ -207,7 +207,7 @@ impl<'a> Attempt<'a> {
             timeout: command.timeout,
             grace: Some(SETUP_GRACE),
             abort: false,
-            cap: SETUP_OUTPUT,
+            cap: SETUP_OUTPUT_CAP,
         };
         let ended = self
             .worker
@@ -272,8 +272,8 @@ impl<'a> Attempt<'a> {
     }
 
     fn announce(&mut self, case: &TestCase) {
-        if let Some(started) = self.started.take() {
-            started(case);
+        if let Some(on_start) = self.on_start.take() {
+            on_start(case);
         }
     }
 
@@ -288,5 +288,5 @@ fn subtests_exceed_frame(result: &LeaseResult) -> bool {
         return false;
     };
     let subtests = judged.run.output.subtests.as_ref();
-    subtests.is_some_and(|subtests| subtests.size() > MAX_SENT_SUBTESTS)
+    subtests.is_some_and(|subtests| subtests.size() > MAX_SENT_SUBTEST_BYTES)
 }

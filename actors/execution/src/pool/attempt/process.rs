@@ -7,7 +7,7 @@ use std::time::Duration;
 use flotilla_judge::{Judging, RegexCache};
 use flotilla_messages::{Judgement, Memory, Outcome, Output, TestCase};
 use flotilla_os::process::preparation::PrepareStep;
-use flotilla_os::process::{Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError};
+use flotilla_os::process::{Ended, FORK_SERVER, Launch, Limits, LongOutputSink, ProcessError};
 
 use super::Attempt;
 use crate::pool::client_paths::Rewriter;
@@ -19,7 +19,7 @@ use crate::pool::stacks::StackCollector;
 
 /// The minimum output cap, in bytes, for a judge that needs the whole output. Applies until the
 /// verdict is known.
-const WHOLE_OUTPUT: usize = 16 << 20;
+const WHOLE_OUTPUT_CAP: usize = 16 << 20;
 
 /// An output with its judgement; `None` if the test was stopped.
 type Ran = Option<(Output, Judgement)>;
@@ -42,7 +42,7 @@ impl<'a> Attempt<'a> {
     pub(super) fn limits(&self, process: &TestLaunch<'_>, case: &TestCase) -> Limits {
         let mut cap = self.setup().exec.output_cap;
         if case.judge.needs_whole_output() {
-            cap = cap.max(WHOLE_OUTPUT);
+            cap = cap.max(WHOLE_OUTPUT_CAP);
         }
         process.limits(case.timeout, case.term_grace, cap)
     }
@@ -52,7 +52,7 @@ impl<'a> Attempt<'a> {
         StackCollector {
             budget: &self.control.stack_budget,
             launcher: &self.setup().launcher,
-            launch: process.launch(),
+            launch: process.as_launch(),
             switch: self.switch,
             hang_stacks: Cell::default(),
         }
@@ -80,7 +80,7 @@ impl<'a> Attempt<'a> {
             let args = &launch.argv[setup.builtin.len()..];
             let slot = self.scratch_dir.slot();
             let in_forks = |server: &mut SlotProcess| {
-                let once = &mut |limits, long: [LongReader<'_>; 2]| {
+                let once = &mut |limits, long: [LongOutputSink<'_>; 2]| {
                     self.worker
                         .run_forked(
                             &mut server.process,
@@ -139,7 +139,7 @@ pub(super) fn until_judged<E>(
     case: &TestCase,
     expected: Option<&[u8]>,
     limits: Limits,
-    once: &mut impl FnMut(Limits, [LongReader<'_>; 2]) -> Result<Ended, E>,
+    once: &mut impl FnMut(Limits, [LongOutputSink<'_>; 2]) -> Result<Ended, E>,
 ) -> Result<Ran, E> {
     let mut judging = Judging::new(&case.judge, expected);
     let mut spent = Duration::ZERO;
@@ -154,7 +154,7 @@ pub(super) fn until_judged<E>(
         let [mut out, mut err] = [(); 2].map(|()| Rewriter::new(setup.client.as_ref()));
         let mut read_out = |bytes: &[u8]| out.read(bytes, |bytes| judging.stdout.read(bytes));
         let mut read_err = |bytes: &[u8]| err.read(bytes, |bytes| judging.stderr.read(bytes));
-        let long: [LongReader<'_>; 2] = [&mut read_out, &mut read_err];
+        let long: [LongOutputSink<'_>; 2] = [&mut read_out, &mut read_err];
         let Ended {
             mut output,
             stopped,

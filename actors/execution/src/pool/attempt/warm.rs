@@ -12,7 +12,7 @@ use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::warm::{WarmError, describe_end, exit_problem};
 use flotilla_messages::{Judgement, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
-use flotilla_os::process::{Ended, Launch, Limits, LongReader, PersistentProcess};
+use flotilla_os::process::{Ended, Launch, Limits, LongOutputSink, PersistentProcess};
 
 use super::Attempt;
 use super::process::until_judged;
@@ -64,14 +64,14 @@ enum WarmResult {
     Unexplained(JudgedRun),
     /// The engine crashed or exited. An earlier test may be the cause, so this is not yet a result
     /// for this test.
-    EngineFailed { run: JudgedRun, tests: String },
+    EngineFailed { run: JudgedRun, history: String },
 }
 
 impl Attempt<'_> {
     /// Runs the test in a warm engine if it is eligible, and falls back to a cold run if that is
     /// inconclusive.
     pub(super) fn run_warm_or_cold(&mut self, case: TestCase) -> LeaseResult {
-        let Some(warm) = self.warm_run(&case) else {
+        let Some(warm) = self.warm_config(&case) else {
             return self.run_cold(case);
         };
         match self.try_warm(&case, warm) {
@@ -85,8 +85,8 @@ impl Attempt<'_> {
             Some(WarmResult::Judged(run) | WarmResult::Unexplained(run)) => {
                 self.compare_with_cold(case, run)
             }
-            Some(WarmResult::EngineFailed { run, tests }) => {
-                self.diagnose_engine_failure(case, run, &tests)
+            Some(WarmResult::EngineFailed { run, history }) => {
+                self.diagnose_engine_failure(case, run, &history)
             }
         }
     }
@@ -98,16 +98,16 @@ impl Attempt<'_> {
             return result;
         };
         let expectation = &cold.case.expectation;
-        let was_expected = expectation.allows(warm.judgement.outcome);
-        let is_expected = expectation.allows(cold.run.judgement.outcome);
+        let warm_is_expected = expectation.allows(warm.judgement.outcome);
+        let cold_is_expected = expectation.allows(cold.run.judgement.outcome);
         let is_only_slow =
             warm.output.timed_out && cold.run.output.duration * HANG_FACTOR > warm.output.duration;
         let is_same = warm.judgement.outcome == cold.run.judgement.outcome;
-        if is_same || is_only_slow || (was_expected && is_expected) {
+        if is_same || is_only_slow || (warm_is_expected && cold_is_expected) {
             return result;
         }
         let name = &cold.case.name;
-        if was_expected {
+        if warm_is_expected {
             self.distrust_engines(format!(
                 "{name} gave the expected result only in a warm engine"
             ));
@@ -125,7 +125,7 @@ impl Attempt<'_> {
         &mut self,
         case: TestCase,
         warm: JudgedRun,
-        tests: &str,
+        history: &str,
     ) -> LeaseResult {
         let mut result = self.run_cold(case.clone());
         if let LeaseResult::Judged(cold) = &mut result
@@ -143,7 +143,7 @@ impl Attempt<'_> {
             _ => warm.output.exit.verb_phrase(),
         };
         self.distrust_engines(format!(
-            "a warm engine {how} at {}, and that test alone does not explain it\n{tests}\n{}",
+            "a warm engine {how} at {}, and that test alone does not explain it\n{history}\n{}",
             case.name,
             describe_end(&warm.output)
         ));
@@ -171,7 +171,7 @@ impl Attempt<'_> {
     }
 
     /// Returns the test's warm configuration, if it may run warm on this machine.
-    fn warm_run<'c>(&self, case: &'c TestCase) -> Option<&'c WarmRun> {
+    fn warm_config<'c>(&self, case: &'c TestCase) -> Option<&'c WarmRun> {
         let expectation = &case.expectation;
         let may_kill_engine =
             expectation.allows(Outcome::Crash) || expectation.allows(Outcome::Timeout);
@@ -186,21 +186,21 @@ impl Attempt<'_> {
     /// the engine.
     fn try_warm(&mut self, case: &TestCase, warm: &WarmRun) -> Option<WarmResult> {
         self.announce(case);
-        let (output, judgement, exited_engine_tests) = self.judge_warm(case, warm)?;
+        let (output, judgement, exited_engine_history) = self.run_and_judge_warm(case, warm)?;
         let outcome = judgement.outcome;
         let lacks_cause =
             outcome == Outcome::Fail && !shows_cause(&case.judge, &output, self.regexes);
         let run = self.evidence(case).complete(output, judgement);
-        if let Some(tests) = exited_engine_tests {
-            return Some(WarmResult::EngineFailed { run, tests });
+        if let Some(history) = exited_engine_history {
+            return Some(WarmResult::EngineFailed { run, history });
         }
         if outcome == Outcome::Crash {
-            let mut tests = String::new();
+            let mut history = String::new();
             if let Some(engine) = self.control.warm_engines.take(self.scratch_dir.slot()) {
-                tests = describe_tests(&engine.tests);
+                history = describe_tests(&engine.tests);
                 self.retire(engine, case);
             }
-            return Some(WarmResult::EngineFailed { run, tests });
+            return Some(WarmResult::EngineFailed { run, history });
         }
         if !lacks_cause {
             return Some(WarmResult::Judged(run));
@@ -217,7 +217,7 @@ impl Attempt<'_> {
 
     /// Runs a test in the slot's engine, starting one if necessary, and judges it. If the engine
     /// exited, also returns a description of the tests that it had run.
-    fn judge_warm(
+    fn run_and_judge_warm(
         &mut self,
         case: &TestCase,
         warm: &WarmRun,
@@ -257,7 +257,7 @@ impl Attempt<'_> {
         }
         let mut earlier = Vec::new();
         let run = |engine: &mut SlotProcess| {
-            let mut once = |limits, long: [LongReader<'_>; 2]| {
+            let mut once = |limits, long: [LongOutputSink<'_>; 2]| {
                 let output =
                     self.worker
                         .run_warm(&mut engine.process, &file, limits, long, self.switch)?;
@@ -285,10 +285,10 @@ impl Attempt<'_> {
             return None;
         }
         log::info!("{event}");
-        let tests = describe_tests(&earlier);
+        let history = describe_tests(&earlier);
         self.verify_earlier_tests(earlier, launch, case);
-        let (mut output, tests) = match error {
-            WarmError::Ended(output) => (*output, Some(tests)),
+        let (mut output, history) = match error {
+            WarmError::Ended(output) => (*output, Some(history)),
             WarmError::TimedOut(output) => (*output, None),
             _ => return None,
         };
@@ -296,7 +296,7 @@ impl Attempt<'_> {
             client.rewrite(&mut output);
         }
         let judgement = Judging::new(&case.judge, None).judge(&output, self.regexes)?;
-        Some((output, judgement, tests))
+        Some((output, judgement, history))
     }
 
     /// Replays the tests of an engine that was lost while running `case`. That engine never [exited
@@ -333,7 +333,7 @@ impl Attempt<'_> {
                 Some(engine) => engine,
                 None => engine.insert(PersistentProcess::start(launcher, launch)?),
             };
-            let long: [LongReader<'_>; 2] = [&mut |_| {}, &mut |_| {}];
+            let long: [LongOutputSink<'_>; 2] = [&mut |_| {}, &mut |_| {}];
             self.worker
                 .run_warm(engine, &file, LIMITS, long, self.switch)?;
         }
@@ -362,8 +362,8 @@ impl Attempt<'_> {
         } else {
             return;
         };
-        let tests = describe_tests(&engine.tests);
-        self.distrust_engines(format!("a warm engine {problem}\n{tests}\n{printed}"));
+        let history = describe_tests(&engine.tests);
+        self.distrust_engines(format!("a warm engine {problem}\n{history}\n{printed}"));
     }
 
     /// Records why earlier warm results are unreliable. All remaining tests run cold, so that each

@@ -30,7 +30,7 @@ pub fn create_directory(path: &Path, mode: u32) -> Result<(), HomeError> {
 /// root.
 pub fn check_directory(path: &Path) -> Result<(), HomeError> {
     let meta = fs::metadata(path).map_err(HomeError::io("read", path))?;
-    if !belongs_to_us(&meta) && meta.uid() != 0 {
+    if !may_act_as_owner(&meta) && meta.uid() != 0 {
         return Err(HomeError::OtherOwner(path.to_owned()));
     }
     let mode = meta.mode() & 0o7777;
@@ -45,7 +45,7 @@ pub fn check_directory(path: &Path) -> Result<(), HomeError> {
 }
 
 /// Whether a file belongs to this user. For root, every file does: root may act for its owner.
-pub fn belongs_to_us(meta: &fs::Metadata) -> bool {
+pub fn may_act_as_owner(meta: &fs::Metadata) -> bool {
     let user = rustix::process::geteuid();
     user.is_root() || meta.uid() == user.as_raw()
 }
@@ -148,7 +148,7 @@ pub fn read_private(path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, Hom
     let file = open(path, false)?;
     // Check the open file, so that it cannot be swapped after the check.
     let meta = file.metadata().map_err(HomeError::io("read", path))?;
-    if !belongs_to_us(&meta) {
+    if !may_act_as_owner(&meta) {
         return Err(HomeError::OtherOwner(path.to_owned()));
     }
     let mode = meta.mode() & 0o7777;

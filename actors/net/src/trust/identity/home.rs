@@ -66,18 +66,18 @@ impl Home {
     /// in the user's data directory (XDG base directories). `None` if there is no data directory
     /// either.
     pub fn find(given: Option<PathBuf>) -> Option<Self> {
-        let set = |name: &str| {
+        let path_from_env = |name: &str| {
             std::env::var_os(name)
                 .map(PathBuf::from)
                 .filter(|path| !path.as_os_str().is_empty())
         };
         let data = || {
-            let xdg = set("XDG_DATA_HOME").filter(|path| path.is_absolute());
+            let xdg = path_from_env("XDG_DATA_HOME").filter(|path| path.is_absolute());
             xdg.or_else(|| std::env::home_dir().map(|home| home.join(".local/share")))
                 .map(|dir| dir.join("flotilla"))
         };
         given
-            .or_else(|| set("FLOTILLA_HOME"))
+            .or_else(|| path_from_env("FLOTILLA_HOME"))
             .or_else(data)
             .map(Self::at)
     }
@@ -139,7 +139,7 @@ impl Home {
         }
         let lock = self.lock()?;
         // A running daemon may be writing: its temporary files are not leftovers.
-        if self.running(&lock)?.is_none() {
+        if self.daemon_pid_under_lock(&lock)?.is_none() {
             for directory in self.directories() {
                 files::remove_temporary(&directory)?;
             }
@@ -159,8 +159,11 @@ impl Home {
     }
 
     fn write_public_key(&self, identity: &Identity) -> Result<(), HomeError> {
-        let name = identity.fingerprint();
-        files::replace(&self.fingerprint_file(), format!("{name}\n").as_bytes())?;
+        let fingerprint = identity.fingerprint();
+        files::replace(
+            &self.fingerprint_file(),
+            format!("{fingerprint}\n").as_bytes(),
+        )?;
         self.store(&TrustRecord::Approval(identity.public_key()))
     }
 
@@ -247,7 +250,7 @@ impl Home {
     ///
     /// # Errors
     /// [`HomeError`] when the number cannot be written.
-    pub fn next_boot(&self, now: SystemTime) -> Result<u64, HomeError> {
+    pub fn advance_boot_number(&self, now: SystemTime) -> Result<u64, HomeError> {
         let path = self.root.join("data/boot");
         // Treat an unreadable or invalid file as missing: the time alone is nearly always right.
         let last = fs::read_to_string(&path)
@@ -283,9 +286,9 @@ impl Home {
             match parts {
                 _ if name.starts_with('.') => {}
                 Some((key, "pem")) if key == identity.fingerprint() => {}
-                Some((key, "pem")) => state.approvals.push(named_key(&path, key)?),
+                Some((key, "pem")) => state.approvals.push(read_matching_key(&path, key)?),
                 // A statement that is skipped can be fetched from its issuer again.
-                Some((issuer, "statement")) => match statement(&path, issuer) {
+                Some((issuer, "statement")) => match read_statement(&path, issuer) {
                     Ok(statement) => state.statements.push(statement),
                     Err(error) => ignore(&path, &error),
                 },
@@ -311,9 +314,9 @@ impl Home {
     }
 
     /// Returns the key that was revoked here under this fingerprint, if it was known then.
-    pub fn barred_key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
+    pub fn barred_key(&self, fingerprint: &Fingerprint) -> Option<VerifyingKey> {
         // The file is empty if the key was not known.
-        named_key(&self.barred_file(name), *name).ok()
+        read_matching_key(&self.barred_file(fingerprint), *fingerprint).ok()
     }
 
     /// Applies one change, which is on disk when this returns. The caller must be the only writer:
@@ -328,12 +331,16 @@ impl Home {
                 public_pem(key).as_bytes(),
             ),
             TrustRecord::NoApproval(key) => files::remove(&self.trusted_file(key)),
-            TrustRecord::Bar(name) => {
+            TrustRecord::Bar(fingerprint) => {
                 // A key can be barred without ever having been approved.
-                let pem = named_key(&self.trusted_file(name), *name).map(|key| public_pem(&key));
-                files::replace(&self.barred_file(name), pem.unwrap_or_default().as_bytes())
+                let pem = read_matching_key(&self.trusted_file(fingerprint), *fingerprint)
+                    .map(|key| public_pem(&key));
+                files::replace(
+                    &self.barred_file(fingerprint),
+                    pem.unwrap_or_default().as_bytes(),
+                )
             }
-            TrustRecord::NoBar(name) => files::remove(&self.barred_file(name)),
+            TrustRecord::NoBar(fingerprint) => files::remove(&self.barred_file(fingerprint)),
             TrustRecord::Statement(statement) => {
                 files::replace(&self.statement_file(&statement.issuer()), statement.bytes())
             }
@@ -351,10 +358,10 @@ fn parse_fingerprint(name: &str) -> Option<Fingerprint> {
 }
 
 /// Reads a file that must hold the public key with this fingerprint.
-fn named_key(path: &Path, name: Fingerprint) -> Result<VerifyingKey, HomeError> {
+fn read_matching_key(path: &Path, fingerprint: Fingerprint) -> Result<VerifyingKey, HomeError> {
     let key = read_public(path, false)?;
     let found = Fingerprint::from_key(&key);
-    if found == name {
+    if found == fingerprint {
         Ok(key)
     } else {
         Err(HomeError::OtherKey {
@@ -365,7 +372,7 @@ fn named_key(path: &Path, name: Fingerprint) -> Result<VerifyingKey, HomeError> 
 }
 
 /// Reads `trusted/<fingerprint>.statement`.
-fn statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, Box<dyn Error>> {
+fn read_statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, Box<dyn Error>> {
     let statement = SignedStatement::open(&files::read(path, false, MAX_BYTES)?)?;
     if statement.issuer() != issuer {
         return Err(format!("its issuer is {}", statement.issuer()).into());

@@ -152,7 +152,7 @@ pub fn read_public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
 /// is true. Files that we wrote ourselves are never links.
 fn read_public(path: &Path, follow: bool) -> Result<VerifyingKey, HomeError> {
     let text = files::read(path, follow, MAX_KEY_BYTES)?;
-    public_key(&text).map_err(|error| match error {
+    parse_public_key(&text).map_err(|error| match error {
         PublicKeyError::Private => HomeError::PrivateKeyGiven(path.to_owned()),
         PublicKeyError::Other(why) => HomeError::NoPublicKey {
             path: path.to_owned(),
@@ -165,7 +165,7 @@ fn read_public(path: &Path, follow: bool) -> Result<VerifyingKey, HomeError> {
 ///
 /// # Errors
 /// [`PublicKeyError`] for anything except the SubjectPublicKeyInfo of one Ed25519 key in PEM form.
-pub fn public_key(text: &[u8]) -> Result<VerifyingKey, PublicKeyError> {
+pub fn parse_public_key(text: &[u8]) -> Result<VerifyingKey, PublicKeyError> {
     let pem = std::str::from_utf8(text).map_err(|_| KeyError::Malformed)?;
     if pem.contains("PRIVATE KEY-----") {
         return Err(PublicKeyError::Private);
@@ -201,7 +201,7 @@ pub enum HomeError {
     /// There is no identity yet.
     #[error("cannot read {}: there is no identity yet; create one with `peerd start`", .0.display())]
     NoIdentity(PathBuf),
-    /// The private key is accessible to other users.
+    /// The private key or another secret is accessible to other users.
     #[error("cannot use {}: its mode {mode:04o} lets others read it; if it has not leaked, run `chmod 600` on it", path.display())]
     Exposed {
         /// The key file.
@@ -217,7 +217,7 @@ pub enum HomeError {
         /// The permission bits of the directory.
         mode: u32,
     },
-    /// The private key belongs to another user.
+    /// A private file or a directory belongs to another user.
     #[error("cannot use {}: it belongs to another user", .0.display())]
     OtherOwner(PathBuf),
     /// A symbolic link, a directory or a pipe.

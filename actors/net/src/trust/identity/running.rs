@@ -122,7 +122,7 @@ impl Home {
             }
             // A daemon that exited in the meantime has unlinked the opened file, and a lock on an
             // unlinked file excludes nobody.
-            if same_file(&file, &pid_file) {
+            if is_still_at_path(&file, &pid_file) {
                 break file;
             }
         };
@@ -148,7 +148,7 @@ impl Home {
     ///
     /// # Errors
     /// [`HomeError`] when the pid file cannot be opened or locked.
-    pub fn running(&self, _lock: &Lock) -> Result<Option<u32>, HomeError> {
+    pub fn daemon_pid_under_lock(&self, _lock: &Lock) -> Result<Option<u32>, HomeError> {
         let pid_file = self.pid_file();
         let file = match files::open(&pid_file, false) {
             Err(error) if error.is_not_found() => return Ok(None),
@@ -165,8 +165,8 @@ impl Home {
     ///
     /// # Errors
     /// [`HomeError`] when the directory cannot be used.
-    pub fn daemon(&self) -> Result<Option<u32>, HomeError> {
-        self.running(&self.lock()?)
+    pub fn daemon_pid(&self) -> Result<Option<u32>, HomeError> {
+        self.daemon_pid_under_lock(&self.lock()?)
     }
 
     /// Whether the process `pid` has this home's pid file open. Several machines may share a home
@@ -246,7 +246,7 @@ fn read_pid(mut file: &File) -> Option<u32> {
 }
 
 /// Whether the path still leads to this open file.
-fn same_file(file: &File, path: &Path) -> bool {
+fn is_still_at_path(file: &File, path: &Path) -> bool {
     match (file.metadata(), fs::symlink_metadata(path)) {
         (Ok(open), Ok(named)) => is_same_file(&open, &named),
         _ => false,
@@ -278,18 +278,18 @@ mod tests {
     #[test]
     fn one_daemon_claims_a_home_and_leaves_nothing_behind() {
         let (_dir, home) = home();
-        assert_eq!(home.daemon().unwrap(), None);
+        assert_eq!(home.daemon_pid().unwrap(), None);
         assert_eq!(home.ports().unwrap(), None);
         let claim = home.claim().unwrap();
         assert_eq!(claim.stale_pid(), None);
-        assert_eq!(home.daemon().unwrap(), Some(std::process::id()));
+        assert_eq!(home.daemon_pid().unwrap(), Some(std::process::id()));
         assert!(matches!(home.claim(), Err(ClaimError::Running(pid)) if pid == std::process::id()));
         assert!(home.held_by(std::process::id()));
         assert!(!home.held_by(1) && !home.held_by(u32::MAX));
         claim.publish(&ports()).unwrap();
         assert_eq!(home.ports().unwrap(), Some(ports()));
         drop(claim);
-        assert_eq!(home.daemon().unwrap(), None);
+        assert_eq!(home.daemon_pid().unwrap(), None);
         assert_eq!(home.ports().unwrap(), None);
         assert!(!home.pid_file().exists());
     }
@@ -298,11 +298,11 @@ mod tests {
     fn a_lock_on_a_removed_file_does_not_count_for_its_successor() {
         let (_dir, home) = home();
         let file = File::create(home.pid_file()).unwrap();
-        assert!(same_file(&file, &home.pid_file()));
+        assert!(is_still_at_path(&file, &home.pid_file()));
         fs::remove_file(home.pid_file()).unwrap();
-        assert!(!same_file(&file, &home.pid_file()));
+        assert!(!is_still_at_path(&file, &home.pid_file()));
         fs::write(home.pid_file(), "").unwrap();
-        assert!(!same_file(&file, &home.pid_file()));
+        assert!(!is_still_at_path(&file, &home.pid_file()));
     }
 
     #[test]
@@ -310,7 +310,7 @@ mod tests {
         let (_dir, home) = home();
         fs::write(home.pid_file(), "4711\n").unwrap();
         fs::write(home.ports_file(), "local = \"127.0.0.1:9\"\n").unwrap();
-        assert_eq!(home.daemon().unwrap(), None, "nobody has it locked");
+        assert_eq!(home.daemon_pid().unwrap(), None, "nobody has it locked");
         let claim = home.claim().unwrap();
         assert_eq!(claim.stale_pid(), Some(4711));
         assert_eq!(home.ports().unwrap(), None);
@@ -327,7 +327,7 @@ mod tests {
         std::thread::scope(|scope| {
             let claimed = scope.spawn(|| home.claim().unwrap());
             assert_eq!(
-                home.running(&lock).unwrap(),
+                home.daemon_pid_under_lock(&lock).unwrap(),
                 None,
                 "it has no claim before the command is done"
             );

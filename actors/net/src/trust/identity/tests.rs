@@ -262,7 +262,7 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
         // In the older forms, the first line names the kind of the key.
         if kind == "RSA" || kind == "P-256" {
             let older = output("openssl", &["pkey", "-in", &private, "-traditional"]);
-            let given = public_key(older.as_bytes());
+            let given = parse_public_key(older.as_bytes());
             assert_eq!(given, Err(PublicKeyError::Private), "{kind}: {older}");
         }
     }

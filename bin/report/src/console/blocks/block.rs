@@ -5,7 +5,7 @@ use std::ops::Range;
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use flotilla_judge::{UnexpectedSubtest, hunk_lines, is_about_stderr};
 use flotilla_messages::judge::COMMENTS_OF;
-use flotilla_messages::name::typed;
+use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
 use flotilla_messages::{
     Exit, Judge, Outcome, Reason, SourceExcerpt, SourceLine, TestName, TestReport,
@@ -21,7 +21,7 @@ use crate::text::stream::{Console, Style};
 /// The indentation of the lines below a heading.
 const INDENT: &str = "  ";
 /// The indentation of test output and stack frames.
-const QUOTED: &str = "    ";
+const QUOTE_INDENT: &str = "    ";
 /// The replacement for a tab in a source line.
 const TAB: &str = "    ";
 /// The number of lines of source before and after the failing one.
@@ -65,7 +65,11 @@ pub(super) fn verdict(
 
 /// Formats the output of a test that had its expected result. Returns an empty string if it printed
 /// nothing.
-pub(super) fn passed_output(report: &TestReport, context: &Context, console: &Console) -> String {
+pub(super) fn as_expected_output(
+    report: &TestReport,
+    context: &Context,
+    console: &Console,
+) -> String {
     let streams = failure::streams(report, console);
     if streams.is_empty() {
         return streams;
@@ -120,7 +124,7 @@ impl Block {
         }
     }
 
-    /// Adds another mode or variant that failed in the same way.
+    /// Adds another mode or variant that failed in the same way. Does nothing if tests repeat.
     pub(super) fn join(
         &mut self,
         report: &TestReport,
@@ -227,7 +231,7 @@ impl Block {
             place => (None, place),
         };
         if let Some(place) = place
-            && (source.is_some() || !printed.has_frames())
+            && (source.is_some() || !printed.has_located_frames())
         {
             lines.add_source(&place, column, source);
         }
@@ -311,7 +315,7 @@ impl Block {
         };
         // A debugger needs exactly one test. The other commands can run both modes of a file.
         let name = if attempt.name.variant == "default" && !options.contains(&"--debugger") {
-            typed(&attempt.name.path()).into_owned()
+            quote_if_ambiguous(&attempt.name.path()).into_owned()
         } else {
             context.typed_name(&attempt.name)
         };
@@ -326,7 +330,7 @@ impl Block {
     }
 }
 
-/// Returns notes about an attempt's expectation, its changed files and the machine it ran on.
+/// Returns notes about an attempt's expectation, its changed files and the peer it ran on.
 fn notes(attempt: &TestReport) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(expectation) = attempt.case.as_ref().map(|case| &case.expectation)
@@ -465,7 +469,7 @@ impl Lines<'_> {
                 &format!("{} {label}", subtest.verdict()),
             );
             self.add_lines(
-                QUOTED,
+                QUOTE_INDENT,
                 untrusted_lines(subtest.message, LONG).lines(),
                 |_| Style::Plain,
             );
@@ -482,7 +486,9 @@ impl Lines<'_> {
         if !lines.is_empty() {
             self.add_gap();
             self.add(INDENT, Style::Faint, title);
-            self.add_lines(QUOTED, lines.iter().map(String::as_str), |_| Style::Plain);
+            self.add_lines(QUOTE_INDENT, lines.iter().map(String::as_str), |_| {
+                Style::Plain
+            });
         }
     }
 
@@ -540,11 +546,11 @@ impl Lines<'_> {
             }
             let style = style_in_diff(run[0]);
             for line in run.iter().take(MAX_LINES / 2) {
-                self.add(QUOTED, style, &shortened(line, MAX_COLUMNS));
+                self.add(QUOTE_INDENT, style, &shortened(line, MAX_COLUMNS));
                 shown += 1;
             }
             if run.len() > MAX_LINES / 2 {
-                self.add(QUOTED, style, "...");
+                self.add(QUOTE_INDENT, style, "...");
             }
         }
         if let more @ 1.. = lines.len() - shown {
@@ -552,7 +558,7 @@ impl Lines<'_> {
                 "... and {}; --html=FILE shows all",
                 counted(more, "more line")
             );
-            self.add(QUOTED, Style::Faint, &note);
+            self.add(QUOTE_INDENT, Style::Faint, &note);
         }
     }
 }
@@ -597,12 +603,12 @@ fn excerpt(
     let first = index.saturating_sub(SOURCE_CONTEXT);
     let text = lines[first..lines.len().min(index + SOURCE_CONTEXT + 1)].join("\n");
     let start: usize = lines[first..index].iter().map(|line| line.len() + 1).sum();
-    let code = marked(source.text.split('\n').nth(index)?, failing, column);
+    let underlined = marked(source.text.split('\n').nth(index)?, failing, column);
 
     let snippet = Snippet::source(text.as_str())
         .line_start(source.first_line + first)
         .fold(false)
-        .annotation(AnnotationKind::Primary.span(start + code.start..start + code.end));
+        .annotation(AnnotationKind::Primary.span(start + underlined.start..start + underlined.end));
     let renderer = if console.color() {
         Renderer::styled()
     } else {

@@ -30,8 +30,10 @@ use crate::text::stream::{Console, Style};
 const SAMPLED_CAUSES: usize = 3;
 /// How long a block is buffered while the run is in progress.
 const HOLD_TIME: Duration = Duration::from_secs(10);
-/// The maximum number of blocks in a log, and roughly the maximum that are buffered.
+/// Roughly the maximum number of blocks that are buffered.
 const MAX_HELD: usize = 100;
+/// Roughly the maximum number of blocks in a log, unless all were requested.
+const MAX_IN_LOG: usize = 100;
 
 /// A callback that describes whether a failure is new. Returns `None` if the run history is
 /// inconclusive.
@@ -103,7 +105,7 @@ impl Blocks {
     fn finished(&mut self, report: &TestReport, now: Duration, console: &Console) -> String {
         let mut causes = BTreeSet::new();
         let mut text = String::new();
-        for attempt in report.failed_attempts() {
+        for attempt in report.unexpected_attempts() {
             // A failure caused by a peer's sandbox is reported in a notice instead.
             let is_refuted = report.refuted.as_deref() == Some(attempt);
             if is_refuted && failure::denial_note(attempt).is_some() {
@@ -114,7 +116,7 @@ impl Blocks {
             }
         }
         if report.as_expected && self.context.shows.passed {
-            text.push_str(&block::passed_output(report, &self.context, console));
+            text.push_str(&block::as_expected_output(report, &self.context, console));
         }
         text
     }
@@ -208,7 +210,7 @@ impl Blocks {
     /// shared by many others.
     fn belongs_in_log(&self, cause: Option<&String>, console: &Console) -> bool {
         console.columns().is_none()
-            && self.shown.len() < MAX_HELD
+            && self.shown.len() < MAX_IN_LOG
             && self.count_with_cause(cause) <= MAX_BLOCKS
     }
 
@@ -220,7 +222,7 @@ impl Blocks {
         self.keys.len() <= MAX_BLOCKS
     }
 
-    /// Whether a block would be printed now, regardless of the number of failures.
+    /// Whether a block belongs in the sample: its verdict is new, or its cause is new and fits.
     fn is_in_sample(&self, held: &Held) -> bool {
         let has_room = self.shown.len() < SAMPLED_CAUSES;
         !self.has_shown_verdict(held) || (has_room && !self.has_shown_cause(held))
@@ -251,7 +253,7 @@ impl Blocks {
             // The blocks printed during the run may all have had rare causes, so make sure the most
             // common one is shown.
             let stands_for_cause = !blocks.has_shown_cause(held)
-                && (Some(held.key) == first || (is_log && blocks.shown.len() < MAX_HELD));
+                && (Some(held.key) == first || (is_log && blocks.shown.len() < MAX_IN_LOG));
             stands_for_cause
                 || blocks.is_in_sample(held)
                 || blocks.belongs_in_log(held.cause.as_ref(), console)

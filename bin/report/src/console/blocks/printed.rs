@@ -105,7 +105,7 @@ impl<'a> Printed<'a> {
         }
         for stream in [&mut self.stderr, &mut self.stdout] {
             *stream = REDUNDANT_TRAILER.replace_all(stream, "").into_owned();
-            if let Some(pattern) = report_pattern(&message) {
+            if let Some(pattern) = message_pattern(&message) {
                 let found = pattern.captures(stream).map(|found| found[1].to_owned());
                 shown = shown.or(found);
                 *stream = pattern.replace_all(stream, MESSAGE_MARK).into_owned();
@@ -148,11 +148,12 @@ impl<'a> Printed<'a> {
     }
 
     /// Whether any native stack frame has a source location.
-    pub(super) fn has_frames(&self) -> bool {
+    pub(super) fn has_located_frames(&self) -> bool {
         self.frames().any(|frame| frame.place.is_some())
     }
 
-    /// Discards the streams that a diff already covers.
+    /// Discards the streams that a diff already covers: stdout, or only stderr if `is_stderr`. With
+    /// `is_both`, a diff of stdout covers stderr too.
     pub(super) fn drop_diffed_streams(&mut self, is_stderr: bool, is_both: bool) {
         if is_stderr || is_both {
             self.stderr.clear();
@@ -192,7 +193,7 @@ impl<'a> Printed<'a> {
         streams.map(|(name, captured, text)| {
             let cut = clause(
                 ", cut by --max-output from ",
-                (captured.cut() > 0).then_some(captured.total),
+                (captured.cut_bytes() > 0).then_some(captured.total),
                 " bytes",
             );
             let lines = with_short_stacks(text);
@@ -209,7 +210,7 @@ impl<'a> Printed<'a> {
 fn text_of(captured: &Captured) -> String {
     let (head, tail) = captured.parts();
     let head = printable(head, false);
-    match captured.cut() {
+    match captured.cut_bytes() {
         0 => head.into_owned(),
         cut => format!("{head}\n{}\n{}", cut_note(cut), printable(tail, false)),
     }
@@ -229,7 +230,7 @@ pub(super) fn relative(text: &str, root: &Path) -> String {
 
 /// Returns a pattern that matches the lines containing `message`, which may span several lines.
 /// Group 1 captures the message.
-fn report_pattern(message: &str) -> Option<Regex> {
+fn message_pattern(message: &str) -> Option<Regex> {
     // A truncated message extends to the end of its line.
     let (prefix, rest) = match message.strip_suffix("...") {
         Some(start) => (start, ".*"),

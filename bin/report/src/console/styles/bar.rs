@@ -68,7 +68,7 @@ impl Bar {
         }
         self.console
             .write_after(self.frame.erase_sequence(), text.as_bytes());
-        self.console.write_after(&self.frame.redraw(), b"");
+        self.console.write_after(&self.frame.redraw_sequence(), b"");
     }
 
     fn erase(&mut self) {
@@ -116,12 +116,12 @@ impl Reporter for Bar {
             latest_failure: self.latest_failure.as_deref(),
         };
         let lines = bar_lines(&state, (self.size)(), &self.console);
-        let drawn = self.frame.draw(lines);
+        let drawn = self.frame.update_sequence(lines);
         self.console.write_after(&drawn, b"");
     }
 }
 
-/// The number of terminal rows per running test that is shown.
+/// One running test is listed for every this many rows of the terminal.
 const ROWS_PER_TEST: usize = 6;
 /// Below this width, the bar is hidden and running tests are listed without their peer.
 const NARROW: usize = 60;
@@ -143,8 +143,8 @@ pub struct BarState<'a> {
     pub latest_failure: Option<&'a str>,
 }
 
-/// Returns the lines for a terminal of the given size: the counts, then the longest-running tests.
-/// Each line is shorter than the width. `console` only applies colours.
+/// Returns the lines for a terminal of the given size: the counts, the longest-running tests, the
+/// latest failure and any transfer. Each is shorter than the width. `console` only applies colours.
 fn bar_lines(
     state: &BarState<'_>,
     (columns, rows): (usize, usize),
@@ -270,16 +270,16 @@ pub struct Frame {
 impl Frame {
     /// Returns the text that replaces the current lines with `lines`, or an empty string if nothing
     /// changed. Each line must be shorter than the terminal's width.
-    pub fn draw(&mut self, lines: Vec<String>) -> String {
+    pub fn update_sequence(&mut self, lines: Vec<String>) -> String {
         if lines == self.lines {
             return String::new();
         }
         self.lines = lines;
-        self.redraw()
+        self.redraw_sequence()
     }
 
     /// Returns the text that draws the same lines again, after something else was written.
-    fn redraw(&self) -> String {
+    fn redraw_sequence(&self) -> String {
         let Some(below) = self.lines.len().checked_sub(1) else {
             return String::new();
         };
@@ -326,9 +326,10 @@ impl Estimate {
             return None;
         }
         if finished != self.finished {
-            let all = elapsed.as_secs_f64() * stats.listed.max(finished) as f64 / finished as f64;
+            let total_seconds =
+                elapsed.as_secs_f64() * stats.listed.max(finished) as f64 / finished as f64;
             self.finished = finished;
-            self.end = Duration::try_from_secs_f64(all).unwrap_or(Duration::MAX);
+            self.end = Duration::try_from_secs_f64(total_seconds).unwrap_or(Duration::MAX);
         }
         self.end.checked_sub(elapsed).filter(|left| !left.is_zero())
     }
@@ -475,20 +476,23 @@ mod tests {
     fn the_cursor_returns_to_the_first_line() {
         let mut frame = Frame::default();
         assert_eq!(
-            (frame.erase_sequence(), frame.redraw()),
+            (frame.erase_sequence(), frame.redraw_sequence()),
             ("", String::new())
         );
-        assert_eq!(frame.draw(vec!["a".into()]), "\ra\x1b[K\x1b[J\r");
-        let drawn = frame.draw(vec!["a".into(), "b".into(), "c".into()]);
+        assert_eq!(frame.update_sequence(vec!["a".into()]), "\ra\x1b[K\x1b[J\r");
+        let drawn = frame.update_sequence(vec!["a".into(), "b".into(), "c".into()]);
         assert_eq!(drawn, "\ra\x1b[K\r\nb\x1b[K\r\nc\x1b[K\x1b[J\r\x1b[2A");
         assert_eq!(
-            (frame.erase_sequence(), frame.redraw()),
+            (frame.erase_sequence(), frame.redraw_sequence()),
             ("\r\x1b[J", drawn)
         );
-        assert_eq!(frame.draw(vec!["a".into(), "b".into(), "c".into()]), "");
+        assert_eq!(
+            frame.update_sequence(vec!["a".into(), "b".into(), "c".into()]),
+            ""
+        );
         frame.forget();
         assert_eq!(
-            (frame.erase_sequence(), frame.redraw()),
+            (frame.erase_sequence(), frame.redraw_sequence()),
             ("", String::new())
         );
     }

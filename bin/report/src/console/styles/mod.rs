@@ -166,8 +166,8 @@ pub struct Plain {
     last_transfer_at: Option<Duration>,
     /// When the last progress line was written, relative to the start of the run.
     last_progress_at: Duration,
-    /// The number of slow tests so far.
-    slow: usize,
+    /// The number of slow tests reported so far.
+    slow_count: usize,
     /// Whether counts, transfers and slow tests are shown.
     shows_progress: bool,
 }
@@ -181,7 +181,7 @@ impl Plain {
             sending: Sending::default(),
             last_transfer_at: None,
             last_progress_at: Duration::ZERO,
-            slow: 0,
+            slow_count: 0,
             shows_progress: true,
         }
     }
@@ -206,8 +206,8 @@ impl Reporter for Plain {
         self.console.write(blocks.as_bytes());
         match &event.kind {
             EventKind::Slow(_) | EventKind::Sending { .. } if !self.shows_progress => {}
-            EventKind::Slow(test) if self.slow < MAX_SLOW => {
-                self.slow += 1;
+            EventKind::Slow(test) if self.slow_count < MAX_SLOW => {
+                self.slow_count += 1;
                 self.console.line(&slow_line(test, event.elapsed));
             }
             EventKind::Sending { .. } => {
@@ -215,7 +215,7 @@ impl Reporter for Plain {
                 // lasted a second.
                 if self
                     .last_transfer_at
-                    .is_none_or(|sent| event.elapsed.saturating_sub(sent) >= MIN_INTERVAL)
+                    .is_none_or(|last| event.elapsed.saturating_sub(last) >= MIN_INTERVAL)
                     && let Some(line) = self.sending.line()
                 {
                     self.last_transfer_at = Some(event.elapsed);

@@ -20,7 +20,7 @@ use crate::text::format::{self, clause};
 use crate::text::printable::{on_one_line, printable};
 use crate::text::stream::{Console, Style};
 
-/// The width of the status line in characters, as in V8.
+/// The status line is cut after this many characters and `...` is appended, as in V8.
 const WIDTH: usize = 75;
 
 /// A reporter that rewrites one status line.
@@ -47,8 +47,9 @@ impl Compact {
         let percent = format!("% {:3}", event.stats.percent());
         let passed = format!("+{:4}", event.stats.counts.expected);
         let failed = format!("-{:4}", event.stats.counts.unexpected);
-        let head = elapsed.len() + percent.len() + passed.len() + failed.len() + "[|||]: ".len();
-        let room = WIDTH.saturating_sub(head);
+        let prefix_width =
+            elapsed.len() + percent.len() + passed.len() + failed.len() + "[|||]: ".len();
+        let room = WIDTH.saturating_sub(prefix_width);
         let name = on_one_line(name);
         let name = printable(name.as_bytes(), false);
         let name = match name.char_indices().nth(room) {
@@ -62,7 +63,7 @@ impl Compact {
             self.console.styled(Style::Bad, &failed),
         );
         let clear = self.take_erase_sequence();
-        self.status_width = head + name.chars().count();
+        self.status_width = prefix_width + name.chars().count();
         self.console.write_after(&clear, line.as_bytes());
     }
 
@@ -179,7 +180,7 @@ pub struct Verbose {
     context: Context,
     quiet: bool,
     /// When the last line was written, relative to the start of the run.
-    last: Duration,
+    last_line_at: Duration,
     failures: String,
 }
 
@@ -191,14 +192,14 @@ impl Verbose {
             console,
             context,
             quiet,
-            last: Duration::ZERO,
+            last_line_at: Duration::ZERO,
             failures: String::new(),
         }
     }
 
     fn line(&mut self, text: &str, now: Duration) {
         self.console.line(text);
-        self.last = now;
+        self.last_line_at = now;
     }
 }
 
@@ -236,7 +237,7 @@ impl Reporter for Verbose {
     }
 
     fn tick(&mut self, status: &RunStatus) {
-        let silence = status.elapsed.saturating_sub(self.last);
+        let silence = status.elapsed.saturating_sub(self.last_line_at);
         if self.quiet && silence >= CI_SILENCE {
             self.line(&format::time(status.at), status.elapsed);
         } else if !self.quiet && silence >= VERBOSE_SILENCE {

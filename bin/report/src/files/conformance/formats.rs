@@ -44,7 +44,7 @@ pub struct ScoreCard<'a> {
     /// What was tested.
     pub versions: &'a Versions,
     /// The reason why the scores may not cover all tests, if any.
-    pub partial: Option<String>,
+    pub partial_because: Option<String>,
     /// How the run ended.
     pub conclusion: Conclusion,
 }
@@ -52,7 +52,7 @@ pub struct ScoreCard<'a> {
 impl ScoreCard<'_> {
     /// Returns `81.2 %`, or `81.2 % (partial)`.
     fn score(&self) -> String {
-        let partial = if self.partial.is_some() {
+        let partial = if self.partial_because.is_some() {
             " (partial)"
         } else {
             ""
@@ -93,7 +93,7 @@ impl ScoreCard<'_> {
     /// Returns a warning if tests are missing, or if the run failed even though no test did.
     fn warning(&self) -> Option<String> {
         let ending = || sentence(&on_one_line(&self.conclusion.to_string()));
-        match &self.partial {
+        match &self.partial_because {
             Some(_) if !self.conclusion.gaps.is_empty() => {
                 Some(format!("The scores are partial. {}", ending()))
             }
@@ -125,7 +125,7 @@ impl ScoreCard<'_> {
     pub fn json(&self) -> String {
         let mut document = json!({
             "conclusion": self.conclusion,
-            "partial": self.partial,
+            "partial": self.partial_because,
             "date": time(self.started),
             "versions": self.versions,
             "total": self.scores.total(),
@@ -194,7 +194,7 @@ impl ScoreCard<'_> {
         let score = self.score();
         // The text cannot be measured here, so estimate its width at 7 pixels per character.
         let [left, right] = [label, &score].map(|text| 7 * text.len() + 10);
-        let colour = if self.partial.is_some() {
+        let colour = if self.partial_because.is_some() {
             "#8a5700"
         } else {
             "#1f5fcc"
@@ -386,7 +386,7 @@ mod tests {
                 engine: None,
                 suite: None,
             },
-            partial: partial.map(String::from),
+            partial_because: partial.map(String::from),
             conclusion: end.conclusion(),
         }
     }

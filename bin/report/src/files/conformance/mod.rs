@@ -33,7 +33,7 @@ pub struct Conformance {
     scorer: Scorer,
     cases: Arc<dyn Cases>,
     /// The test selection, if it may not cover the whole suite.
-    selection: Option<String>,
+    partial_selection: Option<String>,
     /// The file name of the engine.
     engine: String,
     /// When the run started.
@@ -66,7 +66,7 @@ impl Conformance {
             files,
             scorer,
             cases,
-            selection: (!is_whole).then_some(selection),
+            partial_selection: (!is_whole).then_some(selection),
             engine: String::new(),
             started: SystemTime::now(),
             versions: context.versions.clone(),
@@ -85,7 +85,7 @@ impl Conformance {
         let scores = self.scorer.scores();
         let conclusion = end.conclusion();
         let selection_note = self
-            .selection
+            .partial_selection
             .as_ref()
             .map(|selection| format!("the selection was: {selection}"));
         let card = ScoreCard {
@@ -93,12 +93,12 @@ impl Conformance {
             engine: &self.engine,
             started: self.started,
             versions: &self.versions,
-            partial: conclusion.incomplete_because().or(selection_note),
+            partial_because: conclusion.incomplete_because().or(selection_note),
             conclusion,
         };
         let count = scores.total().tests;
-        let is_wanted =
-            !self.files.is_empty() || (card.partial.is_none() && count > MIN_FILES_FOR_TABLES);
+        let is_wanted = !self.files.is_empty()
+            || (card.partial_because.is_none() && count > MIN_FILES_FOR_TABLES);
         // For a single file, the summary line is enough.
         if let Some(console) = &mut self.console
             && is_first_end

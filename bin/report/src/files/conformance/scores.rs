@@ -34,6 +34,7 @@ pub struct Score {
     points: u64,
 }
 
+/// Serializes points as a number of files, which may be fractional.
 fn in_files<S: Serializer>(points: &u64, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_f64(*points as f64 / FULL_POINTS as f64)
 }
@@ -70,8 +71,8 @@ impl Score {
 /// Returns the points for the share of a file's subtests that pass.
 fn points_of(subtests: &Subtests) -> u64 {
     let passes = |subtest: &&Subtest| subtest.status == SubtestStatus::Pass;
-    let passed = subtests.named().filter(passes).count() as u64;
-    let mut all = subtests.named().count() as u64;
+    let passed = subtests.without_harness().filter(passes).count() as u64;
+    let mut all = subtests.without_harness().count() as u64;
     // A harness error may have prevented further subtests from being created, so don't award full
     // points.
     if passed == all && !subtests.is_complete() || all == 0 {
@@ -190,9 +191,9 @@ impl Scores {
         let mut scores: BTreeMap<&str, Score> = BTreeMap::new();
         for file in self.files.values() {
             for feature in &file.features {
-                let is_to_blame =
+                let is_other_missing =
                     |other: &String| other != feature && missing.contains(other.as_str());
-                if !file.features.iter().any(is_to_blame) {
+                if !file.features.iter().any(is_other_missing) {
                     scores.entry(feature).or_default().add(file);
                 }
             }
@@ -200,7 +201,7 @@ impl Scores {
         scores
     }
 
-    /// Returns the features for which at least one non-negative test passes.
+    /// Returns the features with a passing test that is not negative (does not expect an error).
     pub fn working_features(&self) -> BTreeSet<&str> {
         let mut features = BTreeSet::new();
         for file in self.files.values() {

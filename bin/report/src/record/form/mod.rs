@@ -182,14 +182,14 @@ pub fn nanos(duration: Duration) -> u64 {
 }
 
 /// Returns a time in microseconds since the Unix epoch.
-pub fn micros(time: SystemTime) -> u64 {
+pub fn unix_micros(time: SystemTime) -> u64 {
     nanos(
         time.duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or_default(),
     ) / 1000
 }
 
-/// The reverse of [`micros`]. Saturates, so that the result is always a representable date.
+/// The reverse of [`unix_micros`]. Saturates, so that the result is always a representable date.
 pub fn time_of(micros: u64) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_nanos(micros.saturating_mul(1000))
 }
@@ -284,11 +284,11 @@ impl From<StopForm> for StopReason {
 
 /// A byte that is not valid UTF-8 is encoded as this code point plus its value, in the private use
 /// area, as in MirBSD's OPTU-8.
-const RAW_BYTES: u32 = 0xef00;
+const RAW_BYTE_BASE: u32 = 0xef00;
 
 /// Returns the raw byte that a character encodes, if any.
 fn raw_byte(char: char) -> Option<u8> {
-    u8::try_from(u32::from(char).checked_sub(RAW_BYTES)?)
+    u8::try_from(u32::from(char).checked_sub(RAW_BYTE_BASE)?)
         .ok()
         .filter(|byte| !byte.is_ascii())
 }
@@ -296,7 +296,7 @@ fn raw_byte(char: char) -> Option<u8> {
 /// Encodes a path, an argument or output as a string, from which [`os_string`] restores it exactly.
 pub fn text_of(bytes: impl AsRef<OsStr>) -> String {
     let bytes = bytes.as_ref().as_encoded_bytes();
-    let raw = |byte: &u8| char::from_u32(RAW_BYTES + u32::from(*byte));
+    let raw = |byte: &u8| char::from_u32(RAW_BYTE_BASE + u32::from(*byte));
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         if chunk.valid().is_ascii() {
@@ -491,7 +491,7 @@ pub enum VersionError {
     /// The log has this unsupported major and minor version.
     #[error("its format is {0}.{1}, and this runner reads only {MAJOR_VERSION}.x")]
     Major(u32, u32),
-    /// The format has no name.
+    /// The format's name is missing, as in logs of pre-release builds, or is not the expected one.
     #[error("it was written by a pre-release build, whose format is no longer supported")]
     Prerelease,
 }

@@ -11,8 +11,8 @@ use flotilla_messages::{
 };
 
 use super::{
-    TestForm, TestKey, Word, bounded, each, micros, nanos, os_string, outcome_of, outcome_word,
-    peer_of, place_of, text_of, time_of,
+    TestForm, TestKey, Word, bounded, each, nanos, os_string, outcome_of, outcome_word, peer_of,
+    place_of, text_of, time_of, unix_micros,
 };
 
 forms! {
@@ -559,7 +559,7 @@ impl From<Output> for ProcessForm {
             exit_code,
             signal,
             timed_out,
-            started_us: started.map(micros),
+            started_us: started.map(unix_micros),
             stdout: stdout.into(),
             stderr: stderr.into(),
             max_rss_bytes: memory.max_rss,
@@ -647,7 +647,7 @@ impl From<Captured> for StreamForm {
         let [text, tail] = [head, tail].map(|part| text_of(flotilla_os::os_string(part)));
         Self {
             text,
-            cut_bytes: captured.cut(),
+            cut_bytes: captured.cut_bytes(),
             tail,
         }
     }

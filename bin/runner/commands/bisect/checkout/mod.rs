@@ -40,7 +40,7 @@ pub struct Checkout {
     /// The commit that was checked out at the start.
     start: String,
     /// When the bisection started. Untracked files newer than this were created by a build.
-    opened: SystemTime,
+    opened_at: SystemTime,
     mover: Mover,
     /// The tracked files whose changes were saved or made by the bisection, by absolute path, with
     /// their modification times at that point. A different time reveals a further change.
@@ -55,9 +55,9 @@ pub struct Checkout {
 impl Checkout {
     /// Checks that no work would be lost in a repository or its submodules. Changes nothing.
     ///
-    /// `here` is the current directory.
-    pub fn open(repository: Repository, here: PathBuf) -> Result<Self, BisectError> {
-        let mut mover = Mover::new(repository.top.clone(), here);
+    /// `start_dir` is the current directory.
+    pub fn open(repository: Repository, start_dir: PathBuf) -> Result<Self, BisectError> {
+        let mut mover = Mover::new(repository.top.clone(), start_dir);
         let all = repository.with_submodules()?;
         for member in &all {
             check_idle(member)?;
@@ -84,7 +84,7 @@ impl Checkout {
         Ok(Self {
             start: repository.text(["rev-parse", "--verify", "HEAD"])?,
             repository,
-            opened: SystemTime::now(),
+            opened_at: SystemTime::now(),
             mover,
             known_changes: HashMap::new(),
             untracked: Vec::new(),
@@ -119,7 +119,7 @@ impl Checkout {
     /// Recreates and enters the directory in which the bisection was started, or the repository's
     /// root if that fails. Returns the directory that it entered.
     pub fn enter_start_dir(&self) -> Result<&Path, BisectError> {
-        self.mover.enter_here()
+        self.mover.enter_start_dir()
     }
 
     /// Returns the absolute paths of the tracked files of the repository and its submodules.
@@ -131,8 +131,8 @@ impl Checkout {
         Ok(files)
     }
 
-    /// Saves the pinned files that are not tracked in the starting commit, so that later builds
-    /// cannot change them either.
+    /// Saves the pinned files that are not tracked in the starting commit, and the commits of
+    /// nested test repositories, so that changes by later builds can be reverted.
     pub fn remember_untracked(&mut self, pinned: &Pinned) -> Result<(), BisectError> {
         for path in &pinned.copies {
             if let Some(copy) = FileCopy::take_up_to(path, u64::MAX) {
@@ -150,7 +150,7 @@ impl Checkout {
                     .iter()
                     .any(|(other, _)| other.top == top)
                 && let Some(other) = self.repository.nested(top)
-                && let Some(commit) = other.commit("HEAD")?
+                && let Some(commit) = other.resolve_commit("HEAD")?
             {
                 self.nested_repositories.push((other, commit));
             }
@@ -166,7 +166,7 @@ impl Checkout {
                 // Skip files that are ignored, binary or new: they are build outputs, which must
                 // change with each commit.
                 let modified = file.metadata().and_then(|found| found.modified());
-                if modified.is_ok_and(|time| time < self.opened)
+                if modified.is_ok_and(|time| time < self.opened_at)
                     && let Some(copy) = FileCopy::take(&file)
                     && copy.is_text()
                 {
@@ -200,14 +200,17 @@ impl Checkout {
         for member in self.repository.with_submodules()? {
             self.known_changes.extend(changed_files(&member)?);
         }
-        self.mover.enter_here()?;
+        self.mover.enter_start_dir()?;
         Ok(())
     }
 
-    /// Reverts any changes that a build made to the files saved by [`Self::remember_untracked`].
+    /// Restores the files and nested repositories recorded by [`Self::remember_untracked`].
     fn put_back_untracked(&self) -> Result<(), BisectError> {
         for (other, commit) in &self.nested_repositories {
-            if other.commit("HEAD")?.is_some_and(|head| head != *commit) {
+            if other
+                .resolve_commit("HEAD")?
+                .is_some_and(|head| head != *commit)
+            {
                 other.run(["checkout", "--quiet", "--detach", commit, "--"])?;
             }
         }
@@ -241,7 +244,7 @@ impl Checkout {
 
     /// Restores the original checkout. Returns whether a different commit had been checked out.
     pub fn restore(&mut self) -> Result<bool, BisectError> {
-        let has_moved = self.repository.commit("HEAD")?.as_ref() != Some(&self.start);
+        let has_moved = self.repository.resolve_commit("HEAD")?.as_ref() != Some(&self.start);
         let missing = self.switch(&self.start.clone())?;
         if let Some(submodule) = missing.first() {
             return Err(BisectError::Submodule(submodule.message.clone()));
@@ -309,9 +312,9 @@ fn bisection_start(repository: &Repository) -> Result<Option<String>, BisectErro
     };
     let noted = String::from_utf8_lossy(noted.trim_ascii_end());
     // Try the branch first, since a tag may have the same name.
-    match repository.commit(&format!("refs/heads/{noted}"))? {
+    match repository.resolve_commit(&format!("refs/heads/{noted}"))? {
         Some(commit) => Ok(Some(commit)),
-        None => repository.commit(&noted),
+        None => repository.resolve_commit(&noted),
     }
 }
 

@@ -28,7 +28,7 @@ pub struct Mover {
     /// The root of the outermost repository.
     top: PathBuf,
     /// The directory in which the bisection was started. It is kept even in commits that lack it.
-    here: PathBuf,
+    start_dir: PathBuf,
     /// The absolute paths of the submodules and files that the user has not checked out. They stay
     /// that way.
     absent: HashSet<PathBuf>,
@@ -40,10 +40,10 @@ pub struct Mover {
 
 impl Mover {
     /// Creates a mover for the repository rooted at `top`.
-    pub fn new(top: PathBuf, here: PathBuf) -> Self {
+    pub fn new(top: PathBuf, start_dir: PathBuf) -> Self {
         Self {
             top,
-            here,
+            start_dir,
             ..Self::default()
         }
     }
@@ -102,7 +102,7 @@ impl Mover {
         let Some(submodule) = submodule else {
             return Ok(());
         };
-        if submodule.commit(id)?.is_none() {
+        if submodule.resolve_commit(id)?.is_none() {
             // An empty substitute would prevent the build from cloning the submodule.
             if is_substitute(&submodule.top) {
                 shelf::remove(&submodule.top)?;
@@ -133,20 +133,20 @@ impl Mover {
     ) -> Result<(), BisectError> {
         let current = repository.index()?;
         let source = repository.tree(commit)?;
-        let is_taken = |path: &Path| {
+        let is_overlaid = |path: &Path| {
             let full_path = repository.top.join(path);
             // A submodule that exists in both is overlaid recursively, below.
             let is_shared = current.has_submodule(path) && source.has_submodule(path);
             pinned.touches(&full_path) && !is_shared && !self.absent.contains(&full_path)
         };
-        let kept = current.0.iter().filter(|(path, _)| !is_taken(path));
-        let taken = source.0.iter().filter(|(path, _)| is_taken(path));
+        let kept = current.0.iter().filter(|(path, _)| !is_overlaid(path));
+        let overlaid = source.0.iter().filter(|(path, _)| is_overlaid(path));
         let mut target = Entries::default();
-        for (path, entry) in kept.chain(taken) {
+        for (path, entry) in kept.chain(overlaid) {
             target.0.insert(path.clone(), entry.clone());
         }
         let mut overwritten = repository.changes(false)?;
-        overwritten.retain(|path| is_taken(path));
+        overwritten.retain(|path| is_overlaid(path));
 
         self.prepare(repository, &current, &target)?;
         stage_and_write(repository, &current, &target, &overwritten)?;
@@ -178,7 +178,7 @@ impl Mover {
         let target = repository.tree(commit)?;
         self.prepare(repository, &repository.index()?, &target)?;
         let dir = if repository.top == self.top {
-            self.enter_here()?
+            self.enter_start_dir()?
         } else {
             &repository.top
         };
@@ -250,16 +250,16 @@ impl Mover {
         }
         // Refresh the index, because git treats a file whose size has changed as modified until it
         // rereads the file.
-        repository.run_for_each(&["update-index", "--"], &rewritten)?;
+        repository.run_in_batches(&["update-index", "--"], &rewritten)?;
         Ok(())
     }
 
     /// Changes to the directory in which this process was started, recreating it if necessary, and
     /// returns it. A build may have deleted it, as does git before 2.35. Falls back to the
     /// repository root if the commit has a file at that path.
-    pub fn enter_here(&self) -> Result<&Path, BisectError> {
-        let dir = match flotilla_os::create_dirs(&self.here) {
-            Ok(()) => &self.here,
+    pub fn enter_start_dir(&self) -> Result<&Path, BisectError> {
+        let dir = match flotilla_os::create_dirs(&self.start_dir) {
+            Ok(()) => &self.start_dir,
             Err(_) => &self.top,
         };
         std::env::set_current_dir(dir).map_err(BisectError::at("enter", dir))?;
@@ -267,7 +267,7 @@ impl Mover {
     }
 }
 
-/// Removes a submodule from the working tree.
+/// Shelves a submodule, or deletes it if it is a substitute.
 fn set_aside_submodule(
     parent: &Repository,
     shelf: &Shelf<'_>,
@@ -304,8 +304,8 @@ fn stage_and_write(
             deleted.push(path);
         }
     }
-    repository.run_for_each(&["update-index", "--force-remove", "--"], &unstaged)?;
-    repository.run_for_each(&["rm", "--quiet", "--force", "--"], &deleted)?;
+    repository.run_in_batches(&["update-index", "--force-remove", "--"], &unstaged)?;
+    repository.run_in_batches(&["rm", "--quiet", "--force", "--"], &deleted)?;
 
     let mut options: Vec<OsString> = Vec::new();
     let mut written = Vec::new();
@@ -318,7 +318,7 @@ fn stage_and_write(
         }
     }
     written.extend(overwritten.iter().filter(|path| target.get(path).is_some()));
-    repository.run_for_each(&["update-index", "--add", "--replace"], &options)?;
-    repository.run_for_each(&["checkout-index", "--force", "--index", "--"], &written)?;
+    repository.run_in_batches(&["update-index", "--add", "--replace"], &options)?;
+    repository.run_in_batches(&["checkout-index", "--force", "--index", "--"], &written)?;
     Ok(())
 }

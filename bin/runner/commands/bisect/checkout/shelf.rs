@@ -134,12 +134,12 @@ impl<'a> Shelf<'a> {
         if !exists(&full_path) || fs::remove_dir(&full_path).is_ok() {
             return Ok(());
         }
-        merge(&full_path, &self.submodule(path))
+        merge(&full_path, &self.shelved_submodule_path(path))
     }
 
     /// Restores a submodule's directory, if it is shelved.
     fn restore_submodule(&self, path: &Path, occupant: Occupant) -> Result<(), BisectError> {
-        let shelved = self.submodule(path);
+        let shelved = self.shelved_submodule_path(path);
         if !exists(&shelved) {
             return Ok(());
         }
@@ -151,7 +151,7 @@ impl<'a> Shelf<'a> {
 
     /// Returns where a submodule is shelved. The suffix separates a submodule `a` from a submodule
     /// `a/b` in another commit.
-    fn submodule(&self, path: &Path) -> PathBuf {
+    fn shelved_submodule_path(&self, path: &Path) -> PathBuf {
         let mut shelved = self.dir.join(SUBMODULES).join(path).into_os_string();
         shelved.push(".parked");
         shelved.into()

@@ -75,10 +75,10 @@ impl Matcher<'_> {
         let Range { mut start, end } = part;
         // A CHECK-NOT applies up to the next match, so defer it until that match is found.
         let mut forbidden: &[Directive] = &[];
-        let is_group = |one: &Directive, next: &Directive| {
+        let in_same_group = |one: &Directive, next: &Directive| {
             one.kind == next.kind && matches!(one.kind, DirectiveKind::Not | DirectiveKind::Dag)
         };
-        for group in block.chunk_by(is_group) {
+        for group in block.chunk_by(in_same_group) {
             let found = match group[0].kind {
                 DirectiveKind::Not => {
                     forbidden = group;
@@ -123,8 +123,8 @@ impl Matcher<'_> {
         if breaks != wanted_breaks {
             let why = format!(
                 "first matches in {}, but the previous match ends in {}",
-                self.line(found.start),
-                self.line(within.start)
+                self.describe_line_at(found.start),
+                self.describe_line_at(within.start)
             );
             return Err(Failure::mismatch(directive, why));
         }
@@ -157,9 +157,9 @@ impl Matcher<'_> {
 
     fn check_absent(&mut self, group: &[Directive], within: Range<usize>) -> Result<(), Failure> {
         for directive in group {
-            if let Some(found) = self.search(directive, within.clone())? {
+            if let Some(found) = self.search_and_capture(directive, within.clone())? {
                 let text = quoted(&directive.text);
-                let why = format!("found {text} in {}", self.line(found.start));
+                let why = format!("found {text} in {}", self.describe_line_at(found.start));
                 return Err(Failure::mismatch(directive, why));
             }
         }
@@ -172,15 +172,18 @@ impl Matcher<'_> {
         within: Range<usize>,
     ) -> Result<Range<usize>, Failure> {
         let start = within.start;
-        self.search(directive, within)?.ok_or_else(|| {
+        self.search_and_capture(directive, within)?.ok_or_else(|| {
             let text = quoted(&directive.text);
-            let why = format!("found no {text}; the search began in {}", self.line(start));
+            let why = format!(
+                "found no {text}; the search began in {}",
+                self.describe_line_at(start)
+            );
             Failure::mismatch(directive, why)
         })
     }
 
     /// Returns the first match of a directive, and sets the variables that it defines.
-    fn search(
+    fn search_and_capture(
         &mut self,
         directive: &Directive,
         within: Range<usize>,
@@ -193,7 +196,8 @@ impl Matcher<'_> {
         }
         // Search a slice, so that `^` and `$` also match at the ends of the range, as in LLVM.
         let part = &self.text[within.clone()];
-        let found = posix::find(&source, part, &mut self.variables).map_err(unchecked)?;
+        let found =
+            posix::find_and_capture(&source, part, &mut self.variables).map_err(unchecked)?;
         // The match of CHECK-EMPTY begins with the line break before the empty line. Exclude that
         // byte, so that it counts as the one line break since the previous match.
         let skipped = usize::from(directive.kind == DirectiveKind::Empty);
@@ -224,7 +228,7 @@ impl Matcher<'_> {
     }
 
     /// Describes the line of the output that contains a position.
-    fn line(&self, at: usize) -> String {
+    fn describe_line_at(&self, at: usize) -> String {
         let (before, after) = self.text.split_at(at);
         let before = String::from_utf8_lossy(before);
         let text = format!("{before}{}", String::from_utf8_lossy(after));

@@ -70,7 +70,7 @@ pub(super) fn push_literal(out: &mut String, bytes: &[u8]) {
 ///
 /// # Errors
 /// Fails if the expression is too large, or if its captures might differ from LLVM's.
-pub(super) fn find<'t>(
+pub(super) fn find_and_capture<'t>(
     source: &str,
     text: &'t [u8],
     variables: &mut HashMap<String, &'t [u8]>,

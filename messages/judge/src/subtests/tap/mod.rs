@@ -54,16 +54,17 @@ fn unclosed_yaml() -> TapError {
 /// A line-by-line TAP parser.
 #[derive(Debug)]
 pub struct TapReader {
+    /// The checkout's path, which is removed from subtest names.
     root: String,
-    exit: ExitRule,
+    exit_rule: ExitRule,
     /// The open documents, outermost first.
     documents: Vec<Document>,
     /// The indentation of the YAML block that is open.
-    yaml: Option<usize>,
+    yaml_indent: Option<usize>,
     /// Whether continuation lines of the current YAML key belong to the message.
     is_in_message: bool,
     /// The current 1-based line number.
-    line: usize,
+    line_number: usize,
 }
 
 /// The test points of one level of nesting, with their plan.
@@ -97,34 +98,34 @@ impl TapReader {
     pub fn new(checks: &Checks) -> Option<Self> {
         Some(Self {
             root: checks.tap.as_ref()?.root.clone(),
-            exit: checks.exit,
+            exit_rule: checks.exit,
             documents: vec![Document::default()],
-            yaml: None,
+            yaml_indent: None,
             is_in_message: false,
-            line: 0,
+            line_number: 0,
         })
     }
 
     /// Parses a line, without its terminator. Everything after the first error is ignored.
     pub fn read_line(&mut self, line: &str, records: &mut Records) {
-        self.line += 1;
+        self.line_number += 1;
         let text = line.trim_start_matches(' ');
         let indent = line.len() - text.len();
         if records.harness.is_some() || records.exceeds_limits || text.is_empty() {
             return;
         }
-        let read = match self.yaml {
+        let read = match self.yaml_indent {
             Some(block) if indent < block => Err(unclosed_yaml()),
             Some(block) => {
                 if indent == block && text == "..." {
-                    self.yaml = None;
+                    self.yaml_indent = None;
                 } else {
                     self.read_yaml(text, indent > block, records);
                 }
                 Ok(())
             }
             None if text == "---" && indent % INDENT == 2 => {
-                self.yaml = Some(indent);
+                self.yaml_indent = Some(indent);
                 Ok(())
             }
             None if indent.is_multiple_of(INDENT)
@@ -143,7 +144,7 @@ impl TapReader {
             None => Ok(()),
         };
         if let Err((status, why)) = read {
-            let why = format!("{why} (line {} of the output)", self.line);
+            let why = format!("{why} (line {} of the output)", self.line_number);
             records.add_error(why.clone());
             records.harness = Some((status, why));
         }
@@ -181,7 +182,7 @@ impl TapReader {
             // An empty plan without a reason is more likely an accident, so only treat it as a skip
             // if it gives a reason.
             if (count, depth) == (0, 0) {
-                records.skipped = plan.name("reason").map(|reason| reason.as_str().into());
+                records.skip_reason = plan.name("reason").map(|reason| reason.as_str().into());
             }
         }
         Ok(())
@@ -253,7 +254,7 @@ impl TapReader {
 
     /// Sets the harness's result. Returns whether `exit` is consistent with the subtests.
     pub fn finish(self, records: &mut Records, exit: Exit) -> bool {
-        let ended = match self.yaml {
+        let ended = match self.yaml_indent {
             Some(_) => Err(unclosed_yaml()),
             None => self.documents.iter().try_for_each(Document::check_plan),
         };
@@ -266,9 +267,9 @@ impl TapReader {
             .iter()
             .any(|subtest| subtest.status.is_failure());
         let is_exit_consistent =
-            has_failures && !is_abnormal_exit(exit) || exit_failure(exit, self.exit).is_none();
+            has_failures && !is_abnormal_exit(exit) || exit_failure(exit, self.exit_rule).is_none();
         if *status != SubtestStatus::Pass || !is_exit_consistent {
-            records.skipped = None;
+            records.skip_reason = None;
         }
         is_exit_consistent
     }

@@ -30,7 +30,10 @@ fn judged(tap: &str, code: i32, known: &[&str]) -> (String, Vec<String>) {
     let mut judging = Judging::new(&judge, None);
     let output = Output::for_tests(tap, Exit::Code(code));
     let judgement = judging.judge(&output, &RegexCache::default()).unwrap();
-    let subtests = judging.subtests.iter().flat_map(|all| all.named());
+    let subtests = judging
+        .subtests
+        .iter()
+        .flat_map(|all| all.without_harness());
     let subtests = subtests.map(|one| format!("{}={}", one.name.as_ref().unwrap(), one.status));
     let why = judgement.why.unwrap_or_default();
     (format!("{} {why}", judgement.outcome), subtests.collect())
@@ -132,7 +135,7 @@ fn a_long_output_is_read_while_it_goes_by() {
     let output = Output::for_tests("", Exit::Code(1));
     let judgement = judging.judge(&output, &RegexCache::default()).unwrap();
     assert_eq!(judgement.why.unwrap(), "\"last\" is FAIL");
-    assert_eq!(judging.subtests.unwrap().named().count(), 100_000);
+    assert_eq!(judging.subtests.unwrap().without_harness().count(), 100_000);
 }
 
 proptest! {

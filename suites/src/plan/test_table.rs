@@ -47,11 +47,11 @@ pub enum StartOrder {
 
 /// All selected tests.
 #[derive(Debug, Default)]
-pub struct TestFiles {
+pub struct TestTable {
     /// All names, concatenated.
     names: String,
-    /// The tests in the order they start. Suites are in the order of selection, tests in the order
-    /// of the walk.
+    /// The tests in the order they start. Where the [`StartOrder`] ties, suites are in the order
+    /// of selection, and tests in the order of the walk.
     list: Vec<TestRow>,
     /// The indices of the selectors that matched a test.
     pub matched: BTreeSet<usize>,
@@ -67,7 +67,7 @@ pub struct TestFiles {
     pub unreadable: Option<ReadError>,
 }
 
-impl TestFiles {
+impl TestTable {
     /// Discovers the suites' tests that pass `narrowing`, and sorts them by `order`.
     pub fn find(suites: &[Suite], narrowing: &Narrowing, order: StartOrder) -> Self {
         let parts = map_in_parallel(suites, WALKERS, |index, suite| {
@@ -75,7 +75,7 @@ impl TestFiles {
             part.find_in(suite, u16::try_from(index).unwrap_or(u16::MAX), narrowing);
             part
         });
-        let mut test_files = parts
+        let mut test_table = parts
             .into_iter()
             .reduce(Self::followed_by)
             .unwrap_or_default();
@@ -83,16 +83,16 @@ impl TestFiles {
         match order {
             StartOrder::Found => {}
             StartOrder::First(outcomes) => {
-                test_files
+                test_table
                     .list
                     .sort_by_key(|row| !row.outcomes.has(outcomes));
             }
-            StartOrder::HeavyThenSlow => test_files.list.sort_by_key(|row| {
+            StartOrder::HeavyThenSlow => test_table.list.sort_by_key(|row| {
                 let heavy = row.outcomes.has(Outcomes::HEAVY);
                 (!heavy, heavy || !row.outcomes.has(Outcomes::SLOW))
             }),
         }
-        test_files
+        test_table
     }
 
     fn find_in(&mut self, suite: &Suite, index: u16, narrowing: &Narrowing) {
