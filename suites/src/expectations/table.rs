@@ -274,9 +274,11 @@ pub fn entries(
             None => Some(vec![None]),
             Some(when) => matching_variants(text, when, reading)?,
         };
+        // The list is empty if the condition holds only for variants that this run doesn't have.
+        let depends_on_variant = variants.as_ref().is_some_and(|list| *list != [None]);
         for feature in &table.features.texts {
             let at = feature.span().start;
-            if outcomes != Outcomes::SKIP || variants.iter().flatten().any(Option::is_some) {
+            if outcomes != Outcomes::SKIP || depends_on_variant {
                 return Err(Problem::new(at, ONLY_SKIP));
             }
             if variants.is_some() {
@@ -541,6 +543,17 @@ mod tests {
         assert!(with("arch != x64").is_empty());
         assert_eq!(with("variant == default"), ["2 a FAIL Some(1)"]);
         assert_eq!(with("variant != default"), ["2 a FAIL Some(0)"]);
+    }
+
+    /// Regression: if the run didn't have that variant, the feature was skipped in all the others.
+    #[test]
+    fn a_feature_cannot_be_skipped_in_some_variants() {
+        for when in ["variant == default", "variant == 'jitless'"] {
+            let text =
+                format!("[[expect]]\nfeatures = 'f'\noutcomes = 'SKIP'\nwhen = \"{when}\"\n");
+            let error = file(&text).unwrap_err();
+            assert!(error.contains(ONLY_SKIP), "{when}: {error}");
+        }
     }
 
     #[test]
