@@ -241,10 +241,11 @@ impl Reader<'_> {
             .by_name
             .entry(record.name.clone())
             .or_insert(self.tests.len());
+        let root = self.run.root();
+        let file = record.file.as_ref().map(|file| path_arg(root, file));
         if index == self.tests.len() {
-            let root = self.run.root();
             self.tests.push(CustomTest {
-                file: record.file.as_ref().map(|file| path_arg(root, file)),
+                file,
                 source: match record.file {
                     Some(file) => Source::File(normalize(&root.join(file))),
                     None => Source::Text(String::new()),
@@ -254,14 +255,22 @@ impl Reader<'_> {
             });
             return Ok(());
         }
-        let known = &mut self.tests[index].records;
-        if known
+        let test = &mut self.tests[index];
+        if test
+            .records
             .iter()
             .any(|other| other.variant_or_default() == added.variant_or_default())
         {
             return Err(format!("the test '{}' is listed twice", record.name));
         }
-        known.push(added);
+        // A test has one source, from which expectations such as comments are read.
+        if file != test.file {
+            return Err(format!(
+                "the variants of the test '{}' must have the same `file`",
+                record.name
+            ));
+        }
+        test.records.push(added);
         Ok(())
     }
 
