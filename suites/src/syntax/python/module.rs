@@ -108,27 +108,23 @@ impl Module {
         let mut in_block = false;
         // For each name, the names that its value was built from.
         let mut parts: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-        let read = each_line(text, |statement| {
-            let [
-                Spanned {
-                    token: Token::Name(name),
-                    at,
-                },
-                rest @ ..,
-            ] = statement
-            else {
+        let read = each_line(text, |line| {
+            let Some((first_word, _)) = split_name(line) else {
                 return;
             };
-            let top_level = *at == 0 || text.as_bytes().get(*at - 1) == Some(&b'\n');
-            if top_level {
-                in_block = BLOCKS.contains(name);
+            let at = line[0].at;
+            let is_indented = at > 0 && text.as_bytes().get(at - 1) != Some(&b'\n');
+            if !is_indented {
+                in_block = BLOCKS.contains(&first_word);
             } else if !in_block {
                 return;
             }
-            let Some(change) = Change::parse(rest) else {
+            let top_level = !in_block;
+            let statement = without_block_header(line);
+            let Some((name, rest, change)) = Change::of_statement(statement) else {
                 return;
             };
-            let known = module.values.contains_key(*name) || module.unsupported.contains_key(*name);
+            let known = module.values.contains_key(name) || module.unsupported.contains_key(name);
             let is_assignment = top_level && matches!(change, Change::Assign(_));
             if !known && !is_assignment {
                 return;
@@ -138,10 +134,10 @@ impl Module {
                 // it, so the copies are now stale.
                 for (whole, _) in parts
                     .iter()
-                    .filter(|(whole, of)| *whole != name && of.contains(name))
+                    .filter(|(whole, of)| **whole != name && of.contains(name))
                 {
                     let problem = Problem::new(
-                        *at,
+                        at,
                         format!("'{name}' is changed, and is a part of '{whole}'"),
                     );
                     module
@@ -153,27 +149,27 @@ impl Module {
             used.extend(names(rest).filter_map(|part| parts.get(part)).flatten());
             parts.entry(name).or_default().extend(used);
             let value = if top_level {
-                module.changed(name, &change, *at, &mut budget)
+                module.value_after_change(name, &change, at, &mut budget)
             } else {
                 Err(Problem::new(
-                    *at,
+                    at,
                     format!("'{name}' is changed in a loop or under a condition"),
                 ))
             };
             match value {
                 Ok(value) => {
                     // An assignment replaces an unknown value, but adding to one leaves it unknown.
-                    let used = if is_assignment { rest } else { statement };
-                    match module.first_unsupported(used).cloned() {
-                        Some(cause) => module.unsupported.insert((*name).into(), cause),
-                        None => module.unsupported.remove(*name),
+                    let input_tokens = if is_assignment { rest } else { statement };
+                    match module.first_unsupported(input_tokens).cloned() {
+                        Some(cause) => module.unsupported.insert(name.into(), cause),
+                        None => module.unsupported.remove(name),
                     };
-                    module.values.insert((*name).into(), value);
+                    module.values.insert(name.into(), value);
                 }
                 Err(problem) => {
                     module
                         .unsupported
-                        .insert((*name).into(), problem.located(file, text));
+                        .insert(name.into(), problem.located(file, text));
                 }
             }
         });
@@ -187,7 +183,7 @@ impl Module {
     }
 
     /// Returns the value of a name after a statement that changes it.
-    fn changed(
+    fn value_after_change(
         &self,
         name: &str,
         change: &Change<'_, '_>,
@@ -318,6 +314,15 @@ const BLOCKS: [&str; 9] = [
     "if", "elif", "else", "for", "while", "with", "try", "except", "finally",
 ];
 
+/// Removes the header from a line such as `if x: NAME += y`.
+fn without_block_header<'t, 'a>(line: &'t [Spanned<'a>]) -> &'t [Spanned<'a>] {
+    let is_header = split_name(line).is_some_and(|(word, _)| BLOCKS.contains(&word));
+    match find_outside_brackets(line, ":") {
+        Some(colon) if is_header => &line[colon + 1..],
+        _ => line,
+    }
+}
+
 /// How a statement that starts with a name changes that name's value.
 enum Change<'t, 'a> {
     /// An assignment: `= VALUE` or `: TYPE = VALUE`.
@@ -335,6 +340,16 @@ enum Change<'t, 'a> {
 }
 
 impl<'t, 'a> Change<'t, 'a> {
+    /// Returns the name that a statement changes, the tokens after that name, and the change.
+    fn of_statement(statement: &'t [Spanned<'a>]) -> Option<(&'a str, &'t [Spanned<'a>], Self)> {
+        let (name, rest) = split_name(statement)?;
+        if name == "del" {
+            let (name, rest) = split_name(rest)?;
+            return Some((name, rest, Self::Unknown));
+        }
+        Some((name, rest, Self::parse(rest)?))
+    }
+
     /// Parses the tokens after the name. Returns `None` if they do not change it.
     fn parse(rest: &'t [Spanned<'a>]) -> Option<Self> {
         let outside = |wanted: &str| find_outside_brackets(rest, wanted);
@@ -346,9 +361,9 @@ impl<'t, 'a> Change<'t, 'a> {
             Token::Op("[") => match outside("=") {
                 Some(at) => {
                     let close = rest[..at].iter().rposition(|token| token.is_op("]"))?;
-                    let is_one =
+                    let is_single_subscript =
                         find_outside_brackets(&rest[1..close], "[").is_none() && close + 1 == at;
-                    Some(if is_one {
+                    Some(if is_single_subscript {
                         Self::Element(&rest[1..close], &rest[at + 1..])
                     } else {
                         Self::Unknown
@@ -490,6 +505,9 @@ mod tests {
             "A += f()",
             "if x:\n  A += ['b']",
             "for b in c:\n  A.append(b)",
+            "if x[1:]: A.append('b')",
+            "if x:\n  for b in c: A.append(b)",
+            "del A[0]",
         ];
         for change in changes {
             let module = module(&format!("A = ['a']\n{change}\nB = ['b']\n"));

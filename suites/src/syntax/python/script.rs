@@ -374,6 +374,12 @@ impl Interpreter {
         right: &ObjectValue,
         at: usize,
     ) -> Result<bool, Problem> {
+        if !left.is_comparable() && !right.is_comparable() {
+            return Err(Problem::new(
+                at,
+                "comparing dictionaries or functions is not supported",
+            ));
+        }
         match how {
             Comparison::Equal => return Ok(left.equals(right)),
             Comparison::NotEqual => return Ok(!left.equals(right)),
@@ -555,11 +561,21 @@ impl ObjectValue {
         }
     }
 
+    /// Whether [`Self::equals`] agrees with Python for this value and any other.
+    fn is_comparable(&self) -> bool {
+        match self {
+            Self::None | Self::Bool(_) | Self::Int(_) | Self::Str(_) => true,
+            Self::List(items) => items.iter().all(Self::is_comparable),
+            _ => false,
+        }
+    }
+
     fn equals(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::None, Self::None) => true,
             (Self::Bool(a), Self::Bool(b)) => a == b,
             (Self::Int(a), Self::Int(b)) => a == b,
+            (Self::Bool(a), Self::Int(b)) | (Self::Int(b), Self::Bool(a)) => i64::from(*a) == *b,
             (Self::Str(a), Self::Str(b)) => a == b,
             (Self::List(a), Self::List(b)) => {
                 a.len() == b.len() && a.iter().zip(b.iter()).all(|(a, b)| a.equals(b))
@@ -648,6 +664,16 @@ mod tests {
                 problem(&text)
             );
         }
+    }
+
+    /// Regression: these were all false.
+    #[test]
+    fn equal_values_are_never_unequal() {
+        for condition in ["{} == {}", "[{}] == [{}]", "Test in [Test]"] {
+            let problem = problem(&format!("if {condition}:\n  pass\n"));
+            assert!(problem.contains("comparing dictionaries"), "{problem}");
+        }
+        assert_eq!(names("if True == 1:\n  Test('a', '', None)\n"), ["a"]);
     }
 
     #[test]
