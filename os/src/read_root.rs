@@ -169,6 +169,9 @@ impl ReadRoot {
     /// An I/O error, or an [`OutsideError`].
     pub fn list(&self, dir: impl AsRef<Path>) -> io::Result<fs::ReadDir> {
         self.check(&dir)?;
+        if !self.forbidden.is_empty() {
+            self.open_any(&dir)?;
+        }
         fs::read_dir(self.path.join(dir))
     }
 
@@ -379,6 +382,21 @@ mod tests {
         assert_eq!(
             root.read("sparse").unwrap_err().to_string(),
             "it is larger than 64 MiB"
+        );
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_forbidden_directory_cannot_be_listed_through_a_link() {
+        let dir = tempfile::tempdir().unwrap();
+        let top = dir.path().canonicalize().unwrap();
+        fs::create_dir(top.join("secret")).unwrap();
+        symlink("secret", top.join("link")).unwrap();
+        let root = ReadRoot::new(&top).with_forbidden(vec![top.join("secret")]);
+        assert!(root.list("").is_ok());
+        assert_eq!(
+            root.list("link").unwrap_err().kind(),
+            ErrorKind::PermissionDenied
         );
     }
 
