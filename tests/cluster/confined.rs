@@ -3,8 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use flotilla_execution::executor::ExecutorEventKind;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
-use flotilla_messages::{Arg, Judge, Outcome, TemplateRules};
+use flotilla_messages::{Arg, Extent, Judge, Outcome, TemplateRules};
+use flotilla_sandbox::confine::Confinement;
+use flotilla_sandbox::job_process::{JobOwner, JobProcess, JobSetup};
 
 use crate::harness::Cluster;
 use support::client::{Client, Files, lease};
@@ -200,4 +203,25 @@ async fn a_test_can_fill_neither_the_disk_with_one_file_nor_leave_a_core() {
     let script = r#"can test "$(ulimit -Hc)" = 0; can test "$(ulimit -Hf)" != unlimited; can test "$(ulimit -Hn)" -le 4096"#;
     all_pass(&cluster, &[("limits", script.into())]).await;
     cluster.end().await;
+}
+
+/// Regression: the supervisor dropped the job process's exit code, so the test was blamed.
+#[actix_rt::test]
+async fn a_job_process_that_cannot_set_itself_up_blames_no_test() {
+    let confinement = Confinement {
+        extent: Extent::Off,
+        ..Confinement::full()
+    };
+    let setup = JobSetup {
+        root: "/does/not/exist".into(),
+        ..JobSetup::bare(confinement)
+    };
+    let (sender, mut events) = tokio::sync::mpsc::unbounded_channel();
+    let owner = JobOwner::new(move |event| drop(sender.send(event)));
+    let command = [support::peerd_path().into(), "--job-process".into()];
+    let process = JobProcess::start(&command, &setup, owner).unwrap();
+    process.run(lease(0, "true"), false);
+
+    let event = events.recv().await.unwrap();
+    assert!(matches!(event, ExecutorEventKind::Lost { .. }), "{event:?}");
 }

@@ -45,13 +45,16 @@ enum JobError {
     Killed(ExitStatus),
     #[error("the job process was stopped by a signal")]
     Stopped,
+    /// The job process exited with [`EXIT_UNFIT`], and has already reported its reason.
+    #[error("")]
+    Unfit,
 }
 
 impl JobError {
     /// Returns [`EXIT_UNFIT`] unless a single test could have caused this.
     fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Setup(_) | Self::Probe(_) | Self::Limit(LimitExceeded::Time(_)) => {
+            Self::Setup(_) | Self::Probe(_) | Self::Unfit | Self::Limit(LimitExceeded::Time(_)) => {
                 EXIT_UNFIT.into()
             }
             Self::Limit(_) | Self::Killed(_) | Self::Stopped => ExitCode::FAILURE,
@@ -171,6 +174,9 @@ fn start_and_watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
             return Ok(());
         }
         match child.try_wait().doing("watch the job process")? {
+            Some(status) if status.code() == Some(EXIT_UNFIT.into()) => {
+                return Err(JobError::Unfit);
+            }
             // The job process has already reported its reason.
             Some(status) if status.code().is_some() => return Ok(()),
             Some(status) => return Err(JobError::Killed(status)),
