@@ -159,6 +159,20 @@ fn a_record_that_cannot_be_written_does_not_fail_the_run() {
 }
 
 #[test]
+fn an_incomplete_record_does_not_replace_that_of_the_previous_round() {
+    let noisy_second_time =
+        "[ -e ran ] || exec touch ran; head -c 700000 /dev/urandom | base64; exit 1";
+    let tree = Fixture::with(&[("a", noisy_second_time)]);
+    let ran = Ran(tree.shell(&format!(
+        "cd {} && ulimit -f 500 && {} --no-config --no-variants --until-fail",
+        tree.root().display(),
+        runner_path()
+    )));
+    assert_eq!(ran.code(), Some(1), "{}", ran.all());
+    assert_eq!(listed(&tree).len(), 2);
+}
+
+#[test]
 #[ignore = "needs root, namespaces"]
 fn a_disk_that_fills_while_recording_does_not_fail_the_run() {
     let tree = Fixture::new();

@@ -252,11 +252,12 @@ impl Recording {
         {
             store.prune(number);
         }
-        // A repetition that the time limit cut short says less than the run before it, so keep the
-        // earlier record.
+        // Keep the earlier record if this one says less: because the time limit cut the repetition
+        // short, or because the record is incomplete.
         let is_cut_short = matches!(&end.kind, EventKind::RunFinished(run) if run.summary.stopped == Some(StopReason::NoTimeLeft));
         if let (Some(store), Some(_), Some(replaced)) = (&self.store, self.number, self.replaced)
             && !is_cut_short
+            && self.record_problem.is_none()
         {
             store.remove(replaced);
         }
