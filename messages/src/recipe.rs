@@ -104,7 +104,7 @@ impl Recipe {
                     let bytes = read(&root.join(path)).ok()?;
                     let lines = count_newlines(&bytes);
                     let last = first + lines - usize::from(bytes.ends_with(b"\n"));
-                    if (first..=last).contains(&line) {
+                    if !bytes.is_empty() && (first..=last).contains(&line) {
                         return Some((path, line - first + 1));
                     }
                     lines
@@ -233,7 +233,11 @@ mod tests {
     fn lines_are_found_in_the_files_that_they_come_from() {
         let file = |path: &str| Part::File(path.into());
         let recipe = Recipe {
-            parts: vec![Part::Text("'use strict';\n".into()), file("a.js")],
+            parts: vec![
+                Part::Text("'use strict';\n".into()),
+                file("empty.js"),
+                file("a.js"),
+            ],
             harness: Some(vec![
                 Part::Text("x".into()),
                 file("h.js"),
@@ -244,6 +248,7 @@ mod tests {
         };
         let read = |path: &Path| match path.to_str() {
             Some("/r/i.js") => Err(io::ErrorKind::NotFound.into()),
+            Some("/r/empty.js") => Ok(Vec::new()),
             _ => Ok(b"one\ntwo\n".to_vec()),
         };
         let origin = |in_harness, line| recipe.origin(in_harness, line, Path::new("/r"), read);

@@ -252,6 +252,19 @@ fn a_lister_may_leave_out_what_is_not_selected() {
 }
 
 #[test]
+fn a_missing_working_directory_is_named_as_the_cause() {
+    let tree = suite("", |_| {
+        vec![script("a", "true", json!({ "cwd": "missing" }))]
+    });
+    let ran = tree.run(&["s"]);
+    assert!(
+        ran.all().contains("the working directory does not exist"),
+        "{}",
+        ran.all()
+    );
+}
+
+#[test]
 fn an_invalid_record_is_an_error_with_its_line() {
     #[rustfmt::skip]
     let cases = [

@@ -289,8 +289,8 @@ impl Launcher {
     }
 
     /// Returns the error for a program that failed to start, with its probable cause.
-    pub fn explain(&self, program: &Path, source: io::Error) -> ProcessError {
-        ProcessError::from_spawn(program, &self.root, source)
+    pub fn explain(&self, launch: Launch<'_>, program: &Path, source: io::Error) -> ProcessError {
+        ProcessError::from_spawn(program, launch.dir.unwrap_or(&self.root), source)
     }
 }
 #[cfg(unix)]

@@ -89,8 +89,8 @@ pub fn debug(
         let mut command = launcher.command(launch)?;
         share_terminal(&mut command);
         let status = command.status();
-        let status =
-            status.map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
+        let status = status
+            .map_err(|source| launcher.explain(launch, command.get_program().as_ref(), source))?;
         if !status.success() {
             return Err(DebuggingError::Setup(status));
         }
@@ -109,7 +109,7 @@ pub fn debug(
     share_terminal(&mut command);
     let mut child = command
         .spawn()
-        .map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
+        .map_err(|source| launcher.explain(launch, command.get_program().as_ref(), source))?;
     let status = child.wait().map_err(DebuggingError::Wait);
     scratch::remove(&scratch);
     status

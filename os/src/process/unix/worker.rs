@@ -139,7 +139,7 @@ impl Worker {
             }
             Err(SuperviseError::Connect(source) | SuperviseError::Spawn(source)) => {
                 self.watch = Some(watch);
-                Err(launcher.explain(&program, source))
+                Err(launcher.explain(launch, &program, source))
             }
             Err(SuperviseError::Follow(source)) => Err(follow_error(source)),
         }

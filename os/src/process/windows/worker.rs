@@ -79,7 +79,8 @@ impl Worker {
             Stream::new(out, limits.cap, long_out).live(live, PrintedTo::Stdout),
             Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
         ];
-        let job = Job::spawn(&mut command).map_err(|source| launcher.explain(&program, source))?;
+        let job = Job::spawn(&mut command)
+            .map_err(|source| launcher.explain(launch, &program, source))?;
         // The command holds the write ends, which would keep the pipes from reaching EOF.
         drop(command);
         self.supervise(
