@@ -439,6 +439,26 @@ fn a_result_waits_for_a_peer_that_is_joining_but_not_for_ever() {
     assert!(effects.notices()[0].starts_with("nothing was cross-checked"));
 }
 
+/// Regression: the run was reported as broken, although every test had its verdict.
+#[test]
+fn losing_the_last_peer_while_only_confirmations_remain_ends_the_run_normally() {
+    let mut run = Run::new();
+    run.handle(Input::Candidates(Candidates {
+        peers: 2,
+        joining: true,
+        ..Candidates::default()
+    }));
+    run.join(ADA, 1);
+    run.find_last(plain([5]));
+    assert_eq!(run.pass(ADA).verdicts(), []);
+
+    let effects = run.lose(ADA);
+    assert_eq!(effects.verdicts(), [passed(5).on(ADA)]);
+    assert_eq!(effects.last(), Some(&over(&[], true)));
+    let is_stuck = |effect: &Effect| matches!(effect, Effect::Stuck { .. });
+    assert!(!effects.iter().any(is_stuck), "{effects:?}");
+}
+
 #[test]
 fn a_peer_gets_no_more_while_its_first_failures_are_confirmed() {
     let mut run = Run::new();
