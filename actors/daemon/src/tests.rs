@@ -1,7 +1,7 @@
 //! The lifecycle of one daemon. How daemons interact is tested in clusters.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix::Actor;
 use ed25519_dalek::SigningKey;
@@ -221,6 +221,8 @@ async fn a_trusted_key_that_makes_statement_upon_statement_does_not_keep_the_dis
         .await
         .unwrap()
         .unwrap();
+    let started = Instant::now();
+    let mut accepted = 0;
     for serial in 1..=300 {
         let statement = Statement::new(key.verifying_key(), serial, unix_seconds(), [])
             .sign(&key)
@@ -234,14 +236,20 @@ async fn a_trusted_key_that_makes_statement_upon_statement_does_not_keep_the_dis
             })
             .await
             .unwrap();
+        let kept = daemon
+            .trust()
+            .send(GetStatements(vec![issuer]))
+            .await
+            .unwrap();
+        if SignedStatement::open(&kept[0]).unwrap().content().serial == serial {
+            accepted += 1;
+        }
     }
-    let kept = daemon
-        .trust()
-        .send(GetStatements(vec![issuer]))
-        .await
-        .unwrap();
-    let kept = SignedStatement::open(&kept[0]).unwrap();
-    // 64 are accepted at once; on a slow machine, some more may have been accepted meanwhile.
-    assert!((64..200).contains(&kept.content().serial), "{kept:?}");
+    // 64 are accepted at once, and then one per second.
+    let allowed = 64 + started.elapsed().as_secs();
+    assert!(
+        (64..=allowed).contains(&accepted),
+        "{accepted} of {allowed}"
+    );
     daemon.stop("done").await;
 }
