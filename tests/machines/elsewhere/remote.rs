@@ -36,8 +36,9 @@ fn a_server_that_is_killed_gives_no_verdict() {
         site.run("pkill -KILL -f 'bgd server'");
         run
     };
-    // The server comes back.
-    let run = start(&mut site, &tree, &THERE);
+    // The server comes back. On a busy machine, that can take longer than the default wait.
+    let args = [&THERE[..], &["--infra-wait=600"]].concat();
+    let run = start(&mut site, &tree, &args);
     site.run("start_server");
     says(&run.end(), 0, &[ALL_PASSED]);
     // This machine takes over. Its tests wait until the server is killed, or else they could all
