@@ -120,13 +120,13 @@ mod tests {
             )
         );
         assert_eq!(duplicate_keys.warnings().len(), 1);
-        assert!(
-            (1..10).contains(
-                &(0..200)
-                    .filter(|_| duplicate_keys.try_claim_dial(now, 7))
-                    .count()
-            )
-        );
+        let mut dials = 0;
+        for _ in 0..200 {
+            if duplicate_keys.try_claim_dial(now, 7) {
+                dials += 1;
+            }
+        }
+        assert!((1..10).contains(&dials));
         duplicate_keys.distrusted(liar);
         assert!(duplicate_keys.warnings().is_empty());
     }
