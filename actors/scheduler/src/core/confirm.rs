@@ -577,12 +577,18 @@ impl SchedulerCore {
             }
             self.audit_unchecked_peers();
         }
-        if self.confirmations.is_empty() || self.absences.is_any_joining(now) {
+        // A run ends with its last executor, so it cannot wait for a joining peer any longer.
+        let waits_for_peer = self.absences.is_any_joining(now) && !self.executors.is_empty();
+        if self.confirmations.is_empty() || waits_for_peer {
             return;
         }
         for index in std::mem::take(&mut self.confirmations.awaiting) {
             self.confirmations.any_unconfirmed = true;
             self.accept_unconfirmed(index, effects);
+        }
+        if self.executors.is_empty() {
+            // Accepting a failure may have queued a rerun, which nothing is left to run.
+            self.end_reruns(effects);
         }
         let is_busy = !self.all_found
             || self.table.waiting() > 0

@@ -63,11 +63,6 @@ impl SchedulerCore {
     pub(super) fn abort(&mut self, now: Instant, reason: String, effects: &mut Vec<Effect>) {
         self.ending.begin(now, false);
         self.close_confirmations_on_stop(effects);
-        // If only confirmations were outstanding, and their results were accepted just now, the run
-        // is complete after all.
-        if self.all_found && self.table.without_verdict().is_empty() {
-            return;
-        }
         effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
         effects.push(Effect::Stuck { reason });
     }

@@ -52,7 +52,7 @@ impl Run {
 }
 
 #[test]
-fn an_tolerate_waits_until_the_baseline_has_passed_a_test() {
+fn a_failure_is_only_tolerated_once_the_baseline_has_passed_a_test() {
     let mut run = run_at(HERE, 9);
     run.fail_as_the_baseline_does();
     for _ in 0..4 {
@@ -86,6 +86,32 @@ fn without_a_passing_test_failures_are_tolerated_with_a_notice() {
     let mut run = run_at(HERE, 1);
     let effects = run.fail_as_the_baseline_does();
     assert!(effects.notices()[0].starts_with("the baseline was not checked"));
+    assert_eq!(run.comparisons(), [(Comparison::Tolerated, true)]);
+    assert_eq!(effects.last(), Some(&over(&[], true)));
+}
+
+/// Regression: the end of the run counted as a stop, so the held verdict became a failure.
+#[test]
+fn losing_the_last_executor_during_confirmations_concludes_the_baseline_check() {
+    let mut run = Run::with(SchedulerOptions {
+        baseline_ok: true,
+        confirm_results: ConfirmResults::All,
+        ..SchedulerOptions::default()
+    });
+    run.handle(Input::Candidates(Candidates {
+        peers: 2,
+        joining: true,
+        ..Candidates::default()
+    }));
+    run.join(HERE, 1);
+    run.find_last(plain([1, 2]));
+    run.join(BOB, 1);
+    run.fail_as_the_baseline_does();
+    run.pass(BOB);
+    run.lose(BOB);
+    assert_eq!(run.all.verdicts(), []);
+
+    let effects = run.lose(HERE);
     assert_eq!(run.comparisons(), [(Comparison::Tolerated, true)]);
     assert_eq!(effects.last(), Some(&over(&[], true)));
 }

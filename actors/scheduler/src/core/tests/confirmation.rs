@@ -457,6 +457,8 @@ fn losing_the_last_peer_while_only_confirmations_remain_ends_the_run_normally() 
     assert_eq!(effects.last(), Some(&over(&[], true)));
     let is_stuck = |effect: &Effect| matches!(effect, Effect::Stuck { .. });
     assert!(!effects.iter().any(is_stuck), "{effects:?}");
+    let notices = effects.notices();
+    assert!(notices[1].starts_with("nothing was cross-checked"));
 }
 
 #[test]
