@@ -1,6 +1,7 @@
 //! Reads files below a root directory, with size limits and optional restrictions on symlinks.
 
-use std::fs::{self, File};
+use std::ffi::OsString;
+use std::fs::{self, File, FileType};
 use std::io::{self, ErrorKind, Read};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -56,6 +57,34 @@ struct Fence {
     real: PathBuf,
     /// The resolved paths of files and directories outside `dir` that may also be read.
     allowed: Vec<PathBuf>,
+}
+
+/// An entry of a directory that [`ReadRoot::list`] has read.
+#[derive(Debug)]
+pub struct DirEntry {
+    /// The path that the caller listed. `entry` may have been read through another one.
+    dir: Arc<Path>,
+    entry: fs::DirEntry,
+}
+
+impl DirEntry {
+    /// Returns the entry's name, without its directory.
+    pub fn file_name(&self) -> OsString {
+        self.entry.file_name()
+    }
+
+    /// Returns the listed directory joined with the entry's name.
+    pub fn path(&self) -> PathBuf {
+        self.dir.join(self.file_name())
+    }
+
+    /// Returns the entry's type, without following a symlink.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn file_type(&self) -> io::Result<FileType> {
+        self.entry.file_type()
+    }
 }
 
 impl ReadRoot {
@@ -148,17 +177,11 @@ impl ReadRoot {
             None => open_anywhere(&path)?,
         };
         // Check the open file rather than its path, which may have been redirected since.
-        #[cfg(target_os = "linux")]
         if !self.forbidden.is_empty() {
-            let descriptor = std::os::fd::AsRawFd::as_raw_fd(&file);
-            let real = fs::read_link(format!("/proc/self/fd/{descriptor}"))?;
+            let real = fs::read_link(descriptor_path(&file)?)?;
             if self.forbidden.iter().any(|path| real.starts_with(path)) {
                 return Err(ErrorKind::PermissionDenied.into());
             }
-        }
-        #[cfg(not(target_os = "linux"))]
-        if !self.forbidden.is_empty() {
-            return Err(ErrorKind::Unsupported.into());
         }
         Ok(file)
     }
@@ -167,12 +190,25 @@ impl ReadRoot {
     ///
     /// # Errors
     /// An I/O error, or an [`OutsideError`].
-    pub fn list(&self, dir: impl AsRef<Path>) -> io::Result<fs::ReadDir> {
+    pub fn list(
+        &self,
+        dir: impl AsRef<Path>,
+    ) -> io::Result<impl Iterator<Item = io::Result<DirEntry>>> {
         self.check(&dir)?;
-        if !self.forbidden.is_empty() {
-            self.open_any(&dir)?;
-        }
-        fs::read_dir(self.path.join(dir))
+        let path: Arc<Path> = self.path.join(&dir).into();
+        let entries = if self.forbidden.is_empty() {
+            fs::read_dir(&path)?
+        } else {
+            // List the directory that was checked, even if its path has been redirected since.
+            let checked = self.open_any(&dir)?;
+            fs::read_dir(descriptor_path(&checked)?)?
+        };
+        Ok(entries.map(move |entry| {
+            Ok(DirEntry {
+                dir: Arc::clone(&path),
+                entry: entry?,
+            })
+        }))
     }
 
     /// Checks where a path currently leads. A running test may change that afterwards.
@@ -313,6 +349,18 @@ impl Fence {
     }
 }
 
+/// Returns a path that leads to this file for as long as it is open.
+#[cfg(target_os = "linux")]
+fn descriptor_path(file: &File) -> io::Result<PathBuf> {
+    let descriptor = std::os::fd::AsRawFd::as_raw_fd(file);
+    Ok(format!("/proc/self/fd/{descriptor}").into())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn descriptor_path(_: &File) -> io::Result<PathBuf> {
+    Err(ErrorKind::Unsupported.into())
+}
+
 /// Opens a regular file.
 ///
 /// # Errors
@@ -393,11 +441,36 @@ mod tests {
         fs::create_dir(top.join("secret")).unwrap();
         symlink("secret", top.join("link")).unwrap();
         let root = ReadRoot::new(&top).with_forbidden(vec![top.join("secret")]);
-        assert!(root.list("").is_ok());
-        assert_eq!(
-            root.list("link").unwrap_err().kind(),
-            ErrorKind::PermissionDenied
-        );
+        let entries = root.list("").unwrap();
+        let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        paths.sort();
+        assert_eq!(paths, [top.join("link"), top.join("secret")]);
+        let error = root.list("link").err().unwrap();
+        assert_eq!(error.kind(), ErrorKind::PermissionDenied);
+    }
+
+    /// Regression: the directory was checked, and then opened again by its path.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_link_that_is_swapped_during_a_listing_reveals_no_forbidden_names() {
+        let dir = tempfile::tempdir().unwrap();
+        let top = dir.path().canonicalize().unwrap();
+        fs::create_dir(top.join("empty")).unwrap();
+        fs::create_dir_all(top.join("secret/name")).unwrap();
+        let root = ReadRoot::new(&top).with_forbidden(vec![top.join("secret")]);
+        let swapper = std::thread::spawn(move || {
+            for target in ["empty", "secret"].into_iter().cycle().take(5_000) {
+                symlink(target, top.join("next")).unwrap();
+                fs::rename(top.join("next"), top.join("link")).unwrap();
+            }
+        });
+        while !swapper.is_finished() {
+            if let Ok(entries) = root.list("link") {
+                let names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
+                assert!(!names.contains(&"name".into()));
+            }
+        }
+        swapper.join().unwrap();
     }
 
     #[test]

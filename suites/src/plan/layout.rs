@@ -72,7 +72,8 @@ impl Checkout {
                 Layout::Plain => {
                     if options.has_named_outdir() && options.suites.shell_dir.is_none() {
                         let dir = options.root.join(&options.outdir);
-                        options.root.list(&dir).map_err(ReadError::at(&dir))?;
+                        let listed = options.root.list(&dir).map(drop);
+                        listed.map_err(ReadError::at(&dir))?;
                     }
                     // A plain project may use the programs of a V8 build, but not its flags or
                     // variables.
