@@ -98,16 +98,22 @@ impl Module {
     /// `NAME[literal] = literal`, `append`, `extend`, `add` and `update`. If a name is changed in
     /// another way, or under a condition, its value is unknown. All other statements are ignored.
     ///
+    /// Changes through an alias or a function call cannot be seen here. Callers therefore also
+    /// check that the file is a known version.
+    ///
     /// # Errors
     /// The source cannot be split into statements because of an unterminated string.
     pub fn read(file: &Path, text: &str) -> Result<Self, Diagnostic> {
-        let mut module = Self::default();
-        let mut budget = MAX_VALUES;
+        let mut reader = Reader {
+            file,
+            text,
+            module: Self::default(),
+            budget: MAX_VALUES,
+            parts: BTreeMap::new(),
+        };
         // Whether the last top-level statement opened a block that executes in place, as `if` does
         // and `def` does not.
         let mut in_block = false;
-        // For each name, the names that its value was built from.
-        let mut parts: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         let read = each_line(text, |line| {
             let Some((first_word, _)) = split_name(line) else {
                 return;
@@ -116,65 +122,19 @@ impl Module {
             let is_indented = at > 0 && text.as_bytes().get(at - 1) != Some(&b'\n');
             if !is_indented {
                 in_block = BLOCKS.contains(&first_word);
-            } else if !in_block {
+            }
+            let is_definition = matches!(first_word, "def" | "async" | "class");
+            if is_definition || (is_indented && !in_block) {
                 return;
             }
-            let top_level = !in_block;
-            let statement = without_block_header(line);
-            let Some((name, rest, change)) = Change::of_statement(statement) else {
-                return;
-            };
-            let known = module.values.contains_key(name) || module.unsupported.contains_key(name);
-            let is_assignment = top_level && matches!(change, Change::Assign(_));
-            if !known && !is_assignment {
-                return;
-            }
-            if !is_assignment {
-                // Python shares a list with the values that contain it, whereas this reader copied
-                // it, so the copies are now stale.
-                for (whole, _) in parts
-                    .iter()
-                    .filter(|(whole, of)| **whole != name && of.contains(name))
-                {
-                    let problem = Problem::new(
-                        at,
-                        format!("'{name}' is changed, and is a part of '{whole}'"),
-                    );
-                    module
-                        .unsupported
-                        .insert((*whole).into(), problem.located(file, text));
-                }
-            }
-            let mut used: BTreeSet<&str> = names(rest).collect();
-            used.extend(names(rest).filter_map(|part| parts.get(part)).flatten());
-            parts.entry(name).or_default().extend(used);
-            let value = if top_level {
-                module.value_after_change(name, &change, at, &mut budget)
-            } else {
-                Err(Problem::new(
-                    at,
-                    format!("'{name}' is changed in a loop or under a condition"),
-                ))
-            };
-            match value {
-                Ok(value) => {
-                    // An assignment replaces an unknown value, but adding to one leaves it unknown.
-                    let input_tokens = if is_assignment { rest } else { statement };
-                    match module.first_unsupported(input_tokens).cloned() {
-                        Some(cause) => module.unsupported.insert(name.into(), cause),
-                        None => module.unsupported.remove(name),
-                    };
-                    module.values.insert(name.into(), value);
-                }
-                Err(problem) => {
-                    module
-                        .unsupported
-                        .insert(name.into(), problem.located(file, text));
+            for statement in without_block_header(line).split(|token| token.is_op(";")) {
+                for (name, change) in Change::of_statement(statement) {
+                    reader.apply(statement, name, &change, !in_block);
                 }
             }
         });
         read.map_err(|problem| problem.located(file, text))?;
-        Ok(module)
+        Ok(reader.module)
     }
 
     /// Returns the diagnostic for the first name among these tokens whose value is unknown.
@@ -301,6 +261,73 @@ impl Module {
     }
 }
 
+/// The state of [`Module::read`].
+struct Reader<'a> {
+    file: &'a Path,
+    text: &'a str,
+    module: Module,
+    /// How many more values may be created.
+    budget: usize,
+    /// For each name, the names that its value was built from.
+    parts: BTreeMap<&'a str, BTreeSet<&'a str>>,
+}
+
+impl<'a> Reader<'a> {
+    /// Applies a statement that changes `name`. The statement is not empty.
+    fn apply(
+        &mut self,
+        statement: &[Spanned<'a>],
+        name: &'a str,
+        change: &Change<'_, '_>,
+        is_top_level: bool,
+    ) {
+        let (at, rest) = (statement[0].at, &statement[1..]);
+        let module = &mut self.module;
+        let is_known = module.values.contains_key(name) || module.unsupported.contains_key(name);
+        let is_assignment = is_top_level && matches!(change, Change::Assign(_));
+        if !is_known && !is_assignment {
+            return;
+        }
+        if !is_assignment {
+            // Python shares a list with the values that contain it, whereas this reader copied it,
+            // so the copies are now stale.
+            for (&whole, parts) in &self.parts {
+                if whole != name && parts.contains(name) {
+                    let message = format!("'{name}' is changed, and is a part of '{whole}'");
+                    let problem = Problem::new(at, message).located(self.file, self.text);
+                    module.unsupported.insert(whole.into(), problem);
+                }
+            }
+        }
+        let mut used: BTreeSet<&str> = names(rest).collect();
+        let indirect = names(rest).filter_map(|part| self.parts.get(part));
+        used.extend(indirect.flatten());
+        self.parts.entry(name).or_default().extend(used);
+
+        let value = if is_top_level {
+            module.value_after_change(name, change, at, &mut self.budget)
+        } else {
+            let message = format!("'{name}' is changed in a loop or under a condition");
+            Err(Problem::new(at, message))
+        };
+        match value {
+            Ok(value) => {
+                // An assignment replaces an unknown value, but adding to one leaves it unknown.
+                let inputs = if is_assignment { rest } else { statement };
+                match module.first_unsupported(inputs).cloned() {
+                    Some(cause) => module.unsupported.insert(name.into(), cause),
+                    None => module.unsupported.remove(name),
+                };
+                module.values.insert(name.into(), value);
+            }
+            Err(problem) => {
+                let problem = problem.located(self.file, self.text);
+                module.unsupported.insert(name.into(), problem);
+            }
+        }
+    }
+}
+
 /// Returns the names among these tokens.
 fn names<'a>(tokens: &[Spanned<'a>]) -> impl Iterator<Item = &'a str> {
     tokens.iter().filter_map(|spanned| match spanned.token {
@@ -340,14 +367,13 @@ enum Change<'t, 'a> {
 }
 
 impl<'t, 'a> Change<'t, 'a> {
-    /// Returns the name that a statement changes, the tokens after that name, and the change.
-    fn of_statement(statement: &'t [Spanned<'a>]) -> Option<(&'a str, &'t [Spanned<'a>], Self)> {
-        let (name, rest) = split_name(statement)?;
-        if name == "del" {
-            let (name, rest) = split_name(rest)?;
-            return Some((name, rest, Self::Unknown));
+    /// Returns the names that a statement may change, each with its change.
+    fn of_statement(statement: &'t [Spanned<'a>]) -> Vec<(&'a str, Self)> {
+        match split_name(statement) {
+            Some(("del", targets)) => names(targets).map(|name| (name, Self::Unknown)).collect(),
+            Some((name, rest)) => Vec::from_iter(Self::parse(rest).map(|change| (name, change))),
+            None => Vec::new(),
         }
-        Some((name, rest, Self::parse(rest)?))
     }
 
     /// Parses the tokens after the name. Returns `None` if they do not change it.
@@ -474,7 +500,7 @@ mod tests {
     #[test]
     fn a_value_may_be_annotated_and_changed() {
         let module = module(
-            "A: list[str] = ['a']\nA += ['b']\nA.append('c')\nA.extend(['d', 'e'])\nD: dict[str, list] = {\n  'x': ['1'],\n}\n\
+            "A: list[str] = ['a']\nA += ['b']; A.append('c');\nA.extend(['d', 'e'])\nD: dict[str, list] = {\n  'x': ['1'],\n}\n\
              D['y'] = ['2']\nD.update({'x': ['3']})\nD |= {'z': []}\nS = set(['s'])\nS.add('t')\nB: int\n",
         );
         assert_eq!(strings(&module, "A"), ["a", "b", "c", "d", "e"]);
@@ -508,6 +534,10 @@ mod tests {
             "if x[1:]: A.append('b')",
             "if x:\n  for b in c: A.append(b)",
             "del A[0]",
+            "del x[0], A[0]",
+            "del (A[0])",
+            "x = 1; A.clear()",
+            "if x: pass; A.append('b')",
         ];
         for change in changes {
             let module = module(&format!("A = ['a']\n{change}\nB = ['b']\n"));
@@ -515,7 +545,9 @@ mod tests {
             assert!(problem.line > 1, "{change}: {problem}");
             assert_eq!(strings(&module, "B"), ["b"], "{change}");
         }
-        let known = module("A = ['a']\ndef f():\n  A = ['b']\nassert A\nprint(A)\nA == 3\n");
+        let known = module(
+            "A = ['a']\ndef f():\n  A = ['b']\ndef g(): x = 1; A = []\nassert A\nprint(A)\nA == 3\n",
+        );
         assert_eq!(strings(&known, "A"), ["a"]);
         assert!(module("A = f()\nA += ['b']\n").get("A").is_err());
         assert_eq!(strings(&module("A = f()\nA = ['b']\n"), "A"), ["b"]);
