@@ -28,6 +28,23 @@ sys.stdout = sys.stderr
 if importlib.util.find_spec('requests') is None:
   sys.modules['requests'] = types.ModuleType('requests')
 
+
+def find_module(name, directories):
+  path = os.path.join(directories[0], name + '.py')
+  return open(path), path, None
+
+
+def load_module(name, _file, path, _description):
+  spec = importlib.util.spec_from_file_location(name, path)
+  module = sys.modules[name] = importlib.util.module_from_spec(spec)
+  spec.loader.exec_module(module)
+  return module
+
+
+# V8 before 12.0 loads its suites with this module, which Python 3.12 removed.
+if importlib.util.find_spec('imp') is None:
+  sys.modules['imp'] = types.SimpleNamespace(find_module=find_module, load_module=load_module)
+
 from testrunner import standard_runner
 from testrunner.testproc import base
 
