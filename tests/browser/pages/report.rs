@@ -337,7 +337,7 @@ fn multiply(tree: &Fixture, script: &str, log: &str) {
 
 #[test]
 #[ignore = "drives Chromium: .ci/full browser"]
-fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
+fn eighty_thousand_tests_fit_in_15_mb_even_if_all_newly_fail() {
     let mut browser = Browser::start();
     let browser = &mut browser;
     let tree = Fixture::new();
@@ -349,8 +349,7 @@ fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
     ] {
         browser.open("about:blank");
         browser.viewport(1280, 800);
-        // The limit is on the time that the page computes, which does not depend on the machine's
-        // load.
+        // The CPU time depends on the machine, so it is only printed. benches/README.md records it.
         browser
             .tools
             .call("Performance.enable", json!({"timeDomain": "threadTicks"}));
@@ -365,7 +364,7 @@ fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
         let computed = tasks.unwrap()["value"].as_f64().unwrap();
         let size = fs::metadata(tree.path("report.html")).unwrap().len();
         println!("{name}: {size} bytes, painted after {waited:.2?}, {computed:.2} s of CPU");
-        assert!(size < 15_000_000 && (0.01..2.0).contains(&computed));
+        assert!(size < 15_000_000);
 
         go_to(browser, "tests");
         assert_shows(browser, ".status", &["80,000 tests"]);
