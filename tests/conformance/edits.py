@@ -53,6 +53,8 @@ V8_EDITS = [
     ("other files as tests", "debugger", [("test/debugger/testcfg.py", r'return \{"test-api.js"\}', "return set()")]),
     ("another judge", "inspector", [("test/inspector/testcfg.py", r"def output_proc\(", "def old_output_proc(")]),
     ("other variants", "filecheck --variants=stress,default", [("tools/testrunner/local/testsuite.py", "if test.only_standard_variant", "if True")]),
+    ("a flag added through an alias", "webkit --variants=stress",
+     [("tools/testrunner/local/variants.py", r"\Z", "flags = ALL_VARIANT_FLAGS['stress'][0]\nflags.append('--new')\n")]),
 ]
 
 

@@ -79,8 +79,8 @@ pub struct Expectation {
     pub outcomes: Vec<Outcome>,
     /// The rule that makes this expectation differ from a plain PASS, if known.
     pub reason: Option<String>,
-    /// A rule that might also apply, and why that is uncertain. Set for checkouts newer than the
-    /// versions that this program supports. An unexpected outcome is then reported as doubtful.
+    /// A rule that might also apply, and why that is uncertain. Set for checkouts that match no
+    /// known version. An unexpected outcome is then reported as doubtful.
     pub doubt: Option<String>,
 }
 

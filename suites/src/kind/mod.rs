@@ -162,7 +162,7 @@ pub struct Opened {
     pub missing: Vec<Missing>,
     /// Warnings for the user.
     pub warnings: Vec<String>,
-    /// Warnings about what was not understood in a tree that is newer than the known versions.
+    /// Warnings about what was not understood in a tree that matches no known version.
     pub not_understood: Vec<String>,
     /// Code that determines the suite's tests and is not fully recognised. If set, the upstream
     /// runner is queried.

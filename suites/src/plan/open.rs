@@ -188,7 +188,7 @@ impl Tree {
 #[derive(Default)]
 struct Notes {
     warnings: Vec<String>,
-    /// Problems found in a tree that is newer than the known versions.
+    /// Problems found in a tree that matches no known version.
     not_understood: Vec<String>,
     gaps: Gaps,
 }

@@ -66,7 +66,7 @@ pub struct Gaps {
     pub unsupported: Vec<String>,
     /// Why selected suites were rejected, each with the suite's name. Their tests do not run.
     pub refused: Vec<String>,
-    /// The number of things that were not understood in a tree newer than the known versions. Each
+    /// The number of things that were not understood in a tree that matches no known version. Each
     /// is also a warning.
     pub not_understood_count: usize,
 }

@@ -199,6 +199,9 @@ impl V8Tree {
 
     /// Returns the query whose result replaces our own listing of the tests of `selectors`.
     pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+        if self.detected.needs_python2() {
+            return Err("that requires V8 9.8 or later");
+        }
         if self.build.config.is_none() {
             return Err("that requires a build");
         }

@@ -18,8 +18,7 @@ const SCRIPT: PythonScript = PythonScript {
     timeout_factor: 1,
 };
 const RUNNER: &str = "tools/run-tests.py";
-/// The modules of `tools/testrunner` that determine the tests of all suites. `local/variants.py` is
-/// read as tables instead.
+/// The modules of `tools/testrunner` that determine the tests of all suites.
 const CORE_MODULES: [&str; 7] = [
     "base_runner",
     "standard_runner",
@@ -29,6 +28,10 @@ const CORE_MODULES: [&str; 7] = [
     "objects/testcase",
     "testproc/variant",
 ];
+/// The module that contains the logic of [`RUNNER`], since V8 6.4.
+const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
+/// The module with the tables of variants.
+const VARIANTS: &str = "tools/testrunner/local/variants.py";
 /// The maximum number of selectors that [`listing_query`] passes individually. With more, it lists
 /// their whole suites, since the length of a command line is limited.
 const MAX_NAMED: usize = 100;
@@ -114,27 +117,40 @@ pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     }
 }
 
-/// Returns the known versions of V8's code, if the suite with this `testcfg.py` has an upstream
-/// runner that can be queried.
-fn known_code(tree: &V8Tree, config_file: &Path) -> Option<KnownCode> {
-    let runner = tree.run.root().join("tools/testrunner/standard_runner.py");
-    if !runner.is_file() || !config_file.is_file() || tree.detected.needs_python2() {
-        return None;
-    }
-    Some(KnownCode {
+/// Returns the known versions of V8's code.
+fn known_code(tree: &V8Tree) -> KnownCode {
+    KnownCode {
         table: include_str!("known_code.txt"),
         version: tree
             .detected
             .version
             .map(|version| (version.major, version.minor)),
-    })
+    }
+}
+
+/// Whether the suite with this `testcfg.py` has an upstream runner.
+fn has_upstream_runner(tree: &V8Tree, config_file: &Path) -> bool {
+    let module = if tree.detected.needs_python2() {
+        "tools/testrunner/local/testsuite.py"
+    } else {
+        STANDARD_RUNNER
+    };
+    tree.run.root().join(module).is_file() && config_file.is_file()
+}
+
+/// Whether a suite's `testcfg.py` is that of a known version.
+pub fn is_known_config(tree: &V8Tree, suite: &str, config_file: &Path) -> bool {
+    known_code(tree).matches_any_version(suite, tree.run.root(), &[config_file])
 }
 
 /// Returns the path of a module that judges the output of a suite's tests and matches no known
 /// version, if any.
 pub fn unknown_judging(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<String> {
+    if !has_upstream_runner(tree, config_file) {
+        return None;
+    }
     let root = tree.run.root();
-    let known = known_code(tree, config_file)?;
+    let known = known_code(tree);
     // A suite-specific judge is named after the suite.
     ["base", suite].into_iter().find_map(|module| {
         let name = format!("outproc/{module}");
@@ -144,16 +160,30 @@ pub fn unknown_judging(tree: &V8Tree, suite: &str, config_file: &Path) -> Option
     })
 }
 
-/// Returns the path of any unknown Python code that determines a suite's tests, if the upstream
-/// runner can be queried instead.
+/// Returns the path of any unknown Python code that determines a suite's tests.
 pub fn unknown_code(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<PathBuf> {
+    if !has_upstream_runner(tree, config_file) {
+        return None;
+    }
     let root = tree.run.root();
-    let known = known_code(tree, config_file)?;
+    let known = known_code(tree);
     if !known.has(suite, root, &[config_file]) {
         return Some(tree.run.relative(config_file).into());
     }
     let files = CORE_MODULES.map(|name| format!("tools/testrunner/{name}.py"));
-    (!known.has("testrunner", root, &files)).then(|| "tools/testrunner".into())
+    if !known.has("testrunner", root, &files) {
+        return Some("tools/testrunner".into());
+    }
+    let mut table_files = Vec::new();
+    // The variants of a newer tree are computed by Python, so they need no check.
+    if !tree.detected.newer {
+        table_files.push(VARIANTS);
+    }
+    if !root.join(STANDARD_RUNNER).is_file() {
+        table_files.push(RUNNER);
+    }
+    let is_unknown = |file: &&str| !known.has(file, root, &[file]);
+    table_files.into_iter().find(is_unknown).map(PathBuf::from)
 }
 
 /// Returns the options that make V8's runner use the same commands and expectations as this run.

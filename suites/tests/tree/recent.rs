@@ -574,6 +574,30 @@ fn a_computed_list_of_fuzzers_is_reported_in_a_known_version() {
     assert!(is_reported("SUB_TESTS = ['json\n"));
 }
 
+/// Regression: before V8 9.8, the built-in rules applied without a warning.
+#[test]
+fn an_edited_testcfg_that_cannot_be_queried_makes_results_doubtful() {
+    for (version, reason) in [((9, 2), "V8 9.8 or later"), ((13, 8), "a build")] {
+        let files = [
+            ("tools/testrunner/local/testsuite.py", ""),
+            ("tools/testrunner/standard_runner.py", ""),
+            ("test/fuzzer/fuzzer.status", NO_RULES),
+            ("test/fuzzer/json/a", ""),
+            ("test/fuzzer/testcfg.py", "# Edited.\n"),
+        ];
+        let root = tree_of(version, &[], &files);
+        fs::remove_dir_all(root.path().join("out")).unwrap();
+        let tree = open(&root, &["fuzzer"]);
+        let entry = tree.entries().next().unwrap();
+        let doubt = tree.case(entry.id).unwrap().expectation.doubt.unwrap();
+        let problem = format!(
+            "test/fuzzer/testcfg.py matches no known version, and was not queried for its tests: \
+             that requires {reason}"
+        );
+        assert!(doubt.starts_with(&problem), "{doubt}");
+    }
+}
+
 #[test]
 fn mkgrokdump_is_judged_by_plausibility_from_11_7_on() {
     let judge = |version| {

@@ -421,7 +421,7 @@ pub enum Detail {
         /// The explanation of the judge or the runner. V8 does not have this field.
         #[serde(skip_serializing_if = "Option::is_none")]
         why: Option<String>,
-        /// Why the outcome is doubtful, in a tree newer than the known versions. V8 does not have
+        /// Why the outcome is doubtful, in a tree that matches no known version. V8 does not have
         /// this field.
         #[serde(skip_serializing_if = "Option::is_none")]
         doubt: Option<String>,

@@ -20,8 +20,6 @@ pub struct SuiteConfig {
     pub excluded_dirs: Option<Vec<String>>,
     /// The directories of a fuzzer's data (SUB_TESTS).
     pub sub_tests: Option<Vec<String>>,
-    /// Whether the file defines SUB_TESTS in a way that could not be read.
-    pub has_unreadable_sub_tests: bool,
     /// The variants that tests run in besides `default` (ADDITIONAL_VARIANTS).
     pub additional_variants: Option<Vec<String>>,
     /// The flags of tests that belong to no proposal (`default_flags`).
@@ -42,13 +40,7 @@ impl SuiteConfig {
     fn parse(source: &str, file: &Path) -> (Self, Vec<String>) {
         let module = match Module::read(file, source) {
             Ok(module) => module,
-            Err(problem) => {
-                let config = Self {
-                    has_unreadable_sub_tests: source.contains("SUB_TESTS"),
-                    ..Self::default()
-                };
-                return (config, vec![format!("{problem}; ignored")]);
-            }
+            Err(problem) => return (Self::default(), vec![format!("{problem}; ignored")]),
         };
         let tokens = tokens(source);
         let mut problems = Vec::new();
@@ -72,9 +64,7 @@ impl SuiteConfig {
         let sub_tests = table("SUB_TESTS").or_else(|| sub_tests_of_class(&tokens));
         let additional_variants = table("ADDITIONAL_VARIANTS");
         let default_flags = table("default_flags");
-        let has_unreadable_sub_tests =
-            sub_tests.is_none() && after(&tokens, "SUB_TESTS =").is_some();
-        if has_unreadable_sub_tests {
+        if sub_tests.is_none() && after(&tokens, "SUB_TESTS =").is_some() {
             problems.push(format!(
                 "{}: cannot read SUB_TESTS; only the built-in list of fuzzers is used",
                 file.display()
@@ -101,7 +91,6 @@ impl SuiteConfig {
                 excluded_files,
                 excluded_dirs,
                 sub_tests,
-                has_unreadable_sub_tests,
                 additional_variants,
                 default_flags,
             },

@@ -25,7 +25,7 @@ use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, 
 use crate::v8::runner_source::SuiteConfig;
 use crate::v8::tables::{feature_flags, skipped_features};
 use crate::v8::tree::{D8, V8Tree};
-use crate::v8::upstream_listing::{unknown_code, unknown_judging};
+use crate::v8::upstream_listing::{is_known_config, unknown_code, unknown_judging};
 
 impl V8Tree {
     fn rules(&self, name: &str) -> Option<&'static SuiteRules> {
@@ -145,12 +145,12 @@ impl SuiteOpener<'_> {
         } else {
             Vec::new()
         };
-        // In known versions, the built-in tables cover whatever could not be read, so problems are
-        // reported only for newer trees. Every known version has a literal list of fuzzers, though.
-        if !reading.variables.allows_unknown() && !config.has_unreadable_sub_tests {
+        let mut suite = self.suite(program, config, listed);
+        // In known versions, the built-in tables cover whatever could not be read.
+        if !reading.variables.allows_unknown() && is_known_config(tree, name, &suite.config_file())
+        {
             problems.clear();
         }
-        let mut suite = self.suite(program, config, listed);
         let unknown_path = unknown_code(tree, name, &suite.config_file());
         let unknown_judging = unknown_judging(tree, name, &suite.config_file());
         let unreadable = match read_tables(&mut suite) {
