@@ -577,16 +577,16 @@ impl SchedulerCore {
             }
             self.audit_unchecked_peers();
         }
-        // A run ends with its last executor, so it cannot wait for a joining peer any longer.
-        let waits_for_peer = self.absences.is_any_joining(now) && !self.executors.is_empty();
-        if self.confirmations.is_empty() || waits_for_peer {
+        // A run ends with its last executor, so it cannot wait for peers any longer.
+        let can_wait = !self.executors.is_empty();
+        if self.confirmations.is_empty() || (can_wait && self.absences.is_any_joining(now)) {
             return;
         }
         for index in std::mem::take(&mut self.confirmations.awaiting) {
             self.confirmations.any_unconfirmed = true;
             self.accept_unconfirmed(index, effects);
         }
-        if self.executors.is_empty() {
+        if !can_wait {
             // Accepting a failure may have queued a rerun, which nothing is left to run.
             self.end_reruns(effects);
         }
@@ -594,8 +594,8 @@ impl SchedulerCore {
             || self.table.waiting() > 0
             || self.leases.live() > 0
             || self.confirmations.waiting() > 0;
-        // Without any executor, the run waits for a peer to come back.
-        if is_busy || self.executors.working().next().is_none() {
+        // If no executor can run tests, the run waits for a peer to come back.
+        if is_busy || (can_wait && self.executors.working().next().is_none()) {
             return;
         }
         for index in std::mem::take(&mut self.confirmations.undecided) {

@@ -155,6 +155,26 @@ fn the_failures_of_a_peer_that_was_alone_are_checked_when_another_joins() {
     assert!(is_invalid(&run));
 }
 
+/// Regression: the run was reported as broken, whereas it would have passed without Bob.
+#[test]
+fn losing_the_last_peer_before_it_has_audited_anything_ends_the_run_normally() {
+    let mut run = Run::new();
+    run.join(HERE, 0);
+    run.join(ADA, 1);
+    run.find(plain([5]));
+    assert_eq!(run.pass(ADA).verdicts(), [passed(5).on(ADA)]);
+    run.lose(ADA);
+    run.join(BOB, 1);
+    run.handle(Input::AllFound);
+    assert_eq!(run.tests_at(BOB).len(), 1);
+    run.lose(BOB);
+
+    let effects = run.lose(HERE);
+    assert_eq!(effects.last(), Some(&over(&[], true)));
+    let is_stuck = |effect: &Effect| matches!(effect, Effect::Stuck { .. });
+    assert!(!effects.iter().any(is_stuck), "{effects:?}");
+}
+
 #[test]
 fn a_confirmed_failure_is_not_rerun_on_a_peer_that_may_pass_everything() {
     let reruns = Reruns {
