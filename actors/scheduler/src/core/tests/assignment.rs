@@ -168,10 +168,9 @@ fn a_peer_gets_only_the_builds_that_fit_it_and_a_build_that_fits_none_breaks_the
         ..entry
     };
     run.find_last(plain(0..6).into_iter().map(of_build).collect());
-    let is_stuck = |run: &Run| run.all.iter().any(|it| matches!(it, Effect::Stuck { .. }));
     let mut ran = Vec::new();
     while let Some((executor, lease)) = run.open.pop() {
-        assert!(!is_stuck(&run));
+        assert!(!run.all.is_stuck());
         ran.push((executor, lease.test.0));
         let ending = LeaseResult::Judged(judged(Outcome::Pass, 10));
         run.report(
@@ -184,5 +183,5 @@ fn a_peer_gets_only_the_builds_that_fit_it_and_a_build_that_fits_none_breaks_the
     }
     ran.sort();
     assert_eq!(ran, [(ADA, 0), (ADA, 3), (BOB, 1), (BOB, 4)]);
-    assert!(is_stuck(&run));
+    assert!(run.all.is_stuck());
 }

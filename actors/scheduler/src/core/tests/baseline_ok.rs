@@ -98,11 +98,7 @@ fn losing_the_last_executor_during_confirmations_concludes_the_baseline_check() 
         confirm_results: ConfirmResults::All,
         ..SchedulerOptions::default()
     });
-    run.handle(Input::Candidates(Candidates {
-        peers: 2,
-        joining: true,
-        ..Candidates::default()
-    }));
+    run.announce_joining_peers();
     run.join(HERE, 1);
     run.find_last(plain([1, 2]));
     run.join(BOB, 1);

@@ -171,8 +171,7 @@ fn losing_the_last_peer_before_it_has_audited_anything_ends_the_run_normally() {
 
     let effects = run.lose(HERE);
     assert_eq!(effects.last(), Some(&over(&[], true)));
-    let is_stuck = |effect: &Effect| matches!(effect, Effect::Stuck { .. });
-    assert!(!effects.iter().any(is_stuck), "{effects:?}");
+    assert!(!effects.is_stuck(), "{effects:?}");
 }
 
 #[test]
@@ -446,11 +445,7 @@ fn two_peers_that_disagree_give_no_verdict_unless_the_test_is_flaky() {
 #[test]
 fn a_result_waits_for_a_peer_that_is_joining_but_not_for_ever() {
     let mut run = Run::new();
-    run.handle(Input::Candidates(Candidates {
-        peers: 2,
-        joining: true,
-        ..Candidates::default()
-    }));
+    run.announce_joining_peers();
     run.join(ADA, 1);
     run.find_last(plain([5]));
     assert_eq!(run.fail(ADA).verdicts(), []);
@@ -463,11 +458,7 @@ fn a_result_waits_for_a_peer_that_is_joining_but_not_for_ever() {
 #[test]
 fn losing_the_last_peer_while_only_confirmations_remain_ends_the_run_normally() {
     let mut run = Run::new();
-    run.handle(Input::Candidates(Candidates {
-        peers: 2,
-        joining: true,
-        ..Candidates::default()
-    }));
+    run.announce_joining_peers();
     run.join(ADA, 1);
     run.find_last(plain([5]));
     assert_eq!(run.pass(ADA).verdicts(), []);
@@ -475,8 +466,7 @@ fn losing_the_last_peer_while_only_confirmations_remain_ends_the_run_normally() 
     let effects = run.lose(ADA);
     assert_eq!(effects.verdicts(), [passed(5).on(ADA)]);
     assert_eq!(effects.last(), Some(&over(&[], true)));
-    let is_stuck = |effect: &Effect| matches!(effect, Effect::Stuck { .. });
-    assert!(!effects.iter().any(is_stuck), "{effects:?}");
+    assert!(!effects.is_stuck(), "{effects:?}");
     let notices = effects.notices();
     assert!(notices[1].starts_with("nothing was cross-checked"));
 }

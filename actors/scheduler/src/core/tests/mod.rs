@@ -214,6 +214,15 @@ impl Run {
         self.report(executor, ExecutorEventKind::Ready { credit })
     }
 
+    /// Reports two candidate peers, at least one of which is still joining.
+    fn announce_joining_peers(&mut self) {
+        self.handle(Input::Candidates(Candidates {
+            peers: 2,
+            joining: true,
+            ..Candidates::default()
+        }));
+    }
+
     /// Reports that an executor is gone, through no fault of a test.
     fn lose(&mut self, executor: ExecutorId) -> Effects {
         self.end_executor(executor, None)
@@ -429,6 +438,11 @@ impl Effects {
             _ => None,
         });
         stops.pop()
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.iter()
+            .any(|effect| matches!(effect, Effect::Stuck { .. }))
     }
 
     fn ends_run(&self) -> bool {

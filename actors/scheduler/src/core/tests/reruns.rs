@@ -396,11 +396,7 @@ fn near_the_failure_limit_the_executor_is_emptied_for_the_attempt_alone() {
 #[test]
 fn a_held_failure_gets_its_verdict_if_the_last_peer_is_lost() {
     let mut run = with_reruns(times(1), ConfirmResults::All);
-    run.handle(Input::Candidates(Candidates {
-        peers: 2,
-        joining: true,
-        ..Candidates::default()
-    }));
+    run.announce_joining_peers();
     run.join(ADA, 1);
     run.find_last(plain([5]));
     assert_eq!(run.fail(ADA).verdicts(), []);
