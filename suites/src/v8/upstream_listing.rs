@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use super::V8Tree;
+use super::tables::{STANDARD_RUNNER, VARIANTS_FILE};
 use crate::files::known::KnownCode;
 use crate::files::python::{PythonScript, option};
 use crate::files::select::{Pattern, Selector};
@@ -28,10 +29,6 @@ const CORE_MODULES: [&str; 7] = [
     "objects/testcase",
     "testproc/variant",
 ];
-/// The module that contains the logic of [`RUNNER`], since V8 6.4.
-const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
-/// The module with the tables of variants.
-const VARIANTS: &str = "tools/testrunner/local/variants.py";
 /// The maximum number of selectors that [`listing_query`] passes individually. With more, it lists
 /// their whole suites, since the length of a command line is limited.
 const MAX_NAMED: usize = 100;
@@ -177,7 +174,7 @@ pub fn unknown_code(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<Pa
     let mut table_files = Vec::new();
     // The variants of a newer tree are computed by Python, so they need no check.
     if !tree.detected.newer {
-        table_files.push(VARIANTS);
+        table_files.push(VARIANTS_FILE);
     }
     if !root.join(STANDARD_RUNNER).is_file() {
         table_files.push(RUNNER);
