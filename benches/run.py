@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a release build and prints one table. It takes about fifteen minutes, on a machine that should be idle.
+"""Measures a release build and prints one table. It takes about forty minutes, on a machine that should be idle.
 
 The exit code is 1 if a target is missed or a benchmark fails. A benchmark that lacks a tree or a program is listed below the table.
 """
@@ -16,6 +16,7 @@ from pathlib import Path
 import against
 import engines
 import failures
+import fleet
 import local
 import peers
 import pool
@@ -24,7 +25,7 @@ from measuring import Failed, Lacking, run
 HERE = Path(__file__).resolve().parent
 BEGIN = "<!-- The table begins: benches/run.py --write -->"
 END = "<!-- The table ends. -->"
-CURRENT = local.BENCHMARKS + engines.BENCHMARKS + peers.BENCHMARKS + pool.BENCHMARKS + failures.BENCHMARKS
+CURRENT = local.BENCHMARKS + engines.BENCHMARKS + peers.BENCHMARKS + pool.BENCHMARKS + failures.BENCHMARKS + fleet.BENCHMARKS
 
 
 def path(text):

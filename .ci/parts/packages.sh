@@ -4,7 +4,8 @@ declare -A packages=(
   [git]=git [ip]=iproute2 [jq]=jq [lldb]=lldb [munged]=munge [node]=nodejs [npm]=npm [openssl]=openssl [perl]=perl
   [pkill]=procps [python3]=python3 [qemu-aarch64-static]=qemu-user-static [rhino]=rhino [slurmctld]=slurm-wlm
   [ssh-keygen]=openssh-client [sshd]=openssh-server [unshare]=util-linux [unzip]=unzip [wine]=wine
-  [x86_64-w64-mingw32-gcc]=gcc-mingw-w64-x86-64-win32
+  [x86_64-w64-mingw32-gcc]=gcc-mingw-w64-x86-64-win32 [podman]=podman [catatonit]=catatonit [debootstrap]=debootstrap
+  [runc]=runc [systemd-analyze]=systemd
 )
 missing=()
 for program in "${!packages[@]}"; do

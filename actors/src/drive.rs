@@ -216,7 +216,7 @@ fn start_actors(
     };
     let all = Arc::clone(&cases);
     let mut scheduling = SchedulerOptions {
-        confirm_results: options.confirm_results,
+        check_policy: options.check_policy,
         reruns: options.reruns,
         baseline_ok: options
             .exec
@@ -233,7 +233,6 @@ fn start_actors(
         ..SchedulerOptions::default()
     };
     if let Some(peers) = &options.peers {
-        scheduling.infra_retries = peers.infra_retries();
         scheduling.by_build |= peers.has_several_platforms();
     }
     if let Some(history) = options.history.clone()

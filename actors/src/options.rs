@@ -15,7 +15,7 @@ use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::peers::PeerSource;
-use flotilla_scheduler::{ConfirmResults, Reruns};
+use flotilla_scheduler::{CheckPolicy, Reruns};
 
 /// The options of a run on this machine.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub struct RunOptions {
     /// fail.
     pub exit_after_failures: Option<NonZeroU64>,
     /// Which results from peers are confirmed before they are accepted.
-    pub confirm_results: ConfirmResults,
+    pub check_policy: CheckPolicy,
     /// Which tests with unexpected outcomes are run again.
     pub reruns: Reruns,
     /// Whether a flaky test makes the run fail.
@@ -95,7 +95,7 @@ impl RunOptions {
             isolates_serial: false,
             temp_dir: None,
             exit_after_failures: None,
-            confirm_results: ConfirmResults::default(),
+            check_policy: CheckPolicy::default(),
             reruns: Reruns::default(),
             flaky_fails: false,
             total_timeout_fails: false,

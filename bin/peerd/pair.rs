@@ -391,7 +391,6 @@ mod tests {
             revocation: None,
             first_name: None,
             refusal: None,
-            performance: None,
             name: Some(name.to_owned()),
         }
     }

@@ -43,8 +43,6 @@ pub struct PeerJson<'a> {
     reason: Option<&'a str>,
     /// A suggested fix, such as a command.
     remedy: Option<&'a str>,
-    /// The peer's speed, in thousandths of this machine's.
-    performance: Option<u32>,
     rejects_every_run: bool,
     last_refusal: Option<&'a RunRefusal>,
 }
@@ -114,7 +112,6 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             usable: peer.obstacle.is_none(),
             reason: peer.obstacle.as_deref(),
             remedy: peer.remedy.as_deref(),
-            performance: peer.performance,
             rejects_every_run: persistent_refusal(peer).is_some(),
             last_refusal: peer.refusal.as_ref(),
         }

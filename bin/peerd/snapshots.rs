@@ -96,7 +96,6 @@ fn usable() -> PeerView {
         present: true,
         link: LinkView::Up { suspected: false },
         obstacle: None,
-        performance: Some(1200),
         name: Some("beta".into()),
         remedy: None,
         revocation: None,
@@ -121,7 +120,6 @@ pub fn known() -> Vec<PeerView> {
         link: LinkView::None,
         obstacle: Some("not trusted".into()),
         remedy: Some("run `peerd approve 0404040404040404`".into()),
-        performance: None,
         name: None,
         ..usable()
     };

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::case::{CaseId, TestCase};
+use crate::cross_check::{CrossCheck, Finding};
 use crate::diagnosis::Comparison;
 use crate::listing::Priority;
 use crate::name::TestName;
@@ -63,6 +64,8 @@ pub enum EventKind {
     /// An attempt had an unexpected outcome, and the test will be rerun. This is not a verdict yet;
     /// the report is about the attempt.
     Rerun(Box<TestReport>),
+    /// An attempt has finished during a [`CrossCheck`], and does not count for now.
+    Held(Box<TestReport>),
     /// The run is stopping early. No more tests are started.
     Stopping(StopReason),
     /// Inputs are being sent to a peer that is not ready yet. Emitted at most once per second per
@@ -183,13 +186,12 @@ pub struct TestReport {
     pub attempt: u32,
     /// The time that it took in addition to the run time of its process.
     pub times: Times,
-    /// A peer's attempt that failed or was skipped, if the local confirmation did neither. It does
-    /// not affect the verdict, but may reveal a real bug in the engine.
-    pub refuted: Option<Box<TestReport>>,
+    /// The cross-check of the test's first result, if there was one. Only set in a verdict.
+    pub cross_check: Option<CrossCheck<TestReport>>,
     /// The input files of this attempt that changed during the run.
     pub changed: ChangedInputs,
     /// The earlier attempts that count towards the verdict, in order. All had unexpected outcomes,
-    /// and their `earlier` is empty. Peer results that needed local confirmation are not included.
+    /// and their `earlier` is empty.
     pub earlier: Vec<TestReport>,
 }
 
@@ -229,17 +231,54 @@ impl TestReport {
         self.as_expected && !self.earlier.is_empty()
     }
 
-    /// The peer whose attempt was [refuted](Self::refuted) by the local confirmation, if any.
-    pub fn differs_on(&self) -> Option<&str> {
-        self.refuted.as_ref()?.place.peer()
+    /// What the cross-check showed, if there was one.
+    pub fn finding(&self) -> Option<Finding> {
+        Some(self.cross_check.as_ref()?.finding)
     }
 
-    /// The attempts with unexpected outcomes, in order, including any refuted attempt.
+    /// Whether the cross-check was [cut short](Finding::Unconfirmed).
+    pub fn is_unconfirmed(&self) -> bool {
+        self.finding() == Some(Finding::Unconfirmed)
+    }
+
+    /// The attempts of the cross-check that do not count towards the verdict, in order.
+    pub fn uncounted(&self) -> &[Self] {
+        self.cross_check
+            .as_ref()
+            .map_or(&[], |check| &check.uncounted)
+    }
+
+    /// The peer's attempt that another machine [overruled](Finding::Overruled), if any. It may
+    /// reveal a real bug in the engine.
+    pub fn overruled(&self) -> Option<&Self> {
+        if self.finding()? != Finding::Overruled {
+            return None;
+        }
+        self.uncounted().first()
+    }
+
+    /// The peer whose attempt was [overruled](Self::overruled), if any.
+    pub fn differs_on(&self) -> Option<&str> {
+        self.overruled()?.place.peer()
+    }
+
+    /// All attempts, whether or not they count, in the order in which they ran.
+    pub fn all_attempts(&self) -> Vec<&Self> {
+        let mut attempts = Vec::from_iter(self.uncounted().iter().chain(self.attempts()));
+        attempts.sort_by_key(|attempt| attempt.attempt);
+        attempts
+    }
+
+    /// The attempts with unexpected outcomes: first those that count, then those of the
+    /// cross-check.
     pub fn unexpected_attempts(&self) -> impl Iterator<Item = &Self> {
-        self.refuted
-            .as_deref()
-            .into_iter()
-            .chain(self.attempts())
+        // A failure with other files says nothing about this verdict, and one that the baseline
+        // shares is tolerated on every machine.
+        let is_irrelevant = self.finding() == Some(Finding::InputsChanged)
+            || self.comparison() == Some(Comparison::Tolerated);
+        let uncounted = if is_irrelevant { &[] } else { self.uncounted() };
+        self.attempts()
+            .chain(uncounted)
             .filter(|attempt| !attempt.as_expected)
     }
 
@@ -367,13 +406,6 @@ pub enum Why {
         /// The other executor.
         from: Place,
     },
-    /// The test is overdue on another executor. It now runs on both, and the first result wins.
-    Late {
-        /// The other executor.
-        at: Place,
-        /// How long the other executor has held the lease.
-        since: Duration,
-    },
     /// The test was leased to another executor when that one was lost.
     Lost {
         /// The lost executor.
@@ -397,11 +429,13 @@ pub enum Why {
     Rerun,
     /// A serial test that failed while other tests were running is rerun in isolation.
     Alone,
-    /// A confirmation on this machine of a peer's unexpected outcome.
-    Confirmation {
+    /// A check of a peer's result on another machine.
+    Check {
         /// The peer's name.
         peer: String,
     },
+    /// A repeat on the peer that reported a failure, which the check did not reproduce.
+    Repeat,
 }
 
 impl Why {
@@ -415,13 +449,13 @@ impl Why {
             Self::Group => "group",
             Self::Serial => "serial",
             Self::TakenOver { .. } => "taken_over",
-            Self::Late { .. } => "late",
             Self::Lost { .. } => "lost",
             Self::TakenBack { .. } => "taken_back",
             Self::ExecutorError { .. } => "executor_error",
             Self::Rerun => "rerun",
             Self::Alone => "alone",
-            Self::Confirmation { .. } => "confirmation",
+            Self::Check { .. } => "check",
+            Self::Repeat => "repeat",
         }
     }
 }
@@ -450,20 +484,14 @@ impl fmt::Display for Why {
             Self::TakenOver { from } => {
                 write!(f, "taken over from {from}, which would start it much later")
             }
-            Self::Late { at, since } => {
-                write!(
-                    f,
-                    "second copy, because it is late on {at}, which has had it for {:.1} s",
-                    since.as_secs_f64()
-                )
-            }
             Self::Lost { at, reason } => write!(f, "rerun, because {at} was lost: {reason}"),
             Self::TakenBack { from, reason } => write!(f, "taken back from {from}: {reason}"),
             Self::ExecutorError { reasons } => {
                 write!(f, "peers cannot run it: {}", reasons.join("; "))
             }
             Self::Rerun => f.write_str("rerun after an unexpected outcome"),
-            Self::Confirmation { peer } => write!(f, "to confirm the outcome from {peer}"),
+            Self::Check { peer } => write!(f, "to check the result from {peer}"),
+            Self::Repeat => f.write_str("repeated, because the check had the expected result"),
         }
     }
 }
@@ -602,14 +630,6 @@ mod tests {
         assert_eq!(
             why.to_string(),
             "taken over from bob, which would start it much later"
-        );
-        let why = Why::Late {
-            at: Place::Local,
-            since: Duration::from_secs(3),
-        };
-        assert_eq!(
-            why.to_string(),
-            "second copy, because it is late on this machine, which has had it for 3.0 s"
         );
     }
 }

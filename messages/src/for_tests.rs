@@ -78,7 +78,7 @@ impl TestReport {
             place: Place::Local,
             attempt: 1,
             times: Times::default(),
-            refuted: None,
+            cross_check: None,
             fails_as_flaky: false,
             changed: ChangedInputs::default(),
             earlier: Vec::new(),

@@ -26,6 +26,7 @@
 pub mod amount;
 pub mod case;
 pub mod confinement;
+mod cross_check;
 pub mod datagram;
 pub mod diagnosis;
 pub mod event;
@@ -68,6 +69,7 @@ pub use case::{
     SmokeTestKind, Streams, Supplied, TestCase, TestContent,
 };
 pub use confinement::Extent;
+pub use cross_check::{CrossCheck, Finding};
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
 pub use diagnosis::{Baseline, Comparison, Diagnosis, SourceExcerpt, Stacks};
 pub use event::{

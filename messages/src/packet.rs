@@ -52,6 +52,8 @@ pub struct WorkPacket {
     /// Variables of the client's environment that tests see: LANG, LC_*, TZ, *SAN_OPTIONS,
     /// *_SYMBOLIZER_PATH, and those requested by name. At most [`MAX_VARIABLES`].
     pub env: Vec<(String, String)>,
+    /// The time zone in `TZ`, if the client reads it from its database. The peer must have it too.
+    pub time_zone: Option<String>,
     /// Whether the peer may answer with [`WantAll`](crate::port::work::WorkMessage::WantAll).
     pub offers_all: bool,
     /// The blobs that the client can use as bases for differences. A peer only considers the first
@@ -269,6 +271,7 @@ impl WorkPacket {
             engine,
             exec: ExecSettings::default(),
             env: Vec::new(),
+            time_zone: None,
             offers_all: false,
             bases: Vec::new(),
             tests: 0,
@@ -351,6 +354,7 @@ mod tests {
 
     fn packet() -> WorkPacket {
         WorkPacket {
+            time_zone: Some("Europe/Rome".into()),
             bases: Vec::new(),
             offers_all: false,
             recipient: Fingerprint([7; 32]),

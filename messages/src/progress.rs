@@ -93,7 +93,7 @@ impl Progress {
                     },
                 );
             }
-            EventKind::Rerun(report) => {
+            EventKind::Rerun(report) | EventKind::Held(report) => {
                 self.running.remove(&report.test);
             }
             EventKind::Finished(report) => {
@@ -188,18 +188,9 @@ impl Progress {
     }
 
     /// Records that a test left its executor without a verdict, because the executor was lost or
-    /// could not finish it. `runs_on` is another place where the test is still running, if any.
-    pub fn record_left_executor(&mut self, test: CaseId, runs_on: Option<Place>) {
-        match runs_on {
-            Some(place) => {
-                if let Some(running) = self.running.get_mut(&test) {
-                    running.test.place = place;
-                }
-            }
-            None => {
-                self.running.remove(&test);
-            }
-        }
+    /// could not finish it.
+    pub fn record_left_executor(&mut self, test: CaseId) {
+        self.running.remove(&test);
     }
 
     fn by_start(&self) -> Vec<(&CaseId, &RunningTest)> {
@@ -254,6 +245,7 @@ impl Progress {
             return;
         }
         counts.unexpected += 1;
+        counts.unconfirmed += u64::from(report.is_unconfirmed());
         counts.doubtful += u64::from(report.doubt().is_some());
         match report.outcome {
             Outcome::Crash => counts.crashed += 1,

@@ -113,8 +113,7 @@ pub enum StopReason {
     Infrastructure,
     /// One of the engine's files changed during the run.
     EngineChanged,
-    /// A peer was found to return wrong results after some had been accepted, so none of the run's
-    /// verdicts can be trusted.
+    /// A peer seems to report every test as passed, so the run's passes cannot be trusted.
     WrongResults,
     /// `--rerun-failed` found no failed tests. This is not an error.
     NothingToRerun,
@@ -194,6 +193,8 @@ pub struct Counts {
     /// The subset of `unexpected` that may be covered by a rule that the runner does not
     /// understand.
     pub doubtful: u64,
+    /// The subset of `unexpected` that is [unconfirmed](crate::Finding::Unconfirmed).
+    pub unconfirmed: u64,
     /// Tests without a verdict that no executor could finish. Counted at the end of the run.
     pub infra_errors: u64,
 }
@@ -376,7 +377,7 @@ impl RunEnd {
         Conclusion::new(&summary, self.cause.as_deref(), &self.omissions)
     }
 
-    /// Whether some of the run's verdicts are wrong, in which case none may be stored.
+    /// Whether some of the run's verdicts may be wrong, so that they must not become expectations.
     pub fn is_invalid(&self) -> bool {
         self.summary.stopped == Some(StopReason::WrongResults)
     }

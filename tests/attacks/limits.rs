@@ -55,7 +55,6 @@ fn a_test_that_ends_every_job_is_an_infrastructure_error_and_the_others_pass() {
     let [json, junit] = ["results.json", "junit.xml"].map(|name| reports.path().join(name));
     let mut runner = guest.runner();
     runner
-        .env("FLOTILLA_RUNNER__INFRA_RETRIES", "1")
         .arg("--json-test-results")
         .arg(&json)
         .arg("--junitout")
@@ -64,7 +63,7 @@ fn a_test_that_ends_every_job_is_an_infrastructure_error_and_the_others_pass() {
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
     for said in [
         "3 tests: 2 passed, 1 infrastructure error",
-        "its executor died once while it ran alone",
+        "its machine was lost 3 times, last while it ran alone",
     ] {
         assert!(ran.stdout().contains(said), "{}", ran.all());
     }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use flotilla_messages::{Baseline, EventKind, Why};
-use flotilla_scheduler::ConfirmResults;
+use flotilla_scheduler::CheckPolicy;
 
 use crate::run::{Ran, cluster, gated_tree, open, options, peers};
 
@@ -14,7 +14,7 @@ async fn a_broken_baseline_is_refused_although_the_tests_pass_on_a_peer_first() 
     let tree = open(&fixture, 60);
     let cluster = cluster(2).await;
     let mut options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
-    options.confirm_results = ConfirmResults::All;
+    options.check_policy = CheckPolicy::Local;
     options.exec.baseline = Some(Baseline {
         dir: fixture.path("old").display().to_string(),
         engine: None,
@@ -24,7 +24,7 @@ async fn a_broken_baseline_is_refused_although_the_tests_pass_on_a_peer_first() 
     let files = Rc::clone(&fixture);
     let ran = Ran::watched(options, &tree, move |event, _| {
         if let EventKind::Placed(placed) = event
-            && matches!(placed.why, Why::Confirmation { .. })
+            && matches!(placed.why, Why::Check { .. })
         {
             files.file("gate", "");
         }

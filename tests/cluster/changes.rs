@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use flotilla_actors::RunOptions;
 use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place, Why};
-use flotilla_scheduler::ConfirmResults;
+use flotilla_scheduler::CheckPolicy;
 use serde_json::json;
 
 use crate::run::{Ran, cluster, open, options, peers};
@@ -202,7 +202,7 @@ async fn with_changed_helper(
     let cluster = cluster(2).await;
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let options = RunOptions {
-        confirm_results: ConfirmResults::All,
+        check_policy: CheckPolicy::Local,
         ..options
     };
     let files = Rc::clone(&fixture);
@@ -248,8 +248,8 @@ async fn a_failure_with_a_changed_input_counts_and_names_the_file() {
 }
 
 #[actix_rt::test]
-async fn a_confirmation_with_a_changed_input_does_not_make_the_peer_look_wrong() {
-    let confirms = |event: &EventKind| matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Confirmation { .. }));
+async fn a_check_with_a_changed_input_does_not_make_the_peer_look_wrong() {
+    let confirms = |event: &EventKind| matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Check { .. }));
     let ran = with_changed_helper(6, ["exit 1", "exit 0"], confirms).await;
     assert_eq!(ran.exit_code(), 1);
     for report in ran.reports() {
@@ -266,7 +266,7 @@ async fn a_confirmation_with_a_changed_input_does_not_make_the_peer_look_wrong()
 }
 
 /// Regression: the log counted as a changed input, so the peer's failures were believed without a
-/// confirmation.
+/// check.
 #[actix_rt::test]
 async fn a_file_that_a_test_writes_is_not_its_input() {
     let fixture = Fixture::new();
@@ -284,11 +284,11 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
     let hold = fixture.path(".hold");
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let options = RunOptions {
-        confirm_results: ConfirmResults::All,
+        check_policy: CheckPolicy::Local,
         ..options
     };
     let ran = Ran::watched(options, &tree, move |event, _| {
-        if matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Confirmation { .. })) {
+        if matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Check { .. })) {
             let _ = fs::remove_file(&hold);
         }
     })

@@ -6,8 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use flotilla_messages::{EventKind, Place};
-use flotilla_scheduler::Reruns;
+use flotilla_scheduler::{CheckPolicy, Reruns};
 use quick_junit::{Report, TestCase, TestCaseStatus};
 use serde_json::Value;
 use support::{BUILD_CONFIG, Fixture, json, runner_path};
@@ -304,7 +303,7 @@ fn reruns(count: u32) -> Reruns {
 }
 
 #[actix_rt::test]
-async fn what_fails_on_a_peer_alone_is_flaky_and_this_machine_says_so() {
+async fn a_test_that_only_fails_on_a_peer_is_not_flaky() {
     let fixture = Fixture::new();
     for number in 0..60 {
         // Passes only in its own tree.
@@ -317,6 +316,7 @@ async fn what_fails_on_a_peer_alone_is_flaky_and_this_machine_says_so() {
     let cluster = cluster(2).await;
     let mut options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     options.reruns = reruns(1);
+    options.check_policy = CheckPolicy::On;
     let ran = Ran::of(options, &tree).await;
     let counts = ran.summary().counts;
     assert_eq!(
@@ -325,31 +325,17 @@ async fn what_fails_on_a_peer_alone_is_flaky_and_this_machine_says_so() {
         "{:?}",
         ran.notices()
     );
-    assert!(counts.flaky > 0, "the peer ran none: {:?}", ran.places());
-    let flaky: Vec<_> = ran.reports().filter(|report| report.flaky()).collect();
-    assert_eq!(flaky.len() as u64, counts.flaky);
-    for report in &flaky {
-        let there = Place::Peer("peer1".into());
-        assert_eq!(
-            (&report.place, &report.earlier[0].place),
-            (&Place::Local, &there),
-            "{}",
-            report.name
-        );
-        assert!(report.earlier.len() == 1 && report.attempt == report.earlier[0].attempt + 1);
-    }
-    let again = ran
-        .events()
-        .filter(|event| matches!(event, EventKind::Rerun(_)))
-        .count();
-    assert_eq!(again as u64, counts.flaky);
-    // Each was run again when no other test was waiting.
+    assert_eq!(counts.flaky, 0);
+    assert!(
+        ran.reports()
+            .any(|report| report.differs_on() == Some("peer1"))
+    );
     assert_eq!(ran.places(), [("here".to_owned(), 60)].into());
     cluster.end().await;
 }
 
 #[actix_rt::test]
-async fn without_this_machine_another_peer_tries_and_verdicts_are_as_here() {
+async fn without_this_machine_peers_retry_and_verdicts_are_as_here() {
     let fixture = Fixture::with(&[
         ("fail", "exit 1"),
         ("good", "exit 0"),

@@ -18,13 +18,13 @@ use flotilla_messages::port::work::{
     JudgedRun, LeaseUpdate, MAX_UPDATES_PER_BATCH, RemoteEnding, WorkMessage,
 };
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{Exit, Fingerprint, Outcome, Output, TestName};
+use flotilla_messages::{Exit, Fingerprint, Outcome, Output};
 use flotilla_net::link::{
     Admission, Link, LinkEvent, LinkId, LinkUpdate, Listening, Quotas, SendMessage, Settings, Tls,
     listen,
 };
 use flotilla_net::trust::TrustedKeys;
-use flotilla_scheduler::ConfirmResults;
+use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::Tree;
 use support::Fixture;
 
@@ -56,7 +56,7 @@ async fn ran(
     fixture: &Fixture,
     tree: &Arc<Tree>,
     manners: &[Manner],
-    confirm: ConfirmResults,
+    confirm: CheckPolicy,
     received: &Rc<RefCell<Received>>,
 ) -> Ran {
     let mut to = peers(cluster, tree, &[]);
@@ -74,7 +74,7 @@ async fn ran(
         liars.push(liar);
     }
     let mut options = options(&fixture.root(), 1, Some(to));
-    options.confirm_results = confirm;
+    options.check_policy = confirm;
     Ran::of(options, tree).await
 }
 
@@ -92,7 +92,7 @@ async fn against(manners: &[Manner], said: Option<&str>) -> Received {
         &fixture,
         &tree,
         manners,
-        ConfirmResults::Auto,
+        CheckPolicy::On,
         &received,
     );
     // The local job waits until a liar has a lease. Otherwise it could finish the run before the
@@ -171,7 +171,7 @@ async fn results_for_tests_never_leased_twice_and_of_another_peer_are_not_counte
         &fixture,
         &tree,
         &manners,
-        ConfirmResults::Off,
+        CheckPolicy::Off,
         &Rc::default(),
     )
     .await;
@@ -182,7 +182,7 @@ async fn results_for_tests_never_leased_twice_and_of_another_peer_are_not_counte
     cluster.end().await;
 }
 
-/// Tests that are expected to fail protect against this: the first of them exposes the peer. A test
+/// Tests that are expected to fail protect against this: five of them expose the peer. A test
 /// that should have passed but failed is believed to have passed.
 #[actix_rt::test]
 async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are_expected_to_fail()
@@ -199,11 +199,11 @@ async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are
         &fixture,
         &tree,
         &[Manner::Passes],
-        ConfirmResults::Auto,
+        CheckPolicy::On,
         &Rc::default(),
     )
     .await;
-    assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
+    assert_eq!(ran.exit_code(), 5, "{:?}", ran.notices());
     assert!(
         ran.reports()
             .all(|report| report.outcome == Outcome::Fail && report.as_expected)
@@ -224,7 +224,7 @@ const CREDIT: u32 = 8;
 pub enum Manner {
     /// Reports at once that all have passed.
     Passes,
-    /// Reports that the tests have started and that it is ready, again and again, and nothing else.
+    /// Reports that it is ready, again and again, and nothing else.
     Silent,
     /// Like `Silent`, but reports that withdrawn tests have failed.
     FailsWhatIsWithdrawn,
@@ -346,11 +346,6 @@ impl Host {
                 match self.manner {
                     Manner::Passes => news(all(Outcome::Pass)),
                     Manner::Silent | Manner::FailsWhatIsWithdrawn => {
-                        let started = |lease: &u64| LeaseUpdate::Started {
-                            lease: *lease,
-                            name: a_name(),
-                        };
-                        news(numbers.iter().map(started).collect());
                         (0..100).for_each(|_| ready());
                     }
                     Manner::AnswersForOthers => {
@@ -400,17 +395,6 @@ impl Host {
             }
             _ => {}
         }
-    }
-}
-
-/// Returns a name that no test has.
-fn a_name() -> TestName {
-    TestName {
-        suite: "liar".into(),
-        name: "\u{1b}[2J".into(),
-        variant: "default".into(),
-        detail: None,
-        is_only_variant: false,
     }
 }
 

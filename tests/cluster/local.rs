@@ -235,20 +235,12 @@ async fn claimed_slots_come_back_when_their_runner_goes() {
 }
 
 #[actix_rt::test]
-async fn reports_of_runners_about_a_peer_are_shown_and_checked() {
+async fn reports_of_runners_about_a_peer_are_checked() {
     let cluster = Cluster::start(2).await;
     cluster.befriend(0, 1).await;
     cluster.until_friends(0, 1).await;
     let peer = cluster.peers[1].fingerprint;
     let mut client = cluster.client(0).await;
-    let fast = Question::UpdatePerformance {
-        peer,
-        permille: 1500,
-    };
-    assert_eq!(client.ask(fast).await.unwrap(), Answer::Done);
-    cluster
-        .until("fast", 0, 1, |view| view.performance == Some(1500))
-        .await;
     let reason = "no results for a minute".to_owned();
     assert_eq!(
         client

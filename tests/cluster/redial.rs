@@ -9,7 +9,7 @@ use flotilla_daemon::Daemon;
 use flotilla_messages::{EventKind, TestReport};
 
 use crate::cables::Cable;
-use crate::harness::{Cluster, Polls};
+use crate::harness::Cluster;
 use crate::run::{Ran, cluster, gated_tree, open, options, peers, slow_tree};
 
 const NAME: &str = "peer1";
@@ -249,32 +249,5 @@ async fn a_peer_whose_key_is_revoked_here_gets_no_more_and_is_not_dialled_again(
     let Ok(cluster) = Rc::try_unwrap(cluster) else {
         panic!("somebody still uses the cluster")
     };
-    cluster.end().await;
-}
-
-#[actix_rt::test]
-async fn the_local_daemon_learns_the_speed_of_a_peer_for_the_next_run() {
-    let fixture = slow_tree(150);
-    let tree = open(&fixture, 60);
-    let cluster = cluster(2).await;
-    let mut peers = peers(&cluster, &tree, &[1]);
-    let daemon = liaison(&cluster).await;
-    let key = cluster.peers[1].fingerprint;
-    assert_eq!(daemon.rate(key), None);
-    peers.daemon = Some(daemon);
-    let ran = Ran::of(options(&fixture.root(), 1, Some(peers)), &tree).await;
-    assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
-    let told = cluster
-        .until("its speed is known", 0, 1, |view| {
-            view.performance.is_some()
-        })
-        .await;
-    // The peer has two jobs, this machine one.
-    let permille = told.performance.unwrap();
-    assert!((500..8000).contains(&permille), "{permille}");
-    let mut polls = Polls::new();
-    while liaison(&cluster).await.rate(key) != Some(permille) {
-        assert!(polls.next().await, "the next run is not told");
-    }
     cluster.end().await;
 }

@@ -17,7 +17,7 @@ use flotilla_messages::{
 };
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Ports;
-use flotilla_scheduler::{ConfirmResults, StopRequest};
+use flotilla_scheduler::{CheckPolicy, StopRequest};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Options, SelectOptions, Tree};
 use support::Fixture;
@@ -65,7 +65,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
             output_cap: 10_000,
             ..ExecSettings::default()
         },
-        confirm_results: ConfirmResults::Off,
+        check_policy: CheckPolicy::Off,
         peers: peers.map(|peers| Box::new(peers) as _),
         ..RunOptions::new(root.into(), jobs)
     }
@@ -105,7 +105,7 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         gateway: None,
         others_join: false,
         trusted: Vec::new(),
-        after: Some(Duration::ZERO),
+        after: Duration::ZERO,
         platforms: vec![(
             Platform {
                 engine,
@@ -120,7 +120,6 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
             ("FIXTURE".into(), root.to_string_lossy().into()),
         ],
         timeout: Duration::from_secs(120),
-        infra_retries: 3,
         infra_wait: Duration::from_secs(60),
         timing: Timing::default(),
         daemon: None,
@@ -230,7 +229,7 @@ impl Ran {
                     kept.then(|| (output.stdout.clone(), output.stderr.clone())),
                 )
             });
-            // A confirmation is a further attempt.
+            // A check is a further attempt.
             let case = report.case.clone().map(|case| TestCase {
                 earlier_attempts: 0,
                 ..case
@@ -520,6 +519,22 @@ async fn the_runner_asks_its_own_daemon_for_peers() {
     for peer in [1, 2] {
         cluster.until_usable(0, peer).await;
     }
+    let _claim = publish_ports(&cluster);
+    let ran = run_from_first_home(&cluster, &fixture, &["-j1", "--network-min-seconds=0"]).await;
+    assert_eq!(ran.code(), Some(0), "{}", ran.all());
+    for peer in [1, 2] {
+        let part = format!("{} joined", cluster.daemon(peer).addresses().work);
+        assert!(
+            ran.stdout().contains(&part),
+            "{part:?} is not in {}",
+            ran.all()
+        );
+    }
+    cluster.end().await;
+}
+
+/// Lets the real `runner` find the first daemon, for as long as the returned value lives.
+fn publish_ports(cluster: &Cluster) -> impl Sized + use<> {
     let home = cluster.peers[0].home();
     let claim = home.claim().unwrap();
     let flotilla_daemon::Addresses {
@@ -537,25 +552,53 @@ async fn the_runner_asks_its_own_daemon_for_peers() {
             web: None,
         })
         .unwrap();
-    let mut command = fixture.command(&["-j1", "--variants=default", "--network-min-seconds=0"]);
+    claim
+}
+
+async fn run_from_first_home(cluster: &Cluster, fixture: &Fixture, args: &[&str]) -> support::Ran {
+    let mut command = fixture.command(args);
     command
-        .env("FLOTILLA_HOME", home.path())
+        .arg("--variants=default")
+        .env("FLOTILLA_HOME", cluster.peers[0].home().path())
         .env_remove("LD_LIBRARY_PATH");
-    let ran = actix_rt::task::spawn_blocking(move || command.output())
-        .await
-        .unwrap()
-        .unwrap();
-    let ran = support::Ran(ran);
-    assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    for peer in [1, 2] {
-        let part = format!("{} joined", cluster.daemon(peer).addresses().work);
-        assert!(
-            ran.stdout().contains(&part),
-            "{part:?} is not in {}",
-            ran.all()
-        );
+    let output = actix_rt::task::spawn_blocking(move || command.output());
+    support::Ran(output.await.unwrap().unwrap())
+}
+
+/// Regression: `--peer` followed chains of trust whatever the daemon's settings were.
+#[actix_rt::test]
+async fn a_named_peer_is_only_trusted_through_a_chain_if_the_daemon_says_so() {
+    let fixture = Fixture::with(&[("a", "true")]);
+    for transitive in [true, false] {
+        let mut cluster =
+            Cluster::start_with(3, |number, settings: &mut flotilla_daemon::Settings| {
+                settings.trust.transitive = transitive || number != 0;
+            })
+            .await;
+        cluster.befriend(0, 1).await;
+        cluster.befriend(1, 2).await;
+        if transitive {
+            cluster.until_friends(0, 2).await;
+        } else {
+            cluster
+                .until_obstacle(
+                    0,
+                    2,
+                    "approved only by a trusted key, and trust.transitive is off",
+                )
+                .await;
+        }
+        let peer = format!("--peer={}", cluster.daemon(2).addresses().work);
+        let args = ["--local-jobs=0", &peer];
+        let _claim = publish_ports(&cluster);
+        let ran = run_from_first_home(&cluster, &fixture, &args).await;
+        support::says(&ran, if transitive { 0 } else { 5 }, &[]);
+
+        cluster.down(0).await;
+        let ran = run_from_first_home(&cluster, &fixture, &args).await;
+        support::says(&ran, 5, &["trust"]);
+        cluster.end().await;
     }
-    cluster.end().await;
 }
 
 /// Returns the bytes sent to each peer, from the notice that it has joined.

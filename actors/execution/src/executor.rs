@@ -30,8 +30,7 @@ pub struct Lease {
     pub test: CaseId,
     /// The attempt number, starting at 1.
     pub attempt: u32,
-    /// Whether other tests are blocked on this one. If so, it starts ahead of the leases already
-    /// queued at the executor.
+    /// Whether the test starts ahead of the leases already queued at the executor.
     pub urgent: bool,
     /// Whether this is a serial test being retried with nothing else running. If so, it runs
     /// without a private network namespace.
@@ -127,35 +126,23 @@ pub enum ExecutorEventKind {
         ending: LeaseResult,
     },
     /// The executor has been unresponsive for several seconds but may recover. Until it does, it
-    /// receives no new leases, and other executors may run its outstanding ones.
+    /// receives no new leases, and other executors take over those that it has not started.
     Suspected,
     /// The executor is responsive again.
     Recovered,
     /// Like `Lost`, but for a peer that left cleanly after its last test.
     Drained,
-    /// The executor is lost, along with all its unanswered leases. None of its tests caused the
-    /// loss.
+    /// The executor is lost, along with all its unanswered leases.
     Lost {
         /// The reason, for display.
         reason: String,
     },
-    /// Like `Lost`, but a running test may be the cause.
+    /// Like `Lost`, for a job process that died while it had tests. One of them may be the cause,
+    /// so a new job process may do better.
     Died {
-        /// What died.
-        death: Death,
         /// The reason, for display.
         reason: String,
     },
-}
-
-impl ExecutorEventKind {
-    /// Returns an executor's final event: `Died` if `death` is set, otherwise `Lost`.
-    pub fn end(death: Option<Death>, reason: String) -> Self {
-        match death {
-            Some(death) => Self::Died { death, reason },
-            None => Self::Lost { reason },
-        }
-    }
 }
 
 /// The baseline's result for a test that passes on the engine under test.
@@ -165,15 +152,6 @@ pub enum BaselineCheck {
     Passed,
     /// The test does not pass on the baseline. Holds the test's name and the reason, for display.
     Failed(String),
-}
-
-/// What died while tests were running.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Death {
-    /// The job process: it was killed, or its tests exceeded a limit.
-    JobProcess,
-    /// Presumably the peer's daemon: its connection closed without a Bye message.
-    Daemon,
 }
 
 /// How a lease ended.

@@ -184,7 +184,8 @@ impl Attempts {
         watch: &Watch<'_>,
     ) -> Result<JudgedRun, RemoteError> {
         let mut judging = Judging::new(&case.judge, expected);
-        let mut may_be_cached = true;
+        // A further attempt must really run, or a cached pass would hide a failure.
+        let mut may_be_cached = case.earlier_attempts == 0;
         let (mut output, judgement) = loop {
             let output = self.run_main_step(case, spec, may_be_cached, watch).await?;
             may_be_cached = false;

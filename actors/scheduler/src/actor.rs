@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, MessageResult, Recipient};
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient};
 use flotilla_execution::executor::{ExecutorEvent, ExecutorId, Order};
 use flotilla_messages::{Cases, EventKind, Place, StopReason};
 use flotilla_runtime::DeathWatch;
@@ -17,7 +17,7 @@ use crate::core::{Candidates, Effect, Input, SchedulerCore};
 use crate::lister::{self, Listing, ListingDemand};
 use crate::options::SchedulerOptions;
 
-/// The interval of [`Input::Tick`], which is how often the core checks for stragglers.
+/// The interval of [`Input::Tick`], which is how often the core looks for tests that are stuck.
 const TICK: Duration = Duration::from_millis(100);
 
 /// Adds an executor to the run. The executor can change its credit later with
@@ -42,21 +42,6 @@ pub struct Join {
     pub orders: Recipient<Order>,
 }
 
-/// Seeds the speed estimate of a joined executor with its speed in previous runs.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct Rated {
-    /// The executor's number.
-    pub executor: ExecutorId,
-    /// How many tests the executor finished per 1000 finished by one local slot.
-    pub permille: u32,
-}
-
-/// Requests the speed of each peer that has run enough tests, in the unit of [`Rated`].
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Vec<(ExecutorId, u32)>")]
-pub struct Rates;
-
 /// Requests the number of tests found so far.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "u64")]
@@ -66,11 +51,6 @@ pub struct CountTests;
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<usize>")]
 pub struct PeersWanted;
-
-/// Requests [`SchedulerCore::time_left`].
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Option<Duration>")]
-pub struct TimeLeft;
 
 /// Stops the run early.
 #[derive(Clone, Copy, Debug, Message)]
@@ -235,22 +215,6 @@ impl Handler<Join> for Scheduler {
     }
 }
 
-impl Handler<Rated> for Scheduler {
-    type Result = ();
-
-    fn handle(&mut self, Rated { executor, permille }: Rated, _: &mut Self::Context) {
-        self.handle(Input::Rated { executor, permille });
-    }
-}
-
-impl Handler<Rates> for Scheduler {
-    type Result = MessageResult<Rates>;
-
-    fn handle(&mut self, _: Rates, _: &mut Self::Context) -> Self::Result {
-        MessageResult(self.core.rates(Instant::now()))
-    }
-}
-
 impl Handler<ExecutorEvent> for Scheduler {
     type Result = ();
 
@@ -297,15 +261,7 @@ impl Handler<PeersWanted> for Scheduler {
     type Result = Option<usize>;
 
     fn handle(&mut self, _: PeersWanted, _: &mut Self::Context) -> Self::Result {
-        self.core.peers_wanted(Instant::now())
-    }
-}
-
-impl Handler<TimeLeft> for Scheduler {
-    type Result = Option<Duration>;
-
-    fn handle(&mut self, _: TimeLeft, _: &mut Self::Context) -> Self::Result {
-        self.core.time_left(Instant::now())
+        self.core.peers_wanted()
     }
 }
 

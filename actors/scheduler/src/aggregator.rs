@@ -14,8 +14,8 @@ use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Message, Wrap
 use flotilla_execution::executor::{LeaseResult, panic_text};
 use flotilla_messages::confinement::denial;
 use flotilla_messages::{
-    CaseId, Cases, Comparison, CrashRule, Event, EventKind, InfraError, Moment, Outcome, Place,
-    Reporter, RunStatus, Times,
+    CaseId, Cases, Comparison, CrashRule, CrossCheck, Event, EventKind, InfraError, Moment,
+    Outcome, Place, Reporter, RunStatus, Times,
 };
 use flotilla_runtime::DeathWatch;
 use tokio::sync::oneshot;
@@ -62,11 +62,6 @@ impl Attempt {
     pub fn is_strict_crash(&self) -> bool {
         let rule = self.ending.case().map(|case| case.judge.crash_rule());
         self.has_outcome(Outcome::Crash) && rule != Some(CrashRule::V8)
-    }
-
-    /// Whether the result came from a cache.
-    pub fn is_cached(&self) -> bool {
-        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.cached)
     }
 
     /// Returns the run time of the process; zero if none was started.
@@ -117,6 +112,13 @@ pub enum AggregatorMsg {
         /// The unexpected attempt.
         attempt: Attempt,
     },
+    /// An attempt has finished during a cross-check, and does not count for now.
+    Held {
+        /// The test's number.
+        test: CaseId,
+        /// The attempt.
+        attempt: Attempt,
+    },
     /// The verdict of a test. The scheduler sends exactly one per test.
     Verdict {
         /// The test's number.
@@ -125,8 +127,8 @@ pub enum AggregatorMsg {
         attempt: Attempt,
         /// The preceding unexpected attempts, if the test was rerun.
         earlier: Vec<Attempt>,
-        /// A peer's attempt that was unexpected or skipped, and that other machines have overruled.
-        refuted: Option<Box<Attempt>>,
+        /// The cross-check of the test's first result, if there was one.
+        cross_check: Option<CrossCheck<Attempt>>,
     },
     /// A warm run's result differed from that of the subsequent cold run. It is recorded as an
     /// earlier attempt in the verdict.
@@ -144,13 +146,8 @@ pub enum AggregatorMsg {
     /// No executor could finish a test, so it is an infrastructure error and has no verdict.
     GivenUp(InfraError),
     /// A test has left its executor without a verdict: the executor is lost (this precedes the
-    /// notice about that), its result was dropped, or the verdict awaits the baseline check.
-    Left {
-        /// The test's number.
-        test: CaseId,
-        /// Where the test is still running, or `None` if it is not running anywhere.
-        runs_on: Option<Place>,
-    },
+    /// notice about that), or the verdict awaits the baseline check.
+    Left(CaseId),
     /// The user has requested the list of running tests. Contains the tail of each local test's
     /// output so far.
     ShowRunning(Vec<(CaseId, Vec<u8>)>),

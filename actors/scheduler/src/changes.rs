@@ -200,7 +200,7 @@ impl InputWatch {
                     .chain(source.as_deref())
             };
             // Ignore files that the test may have written itself. Otherwise a test that writes a
-            // log could never refute a peer's failure.
+            // log could never overrule a peer's failure.
             let may_be_output = |file: &WatchedFile| {
                 !is_script(file.path())
                     && named()

@@ -4,11 +4,10 @@
 //! times always produce the same effects.
 //!
 //! Every listed test is in exactly one of these states:
-//! - queued;
-//! - leased, possibly to several executors;
-//! - held, with a peer's result that another machine has to confirm;
-//! - being rerun after an unexpected result;
-//! - done, with a verdict that may still be audited;
+//! - queued for its first attempt, in `table`;
+//! - leased to one executor;
+//! - queued for a further attempt, in `further`;
+//! - done, with a verdict;
 //! - abandoned as an infrastructure error.
 //!
 //! Only the result of a *live* lease is accepted. A withdrawn lease merely occupies its executor's
@@ -19,15 +18,15 @@
 //! [`SchedulerCore`], along with the state that it needs.
 
 mod assign;
-mod audit;
-mod ballot;
 mod baseline_ok;
-mod confirm;
+mod check;
 mod demand;
 mod effect;
 mod ending;
 mod executor_errors;
 mod executors;
+mod further;
+mod health;
 mod leases;
 mod lost;
 mod rebalance;
@@ -35,32 +34,30 @@ mod rerun;
 mod table;
 #[cfg(test)]
 mod tests;
-mod trust;
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
-use flotilla_messages::{EventKind, TestName, Times, Why};
+use flotilla_messages::{EventKind, TestName, Times};
 
 use self::assign::{Outbox, Sweeps, taken_back};
 use self::baseline_ok::{BaselineOk, PendingVerdict};
-use self::confirm::Confirmations;
 pub use self::demand::ASSUMED_SLOTS;
 pub use self::effect::{Effect, Input};
 use self::ending::{Ending, Failures};
+use self::executor_errors::Absences;
 pub use self::executor_errors::Candidates;
-use self::executor_errors::{Absences, Refusals};
 use self::executors::{Answered, Executor, Executors};
+use self::further::{FurtherAttempts, Reason, Trail};
+use self::health::Health;
 use self::leases::{Leased, Leases};
-use self::lost::{Loss, Strikes};
-use self::rerun::RerunQueue;
+use self::lost::Loss;
+use self::rerun::RerunState;
 use self::table::{Index, Table, TypicalLength};
-use self::trust::Trust;
 use crate::aggregator::{AggregatorMsg, Attempt};
-use crate::options::SchedulerOptions;
+use crate::options::{CheckPolicy, SchedulerOptions};
 
 /// The scheduler's state machine, without the actor that drives it.
 pub struct SchedulerCore {
@@ -70,18 +67,20 @@ pub struct SchedulerCore {
     executors: Executors,
     sweeps: Sweeps,
     leases: Leases,
-    confirmations: Confirmations,
-    trust: Trust,
-    reruns: RerunQueue,
+    further: FurtherAttempts,
+    check_policy: CheckPolicy,
+    /// How many failures in a row this machine has checked without finding a difference, since it
+    /// fell behind with its checks.
+    genuine_streak: u32,
+    health: Health,
+    reruns: RerunState,
     baseline_ok: BaselineOk,
-    refusals: Refusals,
+    /// Whether this machine has failed to run a test.
+    has_local_error: bool,
     absences: Absences,
-    strikes: Strikes,
     failures: Failures,
     typical: TypicalLength,
     outbox: Outbox,
-    /// Why each requeued test lost its previous lease.
-    reasons: BTreeMap<Index, Why>,
     /// Whether so few tests remain that each executor only receives its share of them.
     near_the_end: bool,
     /// Why the most recently lost executor was lost.
@@ -104,17 +103,17 @@ impl SchedulerCore {
             executors: Executors::default(),
             sweeps: Sweeps::default(),
             leases: Leases::default(),
-            confirmations: Confirmations::default(),
-            trust: Trust::new(options.confirm_results),
-            reruns: RerunQueue::new(options.reruns),
+            further: FurtherAttempts::default(),
+            check_policy: options.check_policy,
+            genuine_streak: 0,
+            health: Health::default(),
+            reruns: RerunState::new(options.reruns),
             baseline_ok: BaselineOk::new(options.baseline_ok),
-            refusals: Refusals::default(),
+            has_local_error: false,
             absences: Absences::default(),
-            strikes: Strikes::new(options.infra_retries),
             failures: Failures::new(options.failure_limit),
             typical: TypicalLength::default(),
             outbox: Outbox::default(),
-            reasons: BTreeMap::new(),
             near_the_end: false,
             last_loss_reason: None,
             ending: Ending::default(),
@@ -128,16 +127,7 @@ impl SchedulerCore {
         if self.over {
             return;
         }
-        // A test can only become late as time passes, or immediately when its executor is
-        // suspected.
-        let look_for_late = matches!(
-            input,
-            Input::Tick
-                | Input::Executor(ExecutorEvent {
-                    kind: ExecutorEventKind::Suspected,
-                    ..
-                })
-        );
+        let is_tick = matches!(input, Input::Tick);
         // With many executors, most inputs only trigger an assignment to the executor that they
         // concern. The weight is how much an input counts towards the next sweep over all
         // executors.
@@ -147,19 +137,19 @@ impl SchedulerCore {
             }
             Input::Found(entries) => (None, entries.len()),
             Input::Tick | Input::AllFound => (None, usize::MAX),
-            Input::Rated { .. } | Input::Candidates(_) | Input::Stop { .. } => (None, 1),
+            Input::Candidates(_) | Input::Stop { .. } => (None, 1),
         };
         self.apply(now, input, effects);
-        self.settle_confirmations(now, effects);
         // Check the failure limit before leasing anything, so that no test starts after the limit
         // is reached.
         self.stop_at_limit(now, effects);
         if !self.ending.has_begun() {
             if self.sweeps.count_input(weight, self.executors.len()) {
-                self.sweep(now, look_for_late, effects);
+                self.sweep(now, is_tick, effects);
             } else if let Some(executor) = sender {
                 self.assign_to(now, executor);
             }
+            self.end_streak_if_caught_up();
             self.abort_if_stuck(now, effects);
         }
         self.settle_baseline_check(now, effects);
@@ -180,16 +170,14 @@ impl SchedulerCore {
             && self
                 .executors
                 .iter()
-                .any(|(_, executor)| executor.accepts_any_lease())
+                .any(|(id, executor)| executor.has_room() && !self.is_throttled(id, executor))
     }
 
-    /// Whether [`Input::Tick`] is needed: there are several executors, a rerun or a test that only
-    /// some executors may run is queued, or the run is stopping.
+    /// Whether [`Input::Tick`] is needed: there are several executors, a further attempt is
+    /// queued, or the run is stopping.
     pub fn wants_ticks(&self) -> bool {
         !self.over
-            && (self.executors.len() > 1
-                || self.refusals.waiting() + self.reruns.waiting() > 0
-                || self.ending.has_begun())
+            && (self.executors.len() > 1 || self.further.waiting() > 0 || self.ending.has_begun())
     }
 
     /// Whether listing can stop, because the run is stopping or over.
@@ -197,19 +185,25 @@ impl SchedulerCore {
         self.over || self.ending.has_begun()
     }
 
-    /// Returns the speed of each peer, as the number of tests that it finishes per 1000 finished by
-    /// one local slot. Peers with too few samples are omitted, and the result is empty if this
-    /// machine has too few.
-    pub fn rates(&self, now: Instant) -> Vec<(ExecutorId, u32)> {
-        self.executors.rates(now)
-    }
-
     /// Makes the decisions that concern all executors.
-    fn sweep(&mut self, now: Instant, look_for_late: bool, effects: &mut Vec<Effect>) {
+    fn sweep(&mut self, now: Instant, is_tick: bool, effects: &mut Vec<Effect>) {
         let last_sent = self.leases.last();
+        // Settling scans all queued cross-checks, which is too slow to do after every result. It
+        // can also withdraw leases and stop the run, so no lease may be waiting in the outbox.
+        if is_tick {
+            self.settle_cross_checks(now, false, effects);
+        }
         self.assign(now);
-        self.rebalance(now, last_sent, look_for_late);
-        if look_for_late {
+        if self.leases.live() == 0 {
+            let is_stalled = self.all_found || self.table.waiting() > 0;
+            self.settle_cross_checks(now, is_stalled, effects);
+            self.assign(now);
+        }
+        if self.ending.has_begun() {
+            return;
+        }
+        self.rebalance(now, last_sent, is_tick);
+        if is_tick {
             self.quarantine_unresponsive_holders(now, effects);
         }
         self.give_up_refused(now, effects);
@@ -260,12 +254,6 @@ impl SchedulerCore {
                     let mut joined = Executor::new(place, credit, slots, max_heavy);
                     joined.lacks = lacks;
                     self.executors.join(executor, joined);
-                    self.confirmations.executors_changed();
-                }
-            }
-            Input::Rated { executor, permille } => {
-                if let Some(executor) = self.executors.get_mut(executor) {
-                    executor.rated = Some(f64::from(permille.max(1)) / 1000.0);
                 }
             }
             Input::Executor(ExecutorEvent { executor, kind }) => {
@@ -292,9 +280,6 @@ impl SchedulerCore {
         };
         match event {
             ExecutorEventKind::Ready { credit } => {
-                if (executor.credit == 0) != (credit == 0) {
-                    self.confirmations.executors_changed();
-                }
                 executor.credit = credit;
                 let excess = executor.live().saturating_sub(credit);
                 self.take_back(id, excess, "it accepts fewer tests than before");
@@ -318,17 +303,14 @@ impl SchedulerCore {
             }
             ExecutorEventKind::Suspected => {
                 executor.suspected = true;
-                // Reassign its queued tests immediately. Its running tests are copied once another
-                // executor is idle.
+                // Reassign its queued tests immediately. Its running tests stay until it recovers
+                // or is lost.
                 self.take_back(id, usize::MAX, "it is not responding");
             }
             ExecutorEventKind::Recovered => executor.suspected = false,
             ExecutorEventKind::Drained => self.on_lost(now, id, Loss::Drained, effects),
-            ExecutorEventKind::Lost { reason } => {
+            ExecutorEventKind::Lost { reason } | ExecutorEventKind::Died { reason } => {
                 self.on_lost(now, id, Loss::Other(&reason), effects);
-            }
-            ExecutorEventKind::Died { death, reason } => {
-                self.on_lost(now, id, Loss::Death(death, &reason), effects);
             }
         }
     }
@@ -354,11 +336,7 @@ impl SchedulerCore {
         leased.started = Some(now);
         leased.overlap = executor.count_start();
         let Leased { index, live, .. } = *leased;
-        // Report only one start per leased test: none for a speculative copy or a confirmation.
-        if live
-            && self.leases.other_running_executor(index, id).is_none()
-            && !self.confirmations.has(index)
-        {
+        if live {
             effects.push(Effect::event(EventKind::Started {
                 test: self.table.id(index),
                 name,
@@ -376,7 +354,7 @@ impl SchedulerCore {
         mut ending: LeaseResult,
         effects: &mut Vec<Effect>,
     ) {
-        let Some((leased, was_last)) = self.leases.remove_answered(executor, lease) else {
+        let Some(leased) = self.leases.remove_answered(executor, lease) else {
             log::debug!("a result for {lease:?} is ignored: {executor:?} does not have that lease");
             return;
         };
@@ -390,32 +368,60 @@ impl SchedulerCore {
             LeaseResult::Judged(_) | LeaseResult::Failed(_) => {
                 let times = self.times(now, &leased, &ending);
                 self.note_overlap(&leased);
-                self.handle_result(&leased, ending, times, effects);
+                let attempt = Attempt {
+                    ending,
+                    place: self.executors.place(executor),
+                    number: leased.attempt,
+                    times,
+                };
+                self.on_result(index, executor, attempt, effects);
             }
-            // In the remaining cases, the test did not run. If this was a rerun, the previous
-            // attempt becomes the verdict, unless the executor merely returned the test.
-            _ if self.confirmations.has(index) => self.confirm_elsewhere(index, executor),
-            LeaseResult::Withdrawn if self.reruns.has(index) => self.reruns.put_back(index),
-            _ if self.reruns.has(index) => self.end_reruns_of(index, effects),
+            // In the remaining cases, the test did not run.
             _ if self.ending.has_begun() => {}
-            // The executor returned the test without being asked. Unless a copy runs elsewhere, it
-            // needs another lease.
-            LeaseResult::Withdrawn if was_last => {
-                self.requeue(
-                    &leased,
-                    taken_back(self.executors.place(executor), "it returned the test"),
-                );
+            LeaseResult::Withdrawn => {
+                let why = taken_back(self.executors.place(executor), "it returned the test");
+                self.further.put_back(index, why);
             }
-            LeaseResult::Withdrawn => {}
             LeaseResult::ExecutorError { reason } => {
-                self.on_executor_error(&leased, was_last, reason, effects);
+                self.on_executor_error(&leased, &reason, effects);
             }
-            LeaseResult::Unsent { reason } => self.on_unsent(&leased, was_last, &reason, effects),
+            LeaseResult::Unsent { reason } => self.on_unsent(&leased, &reason, effects),
+        }
+        if !self.table.is_done(index) {
+            self.leases.count_attempt(index, leased.attempt);
+        }
+    }
+
+    /// Passes a result to the rule that asked for the attempt.
+    fn on_result(
+        &mut self,
+        index: Index,
+        executor: ExecutorId,
+        attempt: Attempt,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.health.count_result(&attempt);
+        let Some(test) = self.further.remove(index) else {
+            self.on_first_result(index, executor, attempt, Trail::default(), effects);
+            return;
+        };
+        let trail = Trail {
+            losses: 0,
+            ..test.trail
+        };
+        match test.reason {
+            Reason::Reassigned(_) => self.on_first_result(index, executor, attempt, trail, effects),
+            Reason::CrossCheck { stage, reporter } => {
+                self.on_cross_check_result(index, stage, reporter, attempt, trail, effects);
+            }
+            Reason::Retry | Reason::Solo => {
+                self.on_rerun_result(index, &test.reason, attempt, trail, effects);
+            }
         }
     }
 
     /// Forwards a result's findings about warm engines to the aggregator. This is done separately
-    /// because the result itself may be discarded, for example if it only confirms another one.
+    /// because the result itself may not count, for example if it is only a repeat.
     fn pass_on_warm_evidence(
         &self,
         leased: &Leased,
@@ -489,6 +495,7 @@ impl SchedulerCore {
                     work,
                 },
             );
+            executor.cross_checks -= usize::from(leased.is_cross_check);
             if matches!(ending, LeaseResult::Judged(_)) {
                 executor.executor_errors = 0;
             }
@@ -501,8 +508,7 @@ impl SchedulerCore {
         &mut self,
         index: Index,
         attempt: Attempt,
-        earlier: Vec<Attempt>,
-        refuted: Option<Box<Attempt>>,
+        trail: Trail,
         effects: &mut Vec<Effect>,
     ) {
         let test = self.table.id(index);
@@ -511,58 +517,25 @@ impl SchedulerCore {
             return;
         }
         self.table.set_done(index);
-        self.withdraw_copies(index);
-        self.note_verdict(index, &attempt);
         let verdict = PendingVerdict {
             test,
             attempt,
-            earlier,
-            refuted,
+            earlier: trail.failures,
+            cross_check: trail.cross_check,
         };
         self.issue_or_hold_verdict(verdict, effects);
     }
 
-    /// Puts a test back in the queue, ahead of all others. The lease counts as an attempt.
-    fn requeue(&mut self, leased: &Leased, why: Why) {
-        self.leases.count_attempt(leased.index, leased.attempt);
-        self.put_back(leased.index, why);
-    }
-
-    /// Puts a test back in the queue, ahead of all others.
-    fn put_back(&mut self, index: Index, why: Why) {
-        log::debug!("{:?} waits again: {why:?}", self.table.id(index));
-        self.reasons.insert(index, why);
-        self.table.put_back(index);
-    }
-
-    /// Whether the test is being confirmed or rerun, in which case its lease cannot be stolen.
-    fn is_confirming_or_rerunning(&self, index: Index) -> bool {
-        self.confirmations.has(index) || self.reruns.has(index)
-    }
-
-    /// Whether any test is being confirmed or rerun.
-    fn has_confirmations_or_reruns(&self) -> bool {
-        !self.confirmations.is_empty() || !self.reruns.is_empty()
-    }
-
-    /// Orders an executor to drop this lease, whose result will be ignored. Returns true if that
-    /// leaves the test without a live lease, which the caller must handle.
-    fn withdraw(&mut self, lease: LeaseId) -> bool {
-        let Some(dropped) = self.leases.withdraw(lease) else {
-            return false;
+    /// Orders an executor to drop this lease, whose result will be ignored. The caller must deal
+    /// with its test.
+    fn withdraw(&mut self, lease: LeaseId) {
+        let Some(id) = self.leases.withdraw(lease) else {
+            return;
         };
-        log::debug!("{lease:?} is withdrawn from {:?}", dropped.executor);
-        self.outbox.withdraw(dropped.executor, lease);
-        if let Some(executor) = self.executors.get_mut(dropped.executor) {
+        log::debug!("{lease:?} is withdrawn from {id:?}");
+        self.outbox.withdraw(id, lease);
+        if let Some(executor) = self.executors.get_mut(id) {
             executor.withdrawn += 1;
-        }
-        dropped.was_last
-    }
-
-    /// Withdraws a test's remaining leases after one of its copies has finished.
-    fn withdraw_copies(&mut self, index: Index) {
-        for lease in self.leases.other_copies(index) {
-            self.withdraw(lease);
         }
     }
 }

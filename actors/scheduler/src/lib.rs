@@ -8,7 +8,7 @@
 //! completes them. Towards the end, each executor only receives its share, and idle executors steal
 //! work from busy ones.
 //!
-//! Not every result becomes a verdict. A peer's failure may first be confirmed on this machine, a
+//! Not every result becomes a verdict. A peer's failure may first be checked on this machine, a
 //! failed test may be rerun, and the tests of a lost executor are reassigned; [`SchedulerOptions`]
 //! configures all of this. Verdicts go to the [`aggregator`], which counts them, feeds the
 //! reporters, and finally sends [`RunEvent::Done`] to the run's owner. Meanwhile, [`changes`]
@@ -31,9 +31,9 @@ pub mod peers;
 use flotilla_messages::{RunEnd, StopReason};
 use flotilla_runtime::ActorDied;
 
-pub use self::actor::{CountTests, Join, PeersWanted, Rated, Rates, Scheduler, Stop, TimeLeft};
+pub use self::actor::{CountTests, Join, PeersWanted, Scheduler, Stop};
 pub use self::core::{ASSUMED_SLOTS, Candidates, Effect, Input, SchedulerCore};
-pub use self::options::{ConfirmResults, FailureLimit, INFRA_RETRIES, Reruns, SchedulerOptions};
+pub use self::options::{CheckPolicy, FailureLimit, Reruns, SchedulerOptions};
 
 /// An event that ends a run, or requests its end.
 #[derive(Debug)]

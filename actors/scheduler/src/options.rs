@@ -6,16 +6,14 @@ use std::time::Duration;
 /// How a run schedules its tests. By default, there are no reruns, no failure limit and no known
 /// durations.
 pub struct SchedulerOptions {
-    /// Which results of peers are confirmed.
-    pub confirm_results: ConfirmResults,
+    /// Which results of peers are cross-checked.
+    pub check_policy: CheckPolicy,
     /// Which tests are rerun.
     pub reruns: Reruns,
     /// Whether failures that also occur on the baseline are tolerated (`--baseline-ok`).
     pub baseline_ok: bool,
     /// How many failures stop the run.
     pub failure_limit: FailureLimit,
-    /// The number of isolated attempts for a test that is suspected of killing executors.
-    pub infra_retries: u32,
     /// Whether tests start in the order in which they are found (`--no-sorting`, `--shuffle`).
     pub unsorted: bool,
     /// Whether some executors can only run some builds, so that each build needs separate queues.
@@ -29,11 +27,10 @@ pub struct SchedulerOptions {
 impl Default for SchedulerOptions {
     fn default() -> Self {
         Self {
-            confirm_results: ConfirmResults::default(),
+            check_policy: CheckPolicy::default(),
             reruns: Reruns::default(),
             baseline_ok: false,
             failure_limit: FailureLimit::default(),
-            infra_retries: INFRA_RETRIES,
             unsorted: false,
             by_build: false,
             expected_duration: Box::new(|_| None),
@@ -41,26 +38,21 @@ impl Default for SchedulerOptions {
     }
 }
 
-/// Which results from peers are confirmed on another machine before they are accepted
-/// (`--confirm-failures`).
+/// Which results from peers are cross-checked before they count (`--confirm-failures`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ConfirmResults {
-    /// The first results of each peer, and a sample of the others.
+pub enum CheckPolicy {
+    /// Unexpected results and self-skips.
     #[default]
-    Auto,
-    /// Like `Auto`, plus every unexpected result.
-    All,
-    /// None. All results from peers are accepted as is.
+    On,
+    /// Like `On`, but checks and retries are never left to peers, because only this machine has the
+    /// baseline.
+    Local,
+    /// Only confinement errors and self-skips. A run that looks for rare failures must count every
+    /// other one.
+    EnvironmentOnly,
+    /// None.
     Off,
 }
-
-/// With [`ConfirmResults::Auto`], all unexpected results are confirmed until this many have proved
-/// genuine. Most runs have fewer, and a broken engine should not have to fail every test twice.
-pub(crate) const AUTO_CONFIRMED: u32 = 20;
-
-/// The default number of isolated attempts for a test that is suspected of killing executors
-/// (`infra-retries`).
-pub const INFRA_RETRIES: u32 = 3;
 
 /// How many times tests with unexpected outcomes are rerun, and for how many tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -39,10 +39,6 @@ pub enum LocalShare {
 
 /// Brings other machines into a run as executors.
 pub trait PeerSource: Debug {
-    /// Returns how many times a test that is suspected of killing executors is run in isolation on
-    /// a peer before it is abandoned.
-    fn infra_retries(&self) -> u32;
-
     /// Whether some peers may only be able to run some of the builds.
     fn has_several_platforms(&self) -> bool;
 

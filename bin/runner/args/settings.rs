@@ -123,9 +123,9 @@ options! {
         #[arg(long, help_heading = heading::EXECUTION)]
         pub sandbox: bool [user_only],
 
-        /// Which remote results to double-check. The test is rerun locally if possible, and on a
-        /// second machine otherwise [default: auto].
-        #[arg(long, value_name = "auto|all|off", help_heading = heading::OTHER_MACHINES)]
+        /// Check unexpected results from other machines by running the test again, locally if
+        /// possible [default: on].
+        #[arg(long, value_name = "on|off", help_heading = heading::OTHER_MACHINES)]
         pub confirm_failures: Option<Confirm>,
 
         /// Write the tests that did not pass to this file, for use with --expectations. If the run
@@ -215,16 +215,14 @@ pub enum ChangingInputs {
     Allow,
 }
 
-/// Which results from peers are confirmed.
+/// Whether results from peers are cross-checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Confirm {
-    /// The first results from each machine, and a sample of the rest.
-    Auto,
-    /// The same as auto, plus every unexpected result.
-    All,
-    /// None.
+    /// Check unexpected results, and tests that skip themselves.
+    On,
+    /// Accept every result as it is.
     Off,
 }
 

@@ -12,7 +12,7 @@ use flotilla_run::request::{
     BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, LiveOptions,
     Machines, Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
-use flotilla_scheduler::ConfirmResults;
+use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
 use flotilla_suites::{Filter, Layout, NodeOptions, Repeats, SelectOptions, Shard, V8Options};
 
@@ -223,12 +223,12 @@ impl ResolveInputs<'_> {
             path,
             tolerates_failures: control.baseline_ok,
         });
-        let confirm_results = match settings.confirm_failures {
+        let check_policy = match settings.confirm_failures {
             // Only this machine has the baseline, so every failure on a peer must be rerun here.
-            _ if baseline.is_some() => ConfirmResults::All,
-            None | Some(Confirm::Auto) => ConfirmResults::Auto,
-            Some(Confirm::All) => ConfirmResults::All,
-            Some(Confirm::Off) => ConfirmResults::Off,
+            _ if baseline.is_some() => CheckPolicy::Local,
+            Some(Confirm::Off) => CheckPolicy::Off,
+            _ if self.runs_tests_again() => CheckPolicy::EnvironmentOnly,
+            None | Some(Confirm::On) => CheckPolicy::On,
         };
         let default_list_timeout = (*mode == Mode::Verify).then_some(VERIFY_TIMEOUT);
         Policy {
@@ -261,7 +261,7 @@ impl ResolveInputs<'_> {
             },
             list_timeout: settings.list_timeout.map(seconds).or(default_list_timeout),
             baseline,
-            confirm_results,
+            check_policy,
             // With --watch, a changed engine starts a new run instead.
             allows_engine_changes: settings.changing_inputs == Some(ChangingInputs::Allow)
                 && *mode != Mode::Watch,

@@ -321,10 +321,10 @@ impl TestCase {
         ]
     }
 
-    /// Whether the test is heavy, serial or in a group, so that other tests may have to wait for it
-    /// to finish.
-    pub fn may_block_others(&self) -> bool {
-        self.heavy || self.serial || self.group.is_some()
+    /// Whether a peer starts the test ahead of its queue. Other tests may have to wait for one that
+    /// is heavy, serial or in a group, and for a further attempt such as a check.
+    pub fn is_urgent(&self) -> bool {
+        self.earlier_attempts > 0 || self.heavy || self.serial || self.group.is_some()
     }
 
     /// Whether this outcome is expected only because the test is marked FLAKY. Reports keep the

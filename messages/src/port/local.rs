@@ -71,13 +71,6 @@ pub enum Question {
         /// The reason for the rejection, or `None` if the peer ran a test.
         refusal: Option<String>,
     },
-    /// The speed of this peer relative to this machine.
-    UpdatePerformance {
-        /// The peer's fingerprint.
-        peer: Fingerprint,
-        /// Number of tests it finishes while one slot of this machine finishes 1000.
-        permille: u32,
-    },
     /// Reserve this many slots of this machine until this link ends; 0 releases them. Replaces an
     /// earlier claim.
     ClaimSlots {
@@ -416,8 +409,6 @@ pub struct PeerView {
     pub link: LinkView,
     /// Why the peer cannot be used, or `None` if it can. Worded to follow its name.
     pub obstacle: Option<String>,
-    /// The machine's speed as reported by runners, see [`Question::UpdatePerformance`].
-    pub performance: Option<u32>,
     /// The peer's self-reported name.
     pub name: Option<String>,
     /// The peer's name when it was first trusted.

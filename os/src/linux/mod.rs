@@ -3,4 +3,5 @@
 
 pub mod namespaces;
 pub mod procfs;
+pub mod time_zone;
 pub mod trash;

@@ -19,6 +19,7 @@ while [[ $1 == -* ]]; do
 done
 shift # the image, the container or the pod
 [ "$1" != -- ] || shift
+[ $# -gt 0 ] || set -- runner worker # the entry point of the worker image
 words=()
 for word in "$@"; do words+=("${volumes[$word]:-$word}"); done
 exec "${words[@]}"

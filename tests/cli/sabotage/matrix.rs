@@ -436,11 +436,20 @@ fn on_a_peer() {
 }
 
 #[test]
-fn on_a_launched_worker() {
+fn on_launched_workers_that_check_each_other() {
     let own = Machine::new();
-    let store = own.path("store");
-    let worker = format!("{} worker -j2 --store {}", runner_path(), store.display());
-    check_elsewhere(&Project::new(), &own, &["--launch", &worker]);
+    let [first, second] = ["first", "second"].map(|store| {
+        format!(
+            "{} worker -j1 --store {}",
+            runner_path(),
+            own.path(store).display()
+        )
+    });
+    check_elsewhere(
+        &Project::new(),
+        &own,
+        &["--launch", &first, "--launch", &second],
+    );
 }
 
 #[test]

@@ -9,14 +9,14 @@ use support::{Fixture, Ran, says};
 use super::join::{LISTEN, ended, listening, worker};
 
 /// Returns a tree of 90 tests: every 15th fails, and so do those of `known.txt`. On a worker with
-/// the variable `FROM`, the tests from that number on exit with `CODE` at once. Otherwise they are
+/// the variable `CODE`, the tests exit with that code at once. Otherwise they are
 /// slow enough that a worker which joins late gets some.
 fn mixed_tree() -> Fixture {
     let tree = Fixture::new();
     let mut known = String::new();
     for number in 10..100 {
         let fails = number % 15 == 0 || number % 10 == 3;
-        let wrong = format!(r#"[ "$FROM" ] && [ {number} -ge "$FROM" ] && exit $CODE"#);
+        let wrong = r#"[ "$CODE" ] && exit $CODE"#;
         tree.test(
             &format!("t{number}"),
             &format!("{wrong}\nsleep 0.2; exit {}", u8::from(fails)),
@@ -31,22 +31,15 @@ fn mixed_tree() -> Fixture {
 
 const RIGHT: &str = "90 tests: 75 passed, 6 failed, 9 known failures";
 
-fn wrong_worker(home: &Fixture, address: &str, from: usize, code: u8) -> Child {
-    let settings = [
-        format!("--set=work.env.FROM={from}"),
-        format!("--set=work.env.CODE={code}"),
-    ];
-    let args = ["--join-wait=0", &settings[0], &settings[1]];
-    worker(home, address, &args).spawn().unwrap()
+fn wrong_worker(home: &Fixture, address: &str, code: u8) -> Child {
+    let setting = format!("--set=work.env.CODE={code}");
+    worker(home, address, &["--join-wait=0", &setting])
+        .spawn()
+        .unwrap()
 }
 
-/// Runs the tree with some sound workers, and a wrong one that joins after the test `joins_after`.
-fn run_with_wrong_worker(
-    args: &[&str],
-    sound: usize,
-    joins_after: usize,
-    wrong: (usize, u8),
-) -> (Ran, Fixture) {
+/// Runs the tree with some sound workers, and a wrong one on which every test exits with `code`.
+fn run_with_wrong_worker(args: &[&str], sound: usize, code: u8) -> (Ran, Fixture) {
     let tree = mixed_tree();
     let home = Fixture::new();
     let known = format!("--expectations={}", tree.path("known.txt").display());
@@ -57,64 +50,30 @@ fn run_with_wrong_worker(
     let start = |_| worker(&home, &address, &["--join-wait=0"]).spawn().unwrap();
     let mut workers: Vec<Child> = (0..sound).map(start).collect();
     run.wait_for_count(" joined (", sound);
-    if joins_after > 0 {
-        run.wait_for(&format!("mjsunit/t{joins_after}"));
-    }
-    workers.push(wrong_worker(&home, &address, wrong.0, wrong.1));
+    workers.push(wrong_worker(&home, &address, code));
     let ran = run.end();
     workers.into_iter().for_each(|worker| drop(ended(worker)));
     (ran, home)
 }
 
 #[test]
-fn a_worker_that_fails_everything_is_outvoted() {
-    let (ran, _) = run_with_wrong_worker(&["--local-jobs=0"], 2, 0, (0, 1));
+fn a_worker_that_fails_everything_is_overruled_by_another() {
+    let (ran, _) = run_with_wrong_worker(&["--local-jobs=0"], 1, 1);
     says(&ran, 1, &[RIGHT]);
 }
 
 #[test]
-fn two_workers_that_disagree_give_no_verdict() {
-    let (ran, _) = run_with_wrong_worker(&["--local-jobs=0"], 1, 0, (0, 1));
-    says(&ran, 5, &["disagree"]);
-}
-
-#[test]
-fn a_single_worker_is_believed_and_the_run_says_so() {
-    let (ran, _) = run_with_wrong_worker(&["--local-jobs=0"], 0, 0, (100, 1));
-    says(&ran, 1, &[RIGHT, "nothing was cross-checked"]);
-}
-
-#[test]
-fn no_report_or_list_keeps_the_passes_of_a_worker_that_passes_everything() {
+fn with_a_worker_that_passes_everything_reports_are_written_but_expectations_are_not() {
     let lists = Fixture::empty();
     let list = format!("--write-expectations={}", lists.path("new.txt").display());
-    let (ran, home) = run_with_wrong_worker(&["--local-jobs=1", &list], 0, 0, (0, 0));
-    says(&ran, 5, &["disagrees with other machines", "not valid"]);
-    assert!(!home.path("junit.xml").exists() && !lists.path("new.txt").exists());
-}
-
-/// `FLOTILLA_CHAOS_RUNS` sets the number of runs.
-#[test]
-fn random_wrong_workers_cause_no_wrong_verdict_once_they_are_caught() {
-    let runs = std::env::var("FLOTILLA_CHAOS_RUNS").map_or(2, |runs| runs.parse().unwrap());
-    for seed in 0..runs {
-        let mut dice = fastrand::Rng::with_seed(seed);
-        let jobs = ["--local-jobs=0", "--local-jobs=1"][dice.usize(..2)];
-        let wrong = [(0, 1), (0, 0), (dice.usize(30..70), 1)][dice.usize(..3)];
-        let (ran, home) = run_with_wrong_worker(&[jobs], 2, dice.usize(10..30), wrong);
-        let is_caught = ran.all().contains("is excluded from the run");
-        let has_joined = ran.all().matches(" joined (").count() == 3;
-        let is_invalid = !home.path("junit.xml").exists();
-        println!(
-            "seed {seed}: {jobs} {wrong:?}: joined {has_joined}, caught {is_caught}, invalid {is_invalid}"
-        );
-        match wrong {
-            (_, 0) if is_invalid => says(&ran, 5, &["disagrees with other machines"]),
-            // It has had too few of the known failures.
-            (_, 0) if !is_caught => {}
-            _ => says(&ran, 1, &[RIGHT]),
-        }
-    }
+    let (ran, home) = run_with_wrong_worker(&["--local-jobs=1", &list], 0, 0);
+    says(&ran, 5, &["passed every test", "not valid"]);
+    assert!(
+        fs::read_to_string(home.path("junit.xml"))
+            .unwrap()
+            .contains("not valid")
+    );
+    assert!(!lists.path("new.txt").exists());
 }
 
 /// Runs one test with an engine that is this script, on a worker that has the variable `THERE`.

@@ -27,8 +27,11 @@ pub(super) fn listening(root: &Path, home: &Fixture, args: &[&str]) -> (Running,
 pub(super) fn worker(home: &Fixture, address: &str, args: &[&str]) -> Command {
     let mut worker = Command::new(runner_path());
     worker
-        .args(["worker", "-j2", "--join", address])
+        .args(["worker", "--join", address])
         .env(VARIABLE, SECRET);
+    if !args.contains(&"-j1") {
+        worker.arg("-j2");
+    }
     support::add_words(&mut worker, args)
         .env("XDG_CACHE_HOME", home.path("cache"))
         .stdin(Stdio::null())

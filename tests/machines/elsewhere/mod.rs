@@ -6,6 +6,7 @@
 
 #[cfg(feature = "remote")]
 mod buildbox;
+mod cross_checks;
 mod fleet;
 mod inputs;
 mod join;

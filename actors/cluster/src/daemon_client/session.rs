@@ -43,7 +43,6 @@ pub enum PeerChange {
 #[derive(Clone, Debug)]
 pub struct DaemonSession {
     requests: Sender<Request>,
-    rates: BTreeMap<Fingerprint, u32>,
 }
 
 #[derive(Debug)]
@@ -93,23 +92,11 @@ impl DaemonSession {
     /// called in an actix `System`. The task ends when the link has been closed.
     pub fn start(client: Client, peers: &[PeerView]) -> (Self, JoinHandle<()>) {
         let (requests, received) = channel(MAX_REQUESTS);
-        let rate = |peer: &PeerView| Some((peer.fingerprint, peer.performance?));
-        let rates = peers.iter().filter_map(rate).collect();
         let known = KnownPeers::new(peers);
         (
-            Self { requests, rates },
+            Self { requests },
             actix_rt::spawn(serve(client, received, known)),
         )
-    }
-
-    /// Returns this peer's speed in previous runs. See [`Question::UpdatePerformance`].
-    pub fn rate(&self, peer: Fingerprint) -> Option<u32> {
-        self.rates.get(&peer).copied()
-    }
-
-    /// Reports the speed of this peer, see [`Question::UpdatePerformance`].
-    pub fn update_performance(&self, peer: Fingerprint, permille: u32) {
-        self.inform(Question::UpdatePerformance { peer, permille });
     }
 
     /// Reports that this peer rejected the run (`refusal` is the reason), or that it ran a test
@@ -322,7 +309,7 @@ impl Reporter for ProgressReporter {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Started { name, .. } => self.progress.subject.suite.clone_from(&name.suite),
-            EventKind::Finished(test) | EventKind::Rerun(test)
+            EventKind::Finished(test) | EventKind::Rerun(test) | EventKind::Held(test)
                 if test.place == Place::Local && test.output.is_some() =>
             {
                 self.progress.here.ran += 1;
@@ -381,7 +368,6 @@ mod tests {
             present: true,
             link: LinkView::None,
             obstacle: None,
-            performance: None,
             name: None,
             remedy: None,
             revocation: None,

@@ -1,10 +1,10 @@
 //! The actor that starts and stops peer proxies.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use actix::{
     Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, ResponseFuture,
@@ -13,21 +13,19 @@ use actix::{
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{
-    Cases, EventKind, ExecSettings, Fingerprint, PeerRole, PeerUpdate, Stacks,
-};
+use flotilla_messages::{Cases, EventKind, ExecSettings, PeerRole, PeerUpdate, Stacks};
 use flotilla_net::link;
+use flotilla_os::linux::time_zone::{is_utc, zone_file};
 use flotilla_os::starting_threads;
 use flotilla_runtime::{reactor_now, run_later};
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::InputWatch;
 use flotilla_scheduler::peers::{LocalShare, RunParts, StopPeers};
-use flotilla_scheduler::{Candidates, CountTests, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
+use flotilla_scheduler::{Candidates, CountTests, PeersWanted, Scheduler};
 use flotilla_store::inputs::{Bases, ScanError, Selection, StatCache, scan};
 
 use super::PeersOptions;
 use super::core::{Effect, Input, PeersCore};
-use super::estimate::{ESTIMATE_EVERY, JoinHistory, is_worthwhile};
 use crate::daemon_client::PeerChange;
 use crate::launch::{JoinEvent, Launchers, WorkerStart};
 use crate::proxy::{
@@ -49,8 +47,6 @@ const UNNEEDED: &str = "there was too little work for it";
 /// The peers of one run.
 pub struct Peers {
     options: PeersOptions,
-    /// The root of the tree.
-    root: PathBuf,
     /// The template of the work packets.
     packet: WorkPacket,
     limits: PeerLimits,
@@ -61,8 +57,6 @@ pub struct Peers {
     local_share: LocalShare,
     /// Whether the input scan has started.
     scan_started: bool,
-    /// When the scan started. Cleared when the first peer joins.
-    joining_since: Option<Instant>,
     /// The job settings shared by all peers, available once the inputs are scanned.
     job: Option<Rc<JobSettings>>,
     scans: Scans,
@@ -132,6 +126,7 @@ impl Peers {
             offers_all: true,
             client_root: root.to_string_lossy().into_owned(),
             env: options.env.clone(),
+            time_zone: required_time_zone(&options.env),
             exec,
             ..WorkPacket::new(Engine::Builtin)
         };
@@ -153,7 +148,6 @@ impl Peers {
             core,
             launchers: Rc::new(Launchers::new(options.launch.clone(), options.timeout)),
             options,
-            root: root.to_owned(),
             packet,
             cases: run.cases,
             watch: run.watch,
@@ -161,7 +155,6 @@ impl Peers {
             aggregator: run.aggregator,
             local_share,
             scan_started: false,
-            joining_since: None,
             job: None,
             scans: Scans::default(),
             proxies: BTreeMap::new(),
@@ -172,41 +165,6 @@ impl Peers {
             caveats: BTreeSet::new(),
             over: false,
         }
-    }
-
-    /// Periodically checks whether peers would save time, and starts using them as soon as they
-    /// would. `join` caches the expected join time after it is first read.
-    fn begin_when_worthwhile(
-        &self,
-        started: Instant,
-        join: Option<Duration>,
-        context: &mut Context<Self>,
-    ) {
-        run_later(context, ESTIMATE_EVERY, move |this, context| {
-            let join = join.unwrap_or_else(|| this.join_history().expected());
-            let asked = this.scheduler.send(TimeLeft).into_actor(this);
-            context.spawn(asked.map(move |left, this, context| {
-                let Ok(Some(left)) = left else { return };
-                if this.over {
-                    return;
-                }
-                if is_worthwhile(reactor_now() - started, left, join) {
-                    log::debug!(
-                        "asking peers: tests for {left:.1?} wait, and a peer joins in {join:.1?}"
-                    );
-                    this.begin(context);
-                } else {
-                    this.begin_when_worthwhile(started, Some(join), context);
-                }
-            }));
-        });
-    }
-
-    fn join_history(&self) -> JoinHistory {
-        JoinHistory::new(
-            self.options.stat_cache_file.with_file_name("joins"),
-            &self.root,
-        )
     }
 
     /// Starts bringing peers into the run.
@@ -240,7 +198,6 @@ impl Peers {
     fn scan_once(&mut self, context: &mut Context<Self>) {
         if !self.over && !self.scan_started {
             self.scan_started = true;
-            self.joining_since = Some(reactor_now());
             self.report_all_idle("the inputs for peers were still being read");
             self.scan(context);
         }
@@ -482,15 +439,14 @@ impl Peers {
         self.proxies.insert(number, proxy.start());
         self.executors.insert(executor, number);
     }
+}
 
-    /// Seeds the estimate of a peer's speed with the daemon's value from previous runs.
-    fn seed_rate(&self, executor: ExecutorId, key: Option<Fingerprint>) {
-        if let (Some(key), Some(daemon)) = (key, &self.options.daemon)
-            && let Some(permille) = daemon.rate(key)
-        {
-            self.scheduler.do_send(Rated { executor, permille });
-        }
-    }
+/// Returns the zone in `TZ`, if it comes from this machine's database. UTC and rules such as
+/// `JST-9` work without one.
+fn required_time_zone(env: &[(String, String)]) -> Option<String> {
+    let (_, value) = env.iter().find(|(name, _)| name == "TZ")?;
+    let zone = value.trim_start_matches(':');
+    (!is_utc(zone) && zone_file(zone).is_some()).then(|| zone.to_owned())
 }
 
 fn dialler(options: &PeersOptions) -> PortDialler {
@@ -510,22 +466,16 @@ impl Actor for Peers {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        match self.options.after {
-            Some(Duration::ZERO) => self.begin(context),
-            Some(after) => {
-                let seconds = after.as_secs();
-                self.report_all_idle(&format!(
-                    "the run was too short: peers are used after {seconds} s (--network-min-seconds)"
-                ));
-                context.run_later(after, Self::begin);
-            }
-            None => {
-                self.report_all_idle(
-                    "the run was too short to benefit from it (--network-min-seconds 0 uses peers immediately)",
-                );
-                self.begin_when_worthwhile(reactor_now(), None, context);
-            }
+        let after = self.options.after;
+        if after.is_zero() {
+            self.begin(context);
+            return;
         }
+        self.report_all_idle(&format!(
+            "the run was too short: peers are used after {} s (--network-min-seconds)",
+            after.as_secs()
+        ));
+        context.run_later(after, Self::begin);
     }
 }
 
@@ -574,12 +524,7 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEventKind::Connected => self.handle(Input::Connected(peer), context),
             ProxyEventKind::Worked => self.handle(Input::Worked(peer), context),
             ProxyEventKind::Waits { ahead } => self.handle(Input::Waits { peer, ahead }, context),
-            ProxyEventKind::Joined {
-                key,
-                slots,
-                sent,
-                after,
-            } => {
+            ProxyEventKind::Joined { slots, sent, after } => {
                 let joined = Input::Joined {
                     peer,
                     slots,
@@ -587,16 +532,6 @@ impl Handler<ProxyEvent> for Peers {
                     after,
                 };
                 self.handle(joined, context);
-                self.seed_rate(executor, key);
-                // Only record the join time of a daemon. A worker may have waited in a queue, which
-                // would distort the estimate.
-                if let Some(since) = self.joining_since.take()
-                    && key.is_some()
-                {
-                    let history = self.join_history();
-                    let took = reactor_now() - since;
-                    actix_rt::task::spawn_blocking(move || history.record(took));
-                }
             }
             ProxyEventKind::Over { key, end } => {
                 self.proxies.remove(&peer);
@@ -691,24 +626,12 @@ impl Handler<StopPeers> for Peers {
     fn handle(&mut self, _: StopPeers, context: &mut Self::Context) -> Self::Result {
         self.over = true;
         self.handle(Input::End, context);
-        let keys: BTreeMap<ExecutorId, Option<Fingerprint>> = self
-            .executors
-            .iter()
-            .map(|(&executor, &number)| (executor, self.core.key(number)))
-            .collect();
         let proxies: Vec<_> = std::mem::take(&mut self.proxies).into_values().collect();
         let open = self.dialler.settings.open.clone();
-        let daemon = self.options.daemon.take();
-        let scheduler = self.scheduler.clone();
+        // The session with the daemon closes once its last handle is dropped.
+        self.options.daemon = None;
         let launchers = Rc::clone(&self.launchers);
         Box::pin(async move {
-            if let (Some(daemon), Ok(rates)) = (daemon, scheduler.send(Rates).await) {
-                for (executor, permille) in rates {
-                    if let Some(key) = keys.get(&executor).copied().flatten() {
-                        daemon.update_performance(key, permille);
-                    }
-                }
-            }
             for proxy in &proxies {
                 // This only fails if the proxy has died, in which case its link is already closed.
                 let _ = proxy.send(StopProxy).await;

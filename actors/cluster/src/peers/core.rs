@@ -26,28 +26,17 @@ use flotilla_messages::{Fingerprint, PeerRole};
 use flotilla_scheduler::Candidates;
 
 use crate::launch::WorkerStart;
-use crate::proxy::{Blameless, ProxyEnd, Reach, Target, unused_name};
+use crate::proxy::{ProxyEnd, Reach, Target, unused_name};
 
-/// The number of peers used regardless of the amount of work. Some may be down, busy or slow, and a
-/// speculative copy of a straggling test needs another machine.
+/// The number of peers used regardless of the amount of work. Some may be down, busy or slow.
 const MIN_PEERS: usize = 4;
 /// The initial backoff before a peer is redialled. It doubles with each retry.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
-/// The maximum backoff.
-const MAX_PAUSE: Duration = Duration::from_secs(15);
-/// The backoff is reset once a peer has stayed connected for this long.
-const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
-/// A peer that left less than this long ago is probably restarting, so its backoff does not grow.
-const RESTART_TIME: Duration = Duration::from_secs(60);
+/// The maximum backoff. It is short, so that a peer rejoins soon after it has restarted.
+const MAX_PAUSE: Duration = Duration::from_secs(4);
 /// How many times a peer is redialled (over about seven seconds) when the run depends on peers and
 /// none has ever joined.
 const MAX_REDIALS_ALONE: u32 = 4;
-/// When the run depends on peers, a peer is abandoned after joining and leaving this many times in
-/// a row without a result. That leaves enough attempts to identify a test that kills the peer.
-const MAX_FRUITLESS_JOINS: u32 = 16;
-/// A job crash helps to identify the test that causes it, so up to this many in a row are treated
-/// as progress and do not increase the backoff.
-const MAX_JOB_CRASHES: u32 = 200;
 /// A peer is abandoned if inputs change during more than this many consecutive transfers.
 const MAX_RESCANS: u32 = 3;
 
@@ -220,16 +209,12 @@ struct RunPeer {
     moved: bool,
     /// Whether the peer has ever joined.
     has_joined: bool,
-    /// When and why the peer left after it had joined.
-    left: Option<(Instant, String)>,
+    /// Why the peer left after it had joined.
+    left: Option<String>,
     /// Why the peer was last abandoned. Cleared when it joins.
     given_up_for: Option<String>,
-    /// Number of dials since the peer last stayed for [`BACKOFF_RESET_AFTER`].
+    /// Number of dials since the peer's last result.
     dials: u32,
-    /// How many times the peer has joined since its last result.
-    fruitless_joins: u32,
-    /// How many of its jobs have crashed since its last result.
-    job_crashes: u32,
     /// How many transfers were interrupted by a changed input since the peer last joined.
     rescans: u32,
 }
@@ -310,21 +295,6 @@ impl RunPeer {
         self.state == PeerState::GivenUp
             || (self.state == PeerState::Pausing && self.is_specified_by_address())
     }
-
-    /// Rolls back the failure counters if the peer was not at fault for the disconnect.
-    fn forgive(&mut self, blameless: Option<Blameless>) {
-        match blameless {
-            Some(Blameless::Unneeded) => {
-                self.fruitless_joins = self.fruitless_joins.saturating_sub(1);
-            }
-            Some(Blameless::JobDied) if self.job_crashes < MAX_JOB_CRASHES => {
-                self.fruitless_joins = 0;
-                self.dials = 0;
-                self.job_crashes += 1;
-            }
-            _ => {}
-        }
-    }
 }
 
 /// The peers of one run.
@@ -335,7 +305,7 @@ pub struct PeersCore {
     needs_peers: bool,
     /// How long a run that depends on peers waits for one to reconnect.
     wait: Duration,
-    /// When the last peer left, unless one has joined since.
+    /// When the last peer left, unless one has sent a result since.
     last_peer_left_at: Option<Instant>,
     /// Whether a worker may still join.
     awaits_workers: bool,
@@ -422,9 +392,9 @@ impl PeersCore {
             }
             Input::Worked(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer) {
-                    peer.fruitless_joins = 0;
-                    peer.job_crashes = 0;
+                    peer.dials = 0;
                 }
+                self.last_peer_left_at = None;
             }
             Input::Notice { peer, text } => self.notice(peer, &text, effects),
             Input::Draining(peer) => self.draining(peer, effects),
@@ -450,11 +420,6 @@ impl PeersCore {
             Input::Distrusted { key, reason } => self.distrusted(key, &reason, effects),
             Input::End => self.over = true,
         }
-        // The scheduler holds results back while a peer is joining, so notify it as soon as no peer
-        // is joining any more.
-        if self.candidates.joining && !self.over && !self.none_left {
-            self.report_remaining_peers(effects);
-        }
     }
 
     /// Returns the peer's name.
@@ -465,11 +430,6 @@ impl PeersCore {
     /// Whether a peer with this key belongs to the run.
     pub fn knows(&self, key: Option<Fingerprint>) -> bool {
         self.peers.iter().any(|peer| peer.target.key == key)
-    }
-
-    /// Returns the peer's key, once it is known.
-    pub fn key(&self, peer: usize) -> Option<Fingerprint> {
-        self.peers.get(peer)?.target.key
     }
 
     /// Whether any peer has not been dialled yet.
@@ -514,8 +474,6 @@ impl PeersCore {
             left: None,
             given_up_for: None,
             dials: 0,
-            fruitless_joins: 0,
-            job_crashes: 0,
             rescans: 0,
         });
     }
@@ -647,11 +605,7 @@ impl PeersCore {
         peer.state = PeerState::Active(now);
         peer.has_joined = true;
         peer.given_up_for = None;
-        peer.fruitless_joins += 1;
         peer.rescans = 0;
-        // Don't let the dials that failed while the peer was away increase its next backoff.
-        peer.dials = peer.dials.min(peer.fruitless_joins);
-        self.last_peer_left_at = None;
         self.awaits_workers |= peer.target.reach.is_listen_worker();
         let name = &peer.target.name;
         let text = match sent {
@@ -710,12 +664,13 @@ impl PeersCore {
         if !peer.state.has_proxy() {
             return;
         }
-        peer.forgive(end.blameless);
-        if let PeerState::Active(since) = peer.state {
-            if now.saturating_duration_since(since) >= BACKOFF_RESET_AFTER {
-                peer.dials = 0;
-            }
-            if active_peers == 1 {
+        if let PeerState::Active(since) = peer.state
+            && active_peers == 1
+        {
+            // Peers that keep joining and leaving without a result must not prolong the wait. One
+            // that stayed for the whole wait was probably running a long test.
+            let has_stayed = now.saturating_duration_since(since) >= self.wait;
+            if has_stayed || self.last_peer_left_at.is_none() {
                 self.last_peer_left_at = Some(now);
             }
         }
@@ -762,7 +717,7 @@ impl PeersCore {
             .key
             .is_some_and(|key| self.distrusted.contains(&key));
         let decision = if is_trusted {
-            decide_redial(peer, end, answered, need, now)
+            decide_redial(peer, end, answered, need)
         } else {
             Redial::GiveUp
         };
@@ -793,7 +748,7 @@ impl PeersCore {
                     pause.as_secs_f32()
                 );
                 if end.joined {
-                    peer.left = Some((now, reason.clone()));
+                    peer.left = Some(reason.clone());
                     effects.push(peer.role(PeerRole::Out { reason }));
                 } else if !peer.seems_alive(answered) && peer.dials == 1 {
                     effects.push(Effect::Notice(format!(
@@ -828,7 +783,7 @@ impl PeersCore {
             return;
         }
         peer.given_up_for = Some(reason.clone());
-        if let Some((_, why_left)) = peer.left.take()
+        if let Some(why_left) = peer.left.take()
             && !joined
         {
             reason = format!("{why_left}; then {reason}");
@@ -877,13 +832,6 @@ impl PeersCore {
         self.report_remaining_peers(effects);
     }
 
-    /// Whether a peer that is being dialled is likely to join soon, and for the first time.
-    fn is_joining(&self, number: usize) -> bool {
-        let peer = &self.peers[number];
-        let is_delayed = peer.target.reach.is_awaited() || self.known_connected.contains(&number);
-        !peer.has_joined && peer.dials <= 1 && (peer.target.reach.is_listen_worker() || !is_delayed)
-    }
-
     /// Returns the number of peers that are running tests or might still do so.
     fn remaining(&self) -> usize {
         let is_out = |peer: &RunPeer| match peer.state {
@@ -904,9 +852,6 @@ impl PeersCore {
         let peers = self.remaining();
         let candidates = Candidates {
             peers,
-            joining: self
-                .in_state(PeerState::Dialled)
-                .any(|peer| self.is_joining(peer)),
             reserve: self.has_reserve(),
             wait: self.wait,
         };
@@ -929,14 +874,8 @@ impl PeersCore {
 
 /// Decides what to do with a trusted peer whose proxy has ended. `answered` means that a link was
 /// established.
-fn decide_redial(
-    peer: &RunPeer,
-    end: &ProxyEnd,
-    answered: bool,
-    need: Need,
-    now: Instant,
-) -> Redial {
-    if end.blameless == Some(Blameless::Outdated) && !end.joined && peer.rescans < MAX_RESCANS {
+fn decide_redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need) -> Redial {
+    if end.is_outdated && !end.joined && peer.rescans < MAX_RESCANS {
         return Redial::Rescan;
     }
     // A peer that never responded is probably down. But a run with no other executor relies on the
@@ -955,21 +894,10 @@ fn decide_redial(
         Need::AwaitsFirst => peer.dials > MAX_REDIALS_ALONE,
         Need::AwaitsReturn(time_left) => time_left.is_zero(),
     };
-    let is_fruitless = need != Need::None && peer.fruitless_joins >= MAX_FRUITLESS_JOINS;
-    if has_waited_enough || is_fruitless {
+    if has_waited_enough {
         return Redial::GiveUp;
     }
-    // Don't back off from a peer that has only just left: it should rejoin as soon as it has
-    // restarted.
-    let has_just_left = peer
-        .left
-        .as_ref()
-        .is_some_and(|(then, _)| now.saturating_duration_since(*then) < RESTART_TIME);
-    let pause = if has_just_left && !end.joined {
-        MIN_PAUSE
-    } else {
-        backoff(peer.dials)
-    };
+    let pause = backoff(peer.dials);
     match need {
         // Make the last attempt at the deadline rather than long after it.
         Need::AwaitsReturn(time_left) => Redial::After(pause.min(time_left).max(MIN_PAUSE)),

@@ -7,7 +7,6 @@
 
 mod actor;
 mod core;
-mod estimate;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -41,9 +40,8 @@ pub struct PeersOptions {
     pub others_join: bool,
     /// The keys that are accepted from a peer whose key is not known in advance.
     pub trusted: Vec<Fingerprint>,
-    /// The delay between the start of the run and the first use of peers. With `None`, peers are
-    /// used as soon as they are expected to save time.
-    pub after: Option<Duration>,
+    /// The delay between the start of the run and the first use of peers.
+    pub after: Duration,
     /// The platforms of the run's builds, each with the files that its tests need. There is at
     /// least one.
     pub platforms: Vec<(Platform, Selection)>,
@@ -56,15 +54,12 @@ pub struct PeersOptions {
     pub env: Vec<(String, String)>,
     /// How long a peer may go without progress, on top of the time allowed for its current work.
     pub timeout: Duration,
-    /// How many times a test that is suspected of killing executors is run in isolation on a peer
-    /// before it is abandoned.
-    pub infra_retries: u32,
     /// How long a run that depends on peers waits for a peer to reconnect.
     pub infra_wait: Duration,
     /// The timeouts of links.
     pub timing: Timing,
-    /// A session with the local daemon, if one is running. The run uses it to report peer speeds
-    /// and unresponsive peers, and to learn which peers lose trust, come back or change address.
+    /// A session with the local daemon, if one is running. The run uses it to report
+    /// unresponsive peers, and to learn which peers lose trust, come back or change address.
     /// Without it, the peer list is fixed at the start of the run.
     pub daemon: Option<DaemonSession>,
 }
@@ -79,10 +74,6 @@ impl PeersOptions {
 }
 
 impl PeerSource for PeersOptions {
-    fn infra_retries(&self) -> u32 {
-        self.infra_retries
-    }
-
     fn has_several_platforms(&self) -> bool {
         self.platforms.len() > 1
     }

@@ -174,7 +174,6 @@ pub enum ProxyEventKind {
     /// The peer has joined the run. `after` is the time since dialling started, `sent` is the bytes
     /// of packs sent, and `slots` is the peer's number of job slots.
     Joined {
-        key: Option<Fingerprint>,
         slots: usize,
         sent: u64,
         after: Duration,
@@ -410,7 +409,6 @@ impl PeerProxy {
             orders: context.address().recipient(),
         });
         self.report(ProxyEventKind::Joined {
-            key: self.key(),
             slots: self.slots,
             sent: self.transfer.packed(),
             after: self.begun.elapsed(),

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use actix::Message;
 use flotilla_execution::executor::{
-    Death, ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult,
+    ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult,
 };
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
@@ -43,10 +43,6 @@ const ASSIGN_BYTES: usize = 512 << 10;
 /// Cases larger than this many bytes are not sent, because they might not fit in a frame. No OS
 /// could spawn a command that long anyway.
 const MAX_CASE_BYTES: usize = 3 << 20;
-
-/// A peer that has offered credit for this many ticks without receiving a lease is considered
-/// unneeded.
-const UNNEEDED_TICKS: u32 = 5;
 
 /// Minimum number of ticks between notices about our share of a peer, which changes whenever a
 /// client connects or leaves.
@@ -155,19 +151,8 @@ pub struct ProxyEnd {
     pub joined: bool,
     /// Whether a retry may succeed, because the connection dropped or the peer is restarting.
     pub is_retryable: bool,
-    /// Set if the peer is not at fault.
-    pub blameless: Option<Blameless>,
-}
-
-/// Why a peer is not at fault when its proxy ends without a result.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blameless {
-    /// The job crashed, possibly because of one of its tests.
-    JobDied,
-    /// The run had no test for the peer.
-    Unneeded,
-    /// The peer lacks a file that has changed since the scan.
-    Outdated,
+    /// Whether the peer lacks a file that has changed since the scan.
+    pub is_outdated: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -223,8 +208,6 @@ pub struct ProxyCore {
     worked: bool,
     /// Whether a file that the peer lacks has changed since the scan.
     is_outdated: bool,
-    /// How many ticks the peer has offered credit for. `None` once it has received a lease.
-    unused_ticks: Option<u32>,
 }
 
 impl ProxyCore {
@@ -240,7 +223,6 @@ impl ProxyCore {
             blob_requests_left,
             output_cap: limits.output_cap,
             stall: StallWatch::new(limits.timeout, limits.debugger_time),
-            unused_ticks: Some(0),
             ..Self::default()
         }
     }
@@ -266,13 +248,12 @@ impl ProxyCore {
                 } else {
                     String::new()
                 };
-                let death = matches!(end, End::Cut(_)).then_some(Death::Daemon);
-                self.end(death, format!("{end}{hint}"), may_come_back(&end), effects);
+                self.end(format!("{end}{hint}"), may_come_back(&end), effects);
             }
             Input::Unreachable {
                 reason,
                 is_retryable,
-            } => self.end(None, reason, is_retryable, effects),
+            } => self.end(reason, is_retryable, effects),
             Input::LocalError(reason) => self.give_up(reason, effects),
             Input::Outdated(reason) => {
                 self.is_outdated = true;
@@ -313,11 +294,6 @@ impl ProxyCore {
     /// Abandons the peer if it has stalled for too long.
     fn tick(&mut self, effects: &mut Vec<Effect>) {
         self.share.tick(effects);
-        if self.has_credit
-            && let Some(ticks) = &mut self.unused_ticks
-        {
-            *ticks += 1;
-        }
         let mut has_tests = false;
         for state in self.leases.values() {
             if let LeaseState::Sent { case, .. } = state {
@@ -410,12 +386,7 @@ impl ProxyCore {
                 }
             }
             (WorkMessage::JobDied { reason }, ProxyState::Serving) => {
-                self.end(
-                    Some(Death::JobProcess),
-                    untrusted_text(reason, LONG),
-                    true,
-                    effects,
-                );
+                self.end(untrusted_text(reason, LONG), true, effects);
             }
             (WorkMessage::Refused { reason }, _) => {
                 self.give_up(reason.sanitized(LONG).about_sender("it says"), effects);
@@ -497,7 +468,6 @@ impl ProxyCore {
             ProxyState::Serving => {
                 self.leases
                     .extend(leases.iter().map(|lease| (lease.id, LeaseState::Making)));
-                self.unused_ticks = None;
                 effects.push(Effect::Make(leases));
             }
             // The scheduler has been told that the peer is gone, which covers these leases too.
@@ -581,51 +551,35 @@ impl ProxyCore {
             reason: None,
             joined,
             is_retryable: false,
-            blameless: None,
+            is_outdated: false,
         }));
     }
 
     fn give_up(&mut self, reason: String, effects: &mut Vec<Effect>) {
-        self.end(None, reason, false, effects);
+        self.end(reason, false, effects);
     }
 
-    fn end(
-        &mut self,
-        death: Option<Death>,
-        reason: String,
-        is_retryable: bool,
-        effects: &mut Vec<Effect>,
-    ) {
+    fn end(&mut self, reason: String, is_retryable: bool, effects: &mut Vec<Effect>) {
         log::debug!(
             "proxy ended in state {:?} with {} leases: {reason}",
             self.state,
             self.leases.len()
         );
-        let blameless = if death == Some(Death::JobProcess) {
-            Some(Blameless::JobDied)
-        } else if self.unused_ticks >= Some(UNNEEDED_TICKS) {
-            Some(Blameless::Unneeded)
-        } else if self.is_outdated {
-            Some(Blameless::Outdated)
-        } else {
-            None
-        };
         let joined = self.state == ProxyState::Serving;
         self.state = ProxyState::Failed;
         self.leases.clear();
         if joined && self.has_drained {
             effects.push(Effect::ToScheduler(ExecutorEventKind::Drained));
         } else if joined {
-            effects.push(Effect::ToScheduler(ExecutorEventKind::end(
-                death,
-                reason.clone(),
-            )));
+            effects.push(Effect::ToScheduler(ExecutorEventKind::Lost {
+                reason: reason.clone(),
+            }));
         }
         effects.push(Effect::Over(ProxyEnd {
             reason: Some(reason),
             joined,
             is_retryable,
-            blameless,
+            is_outdated: self.is_outdated,
         }));
     }
 

@@ -174,7 +174,6 @@ mod tests {
             present: true,
             link: LinkView::None,
             obstacle: None,
-            performance: None,
             name: name.map(str::to_owned),
             remedy: None,
             revocation: None,

@@ -192,13 +192,6 @@ impl LocalHandler {
                 });
                 immediate(Answer::Done)
             }
-            Question::UpdatePerformance { peer, permille } => {
-                registry.do_send(registry::Input::Performance {
-                    key: peer,
-                    permille,
-                });
-                immediate(Answer::Done)
-            }
 
             Question::ClaimSlots { slots } => {
                 let granted = self.claims.claim(link, slots);

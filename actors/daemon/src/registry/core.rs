@@ -26,7 +26,7 @@ use crate::status::{FULL_MESH, LinkReport};
 
 mod finding;
 
-/// An input to [`RegistryCore`]. Other actors send `Restore`, `Located`, `Service`, `Performance`
+/// An input to [`RegistryCore`]. Other actors send `Restore`, `Located`, `Service`
 /// and `Pairing` to its actor.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
@@ -87,13 +87,6 @@ pub enum Input {
         time: u64,
         /// The reason, if the peer rejected the run.
         refusal: Option<String>,
-    },
-    /// A runner has measured how fast a peer is.
-    Performance {
-        /// The peer's key.
-        key: Fingerprint,
-        /// Number of tests that the peer finishes while one slot of this machine finishes 1000.
-        permille: u32,
     },
     /// A peer's Work port was checked.
     Checked {
@@ -276,10 +269,6 @@ impl RegistryCore {
             Input::Service { key, time, refusal } => {
                 self.table
                     .change(now, key, |record| record.record_service(time, refusal));
-            }
-            Input::Performance { key, permille } => {
-                self.table
-                    .change(now, key, |record| record.performance = Some(permille));
             }
             Input::TrustedCount(count) => self.set_bounded(now, count > FULL_MESH, effects),
             Input::Tick => {

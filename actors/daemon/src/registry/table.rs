@@ -38,8 +38,6 @@ pub struct PeerRecord {
     pub has_refused: bool,
     /// The load that the peer has reported.
     pub load: Option<Load>,
-    /// The peer's speed as reported by runners, in thousandths of one slot of this machine.
-    pub performance: Option<u32>,
     /// The peer's most recent rejection of a run, as reported by runners.
     pub refusal: Option<RunRefusal>,
     /// The last checked address of the peer's Work port, and the error if it did not answer.
@@ -306,7 +304,7 @@ mod tests {
         });
         for number in 1..3000 {
             let now = start + std::time::Duration::from_millis(number.into());
-            table.change(now, key(number), |record| record.performance = Some(1000));
+            table.change(now, key(number), |record| record.has_refused = true);
         }
         assert_eq!(table.iter().count(), MAX_EVICTABLE + 1);
         assert!(table.get(&key(0)).is_some() && table.get(&key(2999)).is_some());

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::{
-    GetPeers, GetWorkAddress, Input, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies,
+    GetPeers, GetWorkAddress, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies,
     Unresponsive,
 };
 use crate::status::{self, LinkReport};
@@ -261,21 +261,13 @@ async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
 }
 
 #[actix_rt::test]
-async fn reports_of_runners_reach_links_and_users() {
+async fn reports_of_runners_reach_links() {
     let mut host = Host::new().await;
     host.registry.send(Unresponsive(friend())).await.unwrap();
     assert_eq!(
         host.heard.recv().await,
         Some(Request::Unresponsive(friend()))
     );
-    host.registry
-        .send(Input::Performance {
-            key: friend(),
-            permille: 700,
-        })
-        .await
-        .unwrap();
-    assert_eq!(host.view(friend()).await.performance, Some(700));
 }
 
 #[actix_rt::test]

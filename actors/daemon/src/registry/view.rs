@@ -78,7 +78,6 @@ pub fn view(
             .and_then(|unusable| unusable.remedy.clone()),
         obstacle: unusable.map(|unusable| unusable.reason),
         refusal: record.refusal.clone(),
-        performance: record.performance,
         name: record.name(),
         first_name: record.entry.first_name.clone(),
     }

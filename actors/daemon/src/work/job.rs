@@ -419,7 +419,7 @@ impl CoreActor for WorkSession {
             Effect::Run(lease) => {
                 if let Some(job) = &self.job {
                     // The session's credit limits the number of leases.
-                    let urgent = lease.case.may_block_others();
+                    let urgent = lease.case.is_urgent();
                     job.run(*lease, urgent);
                 }
             }
@@ -567,7 +567,7 @@ impl Handler<ExecutorEvent> for WorkSession {
                 finished
             }
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
-            ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
+            ExecutorEventKind::Died { reason } => Input::JobDied(reason),
             ExecutorEventKind::Ready { .. } => Input::Prepared,
             ExecutorEventKind::Suspected | ExecutorEventKind::Recovered => return,
         };
@@ -744,6 +744,7 @@ pub fn job_setup(
         // Removed together with the job's other temporary files.
         scratch: job_dirs.tmp.join("flo").into(),
         env,
+        time_zone: packet.time_zone.clone(),
         builtin: settings.builtin.clone(),
         exec: packet.exec.bounded_for_guest(),
         client: Some(ClientPaths::new(

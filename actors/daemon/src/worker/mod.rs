@@ -97,7 +97,7 @@ pub enum WorkerError {
     /// The worker runs as root, and the unprivileged user that runs its tests cannot reach this
     /// program or the store.
     #[error(
-        "{0}; tests do not run as root, so that user must be able to reach this program and the store: {STORE_ADVICE}"
+        "{0}; tests do not run as root, so that user must be able to reach this program and the store: start the worker as an ordinary user, or {STORE_ADVICE}"
     )]
     InaccessibleToTestUser(#[source] ConfinementError),
     /// Confined tests could read the file with the secret.

@@ -480,6 +480,9 @@ async fn only_passes_come_from_the_cache_and_only_on_request() {
         );
         assert_eq!(site.executions(), usize::from(!is_cached));
     }
+    let mut check = script("true");
+    check.earlier_attempts = 1;
+    assert!(!site.judged(check).await.output.cached);
     fs::write(site.root.path().join("t/small"), "changed").unwrap();
     assert!(!site.judged(script("true")).await.output.cached);
 }

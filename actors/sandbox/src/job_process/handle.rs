@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use flotilla_execution::executor::{Death, ExecutorEventKind, LeaseId, LeaseResult};
+use flotilla_execution::executor::{ExecutorEventKind, LeaseId, LeaseResult};
 use flotilla_execution::pool::LocalPool;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::untrusted::LONG;
@@ -172,12 +172,16 @@ impl JobProcess {
                 Ok(()) => "the job process exited".to_owned(),
                 Err(error) => format!("cannot read from the job process: {error}"),
             });
-            // The running tests are blamed when a job process dies, so only report
-            // `Death::JobProcess` if a test could have caused it.
+            // The client tries again after `Died`, so only report that if a test could be the
+            // cause.
             let unfit = matches!(exit, Ok(Ok(status)) if status.code() == Some(EXIT_UNFIT.into()));
             let has_tests = !shared.open.borrow().is_empty();
-            let death = (has_tests && !unfit).then_some(Death::JobProcess);
-            (shared.owner.events)(ExecutorEventKind::end(death, reason));
+            let event = if has_tests && !unfit {
+                ExecutorEventKind::Died { reason }
+            } else {
+                ExecutorEventKind::Lost { reason }
+            };
+            (shared.owner.events)(event);
             drop(ended_sender);
         });
         Ok(process)

@@ -78,7 +78,7 @@ async fn run_in_job_process(
     let result = loop {
         match job.events.recv().await {
             Some(ExecutorEventKind::Finished { ending, .. }) => break Ok(ending),
-            Some(ExecutorEventKind::Lost { reason } | ExecutorEventKind::Died { reason, .. }) => {
+            Some(ExecutorEventKind::Lost { reason } | ExecutorEventKind::Died { reason }) => {
                 break Err(reason);
             }
             None => break Err("the job process exited".into()),

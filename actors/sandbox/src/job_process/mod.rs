@@ -91,6 +91,8 @@ pub struct JobSetup {
     pub probes: Vec<Vec<String>>,
     /// The fingerprints that script-based engines must match before the job is ready.
     pub fingerprints: Vec<flotilla_messages::packet::EngineFingerprint>,
+    /// The time zone that this machine must have in its database.
+    pub time_zone: Option<String>,
 }
 
 impl JobSetup {
@@ -110,6 +112,7 @@ impl JobSetup {
             client: None,
             probes: Vec::new(),
             fingerprints: Vec::new(),
+            time_zone: None,
         }
     }
 

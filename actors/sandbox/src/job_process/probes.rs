@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::LeaseId;
 use flotilla_messages::packet::{VersionAnswer, resolve_command};
+use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::{Exit, Output};
 use flotilla_os::ReadRoot;
+use flotilla_os::linux::time_zone::zone_file;
 use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
 use signal_hook::consts::{SIGILL, SIGSYS};
 
@@ -35,10 +37,18 @@ pub(super) enum ProbeError {
     Fails(String),
     #[error("{0}")]
     Differs(String),
+    #[error("it lacks the time zone {0}: install tzdata there, or run with TZ=UTC")]
+    NoTimeZone(String),
 }
 
 /// Runs the job's probes and compares its fingerprints, stopping at the first failure.
 pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
+    // The C library silently falls back to UTC for a zone that it cannot find.
+    if let Some(zone) = &setup.time_zone
+        && zone_file(zone).is_none()
+    {
+        return Err(ProbeError::NoTimeZone(untrusted_text(zone, NAME)));
+    }
     let launcher = Launcher::new(ReadRoot::new(&setup.root), setup.env.clone());
     let client = setup.client.clone().unwrap_or_default();
     let marker = setup.run.value(PROBE_LEASE);

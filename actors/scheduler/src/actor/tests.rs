@@ -23,7 +23,7 @@ const BOB: ExecutorId = ExecutorId(1);
 /// How a peer treats its leases.
 #[derive(Clone, Copy)]
 enum Manner {
-    /// The peer starts the first one and then falls silent.
+    /// The peer never starts them.
     Silent,
     /// All its tests fail.
     Failing,
@@ -58,7 +58,7 @@ impl Peer {
         let case = self.cases.case(test).unwrap();
         self.tell(started(lease, case.name.clone()));
         let ending = match self.manner {
-            Manner::Silent => return,
+            Manner::Silent => unreachable!(),
             Manner::ExecutorError => LeaseResult::ExecutorError {
                 reason: "no space left on device".into(),
             },
@@ -83,16 +83,10 @@ impl Handler<Order> for Peer {
     type Result = ();
 
     fn handle(&mut self, order: Order, _: &mut Self::Context) {
-        if let Order::Assign(leases) = order {
-            let answered = if matches!(self.manner, Manner::Silent) {
-                1
-            } else {
-                leases.len()
-            };
-            leases
-                .into_iter()
-                .take(answered)
-                .for_each(|lease| self.answer(lease));
+        if let Order::Assign(leases) = order
+            && !matches!(self.manner, Manner::Silent)
+        {
+            leases.into_iter().for_each(|lease| self.answer(lease));
         }
     }
 }
@@ -197,14 +191,14 @@ fn check(manner: Manner, notice: Option<&str>) -> Vec<EventKind> {
 }
 
 #[test]
-fn a_peer_that_falls_silent_holds_up_nothing() {
+fn a_peer_that_starts_no_test_holds_up_nothing() {
     check(Manner::Silent, None);
 }
 
 #[test]
 fn a_peer_on_which_everything_fails_is_found_out() {
     let notice =
-        "bob is excluded from the run: 3 of its results differed from those of other machines";
+        "bob is excluded from the run: it has passed no test, and 5 tests failed only there";
     let events = check(Manner::Failing, Some(notice));
     let differ = reports(&events)
         .iter()

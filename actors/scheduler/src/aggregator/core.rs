@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use flotilla_execution::executor::LeaseResult;
 use flotilla_messages::{
-    Asked, Captured, CaseId, Counts, Event, EventKind, ExitCode, InfraError, Moment, Omission,
-    Outcome, Progress, RunEnd, RunStatus, StopReason, Summary, TestReport,
+    Asked, Captured, CaseId, Counts, CrossCheck, Event, EventKind, ExitCode, InfraError, Moment,
+    Omission, Outcome, Progress, RunEnd, RunStatus, StopReason, Summary, TestReport,
 };
 
 use super::{AggregatorMsg, Attempt};
@@ -78,23 +78,26 @@ impl AggregatorCore {
                     events.push(self.progress.event(now, EventKind::Rerun(Box::new(report))));
                 }
             }
+            AggregatorMsg::Held { test, attempt } => {
+                if let Some(report) = report(test, attempt) {
+                    events.push(self.progress.event(now, EventKind::Held(Box::new(report))));
+                }
+            }
             AggregatorMsg::Verdict {
                 test,
                 attempt,
                 earlier,
-                refuted,
+                cross_check,
             } => {
                 if let Some(mut report) = report(test, attempt) {
                     let mut attempts = self.warm_attempts.remove(&test).unwrap_or_default();
                     attempts.extend(earlier);
                     attempts.sort_by_key(|attempt| attempt.number);
-                    report.earlier = attempts
-                        .into_iter()
-                        .filter_map(|attempt| self::report(test, attempt))
-                        .collect();
-                    report.refuted = refuted
-                        .and_then(|attempt| self::report(test, *attempt))
-                        .map(Box::new);
+                    report.earlier = reports(test, attempts);
+                    report.cross_check = cross_check.map(|check| CrossCheck {
+                        finding: check.finding,
+                        uncounted: reports(test, check.uncounted),
+                    });
                     self.verdict(now, report, events);
                 }
             }
@@ -122,13 +125,11 @@ impl AggregatorCore {
                 self.cause.get_or_insert(cause);
             }
             AggregatorMsg::GivenUp(error) => {
-                self.progress.record_left_executor(error.test, None);
+                self.progress.record_left_executor(error.test);
                 self.stopped.get_or_insert(StopReason::Infrastructure);
                 self.infra_errors.push(error);
             }
-            AggregatorMsg::Left { test, runs_on } => {
-                self.progress.record_left_executor(test, runs_on);
-            }
+            AggregatorMsg::Left(test) => self.progress.record_left_executor(test),
             AggregatorMsg::Resumed(paused_for) => self.progress.resumed(paused_for),
             AggregatorMsg::Over { not_run, all_found } => {
                 let end = self.finish(now, not_run, all_found);
@@ -202,7 +203,7 @@ impl AggregatorCore {
             output.stdout = Captured::default();
             output.stderr = Captured::default();
         }
-        if let Some(overruled) = &report.refuted {
+        if let Some(overruled) = report.overruled() {
             let peer = overruled.place.peer().unwrap_or_default();
             let what = match overruled.skip_reason() {
                 Some(reason) => format!("was skipped ({reason})"),
@@ -226,6 +227,13 @@ impl AggregatorCore {
     }
 }
 
+fn reports(test: CaseId, attempts: Vec<Attempt>) -> Vec<TestReport> {
+    attempts
+        .into_iter()
+        .filter_map(|attempt| report(test, attempt))
+        .collect()
+}
+
 /// Builds the report of one attempt. `None` if the attempt gave no verdict.
 fn report(
     test: CaseId,
@@ -236,7 +244,6 @@ fn report(
         times,
     }: Attempt,
 ) -> Option<TestReport> {
-    let refuted = None;
     let earlier = Vec::new();
     let as_expected = ending.as_expected()?;
     match ending {
@@ -255,7 +262,7 @@ fn report(
             place,
             attempt,
             times,
-            refuted,
+            cross_check: None,
             earlier,
         }),
         LeaseResult::Failed(failed) => Some(TestReport {
@@ -273,7 +280,7 @@ fn report(
             place,
             attempt,
             times,
-            refuted,
+            cross_check: None,
             earlier,
         }),
         LeaseResult::Withdrawn | LeaseResult::ExecutorError { .. } | LeaseResult::Unsent { .. } => {
@@ -286,7 +293,9 @@ fn report(
 mod tests {
     use std::time::Duration;
 
-    use flotilla_messages::{Counts, Expectation, Judgement, Outcome, Output, Place, Times};
+    use flotilla_messages::{
+        Counts, Expectation, Finding, Judgement, Outcome, Output, Place, Times,
+    };
 
     use super::super::now;
     use super::*;
@@ -335,7 +344,7 @@ mod tests {
                 test,
                 attempt: attempt(1, ending),
                 earlier,
-                refuted: None,
+                cross_check: None,
             },
         )
     }
@@ -422,25 +431,10 @@ mod tests {
     #[test]
     fn a_test_that_has_left_its_peer_is_not_slow_there() {
         let begun = now();
-        for (runs_on, slow_on) in [(None, None), (Some(Place::Local), Some(Place::Local))] {
-            let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
-            started(&mut core, begun);
-            handled(
-                &mut core,
-                AggregatorMsg::Left {
-                    test: CaseId(2),
-                    runs_on,
-                },
-            );
-            assert_eq!(slow(&mut core, after(begun, 10)), ["1"]);
-            let mut events = Vec::new();
-            core.tick(after(begun, 20), &mut events);
-            let mut place = events.into_iter().map(|event| match event.kind {
-                EventKind::Slow(test) => test.place,
-                other => panic!("{other:?}"),
-            });
-            assert_eq!(place.next_back(), slow_on);
-        }
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
+        started(&mut core, begun);
+        handled(&mut core, AggregatorMsg::Left(CaseId(2)));
+        assert_eq!(slow(&mut core, after(begun, 20)), ["1"]);
     }
 
     #[test]
@@ -541,18 +535,21 @@ mod tests {
         let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         let attempt = attempt(2, judged(Outcome::Pass, Outcome::Pass));
         let test = CaseId(1);
-        let refuted = Some(Box::new(Attempt {
+        let on_bob = Attempt {
             place: Place::Peer("bob".into()),
             ending: judged(Outcome::Fail, Outcome::Pass),
             ..attempt.clone()
-        }));
+        };
         let effects = handled(
             &mut core,
             AggregatorMsg::Verdict {
                 test,
                 attempt,
                 earlier: Vec::new(),
-                refuted,
+                cross_check: Some(CrossCheck {
+                    finding: Finding::Overruled,
+                    uncounted: vec![on_bob],
+                }),
             },
         );
         let notice = "fake/1 (default) failed on bob, but not when it was rerun here";
@@ -596,7 +593,7 @@ mod tests {
                     test,
                     attempt: good,
                     earlier,
-                    refuted: None,
+                    cross_check: None,
                 },
             );
             let attempts: Vec<_> = report(&effects).attempts().map(|one| one.attempt).collect();

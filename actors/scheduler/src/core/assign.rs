@@ -12,6 +12,7 @@ use flotilla_execution::executor::{ExecutorId, Lease, LeaseId};
 use flotilla_messages::{EventKind, Place, Placement, Why};
 
 use super::executors::Executor;
+use super::further::{Reason, Section};
 use super::table::{Constraint, Index};
 use super::{Effect, SchedulerCore};
 
@@ -64,12 +65,10 @@ impl SchedulerCore {
         }
     }
 
-    /// Determines whether tests are plentiful or short. Returns `None` if no test is queued.
+    /// Determines whether tests are plentiful or short. Returns `None` if no test is to be leased.
     fn assess_supply(&mut self, now: Instant) -> Option<Supply> {
-        let waiting = self.table.ready(|group| self.leases.is_free(group))
-            + self.refusals.waiting()
-            + self.confirmations.waiting();
-        if waiting == 0 && self.reruns.waiting() == 0 {
+        let waiting = self.table.ready(|group| self.leases.is_free(group)) + self.further.waiting();
+        if waiting == 0 || self.ending.has_begun() {
             return None;
         }
         let all = || self.executors.iter().map(|(_, executor)| executor);
@@ -88,7 +87,7 @@ impl SchedulerCore {
             .filter(|executor| executor.is_usable())
             .map(|executor| executor.rate(now, self.typical.seconds()));
         let total_rate = *self.sweeps.rate.get_or_insert_with(|| rates.sum());
-        let left = (waiting + self.reruns.waiting() + self.leases.live()) as f64;
+        let left = (waiting + self.leases.live()) as f64;
         Some(Supply::Short { left, total_rate })
     }
 
@@ -105,11 +104,10 @@ impl SchedulerCore {
             return None;
         }
         let (rate, mut limit) = match supply {
-            // A throttled executor only receives confirmations. It must accept those, since all
-            // peers may be throttled and waiting for each other.
-            _ if executor.throttled => (0.0, executor.slots() + executor.withdrawn),
             Supply::Plenty if self.wants_batch(executor) => (0.0, executor.credit),
-            Supply::Plenty => return None,
+            // Checks and repeats are leased regardless of the limit, so they never wait for a
+            // batch.
+            Supply::Plenty => (0.0, 0),
             Supply::Short { left, total_rate } => {
                 let rate = executor.rate(now, self.typical.seconds());
                 // The cached total may predate this executor becoming usable, so raise it to at
@@ -134,10 +132,9 @@ impl SchedulerCore {
     fn wants_batch(&self, executor: &Executor) -> bool {
         let free = executor.credit.saturating_sub(executor.leased);
         let is_low = executor.leased <= executor.slots();
-        let confirms = executor.is_local() && self.confirmations.waiting() > 0;
         // Other tests are blocked by a constrained test, so don't delay it for batching.
         let may = |constraint: Constraint| executor.may_have(constraint, &self.leases);
-        is_low || confirms || free >= executor.credit / 4 || self.table.has_constrained(may)
+        is_low || free >= executor.credit / 4 || self.table.has_constrained(may)
     }
 
     /// Leases tests to an executor until it has `limit` leases, or no test is left that it may run.
@@ -146,8 +143,10 @@ impl SchedulerCore {
             && executor.has_room()
         {
             let is_full = executor.leased >= limit;
-            let is_throttled = executor.throttled;
-            if self.lease_next_confirmation(now, id, is_full) {
+            let is_throttled = self.is_throttled(id, executor);
+            if executor.has_room_for_cross_check()
+                && self.lease_further(now, id, Section::CrossChecks)
+            {
                 continue;
             }
             if is_full || is_throttled || self.is_held_for_solo_rerun(id) {
@@ -155,22 +154,16 @@ impl SchedulerCore {
             }
             // Reruns that decide whether the run continues go before new tests. Other reruns go
             // after all of them.
-            if self.reruns_are_urgent() && self.lease_next_rerun(now, id) {
+            if self.reruns_are_urgent() && self.lease_further(now, id, Section::Reruns) {
                 continue;
             }
-            // Prefer a test that few executors can run over those that any executor can.
-            let Some(index) = self.next_refused(now, id).or_else(|| self.next_waiting(id)) else {
-                if !self.table.has_plain() && self.lease_next_rerun(now, id) {
-                    continue;
-                }
-                return;
-            };
-            if self.strikes_allow(now, id, index) {
+            if self.lease_further(now, id, Section::Reassigned) {
+                continue;
+            }
+            if let Some(index) = self.next_waiting(id) {
                 self.lease(now, id, index, self.why_next(index));
-            } else {
-                // The test is a suspect. Move it out of the table, where it would block the tests
-                // behind it.
-                self.refusals.enqueue(index);
+            } else if self.table.has_plain() || !self.lease_further(now, id, Section::Reruns) {
+                return;
             }
         }
     }
@@ -183,9 +176,6 @@ impl SchedulerCore {
             .length(index)
             .known_seconds()
             .map(Duration::from_secs_f64);
-        if let Some(why) = self.reasons.get(&index) {
-            return why.clone();
-        }
         match self.table.priority(index) {
             Some(priority) => Why::Early(priority),
             None if constraint.group.is_some() => Why::Group,
@@ -201,68 +191,53 @@ impl SchedulerCore {
         let executors = &self.executors;
         let leases = &self.leases;
         let executor = executors.get(id)?;
-        let others_idle = || {
-            executors
-                .iter()
-                .any(|(other, executor)| other != id && executor.has_free_slot())
-        };
         // The longest tests go first, so each test already queued on the executor is at least as
         // long as the next one, and the wait is at least that length times the rounds ahead. With a
         // free slot, the limit is infinite.
         let max_seconds = MAX_QUEUE_SECONDS / executor.rounds_ahead() as f64;
+        // A group runs one test at a time, so its next turn must be kept for a waiting check.
+        let mut reserved = Vec::new();
+        if self
+            .table
+            .has_constrained(|constraint| constraint.group.is_some())
+        {
+            for index in self.further.queued(Section::CrossChecks) {
+                reserved.extend(self.table.constraint(index).group);
+            }
+        }
         let may = |constraint: Constraint| {
-            // A group's test cannot simply be stolen once it is queued on this executor, so leave
-            // it to an idle executor if there is one.
-            let starts_soon =
-                || constraint.group.is_none() || executor.has_free_slot() || !others_idle();
-            executor.may_have(constraint, leases) && starts_soon()
+            executors.admits(id, constraint, leases)
+                && constraint
+                    .group
+                    .is_none_or(|group| !reserved.contains(&group))
         };
         self.table.pop_next(may, max_seconds)
     }
 
-    /// Whether this executor may run this test alongside the tests that are already leased.
-    pub(super) fn meets_constraints(&self, id: ExecutorId, index: Index) -> bool {
-        let constraint = self.table.constraint(index);
-        self.executors
-            .get(id)
-            .is_some_and(|executor| executor.may_have(constraint, &self.leases))
-    }
-
-    /// Dequeues the first test that this executor may run, among those that other executors failed
-    /// to run, the suspects, and those pinned to this machine.
-    fn next_refused(&mut self, now: Instant, executor: ExecutorId) -> Option<Index> {
-        let may = |index: Index| {
-            self.meets_constraints(executor, index)
-                && !self.is_barred_from(executor, index)
-                && self.strikes_allow(now, executor, index)
-        };
-        let index = self.refusals.first(may)?;
-        self.refusals.dequeue(index);
-        Some(index)
-    }
-
     /// Leases a test to an executor. The order and its explanatory event are sent once the current
     /// input has been handled.
-    pub(super) fn lease(
-        &mut self,
-        now: Instant,
-        id: ExecutorId,
-        index: Index,
-        why: Why,
-    ) -> LeaseId {
+    pub(super) fn lease(&mut self, now: Instant, id: ExecutorId, index: Index, why: Why) {
         let test = self.table.id(index);
         let constraint = self.table.constraint(index);
-        let (lease, attempt) = self.leases.add(now, id, index, constraint.group);
+        let is_cross_check = self.further.section_of(index) == Some(Section::CrossChecks);
+        let (lease, attempt) = self
+            .leases
+            .add(now, id, index, constraint.group, is_cross_check);
+        self.further.set_lease(index, lease);
         log::debug!("{lease:?} gives {test:?} to {id:?} as attempt {attempt}: {why:?}");
-        let alone = self.reruns.must_run_alone(index);
-        let isolated = alone || self.needs_isolation(id, index);
+        let alone = self
+            .further
+            .get(index)
+            .is_some_and(|test| test.reason == Reason::Solo);
+        let isolated = self.needs_isolation(id, index);
         if let Some(executor) = self.executors.get_mut(id) {
-            executor.isolated = isolated && executor.leased == 0;
+            executor.isolated = isolated;
+            executor.cross_checks += usize::from(is_cross_check);
             executor.count_lease(now, constraint);
         }
         // Only urgent tests jump the executor's queue, so prioritised tests such as likely failures
         // must be marked urgent too.
-        let is_early = self.table.priority(index).is_some();
+        let is_early = is_cross_check || self.table.priority(index).is_some();
         let urgent = is_early || (constraint.excludes_others() && !self.table.keeps_order());
         let order = Lease {
             id: lease,
@@ -273,19 +248,13 @@ impl SchedulerCore {
         };
         self.outbox.assignments.entry(id).or_default().push(order);
         let place = self.executors.place(id);
-        // Reporters consider a test finished once it has a verdict, so don't report the placement
-        // of an audit.
-        if !self.table.is_done(index) {
-            self.outbox.placements.push(Placement {
-                test,
-                position: index,
-                place,
-                attempt,
-                why,
-            });
-        }
-        self.reasons.remove(&index);
-        lease
+        self.outbox.placements.push(Placement {
+            test,
+            position: index,
+            place,
+            attempt,
+            why,
+        });
     }
 }
 

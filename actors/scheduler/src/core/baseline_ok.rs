@@ -10,7 +10,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use flotilla_execution::executor::{BaselineCheck, LeaseResult};
-use flotilla_messages::{Baseline, CaseId, Comparison, Outcome, Program, StopReason};
+use flotilla_messages::{
+    Baseline, CaseId, Comparison, CrossCheck, Finding, Outcome, Program, StopReason,
+};
 
 use super::SchedulerCore;
 use super::effect::Effect;
@@ -21,7 +23,7 @@ pub(super) struct PendingVerdict {
     pub(super) test: CaseId,
     pub(super) attempt: Attempt,
     pub(super) earlier: Vec<Attempt>,
-    pub(super) refuted: Option<Box<Attempt>>,
+    pub(super) cross_check: Option<CrossCheck<Attempt>>,
 }
 
 /// Whether the baseline can be trusted to justify tolerating failures.
@@ -115,22 +117,22 @@ impl SchedulerCore {
                 }
                 BaselineState::Checking => {
                     // Displays would otherwise show the test as running, and after a while as slow.
-                    effects.push(Effect::Tell(AggregatorMsg::Left {
-                        test: verdict.test,
-                        runs_on: None,
-                    }));
+                    effects.push(Effect::Tell(AggregatorMsg::Left(verdict.test)));
                     self.baseline_ok.waiting.push(verdict);
                     return;
                 }
             }
         }
-        self.failures
-            .count_verdict(verdict.attempt.as_expected(), !verdict.earlier.is_empty());
+        let finding = verdict.cross_check.as_ref().map(|check| check.finding);
+        if finding != Some(Finding::Unconfirmed) {
+            self.failures
+                .count_verdict(verdict.attempt.as_expected(), !verdict.earlier.is_empty());
+        }
         effects.push(Effect::Tell(AggregatorMsg::Verdict {
             test: verdict.test,
             attempt: verdict.attempt,
             earlier: verdict.earlier,
-            refuted: verdict.refuted,
+            cross_check: verdict.cross_check,
         }));
     }
 

@@ -30,13 +30,6 @@ pub enum Input {
         /// [`by_build`](crate::SchedulerOptions::by_build).
         lacks: Vec<u32>,
     },
-    /// A joined executor's speed in previous runs.
-    Rated {
-        /// The executor's number.
-        executor: ExecutorId,
-        /// How many tests the executor finished per 1000 finished by one local slot.
-        permille: u32,
-    },
     /// The number of peers that may run tests has changed.
     Candidates(Candidates),
     /// An event from an executor.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::{EventKind, StopReason};
 
+use super::further::Section;
 use super::{Effect, SchedulerCore};
 use crate::aggregator::AggregatorMsg;
 use crate::options::FailureLimit;
@@ -36,9 +37,7 @@ impl SchedulerCore {
         log::debug!("the run stops (reason: {reason:?}, kill: {kill})");
         let first = !self.ending.has_begun();
         self.ending.begin(now, kill);
-        // The run no longer waits for confirmations and reruns.
-        self.close_confirmations_on_stop(effects);
-        self.end_reruns(effects);
+        self.cancel_checks_and_reruns(effects);
         if first && let Some(reason) = reason {
             effects.push(Effect::event(EventKind::Stopping(reason)));
         }
@@ -49,12 +48,26 @@ impl SchedulerCore {
         );
     }
 
-    /// Aborts the run if tests remain after the last executor was lost.
+    /// Gives a verdict to every test that has a result.
+    fn cancel_checks_and_reruns(&mut self, effects: &mut Vec<Effect>) {
+        // Cross-checks come first, since a held failure may get a retry once it counts.
+        self.cancel_section(Section::CrossChecks, effects);
+        self.cancel_section(Section::Reruns, effects);
+    }
+
+    /// Aborts the run if tests without a result remain after the last executor was lost.
     pub(super) fn abort_if_stuck(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if self.executors.is_empty()
-            && self.has_work_left()
-            && let Some(reason) = self.last_loss_reason.take()
-        {
+        if !self.executors.is_empty() || self.ending.has_begun() {
+            return;
+        }
+        let Some(reason) = self.last_loss_reason.take() else {
+            return;
+        };
+        if self.further.open_count(Section::Reruns) > 0 {
+            effects.push(Effect::notice(format!("no more reruns: {reason}")));
+        }
+        self.cancel_checks_and_reruns(effects);
+        if self.has_work_left() {
             self.abort(now, reason, effects);
         }
     }
@@ -62,16 +75,13 @@ impl SchedulerCore {
     /// Aborts a run because no executor can run its remaining tests.
     pub(super) fn abort(&mut self, now: Instant, reason: String, effects: &mut Vec<Effect>) {
         self.ending.begin(now, false);
-        self.close_confirmations_on_stop(effects);
+        self.cancel_checks_and_reruns(effects);
         effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
         effects.push(Effect::Stuck { reason });
     }
 
     fn has_work_left(&self) -> bool {
-        !self.all_found
-            || self.table.waiting() > 0
-            || self.refusals.waiting() > 0
-            || self.has_confirmations_or_reruns()
+        !self.all_found || self.table.waiting() > 0 || self.further.waiting() > 0
     }
 
     /// Whether all tests were found and each has its verdict.
@@ -92,10 +102,10 @@ impl SchedulerCore {
         };
         if ended {
             self.over = true;
-            self.report_open_audits(effects);
-            if self.confirmations.nothing_was_cross_checked() {
-                let text = "nothing was cross-checked: no second machine could run the tests";
-                effects.push(Effect::notice(text.into()));
+            if let Some(cause) = self.health.why_invalid() {
+                effects.push(Effect::notice(cause.clone()));
+                effects.push(Effect::Tell(AggregatorMsg::Broken(cause)));
+                effects.push(Effect::event(EventKind::Stopping(StopReason::WrongResults)));
             }
             let not_run = self.table.without_verdict();
             effects.push(Effect::Tell(AggregatorMsg::Over {

@@ -9,108 +9,89 @@
 //! Builds for other platforms are known in advance, so their tests simply wait for a compatible
 //! executor.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use actix::Message;
-use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::{Place, Why};
 
 use super::SchedulerCore;
 use super::effect::Effect;
 use super::executors::Executor;
+use super::further::Section;
 use super::leases::Leased;
 use super::table::Index;
 
 /// A peer is quarantined after this many consecutive leases end in
 /// [`ExecutorError`](flotilla_execution::executor::LeaseResult::ExecutorError).
 const MAX_EXECUTOR_ERRORS: u32 = 3;
-/// A peer is quarantined if a test cannot be sent to it while more than this many wait in
-/// [`Refusals`]. It then costs more than it saves, since each peer is offered every one of them.
+/// A peer is quarantined if a test cannot be sent to it while more than this many wait to be
+/// reassigned. It then costs more than it saves, since each peer is offered every one of them.
 const MAX_REFUSED_TESTS: usize = 1000;
-/// How long results are held for a joining peer, which may never arrive.
-const MAX_WAIT_FOR_JOINING: Duration = Duration::from_secs(30);
 
 impl SchedulerCore {
-    /// Handles a test that an executor cannot run. If the executor is this machine, the test ends
-    /// without a verdict, as it would in a run without peers.
+    /// Handles a test that an executor cannot run because of a problem with its machine.
     pub(super) fn on_executor_error(
         &mut self,
         leased: &Leased,
-        was_last: bool,
-        reason: String,
+        reason: &str,
         effects: &mut Vec<Effect>,
     ) {
-        let Place::Peer(peer) = self.executors.place(leased.executor) else {
-            if !was_last {
-                // A copy of the test is leased to a peer, and may still produce a result.
-                self.leases.count_attempt(leased.index, leased.attempt);
-                return;
-            }
-            // Report this only once: the cause, such as a full disk, usually affects many tests.
-            if !std::mem::replace(&mut self.refusals.has_refused_here, true) {
-                effects.push(Effect::notice(format!(
-                    "this machine cannot run a test: {reason}"
-                )));
-            }
-            let reason = format!("this machine cannot run it: {reason}");
-            effects.push(self.give_up_effect(leased.index, reason));
-            return;
-        };
+        self.on_refusal(leased, reason, effects);
         let Some(executor) = self.executors.get_mut(leased.executor) else {
             return;
         };
         executor.executor_errors += 1;
-        let reached_limit = executor.executor_errors >= MAX_EXECUTOR_ERRORS;
-        self.leave_to_others(leased, was_last, &peer, &reason);
-        if reached_limit {
-            self.quarantine(&peer, &reason, effects);
+        if executor.executor_errors >= MAX_EXECUTOR_ERRORS
+            && let Place::Peer(peer) = executor.place.clone()
+        {
+            self.quarantine(&peer, reason, effects);
         }
     }
 
     /// Handles a test that cannot be sent to a peer.
-    pub(super) fn on_unsent(
-        &mut self,
-        leased: &Leased,
-        was_last: bool,
-        reason: &str,
-        effects: &mut Vec<Effect>,
-    ) {
-        let Place::Peer(peer) = self.executors.place(leased.executor) else {
-            self.on_executor_error(leased, was_last, reason.to_owned(), effects);
-            return;
-        };
-        self.leave_to_others(leased, was_last, &peer, reason);
-        if self.refusals.waiting() > MAX_REFUSED_TESTS {
-            self.quarantine(
-                &peer,
-                &format!("more than {MAX_REFUSED_TESTS} tests need files that it lacks: {reason}"),
+    pub(super) fn on_unsent(&mut self, leased: &Leased, reason: &str, effects: &mut Vec<Effect>) {
+        self.on_refusal(leased, reason, effects);
+        if self.further.queued(Section::Reassigned).len() > MAX_REFUSED_TESTS
+            && let Place::Peer(peer) = self.executors.place(leased.executor)
+        {
+            let why =
+                format!("more than {MAX_REFUSED_TESTS} tests need files that it lacks: {reason}");
+            self.quarantine(&peer, &why, effects);
+        }
+    }
+
+    /// Leaves a test that a peer cannot run to other executors. If this machine cannot run it, the
+    /// attempt is given up, as it would be in a run without peers.
+    fn on_refusal(&mut self, leased: &Leased, reason: &str, effects: &mut Vec<Effect>) {
+        let index = leased.index;
+        let place = self.executors.place(leased.executor);
+        let refusal = format!("{place}: {reason}");
+        let mut reasons = self.refusals(index);
+        reasons.push(refusal.clone());
+        self.further.put_back(index, Why::ExecutorError { reasons });
+        if place == Place::Local {
+            // Report this only once: the cause, such as a full disk, usually affects many tests.
+            if !std::mem::replace(&mut self.has_local_error, true) {
+                effects.push(Effect::notice(format!(
+                    "this machine cannot run a test: {reason}"
+                )));
+            }
+            self.give_up(
+                index,
+                format!("this machine cannot run it: {reason}"),
                 effects,
             );
+        } else if let Some(trail) = self.further.trail_mut(index) {
+            trail.refusals.insert(leased.executor, refusal);
         }
     }
 
-    fn leave_to_others(&mut self, leased: &Leased, was_last: bool, peer: &str, reason: &str) {
-        log::debug!(
-            "{peer} cannot run {:?}: {reason}",
-            self.table.id(leased.index)
-        );
-        self.leases.count_attempt(leased.index, leased.attempt);
-        self.refusals
-            .add(leased.index, leased.executor, format!("{peer}: {reason}"));
-        if was_last {
-            let reasons = self.refusals.reasons(leased.index);
-            self.reasons
-                .insert(leased.index, Why::ExecutorError { reasons });
-            self.refusals.enqueue(leased.index);
+    /// Returns the executor errors for this test, ordered by executor id.
+    fn refusals(&self, index: Index) -> Vec<String> {
+        match self.further.get(index) {
+            Some(test) => test.trail.refusals.values().cloned().collect(),
+            None => Vec::new(),
         }
-    }
-
-    /// Whether this executor must not be given this test: it already failed to run it, or it is a
-    /// peer and the test was pinned to this machine for being late.
-    pub(super) fn is_barred_from(&self, executor: ExecutorId, index: Index) -> bool {
-        let is_kept_local = self.strikes.is_kept_local(index) && self.executors.has_local();
-        self.refusals.has(index, executor) || (is_kept_local && !self.executors.is_local(executor))
     }
 
     /// Whether this machine has slots, and can run this test's build.
@@ -120,7 +101,11 @@ impl SchedulerCore {
 
     /// Whether only peers can run this test, and every joined peer has failed to run it or lacks
     /// its build.
-    pub(super) fn is_refused_by_all(&self, index: Index) -> bool {
+    fn is_refused_by_all(&self, index: Index) -> bool {
+        let Some(test) = self.further.get(index) else {
+            return false;
+        };
+        let refusals = &test.trail.refusals;
         let constraint = self.table.constraint(index);
         let mut peers = self
             .executors
@@ -128,8 +113,9 @@ impl SchedulerCore {
             .filter(|(_, executor)| !executor.is_local())
             .peekable();
         !self.runs_locally(index)
+            && !refusals.is_empty()
             && peers.peek().is_some()
-            && peers.all(|(id, peer)| self.refusals.has(index, id) || !peer.fits(constraint))
+            && peers.all(|(id, peer)| refusals.contains_key(&id) || !peer.fits(constraint))
     }
 
     fn count_peers(&self) -> usize {
@@ -140,10 +126,12 @@ impl SchedulerCore {
         self.absences.is_any_awaited(now, self.count_peers())
     }
 
-    /// Whether there are executors, but some queued tests have a build that none of them can run.
-    pub(super) fn has_tests_without_executor(&self) -> bool {
+    /// Whether some tests without a result have a build that no executor can run.
+    fn has_tests_without_executor(&self) -> bool {
         let is_unfit = |constraint| self.executors.none_fits(constraint);
-        self.executors.working().next().is_some() && self.table.has_constrained(is_unfit)
+        let mut reassigned = self.further.queued(Section::Reassigned);
+        self.table.has_constrained(is_unfit)
+            || reassigned.any(|index| is_unfit(self.table.constraint(index)))
     }
 
     /// Aborts the run once no executor can run the builds of the remaining tests and no more peers
@@ -154,7 +142,7 @@ impl SchedulerCore {
         }
         // An executor with credit and no leases has already been offered every queued test.
         let has_no_runnable_test =
-            |executor: &Executor| executor.accepts_any_lease() && !executor.lacks.is_empty();
+            |executor: &Executor| executor.has_room() && !executor.lacks.is_empty();
         if !self.executors.working().all(has_no_runnable_test) {
             return;
         }
@@ -164,101 +152,32 @@ impl SchedulerCore {
         if self.is_any_peer_awaited(now) || (has_no_peers && self.absences.candidates.peers > 0) {
             return;
         }
-        let is_unfit = |index| self.executors.none_fits(self.table.constraint(index));
-        if self.has_tests_without_executor() || self.refusals.first(is_unfit).is_some() {
+        if self.has_tests_without_executor() {
             let reason = "the remaining tests need a build for a platform that no machine in this run supports";
             self.abort(now, reason.into(), effects);
-        } else if self.reruns.waiting() > 0 {
+        } else if self.further.open_count(Section::Reruns) > 0 {
             effects.push(Effect::notice(
                 "no more reruns: no machine can run their build".to_owned(),
             ));
-            self.end_reruns(effects);
+            self.cancel_section(Section::Reruns, effects);
         }
     }
 
-    /// Abandons the tests that no peer could run, once all other work is done and no more peers are
-    /// expected. Suspects that have used up their attempts do not wait for more peers.
+    /// Gives up the attempts that no peer could run, once all other work is done and no more peers
+    /// are expected.
     pub(super) fn give_up_refused(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        let busy = !self.all_found
-            || self.table.waiting() > 0
-            || self.leases.live() > 0
-            || self.has_confirmations_or_reruns();
-        if busy || self.executors.is_empty() {
+        let is_busy = !self.all_found || self.table.waiting() > 0 || self.leases.live() > 0;
+        if is_busy || self.is_any_peer_awaited(now) {
             return;
         }
-        let is_peer_awaited = self.is_any_peer_awaited(now);
-        for index in std::mem::take(&mut self.refusals.waiting) {
-            if self.give_up_suspect(index, effects) {
-                continue;
-            }
-            if !is_peer_awaited && self.is_refused_by_all(index) {
-                let reasons = self.refusals.reasons(index);
-                effects.push(
-                    self.give_up_effect(
-                        index,
-                        format!("no peer can run it: {}", reasons.join("; ")),
-                    ),
-                );
-            } else {
-                self.refusals.enqueue(index);
+        for section in [Section::Reassigned, Section::Reruns] {
+            for index in self.further.open(section) {
+                if self.is_refused_by_all(index) {
+                    let reason = format!("no peer can run it: {}", self.refusals(index).join("; "));
+                    self.give_up(index, reason, effects);
+                }
             }
         }
-    }
-}
-
-/// Tracks which executors failed to run which tests, and queues those tests for other executors.
-#[derive(Default)]
-pub(super) struct Refusals {
-    /// Whether this machine has failed to run a test.
-    has_refused_here: bool,
-    reasons: BTreeMap<Index, BTreeMap<ExecutorId, String>>,
-    /// Tests waiting for an eligible executor, in FIFO order. Suspects, and tests pinned to this
-    /// machine, are queued here too.
-    waiting: VecDeque<Index>,
-}
-
-impl Refusals {
-    /// Records that the executor cannot run the test. `reason` includes the peer's name.
-    fn add(&mut self, index: Index, executor: ExecutorId, reason: String) {
-        self.reasons
-            .entry(index)
-            .or_default()
-            .insert(executor, reason);
-    }
-
-    /// Whether this executor has failed to run this test.
-    fn has(&self, index: Index, executor: ExecutorId) -> bool {
-        self.reasons
-            .get(&index)
-            .is_some_and(|reasons| reasons.contains_key(&executor))
-    }
-
-    /// Returns the executor errors for this test, ordered by executor id.
-    fn reasons(&self, index: Index) -> Vec<String> {
-        let reasons = self.reasons.get(&index).into_iter();
-        reasons.flat_map(BTreeMap::values).cloned().collect()
-    }
-
-    /// Queues the test for another executor.
-    pub(super) fn enqueue(&mut self, index: Index) {
-        self.waiting.push_back(index);
-    }
-
-    /// Returns the first waiting test that satisfies `predicate`.
-    pub(super) fn first(&self, predicate: impl Fn(Index) -> bool) -> Option<Index> {
-        self.waiting.iter().copied().find(|&index| predicate(index))
-    }
-
-    /// Removes a test from the queue, because it was leased.
-    pub(super) fn dequeue(&mut self, index: Index) {
-        if let Some(at) = self.waiting.iter().position(|&waits| waits == index) {
-            self.waiting.remove(at);
-        }
-    }
-
-    /// Returns the number of waiting tests.
-    pub(super) fn waiting(&self) -> usize {
-        self.waiting.len()
     }
 }
 
@@ -269,8 +188,6 @@ pub struct Candidates {
     /// The number of candidates. This includes joined peers, so that it stays correct when the
     /// scheduler learns of a loss.
     pub peers: usize,
-    /// Whether any candidate is preparing for its first test.
-    pub joining: bool,
     /// Whether any candidate has not been dialled yet.
     pub reserve: bool,
     /// How long to wait for a disconnected candidate (`--infra-wait`).
@@ -281,7 +198,6 @@ impl Candidates {
     /// The state before peers have been discovered, when any number may still join.
     pub const UNKNOWN: Self = Self {
         peers: 0,
-        joining: false,
         reserve: true,
         wait: Duration::ZERO,
     };
@@ -308,12 +224,6 @@ impl Absences {
     /// Records that a peer has just become absent.
     pub(super) fn begin(&mut self, now: Instant) {
         self.since = Some(now);
-    }
-
-    /// Whether a peer is about to join, so that it is worth holding a result for it to confirm.
-    pub(super) fn is_any_joining(&self, now: Instant) -> bool {
-        let is_recent = |since| now.saturating_duration_since(since) < MAX_WAIT_FOR_JOINING;
-        self.candidates.joining && self.since.is_some_and(is_recent)
     }
 
     /// Whether a peer other than the `present` ones may still join.

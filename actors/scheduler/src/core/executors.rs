@@ -79,11 +79,6 @@ impl Executors {
             .map_or(Place::Local, |executor| executor.place.clone())
     }
 
-    /// Whether this machine runs tests: it has an executor with credit.
-    pub(super) fn has_local(&self) -> bool {
-        self.local().any(|executor| executor.credit > 0)
-    }
-
     /// Whether this machine has slots, and can run the build of tests with this constraint.
     pub(super) fn runs_locally(&self, constraint: Constraint) -> bool {
         self.local()
@@ -102,6 +97,21 @@ impl Executors {
         !self.working().any(|executor| executor.fits(constraint))
     }
 
+    /// Whether an executor should be given a test with this constraint now.
+    pub(super) fn admits(&self, id: ExecutorId, constraint: Constraint, leases: &Leases) -> bool {
+        let Some(executor) = self.get(id) else {
+            return false;
+        };
+        if !executor.may_have(constraint, leases) {
+            return false;
+        }
+        // A group's test cannot simply be stolen once it is queued on this executor, so leave it to
+        // an idle executor if there is one.
+        constraint.group.is_none()
+            || executor.has_free_slot()
+            || !self.iter().any(|(_, other)| other.has_free_slot())
+    }
+
     /// Returns the executors of a peer: more than one if it left and joined again before its loss
     /// was noticed.
     pub(super) fn belonging_to(&self, peer: &str) -> Vec<ExecutorId> {
@@ -109,18 +119,6 @@ impl Executors {
             .filter(|(_, executor)| executor.belongs_to(peer))
             .map(|(id, _)| id)
             .collect()
-    }
-
-    /// Marks all executors of a peer as throttled, or clears the mark.
-    pub(super) fn set_throttled(&mut self, peer: &str, throttled: bool) {
-        for executor in self
-            .by_number
-            .iter_mut()
-            .flatten()
-            .filter(|executor| executor.belongs_to(peer))
-        {
-            executor.throttled = throttled;
-        }
     }
 
     /// Excludes a peer from the rest of the run. Returns false if it was already quarantined.
@@ -132,32 +130,8 @@ impl Executors {
     pub(super) fn is_quarantined(&self, place: &Place) -> bool {
         matches!(place, Place::Peer(peer) if self.quarantined.contains(peer))
     }
-
-    /// Returns the speed of each peer, as the number of tests that it finishes per 1000 finished by
-    /// one local slot. Peers with too few samples are omitted, and the result is empty if this
-    /// machine has too few.
-    pub(super) fn rates(&self, now: Instant) -> Vec<(ExecutorId, u32)> {
-        let here = self.local().next();
-        let Some(local_slot_rate) =
-            here.and_then(|here| Some(here.measured_rate(now)? / here.slots() as f64))
-        else {
-            return Vec::new();
-        };
-        let rate = |(id, executor): (ExecutorId, &Executor)| {
-            let rate = executor.measured_rate(now)?;
-            Some((id, (1000.0 * rate / local_slot_rate).clamp(1.0, 1e9) as u32))
-        };
-        self.iter()
-            .filter(|(_, executor)| !executor.is_local())
-            .filter_map(rate)
-            .collect()
-    }
 }
 
-/// An executor's speed counts as measured after this many typical tests and at least
-/// [`MIN_MEASURED_SECONDS`] busy seconds.
-const MIN_MEASURED_WORK: f64 = 20.0;
-const MIN_MEASURED_SECONDS: f64 = 0.2;
 /// The half-life of speed measurements, in busy seconds.
 const HALF_LIFE: f64 = 8.0;
 
@@ -170,12 +144,12 @@ pub(super) struct Executor {
     pub(super) lacks: Vec<u32>,
     /// Whether the executor has been silent for several seconds.
     pub(super) suspected: bool,
-    /// Whether too many of the executor's unexpected results and skips are awaiting confirmation.
-    pub(super) throttled: bool,
     /// Whether the executor is reserved for a suspect or for a test that must run alone.
     pub(super) isolated: bool,
     /// Number of outstanding leases.
     pub(super) leased: usize,
+    /// Number of outstanding leases for checks and repeats.
+    pub(super) cross_checks: usize,
     /// Number of outstanding leases for heavy tests.
     pub(super) heavy: usize,
     /// Number of outstanding leases for serial tests.
@@ -203,8 +177,6 @@ pub(super) struct Executor {
     work: f64,
     busy_seconds: f64,
     busy_since: Option<Instant>,
-    /// The executor's speed in previous runs, relative to one local slot.
-    pub(super) rated: Option<f64>,
     /// The number of its slots, if it has reported them.
     reported_slots: Option<usize>,
     /// The number of its slots, as reported, or guessed from its first credit.
@@ -219,9 +191,9 @@ impl Executor {
             max_heavy: max_heavy.max(1),
             lacks: Vec::new(),
             suspected: false,
-            throttled: false,
             isolated: false,
             leased: 0,
+            cross_checks: 0,
             heavy: 0,
             serial: 0,
             isolates_serial: false,
@@ -236,7 +208,6 @@ impl Executor {
             work: 0.0,
             busy_seconds: 0.0,
             busy_since: None,
-            rated: None,
             reported_slots: slots,
             initial_slots: slots.unwrap_or(credit / 3).max(1),
         }
@@ -251,20 +222,23 @@ impl Executor {
         self.place.peer() == Some(name)
     }
 
-    /// Whether the run can use the executor at the moment: it has credit, and is neither suspected
-    /// nor throttled.
+    /// Whether the run can use the executor at the moment: it has credit, and is not suspected.
     pub(super) fn is_usable(&self) -> bool {
-        !self.suspected && !self.throttled && self.credit > 0
+        !self.suspected && self.credit > 0
     }
 
-    /// Whether the executor can accept a confirmation now.
+    /// Whether the executor can accept a lease now.
     pub(super) fn has_room(&self) -> bool {
         !self.suspected && !self.isolated && self.leased < self.credit
     }
 
-    /// Whether the executor can accept any kind of lease now.
-    pub(super) fn accepts_any_lease(&self) -> bool {
-        self.has_room() && !self.throttled
+    /// Whether the executor can accept a check or a repeat now. The rest stay queued for whichever
+    /// machine has room first.
+    pub(super) fn has_room_for_cross_check(&self) -> bool {
+        // This machine queues a second round, so that its slots go from one check to the next
+        // instead of starting other tests in between.
+        let rounds = if self.is_local() { 2 } else { 1 };
+        self.has_room() && self.cross_checks < rounds * self.slots()
     }
 
     /// Whether the executor can accept a test with this constraint, given the outstanding leases.
@@ -285,7 +259,7 @@ impl Executor {
 
     /// Whether the executor could start a test immediately.
     pub(super) fn has_free_slot(&self) -> bool {
-        self.accepts_any_lease() && self.live() < self.slots()
+        self.has_room() && self.live() < self.slots()
     }
 
     /// Returns how many tests must finish per slot before a new lease would start; 0 if a slot is
@@ -388,24 +362,11 @@ impl Executor {
     }
 
     /// Estimates the executor's rate in typical tests per second, where a typical test takes
-    /// `typical` seconds. The estimate starts from a prior based on its slots or, with the same
-    /// weight, its speed in previous runs. It then converges on the measured rate, which reflects
-    /// the network and other load on its machine.
+    /// `typical` seconds. The estimate starts from its number of slots, and converges on the
+    /// measured rate, which reflects the network and other load on its machine.
     pub(super) fn rate(&self, now: Instant, typical: f64) -> f64 {
         let slots = self.slots() as f64;
-        // However busy the machine was in previous runs, a speed that differs from its slot count
-        // by a factor of more than 32 is not credible.
-        let prior = self
-            .rated
-            .map_or(slots, |rated| rated.clamp(slots / 32.0, slots * 32.0));
-        (self.work + prior) / (self.busy_seconds_until(now) + typical.max(1e-3))
-    }
-
-    /// Returns the measured rate in typical tests per second, if it has done enough to measure it.
-    fn measured_rate(&self, now: Instant) -> Option<f64> {
-        let busy_seconds = self.busy_seconds_until(now);
-        (self.work >= MIN_MEASURED_WORK && busy_seconds >= MIN_MEASURED_SECONDS)
-            .then(|| self.work / busy_seconds)
+        (self.work + slots) / (self.busy_seconds_until(now) + typical.max(1e-3))
     }
 
     /// Returns the time in seconds until the executor could start another test at this rate.
@@ -475,38 +436,11 @@ mod tests {
 
     #[test]
     fn a_longer_queue_does_not_mean_more_slots() {
-        let now = Instant::now();
         let mut executor = Executor::new(Place::Local, 10, None, 1);
         executor.credit = 400;
         assert_eq!(executor.slots(), 3);
         executor.credit = 3;
         assert_eq!(executor.slots(), 1);
-        assert!(executor.measured_rate(now).is_none());
-    }
-
-    #[test]
-    fn what_earlier_runs_have_shown_is_where_the_rate_begins() {
-        let begun = Instant::now();
-        let mut executor = Executor::new(Place::Local, 9, None, 1);
-        executor.rated = Some(0.75);
-        assert!(
-            (executor.rate(begun, 0.1) - 7.5).abs() < 1e-9,
-            "a quarter of its three slots"
-        );
-        executor.rated = Some(0.0001);
-        assert!(executor.rate(begun, 0.1) > 0.9, "no rate is hopeless");
-        for i in 1..=100_u64 {
-            executor.count_lease(begun + Duration::from_millis(100 * (i - 1)), FREE);
-            executor.count_start();
-            executor.count_answer(begun + Duration::from_millis(100 * i), RAN);
-        }
-        let now = begun + Duration::from_secs(10);
-        assert!(
-            (executor.rate(now, 0.1) - 10.0).abs() < 0.3,
-            "{}",
-            executor.rate(now, 0.1)
-        );
-        assert!((executor.measured_rate(now).unwrap() - 10.0).abs() < 1e-6);
     }
 
     #[test]

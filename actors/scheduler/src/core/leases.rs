@@ -26,11 +26,20 @@ pub(super) struct Leased {
     /// Whether the lease has not been withdrawn. A withdrawn lease's result is ignored, but it
     /// occupies credit until the executor responds.
     pub(super) live: bool,
+    /// Whether this is a check or a repeat.
+    pub(super) is_cross_check: bool,
     /// The test's group, which is locked until this lease is answered.
     group: Option<TestGroup>,
     /// For a withdrawn lease that blocks its group: when it was last checked, and the total wait up
     /// to then.
     hand_back_wait: Option<(Instant, Duration)>,
+}
+
+impl Leased {
+    /// Whether the lease is live, and its test has not started.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.live && self.started.is_none()
+    }
 }
 
 /// Whether other tests were running on its executor when a test started.
@@ -42,17 +51,7 @@ pub(super) enum Overlap {
     NoneAt(u64),
 }
 
-/// A lease that has just been withdrawn.
-pub(super) struct Withdrawal {
-    pub(super) executor: ExecutorId,
-    /// Whether this was the test's last live lease.
-    pub(super) was_last: bool,
-}
-
-/// All outstanding leases.
-///
-/// Invariant: `copies` lists every live lease of each test that has more than one. It may also list
-/// tests that are down to a single lease.
+/// All outstanding leases. A test has at most one that is live.
 #[derive(Default)]
 pub(super) struct Leases {
     out: BTreeMap<LeaseId, Leased>,
@@ -60,7 +59,6 @@ pub(super) struct Leases {
     by_executor: Vec<VecDeque<LeaseId>>,
     /// How many of `out` are live.
     live: usize,
-    copies: BTreeMap<Index, Vec<LeaseId>>,
     /// The lease that currently holds each group.
     groups: BTreeMap<TestGroup, LeaseId>,
     last: u64,
@@ -77,6 +75,7 @@ impl Leases {
         executor: ExecutorId,
         index: Index,
         group: Option<TestGroup>,
+        is_cross_check: bool,
     ) -> (LeaseId, u32) {
         self.last += 1;
         self.live += 1;
@@ -91,6 +90,7 @@ impl Leases {
             overlap: Overlap::Others,
             queued: None,
             live: true,
+            is_cross_check,
             group,
             hand_back_wait: None,
         };
@@ -131,18 +131,6 @@ impl Leases {
         late
     }
 
-    /// Records `lease` as a copy of its test. `beside` is the lease that was copied, if it is still
-    /// live.
-    pub(super) fn add_copy(&mut self, index: Index, beside: Option<LeaseId>, lease: LeaseId) {
-        match (self.copies.get_mut(&index), beside) {
-            (Some(copies), _) => copies.push(lease),
-            (None, Some(beside)) => {
-                self.copies.insert(index, vec![beside, lease]);
-            }
-            (None, None) => {}
-        }
-    }
-
     pub(super) fn get(&self, lease: LeaseId) -> Option<&Leased> {
         self.out.get(&lease)
     }
@@ -158,93 +146,40 @@ impl Leases {
             .filter(|leased| leased.executor == executor)
     }
 
-    /// Removes a lease that its executor has answered. The flag is true if it was the test's last
-    /// live lease.
+    /// Removes a lease that its executor has answered.
     pub(super) fn remove_answered(
         &mut self,
         executor: ExecutorId,
         lease: LeaseId,
-    ) -> Option<(Leased, bool)> {
+    ) -> Option<Leased> {
         let held = self.by_executor.get_mut(executor.0 as usize)?;
         held.remove(held.binary_search(&lease).ok()?);
         let leased = self.out.remove(&lease)?;
         if let Some(group) = leased.group {
             self.groups.remove(&group);
         }
-        let was_last = leased.live && self.drop_live(lease, leased.index);
-        Some((leased, was_last))
+        self.live -= usize::from(leased.live);
+        Some(leased)
     }
 
-    /// Removes all leases of an executor. Returns the live ones, oldest first, each with a flag
-    /// that is true if it was the test's last live lease.
-    pub(super) fn remove_all_of(&mut self, executor: ExecutorId) -> Vec<(Leased, bool)> {
+    /// Removes all leases of an executor. Returns the live ones, oldest first.
+    pub(super) fn remove_all_of(&mut self, executor: ExecutorId) -> Vec<Leased> {
         let had: Vec<LeaseId> = self.held_by(executor).map(|(lease, _)| lease).collect();
         let lost = had
             .into_iter()
             .filter_map(|lease| self.remove_answered(executor, lease));
-        lost.filter(|(leased, _)| leased.live).collect()
+        lost.filter(|leased| leased.live).collect()
     }
 
-    /// Withdraws a lease, so that its result is ignored. Returns `None` if it was not live.
-    pub(super) fn withdraw(&mut self, lease: LeaseId) -> Option<Withdrawal> {
+    /// Withdraws a lease, so that its result is ignored. Returns its executor if it was live.
+    pub(super) fn withdraw(&mut self, lease: LeaseId) -> Option<ExecutorId> {
         let leased = self.out.get_mut(&lease)?;
         if !leased.live {
             return None;
         }
         leased.live = false;
-        let index = leased.index;
-        let executor = leased.executor;
-        let was_last = self.drop_live(lease, index);
-        Some(Withdrawal { executor, was_last })
-    }
-
-    /// Counts a lease that is no longer live. Returns whether its test has no live lease left.
-    fn drop_live(&mut self, lease: LeaseId, index: Index) -> bool {
         self.live -= 1;
-        let Some(copies) = self.copies.get_mut(&index) else {
-            return true;
-        };
-        copies.retain(|&copy| copy != lease);
-        let none = copies.is_empty();
-        if none {
-            self.copies.remove(&index);
-        }
-        none
-    }
-
-    /// Returns all live leases of a test; `lease` is one of them.
-    pub(super) fn copies_of(&self, index: Index, lease: LeaseId) -> Vec<LeaseId> {
-        self.copies
-            .get(&index)
-            .cloned()
-            .unwrap_or_else(|| vec![lease])
-    }
-
-    /// Returns the live leases of a test that has, or had, several. If one of them was just
-    /// answered, these are the others.
-    pub(super) fn other_copies(&self, index: Index) -> Vec<LeaseId> {
-        self.copies.get(&index).cloned().unwrap_or_default()
-    }
-
-    /// Returns an executor other than `than` on which a copy of the test is running.
-    pub(super) fn other_running_executor(
-        &self,
-        index: Index,
-        than: ExecutorId,
-    ) -> Option<ExecutorId> {
-        let mut copies = self
-            .copies
-            .get(&index)?
-            .iter()
-            .filter_map(|lease| self.out.get(lease));
-        copies
-            .find(|leased| leased.started.is_some() && leased.executor != than)
-            .map(|leased| leased.executor)
-    }
-
-    /// Returns the number of live leases of a test that has at least one.
-    pub(super) fn live_of(&self, index: Index) -> usize {
-        self.copies.get(&index).map_or(1, Vec::len)
+        Some(leased.executor)
     }
 
     /// Returns the number of live leases.
@@ -290,31 +225,11 @@ mod tests {
     const BOB: ExecutorId = ExecutorId(1);
 
     #[test]
-    fn a_test_has_no_lease_once_the_last_of_its_copies_is_gone() {
-        let mut leases = Leases::default();
-        let now = Instant::now();
-        let (first, _) = leases.add(now, ALICE, 7, None);
-        let (second, _) = leases.add(now, BOB, 7, None);
-        leases.add_copy(7, Some(first), second);
-        assert_eq!((leases.live(), leases.live_of(7)), (2, 2));
-        assert!(!leases.withdraw(first).unwrap().was_last);
-        assert!(leases.withdraw(first).is_none(), "it was withdrawn before");
-        let (leased, was_last) = leases.remove_answered(BOB, second).unwrap();
-        assert!(leased.live && was_last);
-        assert_eq!(leases.live(), 0);
-        let (leased, was_last) = leases.remove_answered(ALICE, first).unwrap();
-        assert!(
-            !leased.live && !was_last,
-            "a withdrawn lease decides nothing"
-        );
-    }
-
-    #[test]
     fn a_group_is_free_once_the_lease_is_answered_and_not_when_it_is_withdrawn() {
         let mut leases = Leases::default();
         let now = Instant::now();
         let group = TestGroup::named("db");
-        let (lease, _) = leases.add(now, ALICE, 7, Some(group));
+        let (lease, _) = leases.add(now, ALICE, 7, Some(group), false);
         let timeout = MAX_TICK;
         assert!(
             leases.tick_hand_back_waits(now, Duration::ZERO).is_empty(),
@@ -331,7 +246,7 @@ mod tests {
     fn only_the_executor_that_has_a_lease_can_answer_it() {
         let mut leases = Leases::default();
         let now = Instant::now();
-        let (lease, _) = leases.add(now, ALICE, 0, None);
+        let (lease, _) = leases.add(now, ALICE, 0, None, false);
         assert!(leases.remove_answered(BOB, lease).is_none());
         assert_eq!(leases.remove_all_of(ALICE).len(), 1);
         assert!(leases.remove_answered(ALICE, lease).is_none());
@@ -341,9 +256,9 @@ mod tests {
     fn attempts_are_counted_by_the_highest() {
         let mut leases = Leases::default();
         let now = Instant::now();
-        assert_eq!(leases.add(now, ALICE, 3, None).1, 1);
+        assert_eq!(leases.add(now, ALICE, 3, None, false).1, 1);
         leases.count_attempt(3, 2);
         leases.count_attempt(3, 1);
-        assert_eq!(leases.add(now, ALICE, 3, None).1, 3);
+        assert_eq!(leases.add(now, ALICE, 3, None, false).1, 3);
     }
 }

@@ -5,13 +5,9 @@
 //! interference may be over, and an engine that fails everything has been detected before time is
 //! wasted on reruns. Reruns only go first if the failure limit is about to stop the run.
 //!
-//! If this machine runs tests, all reruns happen here, like [confirmations](super::confirm), so
-//! that a peer that passes everything cannot turn failures into flaky tests. Otherwise, they go to
-//! a different peer if there is one.
-//!
-//! A peer's unexpected result does not count as an attempt while it is being confirmed. If the
-//! confirmation has the expected outcome, the peer is blamed rather than the test. Otherwise, the
-//! confirmation is the first attempt.
+//! A retry runs on this machine or on a peer where the test has failed, so that a difference
+//! between machines cannot make a failure look flaky. Its result is not
+//! [cross-checked](super::check).
 //!
 //! # Serial tests
 //!
@@ -21,216 +17,214 @@
 //! is its verdict. The original failure stays in the reports, since it may be genuine, and it
 //! becomes the verdict if the run stops first.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
 
-use flotilla_execution::executor::{ExecutorId, LeaseId, LeaseResult};
-use flotilla_messages::Why;
+use flotilla_execution::executor::{ExecutorId, LeaseResult};
+use flotilla_messages::{Finding, Place};
 
 use super::SchedulerCore;
 use super::effect::Effect;
 use super::executors::Executor;
+use super::further::{Reason, Section, Trail};
 use super::leases::Leased;
 use super::table::Index;
-use super::trust::TrackRecord;
 use crate::aggregator::{AggregatorMsg, Attempt};
-use crate::options::Reruns;
+use crate::options::{CheckPolicy, Reruns};
+
+/// The rerun policy, and what is needed to apply it.
+pub(super) struct RerunState {
+    policy: Reruns,
+    /// The attempts at serial tests that ran alongside other tests or in a network namespace, by
+    /// test and attempt number.
+    disturbed: BTreeSet<(Index, u32)>,
+    /// Number of tests that allow reruns and whose first counted attempt was unexpected.
+    first_failures: u64,
+}
+
+impl RerunState {
+    pub(super) fn new(policy: Reruns) -> Self {
+        Self {
+            policy,
+            disturbed: BTreeSet::new(),
+            first_failures: 0,
+        }
+    }
+}
 
 impl SchedulerCore {
-    /// Handles an accepted attempt: either reruns the test or makes this its verdict.
+    /// Handles an attempt that counts: either reruns the test or makes this its verdict.
     pub(super) fn accept_attempt(
         &mut self,
         index: Index,
         attempt: Attempt,
-        refuted: Option<Box<Attempt>>,
+        mut trail: Trail,
         effects: &mut Vec<Effect>,
     ) {
-        let is_acceptable = attempt.as_expected() || self.baseline_ok.covers(&attempt);
-        if self.reruns.is_inconclusive(index, &attempt, is_acceptable) {
-            self.end_reruns_of(index, effects);
+        let Some(reason) = self.decide_rerun(index, &attempt, &trail, effects) else {
+            self.give_verdict(index, attempt, trail, effects);
             return;
-        }
-        if self.reruns.solo.remove(&index)
-            && let Some(notice) = solo_notice(&attempt)
-        {
-            effects.push(notice);
-        }
-        // The solo attempt is in addition to the ordinary reruns, so it is granted before their
-        // limits are checked.
-        let needs_solo_rerun = !is_acceptable && self.needs_solo_rerun(index, &attempt);
-        if needs_solo_rerun {
-            self.reruns.solo.insert(index);
-        } else if is_acceptable || !self.decide_rerun(index, attempt.retries(), effects) {
-            let earlier = self.reruns.take(index).unwrap_or_default().attempts;
-            self.give_verdict(index, attempt, earlier, refuted, effects);
-            return;
-        }
-        let test = self.table.id(index);
-        log::debug!(
-            "{test:?} runs again after attempt {} (alone: {needs_solo_rerun})",
-            attempt.number
-        );
-        self.withdraw_copies(index);
-        self.leases.count_attempt(index, attempt.number);
+        };
         effects.push(Effect::Tell(AggregatorMsg::Rerun {
-            test,
+            test: self.table.id(index),
             attempt: attempt.clone(),
         }));
-        self.confirmations.witnesses.remove(&index);
-        self.reruns.push(index, attempt);
+        trail.failures.push(attempt);
+        self.further.push(index, reason, trail);
     }
 
-    /// Decides whether to rerun a test after an unexpected outcome. `test_retries` is the test's
-    /// retry count. Cancels all reruns if too many tests have failed. Call this exactly once per
-    /// unexpected attempt, since it counts them.
+    /// Handles the result of a retry or a solo rerun.
+    pub(super) fn on_rerun_result(
+        &mut self,
+        index: Index,
+        reason: &Reason,
+        attempt: Attempt,
+        mut trail: Trail,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.is_inconclusive(&attempt, &trail.failures)
+            && let Some(last) = trail.failures.pop()
+        {
+            self.give_verdict(index, last, trail, effects);
+            return;
+        }
+        if *reason == Reason::Solo {
+            effects.extend(solo_notice(&attempt));
+        }
+        // A failed rerun makes up for a cross-check that was cut short.
+        if let Some(check) = &mut trail.cross_check
+            && check.finding == Finding::Unconfirmed
+            && !attempt.as_expected()
+        {
+            check.finding = Finding::Reproduced;
+        }
+        self.accept_attempt(index, attempt, trail, effects);
+    }
+
+    /// Whether an attempt's outcome would not fail the run.
+    fn is_acceptable(&self, attempt: &Attempt) -> bool {
+        attempt.as_expected() || self.baseline_ok.covers(attempt)
+    }
+
+    /// Whether a rerun must be discarded, so that the last of the `failures` before it becomes the
+    /// verdict.
+    fn is_inconclusive(&self, rerun: &Attempt, failures: &[Attempt]) -> bool {
+        let used_other_files =
+            rerun.ran_with_changes() && !failures.last().is_some_and(Attempt::ran_with_changes);
+        // Otherwise a crash followed by a known failure would count as merely flaky.
+        let hides_crash = self.is_acceptable(rerun)
+            && !rerun.is_pass()
+            && failures.iter().any(Attempt::is_strict_crash);
+        rerun.is_skipped() || used_other_files || hides_crash
+    }
+
+    /// Decides whether to rerun a test after this attempt, and cancels all reruns if too many tests
+    /// have failed. Call this exactly once per attempt, since it counts the failures.
     fn decide_rerun(
         &mut self,
         index: Index,
-        test_retries: Option<u32>,
+        attempt: &Attempt,
+        trail: &Trail,
         effects: &mut Vec<Effect>,
-    ) -> bool {
-        let count = self
+    ) -> Option<Reason> {
+        if self.is_acceptable(attempt) || self.ending.has_begun() {
+            return None;
+        }
+        let retries = self
             .reruns
             .policy
             .count
-            .or(test_retries)
+            .or(attempt.retries())
             .unwrap_or_default();
-        if count == 0 || self.ending.has_begun() || self.table.is_done(index) {
-            return false;
+        if !trail.failures.is_empty() {
+            return (trail.failures.len() < retries as usize).then_some(Reason::Retry);
         }
-        if let Some(failing) = self.reruns.tests.get(&index) {
-            return failing.attempts.len() < count as usize;
+        // The solo attempt is granted whatever the limits on retries are.
+        if self.reruns.disturbed.contains(&(index, attempt.number))
+            && matches!(attempt.ending, LeaseResult::Judged(_))
+        {
+            return Some(Reason::Solo);
+        }
+        if retries == 0 {
+            return None;
         }
         self.reruns.first_failures += 1;
         let unexpected = self.reruns.first_failures;
         if unexpected <= self.reruns.policy.max_tests {
-            return true;
+            return Some(Reason::Retry);
         }
-        log::debug!("no test runs again: {unexpected} have failed");
-        if !self.reruns.is_empty() {
+        if self.further.open_count(Section::Reruns) > 0 {
             let text = format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
             effects.push(Effect::notice(text));
+            self.cancel_section(Section::Reruns, effects);
         }
-        self.end_reruns(effects);
-        false
-    }
-
-    /// Cancels a test's reruns, making its last attempt the verdict. Does nothing if the test is
-    /// not being rerun.
-    pub(super) fn end_reruns_of(&mut self, index: Index, effects: &mut Vec<Effect>) {
-        let Some(Failing {
-            attempts: mut earlier,
-            lease,
-        }) = self.reruns.take(index)
-        else {
-            return;
-        };
-        if let Some(lease) = lease {
-            self.withdraw(lease);
-        }
-        if let Some(last) = earlier.pop() {
-            log::debug!("{:?} gets no further attempt", self.table.id(index));
-            self.give_verdict(index, last, earlier, None, effects);
-        }
-    }
-
-    /// Cancels the reruns of all tests.
-    pub(super) fn end_reruns(&mut self, effects: &mut Vec<Effect>) {
-        while let Some(&index) = self.reruns.tests.keys().next() {
-            self.end_reruns_of(index, effects);
-        }
+        None
     }
 
     /// Whether the failures and the pending reruns together reach the failure limit. If so, reruns
     /// go first.
     pub(super) fn reruns_are_urgent(&self) -> bool {
-        self.reruns.waiting() > 0 && self.failures.would_be_too_many(self.reruns.len())
+        self.failures
+            .would_be_too_many(self.further.open_count(Section::Reruns))
     }
 
-    /// Leases the longest pending rerun to this executor. Returns whether there was one that it can
-    /// run.
-    pub(super) fn lease_next_rerun(&mut self, now: Instant, id: ExecutorId) -> bool {
-        let next = self
-            .reruns
-            .longest(|index| self.may_run_again(now, id, index));
-        let Some(index) = next else { return false };
-        let why = if self.reruns.must_run_alone(index) {
-            Why::Alone
-        } else {
-            Why::Rerun
-        };
-        let lease = self.lease(now, id, index, why);
-        self.reruns.set_lease(index, lease);
-        true
-    }
-
-    /// Whether this executor may run the next attempt at this test.
-    fn may_run_again(&self, now: Instant, id: ExecutorId, index: Index) -> bool {
-        if !self.meets_constraints(id, index) {
-            return false;
+    /// Whether this executor is the right machine for a retry.
+    pub(super) fn may_retry(&self, executor: &Executor, index: Index, trail: &Trail) -> bool {
+        if executor.is_local() {
+            return true;
         }
-        let Some(executor) = self.executors.get(id) else {
-            return false;
-        };
-        if self.reruns.must_run_alone(index) && executor.leased > 0 {
-            return false;
-        }
+        let has_failed_there = self.has_failed_on(&executor.place, trail);
         if self.runs_locally(index) {
-            return executor.is_local();
+            return has_failed_there && self.check_policy != CheckPolicy::Local;
         }
-        if self.strikes.is_suspect(index) && self.strikes.give_up_reason(index).is_none() {
-            return self.strikes_allow(now, id, index);
+        // Any peer will do once those on which the test failed have left.
+        has_failed_there
+            || !self.executors.iter().any(|(id, other)| {
+                self.has_failed_on(&other.place, trail) && self.can_run(id, other, index, trail)
+            })
+    }
+
+    /// Whether the test has failed on this machine, and nothing suggests that the machine is the
+    /// cause.
+    fn has_failed_on(&self, place: &Place, trail: &Trail) -> bool {
+        if trail.failures.iter().any(|failure| failure.place == *place) {
+            return true;
         }
-        let constraint = self.table.constraint(index);
-        // A peer that passes everything would make the test look flaky, so prefer peers that are
-        // known to report failures. Among those, prefer a different peer from the one where the
-        // test last failed.
-        let last = self.reruns.last_attempt(index).map(|last| &last.place);
-        let rank = |executor: &Executor| {
-            let record = executor.place.peer().and_then(|peer| self.trust.get(peer));
-            (
-                record.is_some_and(TrackRecord::has_confirmed_failure),
-                Some(&executor.place) != last,
-            )
+        // A reproduced failure also happened on the peer that first reported it.
+        let Some(check) = &trail.cross_check else {
+            return false;
         };
-        let is_better = |other: &Executor| {
-            other.is_usable() && other.fits(constraint) && rank(other) > rank(executor)
-        };
-        !self.executors.working().any(is_better)
+        check.uncounted.first().is_some_and(|original| {
+            original.place == *place
+                && !original.as_expected()
+                && self.health.has_passed(place)
+                && !self.health.is_failing(place)
+                && original.denial().is_none()
+        })
     }
 
     /// Records whether a serial test that has just finished ran alongside other tests or in a
     /// network namespace.
     pub(super) fn note_overlap(&mut self, leased: &Leased) {
-        if self.table.constraint(leased.index).serial {
-            let executor = self.executors.get(leased.executor);
-            let disturbed = executor.is_some_and(|executor| {
-                executor.isolates_serial || executor.overlapped(leased.overlap)
-            });
-            if disturbed && !self.reruns.policy.never_alone {
-                self.reruns.disturbed.insert(leased.index);
-            } else {
-                self.reruns.disturbed.remove(&leased.index);
-            }
+        if self.table.constraint(leased.index).serial
+            && !self.reruns.policy.never_alone
+            && let Some(executor) = self.executors.get(leased.executor)
+            && (executor.isolates_serial || executor.overlapped(leased.overlap))
+        {
+            self.reruns.disturbed.insert((leased.index, leased.attempt));
         }
-    }
-
-    /// Whether this failed attempt must be repeated with no other tests running.
-    fn needs_solo_rerun(&self, index: Index, attempt: &Attempt) -> bool {
-        self.reruns.disturbed.contains(&index)
-            && matches!(attempt.ending, LeaseResult::Judged(_))
-            && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
     }
 
     /// Whether a busy executor gets no new leases, so that an urgent rerun can run alone on it.
     pub(super) fn is_held_for_solo_rerun(&self, id: ExecutorId) -> bool {
         self.reruns_are_urgent()
-            && self.reruns.has_pending_solo()
             && self
                 .executors
                 .get(id)
                 .is_some_and(|executor| executor.leased > 0)
+            && self
+                .further
+                .queued(Section::Reruns)
+                .any(|index| self.needs_isolation(id, index))
     }
 }
 
@@ -245,159 +239,4 @@ fn solo_notice(attempt: &Attempt) -> Option<Effect> {
         "{} failed beside other tests, {how}",
         attempt.ending.case()?.name
     )))
-}
-
-/// All tests that are being rerun.
-#[derive(Default)]
-pub(super) struct RerunQueue {
-    policy: Reruns,
-    tests: BTreeMap<Index, Failing>,
-    /// The tests in `tests` that wait for a lease.
-    to_run: Vec<Index>,
-    /// The tests in `tests` that must run alone.
-    solo: BTreeSet<Index>,
-    /// The serial tests whose last attempt ran alongside other tests or in a network namespace.
-    disturbed: BTreeSet<Index>,
-    /// Number of tests that allow reruns and whose first accepted attempt was unexpected.
-    first_failures: u64,
-}
-
-/// A test that is being rerun.
-#[derive(Default)]
-struct Failing {
-    /// The test's attempts so far, all unexpected.
-    attempts: Vec<Attempt>,
-    /// The lease of the next attempt, once there is one.
-    lease: Option<LeaseId>,
-}
-
-impl RerunQueue {
-    pub(super) fn new(policy: Reruns) -> Self {
-        Self {
-            policy,
-            ..Self::default()
-        }
-    }
-
-    /// Whether this test is being rerun and has no verdict yet.
-    pub(super) fn has(&self, index: Index) -> bool {
-        self.tests.contains_key(&index)
-    }
-
-    fn len(&self) -> usize {
-        self.tests.len()
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.tests.is_empty()
-    }
-
-    /// Returns the number of tests that wait for a lease.
-    pub(super) fn waiting(&self) -> usize {
-        self.to_run.len()
-    }
-
-    /// Returns the maximum number of reruns that would follow if this were an unexpected first
-    /// attempt.
-    pub(super) fn max_reruns_for(&self, attempt: &Attempt) -> u32 {
-        if self.first_failures >= self.policy.max_tests {
-            return 0;
-        }
-        self.policy.count.or(attempt.retries()).unwrap_or_default()
-    }
-
-    /// Queues a test for another attempt after this unexpected one.
-    fn push(&mut self, index: Index, attempt: Attempt) {
-        let failing = self.tests.entry(index).or_default();
-        failing.attempts.push(attempt);
-        failing.lease = None;
-        self.to_run.push(index);
-    }
-
-    /// Whether the next attempt at this test must have its executor to itself.
-    pub(super) fn must_run_alone(&self, index: Index) -> bool {
-        self.solo.contains(&index)
-    }
-
-    /// Whether any test that must run alone waits for a lease.
-    fn has_pending_solo(&self) -> bool {
-        self.solo.iter().any(|index| {
-            self.tests
-                .get(index)
-                .is_some_and(|test| test.lease.is_none())
-        })
-    }
-
-    /// Returns the queued test whose last attempt took longest, among those that `may` run now.
-    /// Ties go to the earliest.
-    fn longest(&self, may: impl Fn(Index) -> bool) -> Option<Index> {
-        let waiting = self
-            .to_run
-            .iter()
-            .enumerate()
-            .filter(|&(_, &index)| may(index));
-        waiting
-            .max_by_key(|&(at, &index)| (self.took(index), Reverse(at)))
-            .map(|(_, &index)| index)
-    }
-
-    /// Records that this lease is the next attempt at a waiting test.
-    fn set_lease(&mut self, index: Index, lease: LeaseId) {
-        if let Some(failing) = self.tests.get_mut(&index) {
-            failing.lease = Some(lease);
-        }
-        self.stop_waiting(index);
-    }
-
-    /// Requeues a test whose attempt ended without a result.
-    pub(super) fn put_back(&mut self, index: Index) {
-        if self
-            .tests
-            .get_mut(&index)
-            .and_then(|failing| failing.lease.take())
-            .is_some()
-        {
-            self.to_run.push(index);
-        }
-    }
-
-    fn stop_waiting(&mut self, index: Index) {
-        if let Some(at) = self.to_run.iter().position(|&waits| waits == index) {
-            self.to_run.remove(at);
-        }
-    }
-
-    /// Whether a rerun must be discarded, so that the last failure before it becomes the verdict.
-    /// `is_acceptable` means that the rerun's outcome would not fail the run.
-    fn is_inconclusive(&self, index: Index, rerun: &Attempt, is_acceptable: bool) -> bool {
-        let Some(Failing { attempts, .. }) = self.tests.get(&index) else {
-            return false;
-        };
-        let used_other_files =
-            rerun.ran_with_changes() && !attempts.last().is_some_and(Attempt::ran_with_changes);
-        // Otherwise a crash followed by a known failure would count as merely flaky.
-        let hides_crash =
-            is_acceptable && !rerun.is_pass() && attempts.iter().any(Attempt::is_strict_crash);
-        rerun.is_skipped() || used_other_files || hides_crash
-    }
-
-    /// Returns the last attempt of a test that is being rerun.
-    fn last_attempt(&self, index: Index) -> Option<&Attempt> {
-        self.tests.get(&index)?.attempts.last()
-    }
-
-    /// Removes a test that will not be rerun again.
-    fn take(&mut self, index: Index) -> Option<Failing> {
-        let failing = self.tests.remove(&index)?;
-        self.solo.remove(&index);
-        if failing.lease.is_none() {
-            self.stop_waiting(index);
-        }
-        Some(failing)
-    }
-
-    fn took(&self, index: Index) -> Duration {
-        let last = self.last_attempt(index);
-        last.map(Attempt::duration).unwrap_or_default()
-    }
 }

@@ -24,16 +24,12 @@ pub(super) struct Table {
     builds: Option<Vec<u32>>,
     /// The tests that are serial.
     serial: BTreeSet<Index>,
-    /// Requeued tests that have no constraint.
-    requeued: VecDeque<Index>,
     /// Tests that have a [`Constraint`], by constraint. They start as early as possible.
     constrained: BTreeMap<Constraint, VecDeque<Index>>,
     /// The priorities of the tests that have one.
     priorities: BTreeMap<Index, Priority>,
     /// Tests with a priority and without a constraint, in the order in which they were found.
     early: VecDeque<Index>,
-    /// The number of tests of each length in `early`.
-    early_lengths: BTreeMap<Length, usize>,
     /// All other tests, by their length.
     plain: [VecDeque<Index>; Length::COUNT],
     /// One bit for each queue in `plain`: set if the queue is not empty.
@@ -56,11 +52,9 @@ impl Table {
             groups: BTreeMap::new(),
             builds: None,
             serial: BTreeSet::new(),
-            requeued: VecDeque::new(),
             constrained: BTreeMap::new(),
             priorities: BTreeMap::new(),
             early: VecDeque::new(),
-            early_lengths: BTreeMap::new(),
             plain: [const { VecDeque::new() }; Length::COUNT],
             non_empty_plain: 0,
             waiting: 0,
@@ -124,7 +118,6 @@ impl Table {
                 .push_back(index);
         } else if entry.priority.is_some() {
             self.early.push_back(index);
-            *self.early_lengths.entry(length).or_default() += 1;
         } else if let Some(queue) = self.plain.get_mut(usize::from(length.0)) {
             queue.push_back(index);
             self.non_empty_plain |= 1 << length.0;
@@ -132,7 +125,7 @@ impl Table {
     }
 
     /// Dequeues the next test to start. The order of preference is: a constrained test that `may`
-    /// run now, a requeued test, a prioritised test, and the longest test.
+    /// run now, a prioritised test, and the longest test.
     ///
     /// A constrained test does not overtake an earlier test if that one has a priority or if the
     /// listing order is preserved. The longest test is left queued if it is known to take more than
@@ -146,8 +139,7 @@ impl Table {
         let constrained =
             constraint.and_then(|constraint| self.constrained.get_mut(&constraint)?.pop_front());
         let next = constrained
-            .or_else(|| self.requeued.pop_front())
-            .or_else(|| self.pop_prioritised())
+            .or_else(|| self.early.pop_front())
             .or_else(|| self.pop_longest(max_seconds))?;
         self.waiting -= 1;
         Some(next)
@@ -207,39 +199,6 @@ impl Table {
         self.waiting - self.constrained.iter().map(later).sum::<usize>()
     }
 
-    /// For each non-empty queue, returns its constraint, the length of its first test, and how many
-    /// of its tests could run concurrently.
-    pub(super) fn queues(&self) -> impl Iterator<Item = (Constraint, Length, usize)> {
-        let early = self
-            .early_lengths
-            .iter()
-            .map(|(length, count)| (Constraint::default(), *length, *count));
-        self.plain
-            .iter()
-            .chain([&self.requeued])
-            .chain(self.constrained.values())
-            .filter_map(|queue| {
-                let first = *queue.front()?;
-                let constraint = self.constraint(first);
-                Some((
-                    constraint,
-                    self.length(first),
-                    if constraint.group.is_some() {
-                        1
-                    } else {
-                        queue.len()
-                    },
-                ))
-            })
-            .chain(early)
-    }
-
-    fn pop_prioritised(&mut self) -> Option<Index> {
-        let index = self.early.pop_front()?;
-        *self.early_lengths.entry(self.length(index)).or_default() -= 1;
-        Some(index)
-    }
-
     /// Whether a test with neither a constraint nor a priority is queued.
     pub(super) fn has_plain(&self) -> bool {
         self.non_empty_plain != 0
@@ -257,18 +216,6 @@ impl Table {
             self.non_empty_plain &= !(1 << length);
         }
         index
-    }
-
-    /// Puts a test back in its queue, ahead of all others.
-    pub(super) fn put_back(&mut self, index: Index) {
-        self.waiting += 1;
-        let constraint = self.constraint(index);
-        let queue = if constraint.is_unconstrained() {
-            &mut self.requeued
-        } else {
-            self.constrained.entry(constraint).or_default()
-        };
-        queue.push_front(index);
     }
 
     /// Returns the test's scheduling constraint.
@@ -348,15 +295,9 @@ pub(super) struct Constraint {
 }
 
 impl Constraint {
-    /// Whether a machine can usually run only one test with this constraint at a time, regardless
-    /// of its slots.
-    pub(super) fn runs_singly(self) -> bool {
-        self.heavy || self.serial
-    }
-
     /// Whether some other tests cannot run while this one does.
     pub(super) fn excludes_others(self) -> bool {
-        self.runs_singly() || self.group.is_some()
+        self.heavy || self.serial || self.group.is_some()
     }
 
     /// Whether the test may run beside any others, on any executor.
@@ -489,8 +430,7 @@ mod tests {
         assert_eq!(next(&mut table, db), Some(1));
         assert!(!table.has_constrained(|constraint| constraint.group != db));
         assert_eq!(next(&mut table, db), Some(0));
-        table.put_back(2);
-        assert_eq!(next(&mut table, port), Some(2));
+        assert_eq!(next(&mut table, port), Some(3));
     }
 
     #[test]
@@ -507,10 +447,6 @@ mod tests {
         assert_eq!(drained(&mut table, false), [12, 10, 11]);
         assert_eq!(table.waiting(), 1);
         assert_eq!(drained(&mut table, true), [13]);
-        table.put_back(1);
-        table.put_back(3);
-        assert_eq!(table.waiting(), 2);
-        assert_eq!(drained(&mut table, true), [13, 11]);
         assert_eq!(table.waiting(), 0);
     }
 

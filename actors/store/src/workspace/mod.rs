@@ -140,10 +140,8 @@ impl Workspace {
             lock,
             owner: None,
         };
-        workspace
-            .open_trash()?
-            .empty()
-            .map_err(DiskError::at("empty", &workspace.path))?;
+        // The trash only has entries now if an earlier job was killed.
+        workspace.empty_trash()?;
         Ok(workspace)
     }
 
@@ -223,7 +221,7 @@ impl Workspace {
         store: &mut BlobStore,
     ) -> Result<Updated, WorkspaceError> {
         let rest = update.write_remaining(store);
-        let updated = self.settle(update)?;
+        let updated = self.settle(update);
         let missing = rest?;
         if missing.is_empty() {
             Ok(updated)
@@ -233,14 +231,16 @@ impl Workspace {
     }
 
     /// Saves the state of the workspace and empties the trash, even if files are still to be
-    /// written.
+    /// written. This can take long, so call it after the job.
     ///
     /// # Errors
     /// Fails on an I/O error.
     pub fn save_progress(&mut self, update: WorkspaceUpdate) -> Result<Updated, WorkspaceError> {
         let updated = self.settle(update);
+        let emptied = self.empty_trash();
         self.save()?;
-        updated
+        emptied?;
+        Ok(updated)
     }
 
     /// Persists the list of correct files. Otherwise, they are written again after the workspace is
@@ -259,19 +259,21 @@ impl Workspace {
         Ok(())
     }
 
-    /// Adopts the state of an update, and empties the trash.
-    fn settle(&mut self, update: WorkspaceUpdate) -> Result<Updated, WorkspaceError> {
-        let (mut trash, mut state, updated) = update.into_parts();
-        let removed = trash
-            .empty()
-            .map_err(DiskError::at("empty", &self.path.join("trash")));
+    /// Adopts the state of an update.
+    fn settle(&mut self, update: WorkspaceUpdate) -> Updated {
+        let (mut state, updated) = update.into_parts();
         if state != self.state {
             self.wait_for_clock(&mut state);
             self.state = state;
             self.is_saved = false;
         }
-        removed?;
-        Ok(updated)
+        updated
+    }
+
+    fn empty_trash(&self) -> Result<(), DiskError> {
+        self.open_trash()?
+            .empty()
+            .map_err(DiskError::at("empty", &self.path.join("trash")))
     }
 
     fn open_trash(&self) -> Result<Trash, DiskError> {

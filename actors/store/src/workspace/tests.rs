@@ -319,7 +319,7 @@ fn links_that_a_test_left_are_never_followed() {
 }
 
 #[test]
-fn directories_of_any_depth_are_removed() {
+fn directories_of_any_depth_are_discarded_before_the_job_and_deleted_after_it() {
     let mut peer = demo();
     peer.update();
     let mut at = confined::open_top(peer.workspace.root()).unwrap();
@@ -330,12 +330,15 @@ fn directories_of_any_depth_are_removed() {
     }
     drop(at);
     assert_eq!(peer.update(), counts(3, 0, 0, 1));
-    assert_eq!(
-        fs::read_dir(peer.dir.path().join("workspace/trash"))
-            .unwrap()
-            .count(),
-        0
-    );
+    let trash = peer.dir.path().join("workspace/trash");
+    assert_eq!(fs::read_dir(&trash).unwrap().count(), 1);
+
+    let root = peer.send().root;
+    let read = |digest: &Digest| peer.store.read(digest).map_err(WorkspaceError::from);
+    let tree = take_inventory(root, &TreeLimits::default(), read).unwrap();
+    let update = peer.workspace.begin(tree).unwrap();
+    peer.workspace.save_progress(update).unwrap();
+    assert_eq!(fs::read_dir(&trash).unwrap().count(), 0);
 }
 
 #[test]

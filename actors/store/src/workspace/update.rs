@@ -128,8 +128,8 @@ impl WorkspaceUpdate {
         sizes.map(|size| size + ENTRY_OVERHEAD).sum()
     }
 
-    pub(super) fn into_parts(self) -> (Trash, FileTable, Updated) {
-        (self.trash, self.state, self.updated)
+    pub(super) fn into_parts(self) -> (FileTable, Updated) {
+        (self.state, self.updated)
     }
 
     /// Writes the files whose blobs are complete in a pack.

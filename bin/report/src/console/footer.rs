@@ -361,6 +361,11 @@ fn notes(summary: &Summary) -> Vec<String> {
                 .into(),
         );
     }
+    if counts.unconfirmed > 0 {
+        let unconfirmed = counts.unconfirmed;
+        let are = if unconfirmed == 1 { "is" } else { "are" };
+        notes.push(format!("{unconfirmed} of the unexpected outcomes {are} unconfirmed: the cross-check was cut short."));
+    }
     if counts.doubtful > 0 {
         let doubtful = counts.doubtful;
         let are = if counts.doubtful == 1 { "is" } else { "are" };

@@ -34,8 +34,6 @@ struct DeliveryState {
     held: Vec<HeldReport>,
     /// The files that were replaced.
     written: Vec<PathBuf>,
-    /// Whether the results are invalid, in which case no report may be written.
-    is_withheld: bool,
     /// Whether every unexpected result was recorded in an expectation list or an expected-output
     /// file.
     is_accepted: bool,
@@ -92,12 +90,6 @@ impl Delivery {
         }
     }
 
-    /// Suppresses all reports that are written at the end of the run. Their files are removed
-    /// instead, so that stale reports from a previous run are not mistaken for current ones.
-    pub fn withhold(&self) {
-        self.state().is_withheld = true;
-    }
-
     /// Records that every unexpected result of a complete run was written to an expectation list or
     /// an expected-output file.
     pub(super) fn accept(&self) {
@@ -107,10 +99,6 @@ impl Delivery {
     /// Whether the results were [accepted](flotilla_messages::RunEnd::is_accepted).
     pub fn is_accepted(&self) -> bool {
         self.state().is_accepted
-    }
-
-    pub(super) fn is_withheld(&self) -> bool {
-        self.state().is_withheld
     }
 
     /// Returns an omission for each report lost so far, in order.

@@ -157,7 +157,11 @@ impl Expectations {
         // Don't list an outcome that only occurs in a warm engine: allowing it would mask real
         // failures of a healthy test.
         let differs_warm = report.fails_as_flaky && report.attempts().any(TestReport::is_warm);
-        let is_recordable = report.output.is_some() && !has_lost_subtests(report) && !differs_warm;
+        let is_unconfirmed = report.is_unconfirmed() && report.counts_as_failure();
+        let is_recordable = report.output.is_some()
+            && !has_lost_subtests(report)
+            && !differs_warm
+            && !is_unconfirmed;
         if !is_recordable {
             self.unrecordable.insert(key.clone());
         }

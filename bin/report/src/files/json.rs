@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_messages::{
-    Captured, Cases, Conclusion, Event, EventKind, Output, Reporter, RunEnd, Skip, SkippedTest,
-    Summary, TestCase, TestName, TestReport, shell_words,
+    Captured, Cases, Conclusion, Event, EventKind, Finding, Output, Reporter, RunEnd, Skip,
+    SkippedTest, Summary, TestCase, TestName, TestReport, shell_words,
 };
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +30,7 @@ pub struct Json {
     cases: Arc<dyn Cases>,
     /// All attempts of the tests that were flaky or had an unexpected result.
     results: Vec<Record>,
-    refuted: Vec<Record>,
+    uncounted: Vec<Record>,
     largest_rss: Top<Record>,
     largest_vms: Top<Record>,
     slowest: Top<Record>,
@@ -93,7 +93,7 @@ struct Document<'a> {
     skipped: Vec<SkippedBy>,
     /// Attempts that failed or were skipped on a peer, but not locally.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    refuted: &'a [Record],
+    uncounted: &'a [Record],
     /// The subtests of the tests that have any.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     subtests: &'a [SubtestVerdicts],
@@ -231,7 +231,7 @@ impl Json {
             context,
             cases,
             results: Vec::new(),
-            refuted: Vec::new(),
+            uncounted: Vec::new(),
             subtests: Vec::new(),
             largest_rss: Top::largest_rss(MAX_MEMORY_RECORDS, Record::top),
             largest_vms: Top::largest_vms(MAX_MEMORY_RECORDS, Record::top),
@@ -274,7 +274,7 @@ impl Json {
             selection: self.context.selection_with_shard(),
             verdicts: &self.verdicts,
             skipped: skipped(&*self.cases, self.skips.clone()),
-            refuted: &self.refuted,
+            uncounted: &self.uncounted,
             subtests: &self.subtests,
             left_behind: &self.leaks,
             changed_inputs: &self.changed,
@@ -321,9 +321,9 @@ impl Reporter for Json {
                         .or_default()
                         .add(&report.name);
                 }
-                self.refuted.extend(
+                self.uncounted.extend(
                     report
-                        .refuted
+                        .uncounted()
                         .iter()
                         .map(|attempt| Record::failure(attempt, &self.context, attempt)),
                 );
@@ -397,6 +397,9 @@ pub struct Record {
     /// does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub differs_on: Option<String>,
+    /// What the cross-check of a peer's result showed. V8 does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cross_check: Option<&'static str>,
     /// A note on files that changed during the run. V8 does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changed_inputs: Option<String>,
@@ -527,6 +530,7 @@ impl Record {
             queued: report.times.queued.as_secs_f64(),
             transfer: report.times.transfer.as_secs_f64(),
             differs_on: report.differs_on().map(String::from),
+            cross_check: report.finding().map(Finding::word),
             changed_inputs: report.changed.note(),
             detail,
         }

@@ -65,6 +65,9 @@ impl Junit {
         case.add_property(("attempt", report.attempt.to_string().as_str()));
         case.add_property(("queued", seconds(report.times.queued).as_str()));
         case.add_property(("transfer", seconds(report.times.transfer).as_str()));
+        if let Some(finding) = report.finding() {
+            case.add_property(("cross_check", finding.word()));
+        }
         if let Some(peer) = report.differs_on() {
             case.add_property(("differs_on", peer));
         }

@@ -479,10 +479,6 @@ impl ReportFile {
         if self.is_lost() {
             return Ok(());
         }
-        if self.delivery.is_withheld() {
-            self.discard_old();
-            return Ok(());
-        }
         let destination = match &self.target {
             Target::Replaced(destination) => destination,
             Target::Once(one_shot) => {

@@ -168,13 +168,7 @@ impl HtmlReport {
                 self.evidence_budget
                     .spend(|| AttemptEvidence::new(attempt, &self.context))
             };
-            let attempts: Option<Vec<_>> = report
-                .refuted
-                .as_deref()
-                .into_iter()
-                .chain(report.attempts())
-                .map(of)
-                .collect();
+            let attempts: Option<Vec<_>> = report.all_attempts().into_iter().map(of).collect();
             self.evidence
                 .extend(attempts.map(|attempts| (report.test, attempts)));
         }
@@ -249,6 +243,7 @@ fn message(report: &TestReport) -> String {
             .or_else(|| (!first.as_expected).then(|| failure::summary(first))),
         first.comparison().map(|comparison| comparison.to_string()),
         report.differs_on().map(|peer| format!("differs on {peer}")),
+        failure::cross_check_note(report),
         report
             .leftovers()
             .map(|processes| format!("left behind {processes}")),

@@ -116,22 +116,12 @@ fn an_attempt_that_does_not_count_lasts_as_long_as_it_was_believed_to_run() {
         },
     );
     assert_eq!(after(lost), ["here 70..90 PASS", "bob 10..50 -"]);
-    let late = Why::Late {
-        at: Place::Peer("bob".into()),
-        since: Duration::ZERO,
-    };
     assert_eq!(
-        after(placed_here(late)),
-        ["here 70..90 PASS", "bob 10..90 -"]
-    );
-    let confirmation = Why::Confirmation { peer: "bob".into() };
-    assert_eq!(
-        after(placed_here(confirmation)),
-        ["here 70..90 PASS", "bob 10..10 -"]
+        after(placed_here(Why::Rerun)),
+        ["here 70..90 PASS", "bob 10..50 -"]
     );
 }
 
-/// Regression: each result that awaited confirmation could add a slot to its peer.
 #[test]
 fn a_peer_gets_no_more_slots_than_it_joined_with() {
     let finished_on_bob = |test| {
@@ -144,7 +134,7 @@ fn a_peer_gets_no_more_slots_than_it_joined_with() {
             sent: 0,
             slots: Some(1),
         };
-        // One batch reports both tests, but the first result is held back.
+        // One batch reports both tests, with their results out of order.
         let events = vec![
             (0, peer("bob", joined)),
             (100, started_on_bob(1)),
@@ -171,20 +161,16 @@ fn an_attempt_whose_rerun_is_called_off_is_shown_once() {
 }
 
 #[test]
-fn a_failure_that_waited_for_its_confirmation_did_not_run_until_its_peer_was_lost() {
-    let lost = peer(
-        "bob",
-        PeerRole::Out {
-            reason: "it is silent".into(),
-        },
-    );
-    let confirmation = placed_here(Why::Confirmation { peer: "bob".into() });
-    assert_eq!(
-        attempts(vec![
-            (10, started_on_bob(1)),
-            (50, lost),
-            (60, confirmation)
-        ]),
-        ["bob 10..10 -"]
-    );
+fn each_attempt_of_a_cross_check_is_shown_once() {
+    let mut failed = report(1, "a", Outcome::Fail, 20);
+    failed.place = Place::Peer("bob".into());
+    let mut check = report(1, "a", Outcome::Pass, 20);
+    check.attempt = 2;
+    let events = vec![
+        (10, started_on_bob(1)),
+        (30, EventKind::Held(Box::new(failed.clone()))),
+        (60, EventKind::Held(Box::new(check))),
+        (90, finished(failed)),
+    ];
+    assert_eq!(attempts(events), ["here 40..60 PASS", "bob 10..30 FAIL"]);
 }

@@ -5,16 +5,13 @@
 //! and its end may appear simultaneous. However, their order is preserved and durations are exact.
 //! The order therefore determines the slot, and each attempt is placed at the latest time at which
 //! it could have run there.
-//!
-//! The exception is a peer's result that awaits confirmation: its end is reported out of order. Only
-//! the machine's number of slots then shows that the next attempt ran in the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flotilla_messages::{
-    CaseId, Event, EventKind, PeerRole, PeerUpdate, Place, Placement, Reporter, TestName,
-    TestReport, Times, Verdict, Why,
+    CaseId, Event, EventKind, PeerRole, PeerUpdate, Place, Reporter, TestName, TestReport, Times,
+    Verdict,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -64,8 +61,6 @@ pub enum MarkKind {
 /// What has been seen of a machine so far.
 #[derive(Debug, Default)]
 struct SeenMachine {
-    /// The tests that started on the machine since it last left the run.
-    started: Vec<CaseId>,
     spans: Vec<SeenSpan>,
     marks: Vec<TrackMark>,
     /// While the peer is preparing: when it started, and the bytes sent to it since.
@@ -124,8 +119,6 @@ impl SeenMachine {
 struct OpenSpan {
     span: Span,
     place: Place,
-    /// When the attempt is assumed to have stopped, if it is no longer running.
-    until: Option<Duration>,
 }
 
 /// A reporter that collects the timeline of a run.
@@ -138,8 +131,8 @@ pub struct Timeline {
     /// Keyed by peer name. The runner's machine is `None` and sorts first.
     machines: BTreeMap<Option<String>, SeenMachine>,
     open: BTreeMap<CaseId, OpenSpan>,
-    /// For each test that is waiting for a rerun, the number of its last attempt.
-    last_attempts: BTreeMap<CaseId, u32>,
+    /// The attempts that were reported before their test had a verdict, by test and number.
+    reported_early: BTreeSet<(CaseId, u32)>,
     /// The peer that the latest event was about, if any.
     last_updated_peer: Option<String>,
     now: Duration,
@@ -191,19 +184,16 @@ impl Timeline {
         let test = report.test;
         let duration = report.duration();
         let ended_at = self.now;
-        if self
-            .open
-            .get(&test)
-            .is_some_and(|open| open.place != report.place)
-        {
+        // An attempt is reported again when it turns out to count, or to be the last one.
+        if self.reported_early.contains(&(test, report.attempt)) {
             self.abandon(test);
+            return;
         }
         let started = self.open.remove(&test).map(|open| open.span.start);
         if report.output.is_none() {
             return;
         }
-        // No start event is sent for confirmations or speculative duplicates, so derive their start
-        // from the duration.
+        // A cached result has no start event.
         let start = started.unwrap_or(ended_at.saturating_sub(duration));
         let span = Span {
             test,
@@ -220,29 +210,14 @@ impl Timeline {
 
     /// Ends the open attempt of a test, if there is one, without a result.
     fn abandon(&mut self, test: CaseId) {
-        let Some(OpenSpan {
-            mut span,
-            place,
-            until,
-        }) = self.open.remove(&test)
-        else {
+        let Some(OpenSpan { mut span, place }) = self.open.remove(&test) else {
             return;
         };
-        let ended_at = until.unwrap_or(self.now);
+        let ended_at = self.now;
         span.duration = ended_at.saturating_sub(span.start);
         self.machine(place.peer())
             .spans
             .push(SeenSpan { span, ended_at });
-    }
-
-    fn record_placement(&mut self, placement: &Placement) {
-        match (&placement.why, self.open.get_mut(&placement.test)) {
-            // The attempt on the peer has finished, but no event records when, so give it zero
-            // duration.
-            (Why::Confirmation { .. }, Some(open)) => open.until = Some(open.span.start),
-            (Why::Late { .. }, _) => {}
-            _ => self.abandon(placement.test),
-        }
     }
 
     fn record_peer_update(&mut self, PeerUpdate { peer, role }: &PeerUpdate) {
@@ -262,16 +237,12 @@ impl Timeline {
             PeerRole::Idle { .. } => machine.abort_transfer(now),
             PeerRole::Out { reason } => {
                 machine.leave(now, reason);
-                // Leave this peer's attempts open: some may have finished long ago, with results
-                // that await confirmation.
-                for test in std::mem::take(&mut machine.started) {
-                    if let Some(open) = self
-                        .open
-                        .get_mut(&test)
-                        .filter(|open| open.place.peer() == Some(peer))
-                    {
-                        open.until.get_or_insert(now);
-                    }
+                let lost = self
+                    .open
+                    .iter()
+                    .filter(|(_, open)| open.place.peer() == Some(peer));
+                for test in Vec::from_iter(lost.map(|(test, _)| *test)) {
+                    self.abandon(test);
                 }
             }
         }
@@ -296,26 +267,20 @@ impl Reporter for Timeline {
                     verdict: None,
                     times: Times::default(),
                 };
-                self.machine(place.peer()).started.push(*test);
                 self.open.insert(
                     *test,
                     OpenSpan {
                         span,
                         place: place.clone(),
-                        until: None,
                     },
                 );
             }
-            EventKind::Rerun(report) => {
+            EventKind::Held(report) | EventKind::Rerun(report) => {
                 self.record_result(report);
-                self.last_attempts.insert(report.test, report.attempt);
+                self.reported_early.insert((report.test, report.attempt));
             }
-            EventKind::Finished(report) => match self.last_attempts.remove(&report.test) {
-                // The rerun produced no result, so the previous attempt is the verdict.
-                Some(attempt) if attempt == report.attempt => self.abandon(report.test),
-                _ => self.record_result(report),
-            },
-            EventKind::Placed(placement) => self.record_placement(placement),
+            EventKind::Finished(report) => self.record_result(report),
+            EventKind::Placed(placement) => self.abandon(placement.test),
             EventKind::Peer(update) => self.record_peer_update(update),
             EventKind::Sending { peer, sent, .. } => {
                 self.machine(Some(peer)).transfer.get_or_insert((now, 0)).1 = *sent;

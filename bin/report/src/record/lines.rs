@@ -202,7 +202,9 @@ impl LogCost {
             LineBody::TestPlaced(form) => self.mention(form.key, line_cost(line)),
             LineBody::TestStarted(form) => self.mention(form.key, line_cost(line)),
             LineBody::TestNotRun(form) => self.mention(form.key, line_cost(line)),
-            LineBody::TestRerun(form) | LineBody::TestFinished(form) => self.add_attempts(form),
+            LineBody::TestHeld(form) | LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
+                self.add_attempts(form);
+            }
             LineBody::RunFinished(end) => {
                 for error in &end.infrastructure_errors {
                     self.mention(error.key, 0);
@@ -261,7 +263,7 @@ impl LogCost {
         let looked_up =
             serde_json::to_vec(&(&result.test, &result.labels, &result.case)).unwrap_or_default();
         self.mention(result.key, line_cost(&looked_up) + command_cost);
-        for attempt in result.earlier.iter().chain(result.refuted.as_deref()) {
+        for attempt in result.earlier.iter().chain(&result.uncounted) {
             self.add_attempts(attempt);
         }
     }

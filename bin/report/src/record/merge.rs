@@ -317,10 +317,10 @@ impl Merger {
         match &mut body {
             LineBody::TestPlaced(form) => self.renumber(part, &mut form.key),
             LineBody::TestStarted(form) => self.renumber(part, &mut form.key),
-            LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
+            LineBody::TestHeld(form) | LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
                 self.claim(part, form.test.clone().into())?;
                 self.renumber(part, &mut form.key);
-                for attempt in form.earlier.iter_mut().chain(form.refuted.as_deref_mut()) {
+                for attempt in form.earlier.iter_mut().chain(&mut form.uncounted) {
                     attempt.key = form.key;
                 }
             }
@@ -412,9 +412,9 @@ fn add_label(body: &mut LineBody, label: &str) {
         LineBody::TestSlow(form) => add(&mut form.test),
         LineBody::TestSkipped(form) => add(&mut form.test),
         LineBody::TestNotRun(form) => add(&mut form.test),
-        LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
+        LineBody::TestHeld(form) | LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
             add(&mut form.test);
-            for attempt in form.earlier.iter_mut().chain(form.refuted.as_deref_mut()) {
+            for attempt in form.earlier.iter_mut().chain(&mut form.uncounted) {
                 add(&mut attempt.test);
             }
         }

@@ -363,6 +363,7 @@ impl RunReader {
                 timeout: Duration::from_nanos(form.timeout_ns),
             },
             LineBody::TestSlow(form) => EventKind::Slow(Box::new(form.into())),
+            LineBody::TestHeld(form) => EventKind::Held(Box::new((*form).into())),
             LineBody::TestRerun(form) => EventKind::Rerun(Box::new((*form).into())),
             LineBody::TestFinished(form) => EventKind::Finished(Box::new((*form).into())),
             LineBody::PeerChanged(form) => EventKind::Peer(form.into_update()?),
@@ -456,7 +457,7 @@ impl RecordedCases {
         let (key, test) = match body {
             LineBody::TestPlaced(form) => (form.key, &form.test),
             LineBody::TestStarted(form) => (form.key, &form.test),
-            LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
+            LineBody::TestHeld(form) | LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
                 if let Some(labels) = form.labels.clone() {
                     known.labels.insert(form.key.into(), labels.into());
                 }

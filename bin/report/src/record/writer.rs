@@ -397,6 +397,7 @@ impl Encoder {
                 peer: peer_of(place),
             }),
             EventKind::Slow(test) => LineBody::TestSlow((*test).into()),
+            EventKind::Held(report) => LineBody::TestHeld(self.result(*report)),
             EventKind::Rerun(report) => LineBody::TestRerun(self.result(*report)),
             EventKind::Finished(report) => LineBody::TestFinished(self.result(*report)),
             EventKind::Peer(update) => LineBody::PeerChanged(update.into()),
@@ -484,10 +485,12 @@ impl Encoder {
 
 /// Truncates the output of all attempts if it would make the line too long.
 fn cut_outputs(report: &mut TestReport) {
-    let others = report
-        .earlier
-        .iter_mut()
-        .chain(report.refuted.as_deref_mut());
+    let others = report.earlier.iter_mut().chain(
+        report
+            .cross_check
+            .iter_mut()
+            .flat_map(|check| &mut check.uncounted),
+    );
     let outputs: Vec<_> = others
         .filter_map(|attempt| attempt.output.as_mut())
         .chain(&mut report.output)

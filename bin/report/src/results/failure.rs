@@ -7,7 +7,9 @@ use flotilla_judge::UnexpectedSubtest;
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::output::cut_note;
 use flotilla_messages::untrusted::with_bytes_shown;
-use flotilla_messages::{Captured, Exit, Outcome, Reason, TestReport, is_vague, shell_words};
+use flotilla_messages::{
+    Captured, Exit, Finding, Outcome, Reason, TestReport, is_vague, shell_words,
+};
 
 use crate::results::context::{Context, FailureDetail};
 use crate::text::format::{clause, seconds};
@@ -56,7 +58,7 @@ pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Stri
 /// Renders a failure that only occurred on a peer. Failures caused by the peer's sandbox are
 /// reported in a notice instead.
 fn peer_only_failure(report: &TestReport, context: &Context, console: &Console) -> String {
-    let attempt = match report.refuted.as_deref() {
+    let attempt = match report.overruled() {
         Some(attempt) if !attempt.as_expected && denial_note(attempt).is_none() => attempt,
         _ => return String::new(),
     };
@@ -241,11 +243,29 @@ pub fn expectation(report: &TestReport) -> String {
         .and_then(|case| case.expectation.reason.as_ref());
     let rule = clause("\n", rule, "");
     let doubt = clause("\nDoubtful: ", report.doubt(), "");
+    let checked = clause("\n", cross_check_note(report), "");
     let changed = clause("\nIt ", report.changed.note(), ".");
     format!(
-        "expected {expected}, got {}{other}{compared}{why}{rule}{doubt}{changed}",
+        "expected {expected}, got {}{other}{compared}{why}{rule}{doubt}{checked}{changed}",
         report.outcome
     )
+}
+
+/// Explains a cross-check that did not reproduce a failure, and did not overrule it either.
+pub fn cross_check_note(report: &TestReport) -> Option<String> {
+    let finding = match report.finding()? {
+        Finding::Flaky => "The test is flaky",
+        Finding::Disputed => "The machines differ, or the test is very flaky",
+        Finding::Unconfirmed => {
+            "The result is unconfirmed, because the run stopped or lost a machine"
+        }
+        Finding::Reproduced | Finding::Overruled | Finding::InputsChanged => return None,
+    };
+    let mut results = Vec::new();
+    for attempt in report.all_attempts() {
+        results.push(format!("{} on {}", attempt.outcome, attempt.place));
+    }
+    Some(format!("{finding}: {}.", results.join(", ")))
 }
 
 /// The maximum number of subtests that the console lists per file, unless all are requested.

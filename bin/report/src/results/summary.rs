@@ -127,7 +127,7 @@ pub fn stop_announcement(reason: StopReason) -> &'static str {
         StopReason::EngineChanged => {
             "The engine has changed: stopping tests (to continue, set changing-inputs = \"allow\" in runner.toml)."
         }
-        StopReason::WrongResults => "The results are not valid, so no report is written.",
+        StopReason::WrongResults => "The results are not valid, so expectations are not updated.",
         StopReason::NothingToRerun => "No tests to rerun.",
         StopReason::Broken | StopReason::Infrastructure | StopReason::CouldNotStart { .. } => {
             "The run cannot continue: stopping tests."

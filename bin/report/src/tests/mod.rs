@@ -7,9 +7,9 @@ pub mod reporters;
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
-    Arg, BuildHeader, Captured, CaseId, EventKind, Exit, Forecast, LeftBehind, Memory, Moment,
-    Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress, Reporter, Rounds,
-    RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times, Why,
+    Arg, BuildHeader, Captured, CaseId, CrossCheck, EventKind, Exit, Finding, Forecast, LeftBehind,
+    Memory, Moment, Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress,
+    Reporter, Rounds, RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times, Why,
 };
 
 /// The run's start: 2023-11-14 22:13:20 UTC.
@@ -443,7 +443,10 @@ fn differing() -> TestReport {
     };
     TestReport {
         attempt: 2,
-        refuted: Some(Box::new(there)),
+        cross_check: Some(CrossCheck {
+            finding: Finding::Overruled,
+            uncounted: vec![there],
+        }),
         ..report(12, "differs", Outcome::Pass, 50)
     }
 }

@@ -311,10 +311,7 @@ fn other_kinds(
         Why::Serial,
         Why::Alone,
         Why::TakenOver { from: place() },
-        Why::Late {
-            at: place(),
-            since: time,
-        },
+        Why::Repeat,
         Why::Lost {
             at: place(),
             reason: text(),
@@ -327,7 +324,7 @@ fn other_kinds(
             reasons: vec![text(), text()],
         },
         Why::Rerun,
-        Why::Confirmation { peer: text() },
+        Why::Check { peer: text() },
     ];
     let parts = [
         PeerRole::Asked,
@@ -386,6 +383,7 @@ fn kind() -> BoxedStrategy<EventKind> {
     let finished = |(last, earlier)| EventKind::Finished(Box::new(TestReport { earlier, ..last }));
     prop_oneof![
         3 => (attempt().boxed(), vec(attempt().boxed(), 0..2)).prop_map(finished),
+        1 => attempt().boxed().prop_map(|report| EventKind::Held(Box::new(report))),
         1 => attempt().boxed().prop_map(|report| EventKind::Rerun(Box::new(report))),
         6 => (0..10_u64, text(), place(), duration(), stop()).prop_map(other_kinds).prop_flat_map(select),
     ]

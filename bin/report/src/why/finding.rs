@@ -12,7 +12,9 @@ use serde::Serialize;
 
 use super::trail::{MachineUsage, TimeSpent, TrailStep, Trails};
 use super::{Sheet, machine, time};
-use crate::results::failure::{MAX_SUBTESTS, remaining_subtests, without_uncaught};
+use crate::results::failure::{
+    MAX_SUBTESTS, cross_check_note, remaining_subtests, without_uncaught,
+};
 use crate::results::summary::SubtestCounts;
 use crate::text::format::clause;
 
@@ -110,6 +112,7 @@ pub struct Finding {
     /// The outcomes of the valid attempts.
     attempts: Vec<&'static str>,
     differs_on: Option<String>,
+    cross_check: Option<String>,
     changed_inputs: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     shortcut: Option<Shortcut>,
@@ -302,6 +305,7 @@ impl<'a> TestSearch<'a> {
                 .map(|attempt| attempt.outcome.as_str())
                 .collect(),
             differs_on: report.differs_on().map(String::from),
+            cross_check: cross_check_note(report),
             changed_inputs: report.changed_note(),
             shortcut: report.shortcut(),
             ..finding
@@ -463,6 +467,7 @@ impl Finding {
             (self.attempts.len() > 1).then(|| self.attempts.join(", ")),
         );
         if self.run_result.verdict != NO_RESULT {
+            sheet.rows("check", &self.cross_check);
             sheet.rows("changed", self.past.changes());
         }
         sheet.rows("changed", &self.changed_inputs);

@@ -308,7 +308,7 @@ struct PeerActivity {
     lost: Vec<Departure>,
     /// The tests that failed or were skipped on the peer, but not locally.
     differing: Vec<String>,
-    /// The number of the peer's results that were scheduled for confirmation.
+    /// The number of the peer's results that were scheduled for a check.
     rechecked: u64,
     #[serde(skip)]
     is_joined: bool,
@@ -380,7 +380,7 @@ impl MachineUsage {
                 }
             }
             EventKind::Placed(placement) => {
-                if let Why::Confirmation { peer } = &placement.why {
+                if let Why::Check { peer } = &placement.why {
                     self.mark_used(peer).rechecked += 1;
                 }
             }
@@ -391,7 +391,7 @@ impl MachineUsage {
 
     fn record_verdict(&mut self, report: &TestReport) {
         self.mark_place_used(&report.place).tests += 1;
-        for attempt in report.attempts() {
+        for attempt in report.all_attempts() {
             self.mark_place_used(&attempt.place).busy += attempt.duration().as_secs_f64();
         }
         if let Some(peer) = report.differs_on() {
@@ -498,7 +498,7 @@ impl MachineUsage {
             sheet.row(
                 "rerun",
                 &format!(
-                    "{name}: {} of its results were confirmed by running the test elsewhere",
+                    "{name}: {} of its results were checked by running the test elsewhere",
                     peer.rechecked
                 ),
             );

@@ -119,10 +119,9 @@ async fn check_target(
     match reach {
         Reach::Port(address) => {
             let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);
-            let with_join_note = |text: String| match peers.after.map(|after| after.as_secs()) {
-                None => format!("{text}; used if that saves time"),
-                Some(0) => text,
-                Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
+            let with_join_note = |text: String| match peers.after.as_secs() {
+                0 => text,
+                seconds => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
             };
             let checked = check_port(address, &peers.identity, keys, fits).await;
             ExecutorRow::new(&name, "peerd", checked.map(with_join_note))

@@ -21,11 +21,12 @@ use flotilla_net::host::{self, HostError};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::{Home, HomeError, Identity};
 use flotilla_net::trust::{PersistentTrust, Policy};
+use flotilla_os::linux::time_zone::system_zone;
 use flotilla_os::machine::raise_open_file_limit;
 use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
+use flotilla_scheduler::ASSUMED_SLOTS;
 use flotilla_scheduler::peers::PeerSource;
-use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
 use flotilla_store::engine::{RequirementsError, arch_of, requirements, runs_here, runs_on};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Inputs, LocalOnly, Outside, RESERVED};
@@ -45,6 +46,8 @@ const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait for the daemon if the user asked for peers. A busy machine is slow to respond,
 /// but needs peers the most.
 const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
+/// The default for `--network-min-seconds`. A shorter run would end before its inputs were sent.
+const DEFAULT_NETWORK_MIN_SECONDS: u32 = 1;
 /// The default for `peer-timeout`, in seconds.
 const DEFAULT_PEER_TIMEOUT: u32 = 120;
 /// The default for `--infra-wait`, in seconds.
@@ -391,8 +394,7 @@ impl Network {
         }
         let identity = Arc::new(home.identity()?);
         let timeout = match reliance {
-            Reliance::Named => DAEMON_TIMEOUT,
-            Reliance::Required => NEEDED_DAEMON_TIMEOUT,
+            Reliance::Named | Reliance::Required => NEEDED_DAEMON_TIMEOUT,
             _ if machines.network_min_seconds == Some(0) => NEEDED_DAEMON_TIMEOUT,
             Reliance::Optional | Reliance::OnHome => DAEMON_TIMEOUT,
         };
@@ -401,14 +403,18 @@ impl Network {
             .await;
         let cache = home.path().join("data/inputs");
         if reliance == Reliance::Named {
-            // Explicit peers need no local daemon. Slots are still claimed, because other machines
-            // may be running tests through it.
-            if let Err(reason) = response {
-                log::info!("no slots claimed: {reason}");
-            }
+            // The daemon applies the user's trust settings. Explicit peers also work without one,
+            // but then only if they were approved on this machine.
+            let trusted = match response {
+                Ok(peers) => trusted_keys(&peers),
+                Err(reason) => {
+                    log::info!("only approved peers are trusted: {reason}");
+                    approved_keys(home)?
+                }
+            };
             return Ok(Found {
                 targets: self.named_peers(&machines.peer).await?,
-                trusted: trusted(home)?,
+                trusted,
                 others_join: false,
                 identity,
                 cache,
@@ -517,7 +523,12 @@ impl Network {
             }));
         let immediately =
             !machines.peer.is_empty() || !self.executors.is_empty() || self.is_needed(needs);
-        let after = machines.network_min_seconds.or(immediately.then_some(0));
+        let default_delay = if immediately {
+            0
+        } else {
+            DEFAULT_NETWORK_MIN_SECONDS
+        };
+        let after = machines.network_min_seconds.unwrap_or(default_delay);
         Ok(PeersOptions {
             identity: found.identity,
             peers: found.targets,
@@ -525,7 +536,7 @@ impl Network {
             gateway: gateway.clone(),
             others_join: found.others_join,
             trusted: found.trusted,
-            after: after.map(|seconds| Duration::from_secs(seconds.into())),
+            after: Duration::from_secs(after.into()),
             platforms,
             stat_cache_file: found.cache,
             bases_dir: needs
@@ -534,11 +545,13 @@ impl Network {
                 .cache_directory
                 .as_ref()
                 .map(|dir| dir.join("bases")),
-            env: environment::for_peers(needs.request, needs.tree.environment_rules()),
+            env: with_time_zone(environment::for_peers(
+                needs.request,
+                needs.tree.environment_rules(),
+            )),
             timeout: Duration::from_secs(
                 machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into(),
             ),
-            infra_retries: machines.infra_retries.unwrap_or(INFRA_RETRIES),
             infra_wait: Duration::from_secs(machines.infra_wait.unwrap_or(infra_wait).into()),
             timing: Timing::default(),
             daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
@@ -608,7 +621,7 @@ impl Found {
     }
 }
 
-/// Sorts peers into dialling order: least busy first, then fastest. A [spare](LinkView::Spare) peer
+/// Sorts peers into dialling order: least busy first, then largest. A [spare](LinkView::Spare) peer
 /// may be busy or gone, so it sorts after those that are known to be idle.
 fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
     let mut peers: Vec<&PeerView> = peers.iter().collect();
@@ -616,12 +629,7 @@ fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
         let load = peer.load.unwrap_or_default();
         // We would have to share the peer with its waiting clients, so they weigh the most.
         let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
-        (
-            busy,
-            peer.link == LinkView::Spare,
-            Reverse(peer.performance.unwrap_or(0)),
-            Reverse(peer.jobs),
-        )
+        (busy, peer.link == LinkView::Spare, Reverse(peer.jobs))
     });
     peers.into_iter()
 }
@@ -688,13 +696,39 @@ async fn named_peer(name: &str) -> Result<Target, PeersError> {
     })
 }
 
-/// The keys that this machine trusts, read from disk.
-fn trusted(home: &Home) -> Result<Vec<Fingerprint>, PeersError> {
-    let (trust, warnings) = PersistentTrust::open(home, Policy::default(), unix_seconds())?;
+/// Returns the keys that the daemon trusts.
+fn trusted_keys(peers: &[PeerView]) -> Vec<Fingerprint> {
+    let trusted = peers.iter().filter(|peer| !peer.chain.is_empty());
+    trusted.map(|peer| peer.fingerprint).collect()
+}
+
+/// Reads the keys that were approved on this machine, which every trust policy accepts.
+fn approved_keys(home: &Home) -> Result<Vec<Fingerprint>, PeersError> {
+    let policy = Policy {
+        transitive: false,
+        ..Policy::default()
+    };
+    let (trust, warnings) = PersistentTrust::open(home, policy, unix_seconds())?;
     for warning in warnings {
         log::warn!("{warning}");
     }
     Ok(trust.core().trusted().copied().collect())
+}
+
+/// Sets `TZ` to this machine's zone, unless it already specifies one. Otherwise each peer would use
+/// its own.
+fn with_time_zone(mut env: Vec<(String, String)>) -> Vec<(String, String)> {
+    // This common value stands for the zone of whichever machine reads it.
+    env.retain(|(name, value)| name != "TZ" || !value.ends_with("/etc/localtime"));
+    if env.iter().all(|(name, _)| name != "TZ") {
+        match system_zone() {
+            Some(zone) => env.push(("TZ".into(), zone)),
+            None => notice!(
+                "runner: warning: cannot determine this machine's time zone, so other machines use their own\nhelp: set TZ"
+            ),
+        }
+    }
+    env
 }
 
 /// Returns the inputs to send to peers: for each architecture among the builds, the builds that run
@@ -878,11 +912,11 @@ mod tests {
     }
 
     #[test]
-    fn free_peers_come_before_busy_ones_and_fast_ones_before_slow_ones() {
-        let peer = |number: u8, running, waiting, performance| PeerView {
+    fn free_peers_come_before_busy_ones_and_large_ones_before_small_ones() {
+        let peer = |number: u8, running, waiting, jobs| PeerView {
             fingerprint: Fingerprint([number; 32]),
             address: None,
-            jobs: Some(4),
+            jobs,
             platform: None,
             software: None,
             load: Some(Load {
@@ -897,7 +931,6 @@ mod tests {
             present: true,
             link: LinkView::None,
             obstacle: None,
-            performance,
             name: None,
             remedy: None,
             revocation: None,
@@ -905,11 +938,11 @@ mod tests {
             refusal: None,
         };
         let mut peers = vec![
-            peer(1, 4, 2, Some(9000)),
+            peer(1, 4, 2, Some(64)),
             peer(2, 4, 0, None),
             peer(3, 0, 0, None),
-            peer(4, 0, 0, Some(800)),
-            peer(5, 0, 0, Some(4000)),
+            peer(4, 0, 0, Some(8)),
+            peer(5, 0, 0, Some(32)),
         ];
         peers[2].load = None;
         let order: Vec<u8> = in_dialling_order(&peers)

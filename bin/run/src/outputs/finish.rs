@@ -46,7 +46,6 @@ pub(super) struct Closing {
 /// `closing.last`.
 pub(super) async fn finish(mut closing: Closing) -> Finished {
     if closing.end.is_invalid() {
-        closing.files.delivery.withhold();
         closing.relay.remove(Stage::Update);
     }
     closing

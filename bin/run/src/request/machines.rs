@@ -46,9 +46,8 @@ option_group! {
         #[arg(long, value_name = "N")]
         pub local_jobs: Option<usize>,
 
-        /// Use peers only in runs that last longer than this many seconds. By default, peers are
-        /// used as soon as they are likely to speed up the run, or immediately with --peer or
-        /// --local-jobs=0.
+        /// Use peers only in runs that last longer than this many seconds [default: 1, or 0 if
+        /// the command line specifies other machines].
         #[arg(long, value_name = "SECONDS")]
         pub network_min_seconds: Option<u32>,
 
@@ -63,10 +62,6 @@ option_group! {
         #[arg(skip)]
         pub fingerprint_args: Option<Vec<String>> [key_only],
 
-        /// How many times to retry a test in isolation if peers keep going down while running it.
-        /// After that, it is reported as an infrastructure error [default: 3].
-        #[arg(skip)]
-        pub infra_retries: Option<u32> [key_only],
 
         /// With --local-jobs=0, how many seconds to wait for a peer to reconnect after all peers
         /// have been lost [default: 60].

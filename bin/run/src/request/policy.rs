@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_scheduler::ConfirmResults;
+use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::Repeats;
 
 /// The default number of unexpected outcomes that stops a run, as in V8.
@@ -41,7 +41,7 @@ pub struct Policy {
     /// The earlier build on which failed tests are also run.
     pub baseline: Option<BaselinePolicy>,
     /// Which results from peers are confirmed by a rerun.
-    pub confirm_results: ConfirmResults,
+    pub check_policy: CheckPolicy,
     /// Whether the run continues if its engine changes.
     pub allows_engine_changes: bool,
     /// The number of crashes and hangs for which each machine captures a stack trace.

@@ -298,7 +298,7 @@ impl Execution<'_> {
             },
 
             exit_after_failures: NonZeroU64::new(policy.max_fail.unwrap_or(default_max_fail)),
-            confirm_results: policy.confirm_results,
+            check_policy: policy.check_policy,
             reruns: Reruns {
                 count: policy.retries,
                 max_tests: policy

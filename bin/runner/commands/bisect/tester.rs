@@ -12,6 +12,7 @@ use flotilla_run::request::{Order, Outputs, Policy, Selection};
 use flotilla_run::tree::engines::fixed_engines;
 use flotilla_run::tree::omitted;
 use flotilla_run::{Intent, Request, RunContext, Stop, history};
+use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::{Filter, FlakyTests, Repeats, SelectOptions};
 
 use super::error::BisectError;
@@ -52,7 +53,7 @@ impl<'a> Tester<'a> {
             hunts_flaky_tests: true,
             order: Order::Listed,
             list_timeout: request.policy.list_timeout,
-            confirm_results: request.policy.confirm_results,
+            check_policy: request.policy.check_policy,
             allows_engine_changes: request.policy.allows_engine_changes,
             stacks: request.policy.stacks,
             no_history: request.policy.no_history,
@@ -143,9 +144,15 @@ impl<'a> Tester<'a> {
             Some(runs) => Repeats::Seeds(runs),
             None => Repeats::Once,
         };
+        // A test is repeated because it is flaky, so every failure counts, as with `--stress`.
+        let check_policy = match self.request.policy.check_policy {
+            CheckPolicy::On if runs > 1 => CheckPolicy::EnvironmentOnly,
+            policy => policy,
+        };
         let request = Request {
             selection: self.selection(tests),
             policy: Policy {
+                check_policy,
                 repeats,
                 no_history: true,
                 max_fail: Some(ends_at_failure.into()),
@@ -195,6 +202,9 @@ impl<'a> Tester<'a> {
 
     fn sample(&self, report: &TestReport, name: &str) -> Sample {
         let why = report.why.as_deref().unwrap_or("unknown reason");
+        if report.is_unconfirmed() {
+            return Sample::Inconclusive(format!("the result of {name} is unconfirmed"));
+        }
         if report.outcome == Outcome::Skip {
             return Sample::Inconclusive(format!("{name} skipped itself"));
         }

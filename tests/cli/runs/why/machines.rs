@@ -90,8 +90,8 @@ fn ran_here_though_peers_were_there() {
     // failed it.
     let tree = Fixture::with(&[
         ("a", HELD),
-        ("b", HELD),
-        ("c", HELD),
+        ("b", "true"),
+        ("c", "true"),
         ("d", "[ -n \"$FIXTURE\" ]"),
     ]);
     pair.peer.done(&["drain", "on"]);
@@ -99,16 +99,16 @@ fn ran_here_though_peers_were_there() {
     until_said(&tree, "mjsunit/d", "no peer was ready then");
     until_said(&tree, "--peers", "it is draining");
     pair.peer.done(&["drain", "off"]);
-    until_said(&tree, "mjsunit/d", "to confirm");
+    until_said(&tree, "mjsunit/d", "to check");
     end(&tree, run, 0);
     let name = &pair.name;
-    let confirmed = format!("this machine: to confirm the outcome from {name}");
+    let checked = format!("this machine: to check the result from {name}");
     says(
         &tree,
         &["mjsunit/d"],
         &[
             "PASS on this machine",
-            &confirmed,
+            &checked,
             &format!("but not on {name}"),
         ],
     );
@@ -117,7 +117,7 @@ fn ran_here_though_peers_were_there() {
         &["mjsunit/a"],
         &["PASS on this machine", "no peer was ready then"],
     );
-    says(&tree, &["--peers"], &["1 of its results were confirmed"]);
+    says(&tree, &["--peers"], &["1 of its results were checked"]);
     says(
         &tree,
         &["--peers"],

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
 };
-use flotilla_messages::{CaseId, Outcome, Place, RunEnd, StopReason, TestReport};
+use flotilla_messages::{CaseId, Finding, Outcome, Place, RunEnd, StopReason, TestReport};
 use flotilla_net::trust::TrustedKeys;
-use flotilla_scheduler::{ConfirmResults, Effect, INFRA_RETRIES, Input};
+use flotilla_scheduler::{CheckPolicy, Effect, Input};
 
-use super::plan::{ANCHOR, Fault, FaultKind, MILLI, Micros, Nature, key};
+use super::plan::{ANCHOR, FaultKind, MILLI, Micros, Nature, key};
 use super::pool::{NO_SPACE, stamp};
 use super::room::Room;
 
@@ -38,12 +38,12 @@ pub struct Audit {
     untrusted: BTreeMap<usize, Micros>,
     /// The results that may count, by their stamps.
     results: BTreeMap<String, (CaseId, Outcome)>,
-    /// How often an executor died that had only this test.
-    deaths: BTreeMap<CaseId, u32>,
+    /// How often an executor was lost while it had this test.
+    losses: BTreeMap<CaseId, u32>,
     verdicts: BTreeSet<CaseId>,
     unexpected: u64,
     flaky: u64,
-    /// A test that passes, but has failed by the word of a liar.
+    /// A test that passes, but has failed by the word of a peer.
     slandered: Option<CaseId>,
     anchor_joined: bool,
     interrupted: bool,
@@ -101,17 +101,10 @@ impl Audit {
                 );
                 room.count(LEASES, how);
             }
-            ExecutorEventKind::Died { .. } => {
-                for test in account
-                    .leases
-                    .values()
-                    .filter(|_| account.leases.len() == 1)
-                {
-                    *self.deaths.entry(*test).or_default() += 1;
-                }
-                self.close(room, *executor, "the executor died");
-            }
             ExecutorEventKind::Lost { .. } | ExecutorEventKind::Drained => {
+                for test in account.leases.values() {
+                    *self.losses.entry(*test).or_default() += 1;
+                }
                 self.close(room, *executor, "the executor was lost");
             }
             _ => {}
@@ -213,7 +206,7 @@ impl Audit {
             "one verdict: test {} gets a second",
             test.id.0
         );
-        for attempt in verdict.earlier.iter().chain([verdict]) {
+        for attempt in verdict.all_attempts() {
             let stamp = attempt.why.as_deref().unwrap_or_default();
             let is_real = self.results.get(stamp) == Some(&(test.id, attempt.outcome));
             assert!(
@@ -225,13 +218,27 @@ impl Audit {
         let as_expected = verdict.outcome == test.expected();
         self.unexpected += u64::from(!as_expected);
         self.flaky += u64::from(as_expected && !verdict.earlier.is_empty());
-        if !as_expected && !matches!(test.nature, Nature::Fails | Nature::Flaky) {
+        let fails_locally = matches!(test.nature, Nature::Fails | Nature::Hangs | Nature::Flaky);
+        if !has_liar(room) && !matches!(test.nature, Nature::Flaky | Nature::NeedsClient) {
+            assert!(
+                as_expected != fails_locally,
+                "same verdict: test {} differs from a local run",
+                test.id.0
+            );
+        }
+        // A liar that passes a repeat makes its failure look flaky.
+        let stands_by_rule = matches!(
+            verdict.finding(),
+            Some(Finding::Flaky | Finding::Unconfirmed)
+        );
+        if !as_expected && !fails_locally && !stands_by_rule {
             self.slandered = Some(test.id);
         }
         room.count(
             VERDICTS,
             match verdict.place {
-                _ if verdict.refuted.is_some() => "against the word of a peer",
+                _ if verdict.is_unconfirmed() => "unconfirmed",
+                _ if verdict.overruled().is_some() => "against the word of a peer",
                 _ if !verdict.earlier.is_empty() => "after reruns",
                 Place::Local => "from this machine",
                 Place::Peer(_) => "from a peer",
@@ -281,13 +288,8 @@ impl Audit {
             .failure_limit
             .is_some_and(|limit| failures >= limit.get());
         let is_whole = missing.is_empty() && summary.listing_complete;
-        // Only a liar or a flaky test makes machines disagree.
-        let is_flaky = |test| room.plan.test(CaseId(test)).nature == Nature::Flaky;
-        let has_liar = |(_, fault): &(_, Fault)| matches!(fault.kind, FaultKind::Liar(_));
-        let may_disagree = plan.confirm != ConfirmResults::Off
-            && (plan.tests.clone().any(is_flaky) || room.plan.faults.iter().any(has_liar));
         let (code, ending) = match summary.stopped {
-            Some(StopReason::WrongResults) if may_disagree => (5, "exit 5: wrong results"),
+            Some(StopReason::WrongResults) if has_liar(room) => (5, "exit 5: wrong results"),
             Some(StopReason::Interrupted) if self.interrupted => (3, "exit 3: interrupted"),
             Some(StopReason::Broken) if !is_whole => (5, "exit 5: no executor is left"),
             Some(_) if given_up > 0 && (at_limit || given_up == missing.len()) => {
@@ -308,18 +310,17 @@ impl Audit {
             "exit code: {exit_code:?} instead of {ending}"
         );
 
-        if plan.local_jobs > 0 && plan.confirm == ConfirmResults::All && summary.stopped.is_none() {
+        if plan.local_jobs > 0 && plan.confirm == CheckPolicy::Local && summary.stopped.is_none() {
             assert!(
                 self.slandered.is_none(),
-                "confirmation: a liar has made {:?} fail",
+                "cross-check: a peer has made {:?} fail",
                 self.slandered
             );
         }
         let has_anchor = self.anchor_joined && room.plan.has_anchor(room.here);
-        let may_lack = end.is_invalid() || (may_disagree && plan.local_jobs == 0);
-        if (plan.local_jobs > 0 || has_anchor) && !self.interrupted && !at_limit && !may_lack {
+        if (plan.local_jobs > 0 || has_anchor) && !self.interrupted && !at_limit {
             for test in missing {
-                let kills = plan.local_jobs == 0 && self.deaths.get(&test) >= Some(&INFRA_RETRIES);
+                let kills = plan.local_jobs == 0 && self.losses.get(&test) >= Some(&3);
                 assert!(
                     kills,
                     "progress: an executor lives, but test {} has no verdict ({ending})",
@@ -330,4 +331,11 @@ impl Audit {
         }
         room.count(ENDINGS, ending);
     }
+}
+
+fn has_liar(room: &Room) -> bool {
+    room.plan
+        .faults
+        .iter()
+        .any(|(_, fault)| matches!(fault.kind, FaultKind::Liar(_)))
 }

@@ -182,7 +182,7 @@ fn histories_with_every_fault_and_every_ending_violate_no_invariant() {
     };
     assert_eq!(
         (kinds(world::FAULTS), kinds(audit::ENDINGS)),
-        (FaultKind::ALL.len(), 10)
+        (FaultKind::ALL.len(), 9)
     );
 }
 

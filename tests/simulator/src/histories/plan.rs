@@ -8,7 +8,7 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use fastrand::Rng;
 use flotilla_messages::{CaseId, Entry, Fingerprint, Outcome, TestCase, TestGroup};
-use flotilla_scheduler::ConfirmResults;
+use flotilla_scheduler::CheckPolicy;
 
 /// True time in microseconds. The clock of each machine differs from it.
 pub type Micros = u64;
@@ -182,7 +182,7 @@ pub struct RunPlan {
     /// Whether those machines come as workers instead, each at its own time, and from behind any
     /// NAT.
     pub listens: bool,
-    pub confirm: ConfirmResults,
+    pub confirm: CheckPolicy,
     pub reruns: u32,
     pub flaky_fails: bool,
     pub failure_limit: Option<NonZeroU64>,
@@ -194,6 +194,9 @@ pub enum Nature {
     Fails,
     FailsAsExpected,
     Flaky,
+    Hangs,
+    /// It fails on every peer.
+    NeedsClient,
     KillsJobProcess,
     /// Other peers are unable to run it.
     NeedsAnchor,
@@ -338,6 +341,8 @@ impl Plan {
                     Fails,
                     FailsAsExpected,
                     Flaky,
+                    Hangs,
+                    NeedsClient,
                     KillsJobProcess,
                     NeedsAnchor,
                 ],
@@ -367,11 +372,7 @@ impl Plan {
             listens: names_peers && dice.bool(),
             confirm: pick(
                 dice,
-                &[
-                    ConfirmResults::Auto,
-                    ConfirmResults::All,
-                    ConfirmResults::Off,
-                ],
+                &[CheckPolicy::On, CheckPolicy::Local, CheckPolicy::Off],
             ),
             reruns: pick(dice, &[0, 0, 1, 2]),
             flaky_fails: dice.bool(),

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use flotilla_execution::executor::{Death, ExecutorEventKind, Judged, LeaseId, LeaseResult};
+use flotilla_execution::executor::{ExecutorEventKind, Judged, LeaseId, LeaseResult};
 use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output, TestCase};
 
 use super::plan::{ANCHOR, MILLI, Nature, Test};
@@ -45,7 +45,7 @@ impl Pool {
         let test = room
             .plan
             .test(CaseId(case.name.name.parse().expect("a test's number")));
-        let place = if case.may_block_others() {
+        let place = if case.is_urgent() {
             0
         } else {
             self.waiting.len()
@@ -85,10 +85,9 @@ impl Pool {
     pub fn die(&mut self, room: &mut Room) {
         if self.slots > 0 {
             *self = Self::new(self.job, 0);
-            let death = ExecutorEventKind::end(
-                Some(Death::JobProcess),
-                "its job process was killed".into(),
-            );
+            let death = ExecutorEventKind::Died {
+                reason: "its job process was killed".into(),
+            };
             room.post(Step::Pool(self.job, death));
         }
     }
@@ -111,6 +110,8 @@ impl Pool {
             Nature::KillsJobProcess if self.job.is_some() && !withdrawn => return self.die(room),
             Nature::Fails | Nature::FailsAsExpected => Outcome::Fail,
             Nature::Flaky if room.dice.bool() => Outcome::Fail,
+            Nature::NeedsClient if self.job.is_some() => Outcome::Fail,
+            Nature::Hangs => Outcome::Timeout,
             _ => Outcome::Pass,
         };
         let exit = Exit::Code((outcome == Outcome::Fail).into());

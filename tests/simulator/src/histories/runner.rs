@@ -147,7 +147,7 @@ impl Runner {
             pid: room.pid,
             run,
             scheduler: scheduler::SchedulerCore::new(SchedulerOptions {
-                confirm_results: plan.confirm,
+                check_policy: plan.confirm,
                 reruns: Reruns {
                     count: Some(plan.reruns),
                     max_tests: 5,
@@ -252,7 +252,7 @@ impl Runner {
         }
         self.peers(room, peers::Input::Tick);
         if self.peers.has_reserve()
-            && let Some(wanted) = self.scheduler.peers_wanted(room.now)
+            && let Some(wanted) = self.scheduler.peers_wanted()
         {
             self.peers(room, peers::Input::Wanted(wanted));
         }

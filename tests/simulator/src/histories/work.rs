@@ -254,7 +254,7 @@ impl WorkPort {
                 lease: lease.0,
                 ending,
             },
-            ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
+            ExecutorEventKind::Died { reason } => Input::JobDied(reason),
             other => unreachable!("{other:?} from a job process"),
         };
         self.session(room, socket, input);

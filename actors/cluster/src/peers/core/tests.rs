@@ -51,7 +51,6 @@ impl World {
             *alone
                 .then_some(Effect::Candidates(Candidates {
                     peers: 1,
-                    joining: true,
                     reserve: false,
                     wait: WAIT
                 }))
@@ -83,11 +82,11 @@ impl World {
         })
     }
 
-    /// Ends the proxy of the first peer, which has presented its key, for this blameless reason.
-    fn blameless(&mut self, blameless: Option<Blameless>, joined: bool) -> Vec<Effect> {
+    /// Ends the proxy of the first peer, which has presented its key, because a file has changed.
+    fn outdated(&mut self) -> Vec<Effect> {
         let end = ProxyEnd {
-            blameless,
-            ..reset(joined, joined)
+            is_outdated: true,
+            ..reset(false, false)
         };
         self.handle(Input::Over {
             peer: 0,
@@ -102,7 +101,7 @@ fn reset(joined: bool, is_retryable: bool) -> ProxyEnd {
         reason: Some("reset".into()),
         joined,
         is_retryable,
-        blameless: None,
+        is_outdated: false,
     }
 }
 
@@ -174,15 +173,11 @@ fn without_local_jobs_a_peer_that_the_daemon_reported_is_dialled_again() {
 fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
     let mut world = World::new(true, Some(KEY));
     for _ in 0..MAX_RESCANS {
-        assert!(
-            world
-                .blameless(Some(Blameless::Outdated), false)
-                .contains(&Effect::Rescan(0))
-        );
+        assert!(world.outdated().contains(&Effect::Rescan(0)));
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
     assert!(matches!(
-        world.blameless(Some(Blameless::Outdated), false).last(),
+        world.outdated().last(),
         Some(Effect::NoneLeft { .. })
     ));
 }
@@ -270,27 +265,18 @@ fn pauses_grow_until_a_peer_has_stayed() {
             [Effect::Dial { peer: 0, target }]
         );
     }
-    assert_eq!(seen, [500, 1000, 2000, 4000, 8000, 15_000, 15_000]);
-    let brief = BACKOFF_RESET_AFTER - Duration::from_secs(1);
-    for (stays, pause) in [
-        (brief, 500),
-        (brief, 1000),
-        (brief, 2000),
-        (BACKOFF_RESET_AFTER, 500),
-    ] {
-        world.join();
-        world.now += stays;
-        assert_eq!(pauses(&world.over(Some(KEY), true, true)), [pause]);
-        world.handle(Input::PauseOver(0));
-    }
+    assert_eq!(seen, [500, 1000, 2000, 4000, 4000, 4000, 4000]);
+    world.join();
+    world.handle(Input::Worked(0));
+    assert_eq!(pauses(&world.over(Some(KEY), true, true)), [500]);
 }
 
 #[test]
 fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
-    for (works, blameless, expected) in [
-        (false, None, Some(MAX_FRUITLESS_JOINS)),
-        (true, None, None),
-        (false, Some(Blameless::Unneeded), None),
+    for (works, stays, expected) in [
+        (false, WAIT / 4, Some(5)),
+        (true, WAIT / 4, None),
+        (false, WAIT, None),
     ] {
         let mut world = World::new(true, Some(KEY));
         let last = (1..100).find(|_| {
@@ -299,9 +285,9 @@ fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
             if works {
                 world.handle(Input::Worked(0));
             }
-            world.now += BACKOFF_RESET_AFTER;
+            world.now += stays;
             matches!(
-                world.blameless(blameless, true)[..],
+                world.over(Some(KEY), true, true)[..],
                 [.., Effect::NoneLeft { .. }]
             )
         });
@@ -359,7 +345,6 @@ fn a_run_waits_for_its_last_peer_to_come_back() {
         ["no peer is left: waiting up to 100 s for one to answer (--infra-wait)"]
     );
     while let [pause] = pauses(&effects)[..] {
-        assert_eq!(pause == 500, world.now - left < Duration::from_secs(60));
         world.now += Duration::from_millis(pause);
         world.handle(Input::PauseOver(0));
         effects = world.over(None, false, true);
@@ -383,19 +368,6 @@ fn no_peer_is_given_up_while_the_run_waits_for_another() {
     world.now += 2 * WAIT;
     world.handle(Input::PauseOver(0));
     assert_eq!(pauses(&world.over(None, false, true)).len(), 1);
-}
-
-/// Regression: eight tests that killed their jobs ended a run before any other test had run.
-#[test]
-fn a_peer_whose_jobs_die_is_dialled_again_soon_but_not_for_ever() {
-    let mut world = World::new(true, Some(KEY));
-    let next_pause = |_| {
-        world.handle(Input::PauseOver(0));
-        world.join();
-        pauses(&world.blameless(Some(Blameless::JobDied), true)).pop()
-    };
-    let all: Vec<u64> = (0..1000).map_while(next_pause).collect();
-    assert!(all.len() < 1000 && all.starts_with(&[500; MAX_JOB_CRASHES as usize]));
 }
 
 #[test]
@@ -679,7 +651,8 @@ impl Model {
             Step::Usable { peer, address } => {
                 // The model knows a peer by its number: a new one gets the next.
                 let next = self.peers.len();
-                let known = self.core.key(peer) == Some(key(peer));
+                let known =
+                    self.core.peers.get(peer).and_then(|peer| peer.target.key) == Some(key(peer));
                 if peer != next && !known {
                     return;
                 }
@@ -744,7 +717,10 @@ impl Model {
             Step::Distrusted(peer) => {
                 // Only peers whose key is known. The others have a proxy that compares the key.
                 let pausing = self.peers.get(&peer) == Some(&Is::Pausing);
-                if pausing && self.core.key(peer) == Some(key(peer)) && !self.over {
+                if pausing
+                    && self.core.peers.get(peer).and_then(|peer| peer.target.key) == Some(key(peer))
+                    && !self.over
+                {
                     self.peers.insert(peer, Is::Gone);
                 }
                 self.handle(Input::Distrusted {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flotilla_execution::executor::{Death, ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
+use flotilla_execution::executor::{ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{LeaseUpdate, MAX_LEASES, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::{Codec, Limits};
@@ -12,7 +12,7 @@ use flotilla_net::link::End;
 use flotilla_scheduler::fake;
 use proptest::prelude::*;
 
-use super::{Blameless, Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
+use super::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
 
 const BLOBS: usize = 10;
 const LIMITS: PeerLimits = PeerLimits {
@@ -131,45 +131,17 @@ impl Bench {
 }
 
 #[test]
-fn only_a_peer_that_waited_in_vain_for_its_first_lease_was_unneeded() {
-    for (ticks, leased, expected) in [(9, false, true), (1, false, false), (9, true, false)] {
-        let mut bench = Bench::serving();
-        (0..ticks).for_each(|_| _ = bench.take(Input::Tick));
-        if leased {
-            bench.give(1);
-        }
-        let last = bench.take(Input::Ended(End::ByeByPeer("idle".into())));
-        assert_eq!(
-            matches!(
-                last,
-                [
-                    ..,
-                    Effect::Over(ProxyEnd {
-                        blameless: Some(Blameless::Unneeded),
-                        ..
-                    })
-                ]
-            ),
-            expected
-        );
-    }
-}
-
-#[test]
-fn a_dead_job_and_a_changed_file_are_not_held_against_the_peer() {
-    let blameless = |input| match Bench::serving().take(input) {
-        [.., Effect::Over(end)] => end.blameless,
+fn a_dead_job_calls_for_a_retry_and_a_changed_file_for_a_new_scan() {
+    let end = |input| match Bench::serving().take(input) {
+        [.., Effect::Over(end)] => (end.is_retryable, end.is_outdated),
         other => panic!("{other:?}"),
     };
     let died = WorkMessage::JobDied {
         reason: "killed".into(),
     };
-    assert_eq!(blameless(Input::Received(died)), Some(Blameless::JobDied));
-    assert_eq!(
-        blameless(Input::Outdated("a.js".into())),
-        Some(Blameless::Outdated)
-    );
-    assert_eq!(blameless(Input::LocalError("no memory".into())), None);
+    assert_eq!(end(Input::Received(died)), (true, false));
+    assert_eq!(end(Input::Outdated("a.js".into())), (false, true));
+    assert_eq!(end(Input::LocalError("no memory".into())), (false, false));
 }
 
 #[test]
@@ -455,40 +427,6 @@ fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
 }
 
 #[test]
-fn neither_bye_nor_silence_is_a_death() {
-    let death = |input| match Bench::serving().take(input) {
-        [
-            Effect::ToScheduler(ExecutorEventKind::Died { death, .. }),
-            Effect::Over(ProxyEnd {
-                is_retryable: true, ..
-            }),
-        ] => Some(*death),
-        [
-            Effect::ToScheduler(ExecutorEventKind::Lost { .. }),
-            Effect::Over(ProxyEnd {
-                is_retryable: true, ..
-            }),
-        ] => None,
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(death(Input::Ended(End::ByeByPeer("restart".into()))), None);
-    assert_eq!(
-        death(Input::Ended(End::Silent(Duration::from_secs(10)))),
-        None
-    );
-    assert_eq!(
-        death(Input::Ended(End::Cut("reset".into()))),
-        Some(Death::Daemon)
-    );
-    assert_eq!(
-        death(Input::Received(WorkMessage::JobDied {
-            reason: "killed".into()
-        })),
-        Some(Death::JobProcess)
-    );
-}
-
-#[test]
 fn a_peer_that_never_gets_ready_is_given_up_unless_inputs_flow() {
     let lasts = |ahead: Option<u16>, each: fn(u64) -> Input| {
         let mut bench = Bench::new();
@@ -644,7 +582,7 @@ proptest! {
                     Effect::Join { .. } => joined = true,
                     Effect::ToScheduler(what) => {
                         prop_assert!(joined && !lost, "news of one the scheduler does not know: {what:?}");
-                        lost = matches!(what, ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. });
+                        lost = matches!(what, ExecutorEventKind::Lost { .. });
                     }
                     other => prop_assert!(!was_over, "after its end: {other:?}"),
                 }

@@ -31,7 +31,7 @@ fn the_second_result_of_a_test_is_ignored() {
         };
         let mut effects = Vec::new();
         run.core
-            .give_verdict(0, attempt, Vec::new(), None, &mut effects);
+            .give_verdict(0, attempt, Trail::default(), &mut effects);
         effects.len()
     };
     assert_eq!((verdict(), verdict()), (1, 0));
@@ -89,62 +89,22 @@ fn leases_beyond_a_lowered_credit_go_back() {
     run.find(plain(1..=4));
     run.start(BOB, 1);
     run.start(BOB, 2);
-    assert_eq!(run.set_credit(BOB, 1), [withdrawal(BOB, &[4, 3])]);
-    assert_eq!(run.core.table.waiting(), 2);
+    assert_eq!(run.set_credit(BOB, 1), [withdrawal(BOB, &[3, 4])]);
+    assert_eq!(run.core.further.waiting(), 2);
 }
 
 #[test]
-fn the_time_left_is_that_of_the_tests_that_have_not_started() {
+fn peers_are_wanted_while_tests_are_queued() {
     let mut run = Run::new();
-    run.find_last(plain(0..50));
-    run.core.typical.add(0.1);
-    run.join(BOB, 3 * 2);
-    let tenths = |run: &Run| (run.core.time_left(run.now).unwrap().as_secs_f64() * 10.0).round();
-    assert_eq!(tenths(&run), 25.0);
-    run.start(BOB, 1);
-    run.start(BOB, 2);
-    assert_eq!(tenths(&run), 24.0);
-}
-
-#[test]
-fn peers_are_wanted_until_each_test_has_a_slot() {
-    let mut run = Run::new();
-    run.find_last(plain(0..64));
-    assert_eq!(run.core.peers_wanted(run.now), Some(4), "of 16 slots");
-    run.join(BOB, 3 * 8);
-    assert_eq!(
-        run.core.peers_wanted(run.now),
-        Some(7),
-        "of 8 slots, like the first"
-    );
-    run.join(HERE, 3 * 56);
-    assert_eq!(run.core.peers_wanted(run.now), Some(0));
-    run.set_credit(BOB, 0);
-    assert_eq!(
-        run.core.peers_wanted(run.now),
-        Some(1),
-        "for the one that drains"
-    );
-}
-
-#[test]
-fn short_tests_are_worth_no_peer_until_they_turn_out_to_be_long() {
-    let mut run = Run::new();
-    run.find_last(plain(0..50));
+    run.find_last(plain(0..160));
+    assert_eq!(run.core.peers_wanted(), Some(10), "of 16 slots");
     run.core.typical.add(0.01);
-    run.join(BOB, 3);
-    run.start(BOB, 1);
-    assert_eq!(run.core.peers_wanted(run.now), Some(0));
-    run.at(2000);
-    assert_eq!(run.core.peers_wanted(run.now), Some(49));
-}
-
-#[test]
-fn heavy_tests_want_a_machine_each() {
-    let mut run = Run::new();
-    run.find_last(heavy(0..10));
-    run.join(BOB, 3 * 64);
-    assert_eq!(run.core.peers_wanted(run.now), Some(9));
+    assert_eq!(run.core.peers_wanted(), Some(4), "for short tests");
+    run.join(BOB, 3 * 158);
+    assert_eq!(run.core.peers_wanted(), Some(2));
+    run.join(HERE, 3 * 2);
+    run.wait(5);
+    assert_eq!(run.core.peers_wanted(), Some(0));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use super::*;
 fn run_at(executor: ExecutorId, tests: u64) -> Run {
     let mut run = Run::with(SchedulerOptions {
         baseline_ok: true,
-        confirm_results: ConfirmResults::All,
+        check_policy: CheckPolicy::Local,
         ..SchedulerOptions::default()
     });
     run.starts_at_once = true;
@@ -92,13 +92,12 @@ fn without_a_passing_test_failures_are_tolerated_with_a_notice() {
 
 /// Regression: the end of the run counted as a stop, so the held verdict became a failure.
 #[test]
-fn losing_the_last_executor_during_confirmations_concludes_the_baseline_check() {
+fn losing_the_last_executor_during_a_check_concludes_the_baseline_check() {
     let mut run = Run::with(SchedulerOptions {
         baseline_ok: true,
-        confirm_results: ConfirmResults::All,
+        check_policy: CheckPolicy::Local,
         ..SchedulerOptions::default()
     });
-    run.announce_joining_peers();
     run.join(HERE, 1);
     run.find_last(plain([1, 2]));
     run.join(BOB, 1);
@@ -139,5 +138,5 @@ fn five_tests_that_passed_on_a_peer_run_here_for_the_baseline_check() {
     assert!(run.is_refused());
     let verdicts = run.all.verdicts();
     assert_eq!(verdicts.len(), 8);
-    assert!(verdicts.iter().all(|verdict| verdict.refuted.is_none()));
+    assert!(verdicts.iter().all(|verdict| verdict.finding.is_none()));
 }

@@ -410,8 +410,9 @@ fn a_slow_peer_does_not_hold_up_the_end() {
         check(
             &format!("one {factor} times slower"),
             took,
-            ideal,
-            if factor > 4.0 { 1.25 } else { 1.10 },
+            // The slow peer finishes the tests that it has started.
+            ideal + factor / 10.0,
+            1.03,
         );
     }
 }
@@ -426,11 +427,11 @@ fn a_peer_killed_at_half_time_costs_its_share_only() {
 }
 
 #[test]
-fn a_silent_peer_is_not_waited_for() {
+fn a_silent_peer_costs_the_link_timeout() {
     let mut world = World::new(peers(8, 4), tenth);
     world.at(Duration::from_millis(3150), Event::Fault(3, Fault::Stopped));
     let took = world.run(2000);
-    check("one silent from half time", took, 6.7, 1.20);
+    check("one silent from half time", took, 3.15 + 10.0, 1.02);
 }
 
 #[test]
@@ -475,8 +476,7 @@ fn what_is_known_of_lengths_shortens_the_end() {
     check("mixed tests, nothing known", took, ideal, 1.20);
     let mut world = World::new(peers(8, 4), mixed).with_history();
     let took = world.run(2000);
-    // The first passes of each peer are confirmed, and those are the longest tests.
-    check("mixed tests, lengths known", took, ideal, 1.08);
+    check("mixed tests, lengths known", took, ideal, 1.03);
     println!("{} processes for 2000 tests", world.started);
 }
 
@@ -524,32 +524,6 @@ fn an_idle_executor_that_joins_late_takes_over_tests_that_have_not_started() {
         "10 tests, the local machine 5 times slower",
         took,
         10.0 / 24.0,
-        // Three passes of the peer are confirmed on the slow machine.
-        3.7,
-    );
-}
-
-#[test]
-fn how_fast_peers_were_is_known_at_the_end() {
-    let mut machines = peers(3, 4);
-    machines[0] = Machine::new(Place::Local, 2, 1.0);
-    machines[2].factor = 4.0;
-    let mut world = World::new(machines, tenth);
-    world.run(1000);
-    let rates = world.core.rates(world.begun + world.now);
-    let [(ExecutorId(1), even), (ExecutorId(2), slow)] = rates[..] else {
-        panic!("{rates:?}")
-    };
-    // Each peer has four slots, compared with one slot of this machine.
-    assert!(
-        (3600..4200).contains(&even) && (900..1100).contains(&slow),
-        "{even}, {slow}"
-    );
-    let mut world = World::new(peers(3, 4), tenth);
-    world.run(1000);
-    assert_eq!(
-        world.core.rates(world.begun + world.now),
-        [],
-        "there is nothing to compare with"
+        1.3,
     );
 }

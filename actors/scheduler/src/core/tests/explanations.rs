@@ -89,13 +89,13 @@ fn a_lease_after_a_refusal_is_explained() {
 }
 
 #[test]
-fn a_confirmation_is_explained() {
+fn a_check_is_explained() {
     let mut run = with_history();
     run.join(BOB, 1);
     run.find(plain([1]));
     run.join(HERE, 1);
     let placed = run.fail(BOB).placements();
-    assert_eq!(placed[0].why, Why::Confirmation { peer: "bob".into() });
+    assert_eq!(placed[0].why, Why::Check { peer: "bob".into() });
     assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 2));
 }
 
@@ -116,16 +116,6 @@ fn taken_back_and_duplicated_leases_are_explained() {
         Why::TakenBack {
             from: place(BOB),
             reason: "it is not responding".into()
-        }
-    );
-    end(&mut run, HERE, 3, Outcome::Pass);
-    // The other test runs at the peer, and this machine is idle.
-    let late = run.wait(60).placements();
-    assert_eq!(
-        late[0].why,
-        Why::Late {
-            at: place(BOB),
-            since: Duration::from_secs(60)
         }
     );
 }

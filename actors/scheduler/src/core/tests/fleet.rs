@@ -1,11 +1,13 @@
-//! Simulated runs on pools in which a minority of the machines gives wrong results.
-//! `flotilla-simulator` has such machines too, but its runs are too short for sampling.
+//! Simulated runs with flaky, hanging and machine-dependent tests, on healthy and broken machines.
+//! `flotilla-simulator` adds network faults, but its runs are too short for a backlog of checks.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
+use std::num::NonZeroUsize;
 
 use fastrand::Rng;
-use flotilla_messages::{Expectation, PeerRole, PeerUpdate};
+use flotilla_execution::pool::LocalPool;
+use flotilla_messages::{PeerRole, PeerUpdate};
 
 use super::*;
 
@@ -16,9 +18,6 @@ enum Defect {
     PassesEverything,
     /// Fails everything after this many tests.
     GoesBad(usize),
-    /// Fails everything from this millisecond on, like all machines that share a broken file
-    /// server.
-    GoesBadAt(u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +25,27 @@ enum Nature {
     Passes,
     Fails,
     FailsAsExpected,
+    Hangs,
+    /// Fails in this percentage of its executions, on every machine.
+    Flaky(u32),
+    /// Only passes on this machine.
+    NeedsClient,
 }
+
+impl Nature {
+    /// Returns the outcome of a run without peers, if it is always the same.
+    fn local_outcome(self) -> Option<Outcome> {
+        match self {
+            Self::Passes | Self::NeedsClient => Some(Outcome::Pass),
+            Self::Fails | Self::FailsAsExpected => Some(Outcome::Fail),
+            Self::Hangs => Some(Outcome::Timeout),
+            Self::Flaky(_) => None,
+        }
+    }
+}
+
+/// How many times longer a hanging test takes.
+const HANG_FACTOR: u64 = 10;
 
 struct Machine {
     place: Place,
@@ -35,16 +54,18 @@ struct Machine {
     waiting: VecDeque<Lease>,
     running: usize,
     started: usize,
-    /// The number of its results that were wrong, and of those that were unexpected too.
-    wrong: usize,
-    wrong_and_unexpected: usize,
     is_out: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Happening {
     Joins,
-    Ends { lease: u64, test: u64, passes: bool },
+    Ends {
+        lease: u64,
+        test: u64,
+        outcome: Outcome,
+        millis: u64,
+    },
     Tick,
 }
 
@@ -56,93 +77,90 @@ struct History {
     agenda: BinaryHeap<Reverse<(u64, usize, Happening)>>,
     tests: Vec<(Nature, u64)>,
     machines: Vec<Machine>,
-    /// For each test, the machine of its verdict, and whether it passed there.
-    verdicts: BTreeMap<u64, (Place, bool)>,
-    /// The tests that have run on each machine, with whether they passed.
-    results: BTreeSet<(u64, bool, usize)>,
+    dice: Rng,
+    verdicts: BTreeMap<u64, Attempt>,
+    /// How many unexpected results the scheduler received, and how many are in verdicts.
+    failures_seen: usize,
+    failures_reported: usize,
     executions: usize,
     is_invalid: bool,
     is_over: bool,
 }
 
 impl History {
-    /// Plays the run of a seed. In a `healthy` one, all machines are sound and all tests end as
-    /// expected.
-    fn play(seed: u64, healthy: bool) -> Self {
-        let dice = &mut Rng::with_seed(seed);
-        let failing = if healthy {
-            0
-        } else {
-            [0, 1, 10, 30][dice.usize(..4)]
-        };
-        let known = [0, 5, 30][dice.usize(..3)];
-        let nature = |dice: &mut Rng| match dice.u32(..100) {
-            number if number < failing => Nature::Fails,
-            number if number < failing + known => Nature::FailsAsExpected,
-            _ => Nature::Passes,
-        };
-        let tests = (0..dice.usize(200..700)).map(|_| (nature(dice), dice.u64(20..200)));
+    /// Prepares a run of tests with these natures and lengths in milliseconds, without peers.
+    fn new(
+        seed: u64,
+        options: SchedulerOptions,
+        local_slots: usize,
+        tests: Vec<(Nature, u64)>,
+    ) -> Self {
         let mut history = Self {
-            core: SchedulerCore::new(SchedulerOptions::default()),
+            core: SchedulerCore::new(options),
             begun: Instant::now(),
             millis: 0,
             agenda: BinaryHeap::new(),
-            tests: tests.collect(),
+            tests,
             machines: Vec::new(),
+            dice: Rng::with_seed(seed),
             verdicts: BTreeMap::new(),
-            results: BTreeSet::new(),
+            failures_seen: 0,
+            failures_reported: 0,
             executions: 0,
             is_invalid: false,
             is_over: false,
         };
-        history.add_machines(dice, healthy);
-        if seed.is_multiple_of(4) {
-            history.break_together(dice.u64(2000..6000));
+        history.add_machine(0, local_slots, None);
+        history
+    }
+
+    /// Prepares a random run on healthy peers, with random shares of these natures among passing
+    /// tests.
+    fn random(seed: u64, natures: &[Nature]) -> Self {
+        let dice = &mut Rng::with_seed(seed);
+        let mut pool = vec![Nature::Passes; 70];
+        for &nature in natures {
+            pool.extend(vec![nature; [0, 1, 5, 30][dice.usize(..4)]]);
         }
-        history.handle(Input::Found(plain(0..history.tests.len() as u64)));
-        history.handle(Input::AllFound);
-        history.agenda.push(Reverse((100, 0, Happening::Tick)));
-        while !history.is_over {
-            let Reverse((millis, machine, happening)) = history.agenda.pop().unwrap();
-            assert!(millis < 1_000_000, "the run of seed {seed} does not end");
-            history.millis = millis;
-            history.happen(machine, happening);
+        let tests = (0..dice.usize(100..400))
+            .map(|_| (pool[dice.usize(..pool.len())], dice.u64(20..200)))
+            .collect();
+        let reruns = Reruns {
+            count: Some(dice.u32(..3)),
+            max_tests: 100,
+            ..Reruns::default()
+        };
+        let options = SchedulerOptions {
+            reruns,
+            ..SchedulerOptions::default()
+        };
+        let mut history = Self::new(seed, options, [0, 0, 1, 4][dice.usize(..4)], tests);
+        for _ in 0..dice.usize(1..=4) {
+            history.add_machine(dice.u64(..500), dice.usize(1..=8), None);
         }
         history
     }
 
-    /// Adds this machine and the peers. Without local slots, the sound ones are a majority at all
-    /// times.
-    fn add_machines(&mut self, dice: &mut Rng, healthy: bool) {
-        let local_slots = [0, 0, 1, 4][dice.usize(..4)];
-        self.add_machine(0, local_slots, None);
-        let wrong = if healthy { 0 } else { dice.usize(1..=2) };
-        let mut majority_at = 0;
-        for number in 0..wrong + dice.usize(1..=4) {
-            let joins = dice.u64(..1000);
-            if number <= wrong && local_slots == 0 {
-                majority_at = majority_at.max(joins);
-            }
-            self.add_machine(joins, dice.usize(1..=4), None);
-        }
-        for _ in 0..wrong {
-            let defect = [
-                Defect::FailsEverything,
-                Defect::PassesEverything,
-                Defect::GoesBad(dice.usize(1..60)),
-            ][dice.usize(..3)];
-            let joins = majority_at + dice.u64(1..2000);
-            self.add_machine(joins, dice.usize(1..=4), Some(defect));
-        }
+    /// Adds a broken machine, which joins after the healthy ones.
+    fn with_broken(mut self, defect: Defect) -> Self {
+        let slots = self.dice.usize(1..=4);
+        self.add_machine(500, slots, Some(defect));
+        self
     }
 
-    /// Makes all wrong machines go bad at the same time.
-    fn break_together(&mut self, millis: u64) {
-        for machine in &mut self.machines {
-            if machine.defect.is_some() {
-                machine.defect = Some(Defect::GoesBadAt(millis));
-            }
+    /// Plays the run, which must end with a verdict for every test.
+    fn play(mut self) -> Self {
+        self.handle(Input::Found(plain(0..self.tests.len() as u64)));
+        self.handle(Input::AllFound);
+        self.agenda.push(Reverse((100, 0, Happening::Tick)));
+        while !self.is_over {
+            let Reverse((millis, machine, happening)) = self.agenda.pop().unwrap();
+            assert!(millis < 1_000_000, "the run does not end");
+            self.millis = millis;
+            self.happen(machine, happening);
         }
+        assert_eq!(self.verdicts.len(), self.tests.len());
+        self
     }
 
     fn add_machine(&mut self, joins: u64, slots: usize, defect: Option<Defect>) {
@@ -158,8 +176,6 @@ impl History {
             waiting: VecDeque::new(),
             running: 0,
             started: 0,
-            wrong: 0,
-            wrong_and_unexpected: 0,
             is_out: false,
         });
     }
@@ -176,7 +192,7 @@ impl History {
                 let joined = Input::Joined {
                     executor,
                     place: machine.place.clone(),
-                    credit: 3 * machine.slots,
+                    credit: NonZeroUsize::new(machine.slots).map_or(0, LocalPool::credit),
                     slots: Some(machine.slots),
                     max_heavy: 1,
                     lacks: Vec::new(),
@@ -187,26 +203,22 @@ impl History {
             Happening::Ends {
                 lease,
                 test,
-                passes,
+                outcome,
+                millis,
             } => {
                 machine.running -= 1;
-                let (nature, millis) = self.tests[test as usize];
-                let mut result = judged(if passes { Outcome::Pass } else { Outcome::Fail }, millis);
-                if nature == Nature::FailsAsExpected {
-                    result.case.expectation = Expectation {
-                        outcomes: vec![Outcome::Fail],
-                        reason: None,
-                        doubt: None,
-                    };
+                let mut result = judged(outcome, millis);
+                if self.tests[test as usize].0 == Nature::FailsAsExpected {
+                    result.case.expectation.outcomes = vec![Outcome::Fail];
                 }
                 let ending = LeaseResult::Judged(result);
-                if passes != (nature == Nature::Passes) {
-                    machine.wrong += 1;
-                    machine.wrong_and_unexpected +=
-                        usize::from(ending.as_expected() == Some(false));
-                }
-                self.results.insert((test, passes, number));
                 let lease = LeaseId(lease);
+                let is_live = self
+                    .core
+                    .leases
+                    .get(lease)
+                    .is_some_and(|leased| leased.live);
+                self.failures_seen += usize::from(is_live && ending.as_expected() == Some(false));
                 self.handle(event(
                     executor,
                     ExecutorEventKind::Finished { lease, ending },
@@ -227,17 +239,22 @@ impl History {
             self.executions += 1;
             let test = lease.test.0;
             let (nature, millis) = self.tests[test as usize];
-            let (passes, millis) = match machine.defect {
-                Some(Defect::PassesEverything) => (true, 2),
-                Some(Defect::FailsEverything) => (false, 2),
-                Some(Defect::GoesBad(after)) if machine.started > after => (false, 2),
-                Some(Defect::GoesBadAt(time)) if self.millis >= time => (false, 2),
-                _ => (nature == Nature::Passes, millis),
+            let (outcome, millis) = match (machine.defect, nature) {
+                (Some(Defect::PassesEverything), _) => (Outcome::Pass, 2),
+                (Some(Defect::FailsEverything), _) => (Outcome::Fail, 2),
+                (Some(Defect::GoesBad(after)), _) if machine.started > after => (Outcome::Fail, 2),
+                (_, Nature::Hangs) => (Outcome::Timeout, HANG_FACTOR * millis),
+                (_, Nature::NeedsClient) if number > 0 => (Outcome::Fail, millis),
+                (_, Nature::Flaky(percent)) if self.dice.u32(..100) < percent => {
+                    (Outcome::Fail, millis)
+                }
+                _ => (nature.local_outcome().unwrap_or(Outcome::Pass), millis),
             };
             let ends = Happening::Ends {
                 lease: lease.id.0,
                 test,
-                passes,
+                outcome,
+                millis,
             };
             self.agenda
                 .push(Reverse((self.millis + millis, number, ends)));
@@ -255,7 +272,9 @@ impl History {
         for effect in effects {
             match effect {
                 Effect::Assign { executor, leases } => {
-                    self.machines[executor.0 as usize].waiting.extend(leases);
+                    let waiting = &mut self.machines[executor.0 as usize].waiting;
+                    waiting.extend(leases);
+                    waiting.make_contiguous().sort_by_key(|lease| !lease.urgent);
                     assigned.push(executor.0 as usize);
                 }
                 Effect::Withdraw { executor, leases } => {
@@ -285,9 +304,19 @@ impl History {
 
     fn told(&mut self, message: AggregatorMsg) {
         match message {
-            AggregatorMsg::Verdict { test, attempt, .. } => {
-                let verdict = (attempt.place.clone(), attempt.is_pass());
-                assert!(self.verdicts.insert(test.0, verdict).is_none());
+            AggregatorMsg::Verdict {
+                test,
+                attempt,
+                mut earlier,
+                cross_check,
+            } => {
+                if let Some(check) = cross_check {
+                    assert_ne!(check.finding, Finding::Unconfirmed, "no machine was lost");
+                    earlier.extend(check.uncounted);
+                }
+                let attempts = earlier.iter().chain([&attempt]);
+                self.failures_reported += attempts.filter(|attempt| !attempt.as_expected()).count();
+                assert!(self.verdicts.insert(test.0, attempt).is_none());
             }
             AggregatorMsg::Event(EventKind::Peer(PeerUpdate {
                 peer,
@@ -307,91 +336,156 @@ impl History {
         }
     }
 
-    /// Checks that each verdict of a discredited machine was reproduced by one that is still in the
-    /// run, and that none of its false failures stands.
-    fn check_verdicts(&self, seed: u64) {
-        for (&test, (place, passes)) in &self.verdicts {
-            let is_out = |machine: &Machine| machine.is_out && machine.place == *place;
-            let agreeing = self
-                .results
-                .range((test, *passes, 0)..=(test, *passes, usize::MAX));
-            let mut agreeing = agreeing.map(|&(.., number)| &self.machines[number]);
-            assert!(
-                !self.machines.iter().any(is_out) || agreeing.any(|machine| !machine.is_out),
-                "seed {seed}: the verdict of test {test} rests on {place} alone"
-            );
-            let is_false_failure = !passes && self.tests[test as usize].0 == Nature::Passes;
-            assert!(
-                !(is_false_failure && self.machines.iter().any(is_out)),
-                "seed {seed}: the false failure of test {test} on {place} stands"
-            );
+    /// Returns the deterministic tests that pass where a local run would not, or the reverse.
+    fn wrong_verdicts(&self) -> BTreeSet<u64> {
+        let mut wrong = BTreeSet::new();
+        for (&test, attempt) in &self.verdicts {
+            let local = self.tests[test as usize].0.local_outcome();
+            if local.is_some_and(|local| (local == Outcome::Pass) != attempt.is_pass()) {
+                wrong.insert(test);
+            }
         }
+        wrong
+    }
+
+    fn has_local_slots(&self) -> bool {
+        self.machines[0].slots > 0
+    }
+
+    fn has_dropped_healthy_machine(&self) -> bool {
+        self.machines
+            .iter()
+            .any(|machine| machine.is_out && machine.defect.is_none())
     }
 }
 
-fn check_wrong_machines(seeds: impl Iterator<Item = u64> + Clone) {
-    let histories = seeds.clone().count();
-    let (mut went_bad, mut missed, mut invalid) = (0, 0, 0);
-    for seed in seeds {
-        let history = History::play(seed, false);
-        for machine in &history.machines {
-            let is_caught = machine.is_out || history.is_invalid;
-            match machine.defect {
-                None => assert!(!machine.is_out, "seed {seed}: {} is sound", machine.place),
-                // Fewer wrong results are put down to flaky tests.
-                Some(Defect::FailsEverything) if machine.wrong >= 3 && !is_caught => {
-                    let mut verdicts = history.verdicts.iter();
-                    let counted = verdicts.any(|(&test, (place, _))| {
-                        *place == machine.place && history.tests[test as usize].0 == Nature::Passes
-                    });
-                    // Results that come after a withdrawal are never looked at.
-                    assert!(!counted && machine.wrong < 3 + machine.slots, "seed {seed}");
-                }
-                Some(Defect::GoesBad(_) | Defect::GoesBadAt(_))
-                    if machine.wrong_and_unexpected > 0 =>
-                {
-                    went_bad += 1;
-                    missed += u64::from(machine.wrong_and_unexpected >= 50 && !is_caught);
-                }
-                Some(_) => {}
-            }
-        }
-        invalid += u64::from(history.is_invalid);
-        if !history.is_invalid {
-            history.check_verdicts(seed);
-            assert_eq!(history.verdicts.len(), history.tests.len(), "seed {seed}");
-        }
+const DETERMINISTIC: [Nature; 3] = [Nature::Fails, Nature::FailsAsExpected, Nature::Hangs];
+const MESSY: [Nature; 5] = [
+    Nature::Fails,
+    Nature::FailsAsExpected,
+    Nature::Hangs,
+    Nature::Flaky(10),
+    Nature::Flaky(50),
+];
+
+fn check_healthy_machines(seed: u64) {
+    for natures in [&DETERMINISTIC[..], &MESSY] {
+        let run = History::random(seed, natures).play();
+        assert_eq!(run.wrong_verdicts(), [].into(), "seed {seed}");
+        assert_eq!(run.failures_reported, run.failures_seen, "seed {seed}");
+        assert!(
+            !run.is_invalid && !run.has_dropped_healthy_machine(),
+            "seed {seed}"
+        );
     }
-    println!(
-        "{histories} histories, {invalid} invalid; {went_bad} machines went bad, {missed} were missed"
+    let run = History::random(seed, &[Nature::NeedsClient, Nature::FailsAsExpected]).play();
+    assert!(
+        !run.has_local_slots() || run.wrong_verdicts().is_empty(),
+        "seed {seed}"
     );
-    assert!(went_bad > 0 && invalid > 0 && 100 * missed <= went_bad);
+}
+
+fn check_broken_machines(seed: u64) {
+    let run = History::random(seed, &MESSY)
+        .with_broken(Defect::FailsEverything)
+        .play();
+    assert!(
+        !run.is_invalid && !run.has_dropped_healthy_machine(),
+        "seed {seed}"
+    );
+    // Without local slots, failures stand if no healthy peer passes one of its first tests.
+    let has_checker = run.has_local_slots() || run.machines.iter().any(|machine| machine.is_out);
+    assert!(
+        !has_checker || run.wrong_verdicts().is_empty(),
+        "seed {seed}"
+    );
+
+    let run = History::random(seed, &MESSY)
+        .with_broken(Defect::GoesBad(10))
+        .play();
+    assert!(
+        !run.has_local_slots() || run.wrong_verdicts().is_empty(),
+        "seed {seed}"
+    );
+
+    // These can give wrong verdicts, within the documented limits, but every run must end.
+    let everything = [&MESSY[..], &[Nature::NeedsClient]].concat();
+    History::random(seed, &everything)
+        .with_broken(Defect::PassesEverything)
+        .with_broken(Defect::GoesBad(10))
+        .with_broken(Defect::FailsEverything)
+        .play();
 }
 
 #[test]
-fn wrong_machines_are_discredited_and_none_of_their_results_counts_unconfirmed() {
-    // In the last two, the verdicts of one machine are audited while another one goes bad, or joins
-    // and fails everything.
-    check_wrong_machines((0..100).chain([615, 7373]));
+fn healthy_machines_give_the_verdicts_of_a_local_run_and_lose_no_failure() {
+    (0..25).for_each(check_healthy_machines);
+}
+
+#[test]
+fn a_broken_machine_causes_no_false_failure() {
+    (0..25).for_each(check_broken_machines);
 }
 
 #[test]
 #[ignore = "slow: .ci/full histories"]
-fn wrong_machines_are_discredited_in_ten_thousand_histories() {
-    check_wrong_machines(0..10_000);
+fn the_properties_hold_for_ten_thousand_seeds() {
+    for seed in 0..10_000 {
+        check_healthy_machines(seed);
+        check_broken_machines(seed);
+    }
 }
 
 #[test]
-fn a_green_run_has_two_percent_more_executions_and_three_for_each_peer() {
-    for seed in 0..100 {
-        let history = History::play(seed, true);
-        let tests = history.tests.len();
-        let limit = tests + tests / 50 + 3 * (history.machines.len() - 1);
-        assert!(
-            history.executions <= limit,
-            "seed {seed}: {} of {limit}",
-            history.executions
-        );
-        assert_eq!(history.verdicts.len(), tests);
+fn a_green_run_executes_each_test_once() {
+    for seed in 0..10 {
+        let run = History::random(seed, &[Nature::FailsAsExpected]).play();
+        assert_eq!(run.executions, run.tests.len(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_machine_that_passes_five_known_failures_and_everything_else_makes_the_run_invalid() {
+    for known in [4, 5] {
+        let mut tests = vec![(Nature::Passes, 1000); 60];
+        tests[30..30 + known].fill((Nature::FailsAsExpected, 10));
+        let mut run = History::new(0, SchedulerOptions::default(), 1, tests);
+        run.add_machine(0, 8, Some(Defect::PassesEverything));
+        assert_eq!(run.play().is_invalid, known == 5);
+    }
+}
+
+/// The scenarios of `benches/fleet.py`, in simulated time.
+#[test]
+fn cross_checks_take_a_bounded_share_of_the_time() {
+    for (nature, percent, limit) in [
+        (Nature::Flaky(1), 100, 1.15),
+        (Nature::Fails, 30, 1.5),
+        (Nature::Hangs, 1, 1.5),
+    ] {
+        let dice = &mut Rng::with_seed(0);
+        let mut tests = Vec::new();
+        for number in 0..3000 {
+            let is_odd = number * percent % 100 < percent;
+            tests.push((
+                if is_odd { nature } else { Nature::Passes },
+                dice.u64(950..1050),
+            ));
+        }
+        for workers in [1, 6] {
+            let [on, off] = [CheckPolicy::On, CheckPolicy::Off].map(|check_policy| {
+                let options = SchedulerOptions {
+                    check_policy,
+                    ..SchedulerOptions::default()
+                };
+                let mut run = History::new(0, options, 2, tests.clone());
+                for _ in 0..workers {
+                    run.add_machine(0, 60 / workers, None);
+                }
+                run.play().millis as f64
+            });
+            println!("{nature:?} on {workers} workers: {:.2}", on / off);
+            assert!(on <= limit * off);
+        }
     }
 }

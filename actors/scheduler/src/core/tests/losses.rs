@@ -26,25 +26,22 @@ fn the_running_tests_of_a_lost_peer_leave_it_before_its_loss_is_reported() {
     run.join(BOB, 2);
     run.find(plain([1, 2]));
     run.start(BOB, 1);
-    let left = Effect::Tell(AggregatorMsg::Left {
-        test: CaseId(1),
-        runs_on: None,
-    });
+    let left = Effect::Tell(AggregatorMsg::Left(CaseId(1)));
     let notice = Effect::notice("lost bob: gone; its 2 tests will run elsewhere".into());
     assert_eq!(run.lose(BOB)[..2], [left, notice]);
 }
 
 #[test]
-fn tests_that_had_not_started_on_lost_peers_are_not_crashes() {
+fn tests_that_only_waited_on_lost_peers_are_not_suspects() {
     let mut run = Run::new();
-    run.find_last(plain([1, 2]));
-    for _ in 0..3 {
-        let bob = run.join_again(BOB, 2);
-        assert_eq!(run.tests_at(bob).len(), 2);
-        run.join(HERE, 0);
-        let notice = Effect::notice("lost bob: gone; its 2 tests will run elsewhere".into());
-        assert_eq!(run.lose(bob), [notice]);
+    run.join(HERE, 0);
+    run.find_last(plain([1, 2, 3]));
+    for _ in 0..2 {
+        let bob = run.join_again(BOB, 3);
+        run.lose(bob);
     }
+    let is_suspect = |index| run.core.further.get(index).unwrap().trail.is_suspect();
+    assert_eq!([0, 1, 2].map(is_suspect), [true, false, false]);
 }
 
 #[test]
@@ -91,85 +88,51 @@ fn pass_all(run: &mut Run, executor: ExecutorId) {
     }
 }
 
-/// Lets two job processes die with the waiting tests.
+/// Loses two executors with the waiting tests.
 fn make_suspects(run: &mut Run) {
     for _ in 0..2 {
         let bob = run.join_again(BOB, 8);
-        run.end_executor(bob, Some(Death::JobProcess));
+        run.lose(bob);
     }
 }
 
 fn candidates(peers: usize, reserve: bool) -> Input {
     Input::Candidates(Candidates {
-        joining: false,
         peers,
         reserve,
         wait: Duration::from_secs(60),
     })
 }
 
-/// Regression: after two restarts of all peers, tests were "CRASH: took down 2 executors".
-#[test]
-fn peers_that_leave_in_order_or_die_together_count_against_no_test() {
-    for death in [None, Some(Death::Daemon)] {
-        let mut run = on_peers(&[1, 2, 3, 4]);
-        for _ in 0..20 {
-            let peers = [run.join_again(ADA, 2), run.join_again(BOB, 2)];
-            assert_eq!(peers.map(|peer| run.tests_at(peer).len()), [2, 2]);
-            for peer in peers {
-                run.end_executor(peer, death);
-            }
-            run.wait(60);
-        }
-        assert!(run.all.verdicts().is_empty() && run.all.infra_errors().is_empty());
-    }
-}
-
 #[test]
 fn a_test_that_kills_its_executor_is_an_infrastructure_error_and_the_others_pass() {
-    for (death, expected_deaths) in [(Death::JobProcess, 2 + 3), (Death::Daemon, 6 + 3)] {
-        let mut run = on_peers(&[1, 2, 3]);
-        let mut deaths = 0;
-        let mut bob = run.join_again(BOB, 3);
-        for _ in 0..50 {
-            if run.tests_at(bob).contains(&2) {
-                deaths += 1;
-                run.end_executor(bob, Some(death));
-                bob = run.join_again(BOB, 3);
-            } else {
-                pass_all(&mut run, bob);
-                run.wait(1);
-            }
+    let mut run = on_peers(&[1, 2, 3]);
+    let mut deaths = 0;
+    let mut bob = run.join_again(BOB, 3);
+    for _ in 0..50 {
+        if run.tests_at(bob).contains(&2) {
+            deaths += 1;
+            run.lose(bob);
+            bob = run.join_again(BOB, 3);
+        } else {
+            pass_all(&mut run, bob);
+            run.wait(1);
         }
-        assert_eq!(deaths, expected_deaths);
-        let reason = "its executor died 3 times while it ran alone, last on bob: gone";
-        assert_eq!(run.all.infra_errors(), [(2, reason)]);
-        assert_eq!(run.all.verdicts().len(), 2);
-        assert_eq!(run.all.last(), Some(&over(&[2], true)));
     }
+    assert_eq!(deaths, 3);
+    let reason = "its machine was lost 3 times, last while it ran alone on bob: gone";
+    assert_eq!(run.all.infra_errors(), [(2, reason)]);
+    assert_eq!(run.all.verdicts().len(), 2);
+    assert_eq!(run.all.last(), Some(&over(&[2], true)));
 }
 
 #[test]
-fn the_next_isolated_attempt_comes_later_and_on_another_peer() {
-    let mut run = on_peers(&[1]);
-    make_suspects(&mut run);
-    let bob = run.join_again(BOB, 8);
-    run.end_executor(bob, Some(Death::JobProcess));
-    let peers = [run.join_again(BOB, 8), run.join_again(ADA, 8)];
-    assert_eq!(peers.map(|peer| run.tests_at(peer).len()), [0, 0]);
-    run.wait(1);
-    run.wait(1000);
-    assert_eq!(peers.map(|peer| run.tests_at(peer).len()), [0, 1]);
-}
-
-/// Regression: all suspects waited for this machine, while the peers were idle.
-#[test]
-fn suspects_run_side_by_side_here_and_alone_on_peers() {
+fn suspects_run_on_this_machine_if_it_has_slots() {
     let mut run = on_peers(&[1, 2, 3, 4, 5, 6]);
     make_suspects(&mut run);
     run.set_credit(HERE, 2);
     let all = [HERE, run.join_again(ADA, 8), run.join_again(BOB, 8)];
-    assert_eq!(all.map(|executor| run.tests_at(executor).len()), [2, 1, 1]);
+    assert_eq!(all.map(|executor| run.tests_at(executor).len()), [2, 0, 0]);
 }
 
 /// Regression: with `--local-jobs 0`, the run waited for this machine to try the test.
@@ -200,7 +163,7 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
         run.join(BOB, 1);
         run.answer(BOB, 2, executor_errors());
         run.wait(59);
-        assert!(!run.all.ends_run() && run.core.peers_wanted(run.now) > Some(0));
+        assert!(!run.all.ends_run() && run.core.peers_wanted() > Some(0));
         run
     };
     let mut back = waiting();
@@ -248,7 +211,8 @@ fn the_rerun_of_a_suspect_runs_alone() {
     run.join(BOB, 8);
     run.end(BOB, 1, Outcome::Fail);
     run.lose(BOB);
-    make_suspects(&mut run);
+    let bob = run.join_again(BOB, 8);
+    run.lose(bob);
     let bob = run.join_again(BOB, 8);
     for _ in 0..2 {
         assert_eq!(run.tests_at(bob).len(), 1);

@@ -6,7 +6,7 @@
 
 mod assignment;
 mod baseline_ok;
-mod confirmation;
+mod cross_checks;
 mod efficiency;
 mod endings;
 mod explanations;
@@ -16,16 +16,17 @@ mod rebalancing;
 mod reruns;
 mod simulation;
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::ops::Deref;
 
-use flotilla_execution::executor::{Death, Failed, Judged, Lease};
+use flotilla_execution::executor::{Failed, Judged, Lease};
 use flotilla_messages::{
-    CaseId, Entry, Judgement, Outcome, Output, Place, Placement, StopReason, TestGroup,
+    CaseId, Entry, Finding, Judgement, Outcome, Output, Place, Placement, StopReason, TestGroup,
 };
 
 use super::*;
-use crate::{ConfirmResults, FailureLimit, Reruns, fake};
+use crate::{CheckPolicy, FailureLimit, Reruns, fake};
 
 const HERE: ExecutorId = ExecutorId(0);
 const ADA: ExecutorId = ExecutorId(1);
@@ -214,22 +215,14 @@ impl Run {
         self.report(executor, ExecutorEventKind::Ready { credit })
     }
 
-    /// Reports two candidate peers, at least one of which is still joining.
-    fn announce_joining_peers(&mut self) {
-        self.handle(Input::Candidates(Candidates {
-            peers: 2,
-            joining: true,
-            ..Candidates::default()
-        }));
-    }
-
-    /// Reports that an executor is gone, through no fault of a test.
+    /// Reports that an executor is gone.
     fn lose(&mut self, executor: ExecutorId) -> Effects {
-        self.end_executor(executor, None)
-    }
-
-    fn end_executor(&mut self, executor: ExecutorId, death: Option<Death>) -> Effects {
-        self.report(executor, ExecutorEventKind::end(death, "gone".into()))
+        self.report(
+            executor,
+            ExecutorEventKind::Lost {
+                reason: "gone".into(),
+            },
+        )
     }
 
     fn start(&mut self, executor: ExecutorId, lease: u64) -> Effects {
@@ -372,7 +365,7 @@ impl Effects {
                 test,
                 attempt,
                 earlier,
-                refuted,
+                cross_check,
             } = message
             else {
                 return None;
@@ -387,7 +380,7 @@ impl Effects {
                 as_expected: attempt.as_expected(),
                 place: attempt.place.clone(),
                 retries: earlier.len(),
-                refuted: refuted.as_ref().map(|attempt| attempt.place.clone()),
+                finding: cross_check.as_ref().map(|check| check.finding),
             })
         })
     }
@@ -458,8 +451,7 @@ struct Verdict {
     place: Place,
     /// The number of unexpected attempts before it.
     retries: usize,
-    /// The peer whose result this machine did not confirm.
-    refuted: Option<Place>,
+    finding: Option<Finding>,
 }
 
 /// Returns the verdict that a test has passed on this machine at its first attempt.
@@ -469,7 +461,7 @@ fn passed(test: u64) -> Verdict {
         as_expected: true,
         place: Place::Local,
         retries: 0,
-        refuted: None,
+        finding: None,
     }
 }
 
@@ -492,9 +484,9 @@ impl Verdict {
         Self { retries, ..self }
     }
 
-    fn refuting(self, executor: ExecutorId) -> Self {
+    fn found(self, finding: Finding) -> Self {
         Self {
-            refuted: Some(place(executor)),
+            finding: Some(finding),
             ..self
         }
     }

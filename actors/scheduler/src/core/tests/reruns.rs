@@ -12,17 +12,17 @@ fn times(count: u32) -> Reruns {
     }
 }
 
-fn with_reruns(reruns: Reruns, confirm_results: ConfirmResults) -> Run {
+fn with_reruns(reruns: Reruns, check_policy: CheckPolicy) -> Run {
     Run::with(SchedulerOptions {
         reruns,
-        confirm_results,
+        check_policy,
         ..SchedulerOptions::default()
     })
 }
 
 /// Returns a run of this many tests with one slot on this machine.
 fn here(reruns: Reruns, tests: u64) -> Run {
-    let mut run = with_reruns(reruns, ConfirmResults::Off);
+    let mut run = with_reruns(reruns, CheckPolicy::Off);
     run.join(HERE, 1);
     run.find_last(plain(1..=tests));
     run
@@ -191,8 +191,8 @@ fn a_stop_leaves_what_waits_with_what_it_came_to() {
 
 /// Otherwise, a peer that passes everything would make every failure flaky.
 #[test]
-fn a_confirmation_here_replaces_the_peers_result() {
-    let mut run = with_reruns(times(1), ConfirmResults::All);
+fn a_check_here_replaces_the_peers_result() {
+    let mut run = with_reruns(times(1), CheckPolicy::Local);
     run.join(BOB, 1);
     assert_eq!(run.find_last(plain([1])).given(), [(BOB, 1, 1)]);
     run.join(HERE, 1);
@@ -202,90 +202,37 @@ fn a_confirmation_here_replaces_the_peers_result() {
     let effects = run.fail(HERE);
     assert_eq!(effects.reruns(), [1]);
     assert_eq!(effects.given(), [(HERE, 1, 3)]);
-    assert_eq!(run.pass(HERE).verdicts(), [passed(1).after_retries(1)]);
+    assert_eq!(
+        run.pass(HERE).verdicts(),
+        [passed(1).after_retries(1).found(Finding::Reproduced)]
+    );
 }
 
 #[test]
-fn peers_alone_try_at_another_place_if_there_is_one() {
-    for next in [BOB, ADA] {
-        let mut run = with_reruns(times(1), ConfirmResults::Auto);
-        run.join(ADA, 1);
-        run.find_last(plain([1]));
-        if next == BOB {
-            run.join(BOB, 1);
-        }
-        assert_eq!(run.fail(ADA).given(), [(next, 1, 2)]);
-    }
+fn a_retry_only_runs_on_another_peer_if_the_first_has_left() {
+    let mut run = with_reruns(times(1), CheckPolicy::Off);
+    run.join(BOB, 1);
+    run.find_last(plain([1]));
+    run.join(ADA, 30);
+    assert_eq!(run.fail(BOB).given(), [(BOB, 1, 2)]);
+    assert_eq!(run.lose(BOB).given(), [(ADA, 1, 3)]);
 }
 
 #[test]
 fn an_attempt_that_is_lost_is_repeated_while_any_executor_is_left() {
-    let mut run = with_reruns(times(2), ConfirmResults::Auto);
+    let mut run = with_reruns(times(2), CheckPolicy::On);
     run.join(ADA, 1);
     run.find_last(plain([1]));
     run.fail(ADA);
     run.join(BOB, 0);
     assert_eq!(run.lose(ADA).verdicts(), []);
-    assert_eq!(run.core.reruns.waiting(), 1);
+    assert_eq!(run.core.further.waiting(), 1);
     assert_eq!(run.lose(BOB).verdicts(), [failed(1).on(ADA)]);
-}
-
-#[test]
-fn an_attempt_at_a_peer_that_gets_no_more_leaves_the_one_before() {
-    let mut run = with_reruns(times(2), ConfirmResults::Off);
-    run.join(ADA, 1);
-    run.find_last(plain(1..=4));
-    assert_eq!(
-        run.join(BOB, 12).given(),
-        [(BOB, 2, 1), (BOB, 3, 1), (BOB, 4, 1)]
-    );
-    for lease in 2..=4 {
-        run.start(BOB, lease);
-    }
-    assert_eq!(run.fail(ADA).given(), [(BOB, 1, 2)]);
-    for lease in 2..=4 {
-        run.answer(BOB, lease, executor_errors());
-    }
-    assert_eq!(run.all.verdicts(), [failed(1).on(ADA)]);
-}
-
-/// Regression: a lost executor's rerun that had just got its verdict was put back, and so leased
-/// again.
-#[test]
-fn a_test_whose_reruns_end_with_a_lost_executor_is_not_leased_again() {
-    let mut run = with_reruns(
-        Reruns {
-            max_tests: 1,
-            ..times(1)
-        },
-        ConfirmResults::All,
-    );
-    run.join(HERE, 1);
-    run.find_last(plain([1]));
-    let effects = run.fail(HERE);
-    assert_eq!(effects.reruns(), [1]);
-    assert_eq!(effects.given(), [(HERE, 1, 2)]);
-    run.join(BOB, 1);
-    assert_eq!(
-        run.find(plain([2])).given(),
-        [(BOB, 2, 1)],
-        "test 2 runs at the peer"
-    );
-    run.set_credit(HERE, 2);
-    assert_eq!(
-        run.fail(BOB).given(),
-        [(HERE, 2, 2)],
-        "and is confirmed here"
-    );
-    let effects = run.lose(HERE);
-    assert_eq!(effects.verdicts(), [failed(1), failed(2).on(BOB)]);
-    assert_eq!(effects.given(), []);
-    assert!(effects.ends_run());
 }
 
 /// Returns a run whose only test runs on this machine, and which has a peer.
 fn running_here(reruns: Reruns) -> Run {
-    let mut run = with_reruns(reruns, ConfirmResults::Auto);
+    let mut run = with_reruns(reruns, CheckPolicy::On);
     run.join(HERE, 1);
     run.find_last(plain([5]));
     run.start(HERE, 1);
@@ -323,7 +270,7 @@ fn a_test_that_is_mended_before_its_rerun_is_not_flaky() {
 /// many seconds as its last digit says.
 fn with_serial_tests(credits: &[usize], isolates: bool, tests: &[Vec<Entry>]) -> Run {
     let mut run = Run::with(SchedulerOptions {
-        confirm_results: ConfirmResults::Off,
+        check_policy: CheckPolicy::Off,
         failure_limit: failure_limit(2),
         expected_duration: Box::new(|test| Some(Duration::from_secs(test % 10))),
         ..SchedulerOptions::default()
@@ -394,9 +341,8 @@ fn near_the_failure_limit_the_executor_is_emptied_for_the_attempt_alone() {
 }
 
 #[test]
-fn a_held_failure_gets_its_verdict_if_the_last_peer_is_lost() {
-    let mut run = with_reruns(times(1), ConfirmResults::All);
-    run.announce_joining_peers();
+fn a_failure_that_awaits_a_retry_gets_its_verdict_if_the_last_peer_is_lost() {
+    let mut run = with_reruns(times(1), CheckPolicy::Local);
     run.join(ADA, 1);
     run.find_last(plain([5]));
     assert_eq!(run.fail(ADA).verdicts(), []);

@@ -44,7 +44,6 @@ enum Step {
     },
     Lose {
         executor: usize,
-        death: Option<Death>,
     },
     Suspect {
         executor: usize,
@@ -79,8 +78,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => (any_index(), 0..5_usize).prop_map(|(executor, credit)| Step::Credit { executor, credit }),
         4 => any_index().prop_map(|lease| Step::Start { lease }),
         8 => (any_index(), how).prop_map(|(lease, how)| Step::Finish { lease, how }),
-        2 => (any_index(), prop::sample::select(vec![None, Some(Death::Daemon), Some(Death::JobProcess)]))
-            .prop_map(|(executor, death)| Step::Lose { executor, death }),
+        2 => any_index().prop_map(|executor| Step::Lose { executor }),
         1 => any_index().prop_map(|executor| Step::Suspect { executor }),
         1 => any_index().prop_map(|executor| Step::Recover { executor }),
         1 => any_index().prop_map(|lease| Step::Late { lease }),
@@ -122,12 +120,6 @@ struct World {
     failures: u64,
     /// Number of infrastructure errors, which are among the `results`.
     given_up: u64,
-    /// Whether the verdicts of a discredited peer are checked.
-    audits: bool,
-    /// Whether that has made the run invalid.
-    is_invalid: bool,
-    /// The tests whose verdict came from a peer. Only those can be audited.
-    judged_by_peers: BTreeSet<CaseId>,
     /// Whether each executor can run only one of the two builds.
     by_build: bool,
 }
@@ -141,9 +133,9 @@ fn build_of(test: CaseId) -> u32 {
 }
 
 impl World {
-    fn new(confirm_results: ConfirmResults, reruns: Reruns, failure_limit: FailureLimit) -> Self {
+    fn new(check_policy: CheckPolicy, reruns: Reruns, failure_limit: FailureLimit) -> Self {
         Self::with(SchedulerOptions {
-            confirm_results,
+            check_policy,
             reruns,
             failure_limit,
             ..SchedulerOptions::default()
@@ -176,9 +168,6 @@ impl World {
             limit,
             failures: 0,
             given_up: 0,
-            audits: false,
-            judged_by_peers: BTreeSet::new(),
-            is_invalid: false,
             by_build,
         };
         if by_build {
@@ -246,14 +235,6 @@ impl World {
                         assert!(self.withdrawn.insert(lease), "withdrawn twice");
                     }
                 }
-                Effect::StopExecutor { kill: false, .. } if self.audits => self.stopping = true,
-                Effect::Tell(AggregatorMsg::Event(EventKind::Stopping(
-                    StopReason::WrongResults,
-                ))) => {
-                    assert!(self.audits, "invalid although nobody was discredited");
-                    self.is_invalid = true;
-                }
-                Effect::Tell(AggregatorMsg::Event(EventKind::Peer(_))) => self.audits = true,
                 Effect::StopExecutor { executor, .. } if !self.stopping => {
                     assert_ne!(executor, HERE, "this machine is never given up");
                     self.remove(executor);
@@ -279,18 +260,17 @@ impl World {
                     test,
                     attempt,
                     earlier,
-                    ..
+                    cross_check,
                 }) => {
-                    if attempt.place != Place::Local {
-                        self.judged_by_peers.insert(test);
-                    }
                     let stopped = self.stopping;
                     assert!(
                         !of_withdrawn || !earlier.is_empty() || stopped,
                         "a result of a withdrawn lease counts"
                     );
                     let flaky = self.limit.flaky_counts && !earlier.is_empty();
-                    self.failures += u64::from(!attempt.as_expected() || flaky);
+                    let stands =
+                        cross_check.is_none_or(|check| check.finding != Finding::Unconfirmed);
+                    self.failures += u64::from(stands && (!attempt.as_expected() || flaky));
                     let again = self.again.get(&test).copied().unwrap_or_default() as usize;
                     assert!(
                         earlier.len() == again || earlier.len() + 1 == again,
@@ -331,11 +311,9 @@ impl World {
         );
     }
 
-    /// Whether the run has ended, and each test has its verdict or was given up. An invalid run
-    /// stops before.
+    /// Whether the run has ended, and each test has its verdict or was given up.
     fn is_complete(&self) -> bool {
-        self.is_invalid
-            || (self.over, self.results.len() as u64) == (Some(self.given_up), self.known)
+        (self.over, self.results.len() as u64) == (Some(self.given_up), self.known)
     }
 
     fn has_too_many_failures(&self) -> bool {
@@ -354,10 +332,7 @@ impl World {
         for lease in leases {
             assert_ne!(Some(build_of(lease.test)), lacks, "the build does not fit");
             let done = self.results.contains_key(&lease.test);
-            assert!(
-                !done || self.judged_by_peers.contains(&lease.test),
-                "a lease for a test that has its result"
-            );
+            assert!(!done, "a lease for a test that has its result");
             let twice = executor
                 .has
                 .iter()
@@ -498,12 +473,14 @@ impl World {
                     self.answer(of, how);
                 }
             }
-            Step::Lose { executor, death } => {
+            Step::Lose { executor } => {
                 if let Some(executor) = self.pick_executor(executor) {
                     self.remove(executor);
                     self.handle(event(
                         executor,
-                        ExecutorEventKind::end(death, "lost".into()),
+                        ExecutorEventKind::Lost {
+                            reason: "lost".into(),
+                        },
                     ));
                 }
             }
@@ -549,6 +526,9 @@ impl World {
     /// Ends the run without further faults: all executors answer their leases.
     fn finish(&mut self) {
         self.step(Step::AllFound);
+        for executor in 0..self.executors.len() {
+            self.step(Step::Recover { executor });
+        }
         while let Some(&of) = self.leased().first() {
             self.answer(
                 of,
@@ -565,7 +545,8 @@ impl World {
         }
     }
 
-    /// Ends the run with local executors only: no peer ever answers again.
+    /// Ends the run with local executors only: no peer ever answers again, and each is eventually
+    /// declared lost.
     fn finish_alone(&mut self) {
         self.step(Step::AllFound);
         for _ in 0..10_000 {
@@ -578,7 +559,10 @@ impl World {
                 .find(|(executor, _)| self.executors[executor].local)
             {
                 Some(of) => self.answer(of, How::Pass),
-                None => self.step(Step::Wait { millis: 10_000 }),
+                None => {
+                    self.step(Step::Wait { millis: 10_000 });
+                    self.step(Step::Lose { executor: 0 });
+                }
             }
         }
         panic!("this machine makes no progress");
@@ -598,11 +582,12 @@ fn ending(how: How) -> LeaseResult {
     }
 }
 
-fn confirm() -> impl Strategy<Value = ConfirmResults> {
+fn confirm() -> impl Strategy<Value = CheckPolicy> {
     prop_oneof![
-        Just(ConfirmResults::Auto),
-        Just(ConfirmResults::All),
-        Just(ConfirmResults::Off)
+        Just(CheckPolicy::On),
+        Just(CheckPolicy::Local),
+        Just(CheckPolicy::EnvironmentOnly),
+        Just(CheckPolicy::Off)
     ]
 }
 
@@ -650,15 +635,15 @@ proptest! {
 
     #[test]
     fn without_local_jobs_every_test_gets_one_result_or_one_infrastructure_error(
-        steps in steps(), reruns in reruns(), infra_retries in 0..3_u32,
+        steps in steps(), reruns in reruns(),
     ) {
-        let mut world = World::with(SchedulerOptions { reruns, infra_retries, ..SchedulerOptions::default() });
+        let mut world = World::with(SchedulerOptions { reruns, ..SchedulerOptions::default() });
         world.handle(event(HERE, ExecutorEventKind::Ready { credit: 0 }));
         for step in steps {
             world.step(step);
         }
         while world.executors.len() > 1 {
-            world.step(Step::Lose { executor: 0, death: Some(Death::JobProcess) });
+            world.step(Step::Lose { executor: 0 });
         }
         world.join(2, 1, false);
         for _ in 0..20 {
@@ -670,14 +655,14 @@ proptest! {
 
     #[test]
     fn a_build_that_this_machine_lacks_gets_its_results_from_peers(
-        steps in steps(), confirm_results in confirm(), reruns in reruns(),
+        steps in steps(), check_policy in confirm(), reruns in reruns(),
     ) {
-        let mut world = World::with(SchedulerOptions { reruns, confirm_results, by_build: true, ..SchedulerOptions::default() });
+        let mut world = World::with(SchedulerOptions { reruns, check_policy, by_build: true, ..SchedulerOptions::default() });
         for step in steps {
             world.step(step);
         }
         while world.executors.len() > 1 {
-            world.step(Step::Lose { executor: 0, death: Some(Death::JobProcess) });
+            world.step(Step::Lose { executor: 0 });
         }
         // Of two peers in a row, at least one fits the build that this machine lacks.
         world.join(2, 1, false);
@@ -710,7 +695,7 @@ proptest! {
     fn a_stopped_run_ends_once_its_leases_are_answered(
         steps in steps(), at in any::<prop::sample::Index>(), kill in any::<bool>(), reruns in reruns(),
     ) {
-        let mut world = World::new(ConfirmResults::All, reruns, FailureLimit::default());
+        let mut world = World::new(CheckPolicy::Local, reruns, FailureLimit::default());
         let at = at.index(steps.len() + 1);
         for (position, step) in steps.into_iter().enumerate() {
             if position == at {

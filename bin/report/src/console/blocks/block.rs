@@ -40,6 +40,8 @@ pub(super) struct Block {
     names: Vec<TestName>,
     /// Whether the output of the other attempts differs from that of `attempt`.
     outputs_differ: bool,
+    /// Whether the attempt counts towards its test's verdict.
+    counts: bool,
     /// Notes about the attempts and about previous runs.
     notes: Vec<String>,
     /// The engine's command line.
@@ -52,7 +54,7 @@ pub(super) fn verdict(
     attempt: &TestReport,
     context: &Context,
 ) -> &'static str {
-    if report.refuted.as_deref() == Some(attempt) {
+    if report.uncounted().contains(attempt) {
         "DIFFERS"
     } else if report.flaky() {
         "FLAKY"
@@ -89,11 +91,16 @@ impl Block {
         context: &Context,
     ) -> Self {
         let mut notes = notes(attempt);
-        if report.refuted.as_deref() == Some(attempt) {
+        let counts = !report.uncounted().contains(attempt);
+        if !counts {
             notes.push(format!(
-                "The outcome was {} only on that machine.",
-                attempt.outcome
+                "The outcome was {} on {}, but {} on {}, which counts.",
+                attempt.outcome, attempt.place, report.outcome, report.place
             ));
+        } else if let Some(note) = failure::cross_check_note(report)
+            && !report.flaky()
+        {
+            notes.push(note);
         } else if !report.earlier.is_empty() && !report.flaky() {
             let attempts = report
                 .attempts()
@@ -119,6 +126,7 @@ impl Block {
             attempt: attempt.clone(),
             names: vec![attempt.name.clone()],
             outputs_differ: false,
+            counts,
             notes,
             command: command.map(|bytes| with_bytes_shown(&bytes).into_owned()),
         }
@@ -295,7 +303,8 @@ impl Block {
         let attempt = &self.attempt;
         let case = attempt.case.as_ref()?;
         let is_signalled = matches!(attempt.output.as_ref()?.exit, Exit::Signal(_));
-        if context.test_command.is_empty() {
+        // A local command would not reproduce a failure that only occurs on a peer.
+        if context.test_command.is_empty() || !self.counts {
             return None;
         }
         let (label, options) = match attempt.outcome {

@@ -58,6 +58,15 @@ struct Shown {
     cause: Option<String>,
 }
 
+/// Whether an attempt that does not count gets a block of its own.
+fn is_worth_a_block(uncounted: &TestReport, report: &TestReport) -> bool {
+    let is_shown_anyway = report
+        .attempts()
+        .any(|counted| counted.verdict() == uncounted.verdict());
+    // A failure caused by a peer's sandbox is reported in a notice instead.
+    !is_shown_anyway && failure::denial_note(uncounted).is_none()
+}
+
 /// A block that has not been printed yet.
 struct Held {
     key: u64,
@@ -106,9 +115,7 @@ impl Blocks {
         let mut causes = BTreeSet::new();
         let mut text = String::new();
         for attempt in report.unexpected_attempts() {
-            // A failure caused by a peer's sandbox is reported in a notice instead.
-            let is_refuted = report.refuted.as_deref() == Some(attempt);
-            if is_refuted && failure::denial_note(attempt).is_some() {
+            if report.uncounted().contains(attempt) && !is_worth_a_block(attempt, report) {
                 continue;
             }
             if causes.insert(failure::cause(attempt)) {

@@ -394,6 +394,8 @@ bodies! {
     "test_slow" => TestSlow(SlowForm),
     /// An attempt had an unexpected outcome, and the test will run again.
     "test_rerun" => TestRerun(Box<ResultForm>),
+    /// An attempt finished during the cross-check of a peer's result, and doesn't count for now.
+    "test_held" => TestHeld(Box<ResultForm>),
     /// A test finished, and its result is final. Emitted at most once per `key`.
     "test_finished" => TestFinished(Box<ResultForm>),
     /// A peer's status in the run changed.
@@ -446,6 +448,8 @@ forms! {
         passed_unexpectedly: u64,
         /// Tests in `unexpected` to which an unrecognised rule may apply.
         doubtful: u64,
+        /// Tests in `unexpected` whose cross-check was cut short.
+        unconfirmed: u64,
         /// Tests that leaked processes.
         leaked: u64,
         /// Tests whose result came from an action cache.
@@ -573,6 +577,7 @@ impl From<RunStats> for CountsForm {
             timed_out,
             passed_unexpectedly,
             doubtful,
+            unconfirmed,
             infra_errors: _,
         } = counts;
         Self {
@@ -589,6 +594,7 @@ impl From<RunStats> for CountsForm {
             timed_out,
             passed_unexpectedly,
             doubtful,
+            unconfirmed,
             leaked,
             cached,
             warm,
@@ -618,6 +624,7 @@ impl CountsForm {
                 timed_out: sum(|part| part.timed_out),
                 passed_unexpectedly: sum(|part| part.passed_unexpectedly),
                 doubtful: sum(|part| part.doubtful),
+                unconfirmed: sum(|part| part.unconfirmed),
                 infra_errors: 0,
             },
         }

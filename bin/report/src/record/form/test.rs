@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
 use flotilla_messages::{
-    Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Labels, LeftBehind,
-    MarkedFlaky, Memory, Output, Part, PeerRole, PeerUpdate, Placement, Priority, ProcessSetup,
-    Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus, Subtests,
-    TestCase, TestName, TestReport, Times, Why,
+    Arg, Captured, ChangedInputs, Comparison, CrossCheck, Diagnosis, Exit, Expectation, Finding,
+    Labels, LeftBehind, MarkedFlaky, Memory, Output, Part, PeerRole, PeerUpdate, Placement,
+    Priority, ProcessSetup, Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest,
+    SubtestStatus, Subtests, TestCase, TestName, TestReport, Times, Why,
 };
 
 use super::{
@@ -27,9 +27,9 @@ forms! {
         test: TestForm,
         /// The 1-based attempt number.
         attempt: u32,
-        /// `next`, `share`, `heavy`, `group`, `serial`, `alone`, `taken_over`, `late`, `lost`,
-        /// `taken_back`, `executor_error`, `rerun` or `confirmation`. For a test that starts early:
-        /// `failed_before`, `new`, `edited`, `related` or `long`.
+        /// `next`, `share`, `heavy`, `group`, `serial`, `alone`, `taken_over`, `lost`,
+        /// `taken_back`, `executor_error`, `rerun`, `check` or `repeat`. For a test that starts
+        /// early: `failed_before`, `new`, `edited`, `related` or `long`.
         cause: Word,
     } optional {
         /// The number of tests listed before this one.
@@ -40,8 +40,6 @@ forms! {
         estimate_ns: Option<u64>,
         /// The peer that the test was previously assigned to.
         from_peer: Option<String>,
-        /// For `late`, how long the test has been assigned to the other machine.
-        late_ns: u64,
         /// For `lost`, `taken_back` and `executor_error`, what went wrong.
         reasons: Vec<String>,
     }
@@ -130,14 +128,15 @@ impl PlacedForm {
                 estimate_ns: expected.map(nanos),
                 ..form
             },
-            Why::Early(_) | Why::Heavy | Why::Group | Why::Serial | Why::Rerun | Why::Alone => form,
+            Why::Early(_)
+            | Why::Heavy
+            | Why::Group
+            | Why::Serial
+            | Why::Rerun
+            | Why::Alone
+            | Why::Repeat => form,
             Why::TakenOver { from } => Self {
                 from_peer: peer_of(from),
-                ..form
-            },
-            Why::Late { at, since } => Self {
-                from_peer: peer_of(at),
-                late_ns: nanos(since),
                 ..form
             },
             Why::Lost { at: from, reason } | Why::TakenBack { from, reason } => Self {
@@ -146,7 +145,7 @@ impl PlacedForm {
                 ..form
             },
             Why::ExecutorError { reasons } => Self { reasons, ..form },
-            Why::Confirmation { peer } => Self {
+            Why::Check { peer } => Self {
                 from_peer: Some(peer),
                 ..form
             },
@@ -165,10 +164,6 @@ impl PlacedForm {
             "serial" => Why::Serial,
             "alone" => Why::Alone,
             "taken_over" => Why::TakenOver { from },
-            "late" => Why::Late {
-                at: from,
-                since: Duration::from_nanos(self.late_ns),
-            },
             "lost" => Why::Lost {
                 at: from,
                 reason: self.reasons.join("; "),
@@ -181,7 +176,8 @@ impl PlacedForm {
                 reasons: self.reasons,
             },
             "rerun" => Why::Rerun,
-            "confirmation" => Why::Confirmation {
+            "repeat" => Why::Repeat,
+            "check" => Why::Check {
                 peer: from.to_string(),
             },
             word => Why::Early(Priority::ALL.into_iter().find(|one| one.word() == word)?),
@@ -310,8 +306,11 @@ forms! {
         transfer_ns: u64,
         /// The peer on which the outcome was unexpected, if it was as expected locally.
         differs_on: Option<String>,
-        /// The attempt on that peer, which does not affect the result.
-        refuted: Option<Box<ResultForm>>,
+        /// What the cross-check of a peer's result showed: `reproduced`, `flaky`, `overruled`,
+        /// `disputed`, `unconfirmed` or `inputs_changed`.
+        cross_check: Option<Word>,
+        /// The attempts of the cross-check that do not affect the result.
+        uncounted: Vec<ResultForm>,
         /// The test's files that changed after the run started.
         changed_files: Vec<String>,
         /// The test's source file, if a peer ran an outdated version of it.
@@ -462,7 +461,7 @@ impl From<TestReport> for ResultForm {
             place,
             attempt,
             times,
-            refuted,
+            cross_check,
             changed,
             earlier,
         } = report;
@@ -487,7 +486,12 @@ impl From<TestReport> for ResultForm {
             queued_ns: nanos(queued),
             transfer_ns: nanos(transfer),
             differs_on,
-            refuted: refuted.map(|attempt| Box::new((*attempt).into())),
+            cross_check: cross_check
+                .as_ref()
+                .map(|check| check.finding.word().into()),
+            uncounted: cross_check
+                .map(|check| each(check.uncounted))
+                .unwrap_or_default(),
             changed_files,
             changed_source,
             labels: None,
@@ -499,6 +503,9 @@ impl From<TestReport> for ResultForm {
 impl From<ResultForm> for TestReport {
     fn from(form: ResultForm) -> Self {
         let name = TestName::from(form.test);
+        let finding = Finding::ALL
+            .into_iter()
+            .find(|finding| form.cross_check.as_deref() == Some(finding.word()));
         let [queued, transfer] = [form.queued_ns, form.transfer_ns].map(Duration::from_nanos);
         Self {
             case: form
@@ -516,7 +523,10 @@ impl From<ResultForm> for TestReport {
             place: place_of(form.peer),
             attempt: form.attempt,
             times: Times { queued, transfer },
-            refuted: form.refuted.map(|attempt| Box::new((*attempt).into())),
+            cross_check: finding.map(|finding| CrossCheck {
+                finding,
+                uncounted: each(form.uncounted),
+            }),
             changed: ChangedInputs {
                 files: form.changed_files,
                 source: form.changed_source,

@@ -1,0 +1,345 @@
+//! The queue of further attempts: every test that was leased before and needs another lease.
+//!
+//! Each test is queued with a [`Reason`], which determines when it runs and on which executors.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use flotilla_execution::executor::{ExecutorId, LeaseId};
+use flotilla_messages::{CrossCheck, Finding, InfraError, Why};
+
+use super::SchedulerCore;
+use super::check::{ORIGINAL, Stage};
+use super::effect::Effect;
+use super::executors::Executor;
+use super::table::Index;
+use crate::aggregator::{AggregatorMsg, Attempt};
+
+/// Why a test needs a further attempt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    /// A result that `reporter` sent is being cross-checked.
+    CrossCheck { stage: Stage, reporter: ExecutorId },
+    /// The test has no result yet, because its lease was lost, refused or taken back.
+    Reassigned(Why),
+    /// The test failed, and has retries left.
+    Retry,
+    /// A serial test failed beside other tests, and runs once more without them.
+    Solo,
+}
+
+/// The sections of the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Section {
+    /// Checks and repeats, which go before everything else.
+    CrossChecks,
+    /// Tests without a result, which go before new tests.
+    Reassigned,
+    /// Retries and solo reruns, which usually go last.
+    Reruns,
+}
+
+impl Reason {
+    pub(super) fn section(&self) -> Section {
+        match self {
+            Self::CrossCheck { .. } => Section::CrossChecks,
+            Self::Reassigned(_) => Section::Reassigned,
+            Self::Retry | Self::Solo => Section::Reruns,
+        }
+    }
+
+    /// Returns the executor whose result needs a check on another machine, if that is the reason.
+    fn checked_executor(&self) -> Option<ExecutorId> {
+        match *self {
+            Self::CrossCheck { stage, reporter } if stage != Stage::Repeat => Some(reporter),
+            _ => None,
+        }
+    }
+}
+
+/// What has happened so far to a test without a verdict.
+#[derive(Default)]
+pub(super) struct Trail {
+    /// The results of the cross-check in progress, starting with the one that is being checked.
+    pub(super) held: Vec<Attempt>,
+    /// The cross-check, once it is over.
+    pub(super) cross_check: Option<CrossCheck<Attempt>>,
+    /// The attempts that count. All are unexpected, since an expected one is a verdict.
+    pub(super) failures: Vec<Attempt>,
+    /// The peers that could not run the test, each with its name and error.
+    pub(super) refusals: BTreeMap<ExecutorId, String>,
+    /// How many executors were lost while running the test, since its last result.
+    pub(super) losses: u32,
+}
+
+/// A test that waits for a further attempt, or is leased for one.
+pub(super) struct OpenTest {
+    pub(super) reason: Reason,
+    pub(super) trail: Trail,
+    /// The attempt's lease. `None` while the test is queued.
+    pub(super) lease: Option<LeaseId>,
+    position: Position,
+}
+
+/// The sort key within a section. Reruns start longest first, and the rest in order of arrival.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    last_failure_took: Reverse<Duration>,
+    arrival: u64,
+}
+
+/// All open tests, and the queue of those that have no lease.
+#[derive(Default)]
+pub(super) struct FurtherAttempts {
+    open: BTreeMap<Index, OpenTest>,
+    /// The queue, indexed by [`Section`].
+    queue: [BTreeMap<Position, Index>; 3],
+    /// The number of open tests, queued or leased, indexed by [`Section`].
+    open_counts: [usize; 3],
+    /// How many results of each executor are queued for a check.
+    unchecked: BTreeMap<ExecutorId, usize>,
+    arrivals: u64,
+}
+
+impl FurtherAttempts {
+    /// Queues a test, which must not be open already.
+    pub(super) fn push(&mut self, index: Index, reason: Reason, trail: Trail) {
+        log::debug!("test {index} needs a further attempt: {reason:?}");
+        self.arrivals += 1;
+        let took = trail.failures.last().map(Attempt::duration);
+        let position = Position {
+            last_failure_took: Reverse(took.unwrap_or_default()),
+            arrival: self.arrivals,
+        };
+        self.queue[reason.section() as usize].insert(position, index);
+        self.open_counts[reason.section() as usize] += 1;
+        if let Some(reporter) = reason.checked_executor() {
+            *self.unchecked.entry(reporter).or_default() += 1;
+        }
+        let test = OpenTest {
+            reason,
+            trail,
+            lease: None,
+            position,
+        };
+        self.open.insert(index, test);
+    }
+
+    /// Queues a test whose lease has ended without a result. A check or a rerun keeps its reason.
+    pub(super) fn put_back(&mut self, index: Index, why: Why) {
+        match self.remove(index) {
+            Some(test) if test.reason.section() != Section::Reassigned => {
+                self.push(index, test.reason, test.trail);
+            }
+            Some(test) => self.push(index, Reason::Reassigned(why), test.trail),
+            None => self.push(index, Reason::Reassigned(why), Trail::default()),
+        }
+    }
+
+    /// Removes a test, whether it is queued or leased.
+    pub(super) fn remove(&mut self, index: Index) -> Option<OpenTest> {
+        self.dequeue(index);
+        let test = self.open.remove(&index)?;
+        self.open_counts[test.reason.section() as usize] -= 1;
+        Some(test)
+    }
+
+    /// Records the lease of an open test's next attempt. Does nothing for other tests.
+    pub(super) fn set_lease(&mut self, index: Index, lease: LeaseId) {
+        self.dequeue(index);
+        if let Some(test) = self.open.get_mut(&index) {
+            test.lease = Some(lease);
+        }
+    }
+
+    fn dequeue(&mut self, index: Index) {
+        let Some(test) = self.open.get(&index) else {
+            return;
+        };
+        let section = &mut self.queue[test.reason.section() as usize];
+        let was_queued = section.remove(&test.position).is_some();
+        if was_queued && let Some(reporter) = test.reason.checked_executor() {
+            *self.unchecked.entry(reporter).or_default() -= 1;
+        }
+    }
+
+    pub(super) fn get(&self, index: Index) -> Option<&OpenTest> {
+        self.open.get(&index)
+    }
+
+    pub(super) fn trail_mut(&mut self, index: Index) -> Option<&mut Trail> {
+        Some(&mut self.open.get_mut(&index)?.trail)
+    }
+
+    /// Returns the section of an open test.
+    pub(super) fn section_of(&self, index: Index) -> Option<Section> {
+        Some(self.get(index)?.reason.section())
+    }
+
+    /// Whether a test is being cross-checked or rerun.
+    pub(super) fn has_result(&self, index: Index) -> bool {
+        matches!(
+            self.section_of(index),
+            Some(Section::CrossChecks | Section::Reruns)
+        )
+    }
+
+    /// Returns the queued tests of a section, in order.
+    pub(super) fn queued(&self, section: Section) -> impl ExactSizeIterator<Item = Index> {
+        self.queue[section as usize].values().copied()
+    }
+
+    /// Returns the tests of a section, both queued and leased.
+    pub(super) fn open(&self, section: Section) -> Vec<Index> {
+        let tests = self.open.keys().copied();
+        tests
+            .filter(|&index| self.section_of(index) == Some(section))
+            .collect()
+    }
+
+    /// Returns the number of [open](Self::open) tests of a section.
+    pub(super) fn open_count(&self, section: Section) -> usize {
+        self.open_counts[section as usize]
+    }
+
+    /// Returns the number of queued tests.
+    pub(super) fn waiting(&self) -> usize {
+        self.queue.iter().map(BTreeMap::len).sum()
+    }
+
+    /// Returns how many of an executor's results are queued for a check.
+    pub(super) fn unchecked(&self, reporter: ExecutorId) -> usize {
+        self.unchecked.get(&reporter).copied().unwrap_or_default()
+    }
+}
+
+impl OpenTest {
+    /// Returns the explanation of the attempt, for reports.
+    fn why(&self) -> Why {
+        match &self.reason {
+            Reason::CrossCheck {
+                stage: Stage::Repeat,
+                ..
+            } => Why::Repeat,
+            Reason::CrossCheck { .. } => Why::Check {
+                peer: self.trail.reporter().to_string(),
+            },
+            Reason::Reassigned(why) => why.clone(),
+            Reason::Retry => Why::Rerun,
+            Reason::Solo => Why::Alone,
+        }
+    }
+}
+
+impl SchedulerCore {
+    /// Leases the first test of a section that this executor may take. Returns whether there was
+    /// one.
+    pub(super) fn lease_further(&mut self, now: Instant, id: ExecutorId, section: Section) -> bool {
+        let next = self
+            .further
+            .queued(section)
+            .find(|&index| self.may_take(id, index));
+        if let Some(index) = next
+            && let Some(test) = self.further.get(index)
+        {
+            self.lease(now, id, index, test.why());
+        }
+        next.is_some()
+    }
+
+    /// Whether this executor may take the next attempt at a test right now.
+    pub(super) fn may_take(&self, id: ExecutorId, index: Index) -> bool {
+        let Some(executor) = self.executors.get(id) else {
+            return false;
+        };
+        if !self.is_eligible(id, executor, index) {
+            return false;
+        }
+        let constraint = self.table.constraint(index);
+        // Few executors are eligible for a check or a rerun, so it does not wait for an idle one.
+        let meets_constraint = if self.further.has_result(index) {
+            executor.may_have(constraint, &self.leases)
+        } else {
+            self.executors.admits(id, constraint, &self.leases)
+        };
+        meets_constraint && (executor.leased == 0 || !self.needs_isolation(id, index))
+    }
+
+    /// Whether the next attempt at a test may run on this executor, regardless of its load.
+    pub(super) fn is_eligible(&self, id: ExecutorId, executor: &Executor, index: Index) -> bool {
+        let Some(test) = self.further.get(index) else {
+            return true;
+        };
+        let suits_reason = match test.reason {
+            Reason::CrossCheck { stage, .. } => {
+                self.may_cross_check(executor, index, stage, &test.trail)
+            }
+            Reason::Reassigned(_) => true,
+            Reason::Retry => self.may_retry(executor, index, &test.trail),
+            Reason::Solo => executor.is_local() || !self.runs_locally(index),
+        };
+        suits_reason && self.can_run(id, executor, index, &test.trail)
+    }
+
+    /// Whether this executor can run an open test at all, for any reason.
+    pub(super) fn can_run(
+        &self,
+        id: ExecutorId,
+        executor: &Executor,
+        index: Index,
+        trail: &Trail,
+    ) -> bool {
+        let is_kept_local = trail.is_suspect() && self.runs_locally(index);
+        executor.credit > 0
+            && executor.fits(self.table.constraint(index))
+            && !trail.refusals.contains_key(&id)
+            && (executor.is_local() || !is_kept_local)
+    }
+
+    /// Whether the next attempt at a test must have this executor to itself.
+    pub(super) fn needs_isolation(&self, id: ExecutorId, index: Index) -> bool {
+        self.further.get(index).is_some_and(|test| {
+            test.reason == Reason::Solo || (test.trail.is_suspect() && !self.executors.is_local(id))
+        })
+    }
+
+    /// Cancels a test's further attempt, and goes on with the results that it already has.
+    pub(super) fn cancel_attempt(&mut self, index: Index, effects: &mut Vec<Effect>) {
+        let Some(OpenTest {
+            mut trail, lease, ..
+        }) = self.further.remove(index)
+        else {
+            return;
+        };
+        if let Some(lease) = lease {
+            self.withdraw(lease);
+        }
+        if let Some(original) = trail.held.first() {
+            let finding = (!original.as_expected()).then_some(Finding::Unconfirmed);
+            self.accept_held(index, trail, ORIGINAL, finding, effects);
+        } else if let Some(last) = trail.failures.pop() {
+            self.give_verdict(index, last, trail, effects);
+        }
+    }
+
+    /// [Cancels](Self::cancel_attempt) all attempts of a section.
+    pub(super) fn cancel_section(&mut self, section: Section, effects: &mut Vec<Effect>) {
+        for index in self.further.open(section) {
+            self.cancel_attempt(index, effects);
+        }
+    }
+
+    /// Cancels an attempt that cannot run. A test without any result is an infrastructure error.
+    pub(super) fn give_up(&mut self, index: Index, reason: String, effects: &mut Vec<Effect>) {
+        let test = self.table.id(index);
+        log::debug!("giving up on {test:?}: {reason}");
+        if !self.further.has_result(index) {
+            effects.push(Effect::Tell(AggregatorMsg::GivenUp(InfraError {
+                test,
+                reason,
+            })));
+        }
+        self.cancel_attempt(index, effects);
+    }
+}

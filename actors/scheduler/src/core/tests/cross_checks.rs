@@ -1,0 +1,340 @@
+//! The rule for results from peers, step by step. `fleet` tests it on whole runs.
+
+use Outcome::{Fail, Pass, Skip};
+use flotilla_messages::Captured;
+
+use super::*;
+
+/// Returns a run in which bob has test 1, and this machine has the given credit.
+fn bob_has_a_test(options: SchedulerOptions, local_credit: usize) -> Run {
+    let mut run = Run::with(options);
+    run.starts_at_once = true;
+    run.join(BOB, 3);
+    run.find(plain([1]));
+    run.join(HERE, local_credit);
+    run
+}
+
+fn checked_here() -> Run {
+    bob_has_a_test(SchedulerOptions::default(), 3)
+}
+
+fn with_policy(check_policy: CheckPolicy) -> SchedulerOptions {
+    SchedulerOptions {
+        check_policy,
+        ..SchedulerOptions::default()
+    }
+}
+
+fn with_one_retry() -> SchedulerOptions {
+    let reruns = Reruns {
+        count: Some(1),
+        max_tests: 9,
+        ..Reruns::default()
+    };
+    SchedulerOptions {
+        reruns,
+        ..SchedulerOptions::default()
+    }
+}
+
+/// Ends the oldest lease of each executor in turn, and returns the verdicts.
+fn play(run: &mut Run, results: &[(ExecutorId, Outcome)]) -> Vec<Verdict> {
+    let mut verdicts = Vec::new();
+    for &(executor, outcome) in results {
+        verdicts.extend(run.end_oldest(executor, judged(outcome, 10)).verdicts());
+    }
+    verdicts
+}
+
+/// Lets ada join, as a peer that has already passed a test.
+fn add_working_peer(run: &mut Run) {
+    run.core.health.count_result(&Attempt {
+        ending: LeaseResult::Judged(judged(Pass, 10)),
+        place: place(ADA),
+        number: 1,
+        times: Times::default(),
+    });
+    run.join(ADA, 3);
+}
+
+fn denied() -> Box<Judged> {
+    let mut result = judged(Fail, 10);
+    result.run.output.stderr = Captured::whole("open: Permission denied");
+    result
+}
+
+#[test]
+fn a_failure_is_checked_and_then_repeated_up_to_twice() {
+    let flaky = || failed(1).on(BOB).found(Finding::Flaky);
+    let cases: [(&[_], _); 7] = [
+        (&[(BOB, Pass)], passed(1).on(BOB)),
+        (
+            &[(BOB, Fail), (HERE, Fail)],
+            failed(1).found(Finding::Reproduced),
+        ),
+        (&[(BOB, Fail), (HERE, Pass), (BOB, Pass)], flaky()),
+        (
+            &[(BOB, Fail), (HERE, Pass), (BOB, Fail), (BOB, Pass)],
+            flaky(),
+        ),
+        (
+            &[(BOB, Fail), (HERE, Pass), (BOB, Fail), (BOB, Fail)],
+            passed(1).found(Finding::Overruled),
+        ),
+        (
+            &[(BOB, Skip), (HERE, Pass)],
+            passed(1).found(Finding::Overruled),
+        ),
+        (&[(BOB, Skip), (HERE, Fail)], failed(1)),
+    ];
+    for (results, verdict) in cases {
+        assert_eq!(play(&mut checked_here(), results), [verdict], "{results:?}");
+    }
+}
+
+#[test]
+fn checks_and_repeats_use_up_no_retries() {
+    let mut run = bob_has_a_test(with_one_retry(), 3);
+    assert_eq!(
+        play(&mut run, &[(BOB, Fail), (HERE, Pass), (BOB, Pass)]),
+        []
+    );
+    let verdicts = run.end_test(1, Pass).verdicts();
+    assert_eq!((verdicts[0].as_expected, verdicts[0].retries), (true, 1));
+}
+
+#[test]
+fn a_hunt_for_rare_failures_only_checks_skips_and_confinement_errors() {
+    for (result, is_checked) in [
+        (judged(Fail, 10), false),
+        (judged(Skip, 10), true),
+        (denied(), true),
+    ] {
+        let mut run = bob_has_a_test(with_policy(CheckPolicy::EnvironmentOnly), 3);
+        assert_eq!(
+            run.end_oldest(BOB, result).verdicts().is_empty(),
+            is_checked
+        );
+    }
+}
+
+/// Gives bob another test, although this machine is idle too.
+fn give_to_bob(run: &mut Run, test: u64) {
+    run.set_credit(HERE, 0);
+    run.find(plain([test]));
+    run.set_credit(HERE, 3);
+}
+
+#[test]
+fn confinement_errors_are_not_differences() {
+    let mut run = checked_here();
+    for test in 1..10 {
+        run.end_oldest(BOB, denied());
+        assert_eq!(
+            run.pass(HERE).verdicts(),
+            [passed(test).found(Finding::Overruled)]
+        );
+        give_to_bob(&mut run, test + 1);
+    }
+    assert!(matches!(run.all.notices()[..], [notice] if notice.contains("EACCES on bob only")));
+}
+
+#[test]
+fn a_machine_is_dropped_after_five_differences_unless_it_has_passed_a_test() {
+    for has_passed in [false, true] {
+        let mut run = checked_here();
+        play(
+            &mut run,
+            if has_passed {
+                &[(BOB, Pass)]
+            } else {
+                &[(BOB, Fail), (HERE, Fail)]
+            },
+        );
+        for test in 2..7 {
+            give_to_bob(&mut run, test);
+            play(
+                &mut run,
+                &[(BOB, Fail), (HERE, Pass), (BOB, Fail), (BOB, Fail)],
+            );
+        }
+        assert_eq!(run.all.contains(&stop_order(BOB, true)), !has_passed);
+    }
+}
+
+#[test]
+fn a_failure_is_unconfirmed_if_the_run_stops_first() {
+    let unconfirmed = || [failed(1).on(BOB).found(Finding::Unconfirmed)];
+    let results = [(BOB, Fail), (HERE, Pass), (BOB, Fail)];
+    for count in 1..=3 {
+        let mut run = checked_here();
+        play(&mut run, &results[..count]);
+        assert_eq!(run.interrupt(false).verdicts(), unconfirmed());
+    }
+    let mut run = checked_here();
+    run.interrupt(false);
+    assert_eq!(run.fail(BOB).verdicts(), unconfirmed());
+}
+
+#[test]
+fn a_failure_whose_machine_leaves_before_the_repeat_is_unconfirmed_and_does_not_stop_the_run() {
+    let options = SchedulerOptions {
+        failure_limit: failure_limit(1),
+        ..SchedulerOptions::default()
+    };
+    let mut run = bob_has_a_test(options, 3);
+    run.fail(BOB);
+    run.lose(BOB);
+    assert_eq!(
+        run.pass(HERE).verdicts(),
+        [failed(1).on(BOB).found(Finding::Unconfirmed)]
+    );
+    assert_eq!(
+        run.tick()
+            .stops_after_failures()
+            .or(run.all.stops_after_failures()),
+        None
+    );
+}
+
+#[test]
+fn a_failed_retry_confirms_an_unconfirmed_failure() {
+    let mut run = bob_has_a_test(with_one_retry(), 3);
+    run.fail(BOB);
+    run.lose(BOB);
+    let verdicts = play(&mut run, &[(HERE, Pass), (HERE, Fail)]);
+    assert_eq!(
+        verdicts,
+        [failed(1).after_retries(1).found(Finding::Reproduced)]
+    );
+}
+
+#[test]
+fn without_local_slots_a_failure_does_not_wait_for_a_peer_that_has_not_joined() {
+    let mut run = bob_has_a_test(SchedulerOptions::default(), 0);
+    run.handle(Input::Candidates(Candidates::UNKNOWN));
+    assert_eq!(run.fail(BOB).verdicts(), [failed(1).on(BOB)]);
+}
+
+#[test]
+fn without_local_slots_failures_stand_if_no_peer_passes_a_test() {
+    let mut run = bob_has_a_test(SchedulerOptions::default(), 0);
+    run.join(ADA, 3);
+    run.find_last(plain([2]));
+    assert_eq!(run.fail(BOB).verdicts(), []);
+    assert_eq!(
+        run.fail(ADA).verdicts(),
+        [failed(1).on(BOB), failed(2).on(ADA)]
+    );
+}
+
+#[test]
+fn a_peer_only_overrules_a_machine_that_has_never_passed_a_test() {
+    let results = [(BOB, Fail), (ADA, Pass), (BOB, Fail), (BOB, Fail)];
+    let mut run = bob_has_a_test(SchedulerOptions::default(), 0);
+    add_working_peer(&mut run);
+    assert_eq!(
+        play(&mut run, &results),
+        [passed(1).on(ADA).found(Finding::Overruled)]
+    );
+
+    let mut run = bob_has_a_test(SchedulerOptions::default(), 0);
+    run.pass(BOB);
+    run.find(plain([2]));
+    add_working_peer(&mut run);
+    assert_eq!(
+        play(&mut run, &results),
+        [failed(2).on(BOB).found(Finding::Disputed)]
+    );
+}
+
+/// Returns a run in which bob has failed ten tests, and this machine has reproduced two of them.
+fn behind_with_checks(policy: CheckPolicy) -> Run {
+    let mut run = Run::with(with_policy(policy));
+    run.join(BOB, 30);
+    run.find(plain(0..11));
+    for lease in run.live_leases(BOB) {
+        run.start(BOB, lease);
+    }
+    run.join(HERE, 3);
+    run.pass(BOB);
+    play(&mut run, &[(BOB, Fail); 10]);
+    play(&mut run, &[(HERE, Fail); 2]);
+    assert_eq!(run.tick().verdicts(), []);
+    run
+}
+
+#[test]
+fn the_failures_of_a_single_peer_stand_once_three_were_genuine_unless_there_is_a_baseline() {
+    for (policy, standing) in [(CheckPolicy::On, 5), (CheckPolicy::Local, 0)] {
+        let mut run = behind_with_checks(policy);
+        run.fail(HERE);
+        assert_eq!(run.tick().verdicts().len(), standing);
+        assert_eq!(run.tests_at(HERE).len(), 2);
+        assert_eq!(run.all.notices().len(), standing.min(1));
+    }
+}
+
+#[test]
+fn a_difference_between_two_working_peers_goes_to_this_machine() {
+    let mut run = behind_with_checks(CheckPolicy::On);
+    add_working_peer(&mut run);
+    assert_eq!(run.tests_at(ADA), [0; 0]);
+    run.fail(HERE);
+    let test = run.tests_at(ADA)[0];
+    assert_eq!(play(&mut run, &[(ADA, Pass), (BOB, Fail), (BOB, Fail)]), []);
+    while !run.tests_at(HERE).contains(&test) {
+        run.fail(HERE);
+    }
+    assert_eq!(
+        run.end_test(test, Pass).verdicts(),
+        [passed(test).found(Finding::Overruled)]
+    );
+}
+
+#[test]
+fn a_peer_gets_no_new_tests_while_a_result_for_each_slot_waits_for_a_check() {
+    let mut run = Run::new();
+    run.join(HERE, 1);
+    run.join(BOB, 1);
+    run.find_last(plain(1..9));
+    assert_eq!(run.fail(BOB).given(), []);
+    assert_eq!(run.pass(HERE).given()[0], (HERE, 2, 2));
+    assert_eq!(run.tests_at(BOB), [3]);
+}
+
+#[test]
+fn a_permission_error_that_a_test_always_prints_does_not_excuse_its_failure() {
+    let mut run = checked_here();
+    run.end_oldest(BOB, denied());
+    let mut pass = denied();
+    pass.run.judgement.outcome = Pass;
+    run.end_oldest(HERE, pass);
+    assert_eq!(
+        run.pass(BOB).verdicts(),
+        [failed(1).on(BOB).found(Finding::Flaky)]
+    );
+}
+
+/// Regression: the faster peer took the group's next test each time, so checks never ran.
+#[test]
+fn a_check_goes_before_the_next_test_of_its_group() {
+    let mut run = Run::new();
+    run.join(BOB, 30);
+    run.find_last(grouped(1..9));
+    run.join(HERE, 3);
+    assert_eq!(run.fail(BOB).given(), [(HERE, 1, 2)]);
+}
+
+#[test]
+fn a_peer_that_starts_with_a_failure_gets_no_tests_to_queue() {
+    for (outcome, is_refilled) in [(Pass, true), (Fail, false)] {
+        let mut run = Run::new();
+        run.join(HERE, 1);
+        run.join(BOB, 6);
+        run.find_last(plain(1..99));
+        play(&mut run, &[(BOB, outcome)]);
+        assert_eq!(run.tests_at(BOB).len() == 6, is_refilled);
+    }
+}
