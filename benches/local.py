@@ -131,17 +131,6 @@ def start(options, work):
         yield Row(f"{v8_name(tree)}: until the first test starts, unsorted", 1000 * delay, "ms", target)
 
 
-def sandbox(options, work):
-    """the time that --sandbox adds to a run"""
-    suite = work / "test" / "s"
-    suite.mkdir(parents=True)
-    (suite / "suite.toml").write_text("kind = 'files'\nfiles = '*.t'\ncommand = 'true {file}'\n")
-    (suite / "a.t").touch()
-    plain = on_tree(options.runner, work)
-    added = median(options.runs(51), lambda: seconds([*plain, "--sandbox"]) - seconds(plain))
-    yield Row("what `--sandbox` adds to a run of one test", 1000 * added, "ms", target=50)
-
-
 def install_marking_engine(out, mark):
     """Replaces a build's programs with one whose first run writes the time to the file `mark`."""
     engine = compile_c(MARKING_ENGINE.replace("MARK", str(mark)), out / "d8")
@@ -212,4 +201,4 @@ def test262(options, _work):
     yield Row(what, median(1, lambda: seconds(command, SOME_FAIL)), "s")
 
 
-BENCHMARKS = [mjsunit, start, sandbox, list_v8, list_test262, list_node, one_node_test, test262]
+BENCHMARKS = [mjsunit, start, list_v8, list_test262, list_node, one_node_test, test262]

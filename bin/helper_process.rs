@@ -1,5 +1,5 @@
 //! Dispatches to the helper processes that `runner` and `peerd` spawn by re-executing their own
-//! binary: the built-in shell, the reaper, the job process, the sandbox's init process, test
+//! binary: the built-in shell, the reaper, the job process, test
 //! preparation, and the remote action wrapper.
 
 use std::ffi::OsString;
@@ -19,8 +19,6 @@ pub fn run(args: &[OsString]) -> Option<ExitCode> {
         )),
         #[cfg(target_os = "linux")]
         helper_commands::JOB_PROCESS => Some(flotilla_sandbox::job_process::main(rest)),
-        #[cfg(target_os = "linux")]
-        helper_commands::SANDBOX_INIT => Some(flotilla_sandbox::outer::init()),
         preparation::OPTION => Some(preparation::main(rest)),
         #[cfg(all(feature = "remote", target_os = "linux"))]
         flotilla_remote::wrapper::OPTION => Some(flotilla_remote::wrapper::main(rest)),

@@ -1,6 +1,7 @@
 //! Version strings, shell completions and man pages, shared by both programs.
 
 use std::ffi::OsString;
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +10,6 @@ use clap_complete::Shell;
 use clap_complete::env::{self, CompleteEnv, EnvCompleter, Shells};
 use clap_mangen::roff::{Roff, roman};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
-use flotilla_os::{PathExt, ReadRoot};
 
 /// The default output directory for man pages.
 const DEFAULT_DIR: &str = "man1";
@@ -158,26 +158,11 @@ pub fn write_pages(
         extra_sections.control("fi", []);
     }
     let write = || {
-        // Generate into a temporary directory: the generator would follow symlinks at the output
-        // paths.
-        let generated = tempfile::tempdir()?;
-        clap_mangen::generate_to(command, generated.path())?;
-        let generated = ReadRoot::new(generated.path());
-        // The current directory may be an untrusted checkout and this never runs in the sandbox, so
-        // don't write through symlinks.
-        let here = ReadRoot::new(Path::new(".").real_path()?).without_writes_through_links();
-        let destination = here.directory_destination(dir);
-        destination.check()?;
-        let pages = destination.create_directory()?;
-        for entry in generated.list("")? {
-            let file = PathBuf::from(entry?.file_name());
-            let mut page = generated.text(&file).unwrap_or_default();
-            if file == Path::new(&format!("{name}.1")) {
-                page = page.replace(".SH EXTRA", ".SH NOTES") + &extra_sections.to_roff();
-            }
-            pages.replace(&file, page.as_bytes())?;
-        }
-        Ok(())
+        fs::create_dir_all(dir)?;
+        clap_mangen::generate_to(command, dir)?;
+        let main_page = dir.join(format!("{name}.1"));
+        let text = fs::read_to_string(&main_page)?.replace(".SH EXTRA", ".SH NOTES");
+        fs::write(main_page, text + &extra_sections.to_roff())
     };
     write().map_err(|source| PagesError {
         dir: dir.to_owned(),

@@ -1,3 +1,2 @@
 # Tests many random trees with symbolic links that point outside the tree.
-FLOTILLA_LINK_TREES=${FLOTILLA_LINK_TREES:-5000} cargo_test --test attacks -- --include-ignored links::
-FLOTILLA_SWAP_TREES=${FLOTILLA_SWAP_TREES:-180} cargo_test --test attacks -- --include-ignored swaps::
+FLOTILLA_LINK_TREES=${FLOTILLA_LINK_TREES:-5000} cargo_test --test attacks -- links::

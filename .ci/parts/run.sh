@@ -3,4 +3,4 @@ need_root
 need_buildgrid
 need_buildbox
 # The large versions of these tests are parts of their own.
-env -u FLOTILLA_CHAOS_RUNS -u FLOTILLA_LINK_TREES -u FLOTILLA_SWAP_TREES .ci/run
+env -u FLOTILLA_CHAOS_RUNS -u FLOTILLA_LINK_TREES .ci/run

@@ -88,7 +88,7 @@ pub async fn drive(
     let run = start_parts(&mut options, cases, reporters, &events)?;
     let setup = pool_setup(&options, id, guards.orphans.take(), &run, events);
     let scratch_dir = setup.scratch.clone();
-    let (executor, join) = LocalExecutor::start(options.jobs, setup, options.sandbox, &run)
+    let (executor, join) = LocalExecutor::start(options.jobs, setup, &run)
         .map_err(cannot("start the pool for tests"))?;
     if local_share == LocalShare::SomeBuilds && options.peers.is_some() {
         run.scheduler.do_send(Candidates::UNKNOWN);
@@ -123,7 +123,7 @@ pub async fn drive(
     let result = wait_for_end(&mut incoming, &timer, &run.scheduler, terminal).await;
 
     // The tests are killed first, because the waits below may take a while.
-    executor.kill().await;
+    executor.kill();
     if let Some(peers) = peers
         && let Err(error) = peers.send(StopPeers).await
     {

@@ -5,8 +5,7 @@
 //! behind.
 //!
 //! A local run must not depend on anything Linux-specific, so this crate only sees peers through
-//! the [`PeerSource`](flotilla_scheduler::peers::PeerSource) trait and the sandbox through the
-//! [`Sandbox`](flotilla_execution::sandbox::Sandbox) trait. The caller supplies both in
+//! the [`PeerSource`](flotilla_scheduler::peers::PeerSource) trait, which the caller supplies in
 //! [`RunOptions`].
 
 mod drive;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler};
 use flotilla_execution::executor::{ExecutorId, Order};
 use flotilla_execution::pool::{Control, LocalPool, Setup};
-use flotilla_execution::sandbox::{Sandbox, SandboxControl};
 use flotilla_messages::{CaseId, Place};
 use flotilla_os::process::reaper::{ReaperError, ReaperGuard};
 use flotilla_os::process::{Orphans, RunId};
@@ -28,7 +27,6 @@ const REAPER_START_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) enum LocalExecutor {
     /// The tests are children of this process.
     Pool(Arc<Control>),
-    Sandbox(Box<dyn SandboxControl>),
     /// All tests run on peers.
     Disabled,
 }
@@ -36,12 +34,7 @@ pub(super) enum LocalExecutor {
 impl LocalExecutor {
     /// Starts the executor. It receives no leases until the returned [`Join`] is sent to the
     /// scheduler.
-    pub fn start(
-        jobs: usize,
-        setup: Setup,
-        sandbox: Option<Box<dyn Sandbox>>,
-        run: &RunParts,
-    ) -> io::Result<(Self, Join)> {
+    pub fn start(jobs: usize, setup: Setup, run: &RunParts) -> io::Result<(Self, Join)> {
         let join = |credit, max_heavy, orders| Join {
             executor: LOCAL,
             lacks: Vec::new(),
@@ -64,49 +57,35 @@ impl LocalExecutor {
         let max_heavy = setup.exec.max_heavy.into();
         let cases = Arc::clone(&run.cases);
         let scheduler = run.scheduler.clone().recipient();
-        let (executor, orders) = match sandbox {
-            Some(sandbox) => {
-                let (orders, control) = sandbox.start(LOCAL, jobs, setup, cases, scheduler)?;
-                (Self::Sandbox(control), orders)
-            }
-            None => {
-                let pool = LocalPool::new(LOCAL, jobs, setup, cases, scheduler)?;
-                (Self::Pool(pool.control()), pool.start().recipient())
-            }
-        };
+        let pool = LocalPool::new(LOCAL, jobs, setup, cases, scheduler)?;
+        let executor = Self::Pool(pool.control());
+        let orders = pool.start().recipient();
         Ok((executor, join(credit, max_heavy, orders)))
     }
 
     /// Returns the tail of each running test's output.
-    pub async fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
+    pub fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
         match self {
             Self::Pool(control) => control.outputs(),
-            Self::Sandbox(sandbox) => sandbox.outputs().await,
             Self::Disabled => Vec::new(),
         }
     }
 
     /// Suspends the running tests and their timeouts while `wait` blocks.
-    pub async fn while_paused(&self, wait: impl FnOnce()) {
+    pub fn while_paused(&self, wait: impl FnOnce()) {
         match self {
             Self::Pool(control) => {
                 let _paused = control.pause();
                 wait();
-            }
-            Self::Sandbox(sandbox) => {
-                sandbox.pause().await;
-                wait();
-                sandbox.resume();
             }
             Self::Disabled => wait(),
         }
     }
 
     /// Kills the running tests. There are none after a normal run.
-    pub async fn kill(&self) {
+    pub fn kill(&self) {
         match self {
             Self::Pool(control) => control.stop(true),
-            Self::Sandbox(sandbox) => sandbox.end().await,
             Self::Disabled => {}
         }
     }

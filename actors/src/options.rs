@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_execution::pool::Permits;
-use flotilla_execution::sandbox::Sandbox;
 use flotilla_history::KnownResults;
 use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerUpdate, RunHeader};
 use flotilla_os::ReadRoot;
@@ -68,8 +67,6 @@ pub struct RunOptions {
     pub keys: TypedKeys,
     /// Streams the output of local tests as it is printed.
     pub viewer: Option<Arc<dyn OutputViewer>>,
-    /// How the tests on this machine are confined, if they are.
-    pub sandbox: Option<Box<dyn Sandbox>>,
     /// The engines that must not change during the run.
     pub engines: WatchOptions,
     /// The peers that may run tests as well.
@@ -106,7 +103,6 @@ impl RunOptions {
             reaper: None,
             keys: TypedKeys::default(),
             viewer: None,
-            sandbox: None,
             engines: WatchOptions::default(),
             peers: None,
             unusable_peers: Vec::new(),

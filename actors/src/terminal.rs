@@ -71,7 +71,7 @@ impl RunTerminal<'_> {
             .unwrap_or_default();
         for key in keys(&typed) {
             let asked = match key {
-                Key::Tests => AggregatorMsg::ShowRunning(self.executor.outputs().await),
+                Key::Tests => AggregatorMsg::ShowRunning(self.executor.outputs()),
                 Key::Counts => AggregatorMsg::Event(EventKind::Asked(Asked::Counts)),
                 Key::Help => AggregatorMsg::Event(EventKind::Asked(Asked::Keys)),
                 Key::Quit => {
@@ -97,7 +97,7 @@ impl RunTerminal<'_> {
             }
             self.ctrl_z.suspend();
         };
-        self.executor.while_paused(suspend).await;
+        self.executor.while_paused(suspend);
         let time_paused = begun.elapsed();
         let _ = resume.send(time_paused);
         time_paused

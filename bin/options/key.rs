@@ -40,6 +40,11 @@ impl Section {
             entry_spelling: EntrySpelling::Verbatim,
         }
     }
+
+    /// Returns the prefix of the section's environment variables, such as `FLOTILLA_WORK__`.
+    pub fn variable_prefix(&self) -> String {
+        format!("{PREFIX}{}__", upper(self.name))
+    }
 }
 
 /// Identifies a setting, or one entry of a table-valued setting.

@@ -72,11 +72,11 @@ fn apply_rules(options: &[Item], section: &str, upper: &mut Table, lower: &mut [
 }
 
 /// Returns one layer per environment variable, and a warning for each variable that has our prefix
-/// but is not a setting. `sections` are this program's sections. Variables for which `is_foreign`
-/// returns true are skipped: they belong to the other program, or are not settings.
+/// but belongs to no section. `sections` are this program's sections. Variables for which
+/// `is_foreign` returns true are skipped: they belong to the other program, or are not settings.
 ///
 /// # Errors
-/// [`ConfigError::Variable`]
+/// [`ConfigError::UnknownVariable`] or [`ConfigError::Variable`]
 pub fn environment(
     sections: &[Section],
     is_foreign: impl Fn(&str) -> bool,
@@ -95,10 +95,19 @@ pub fn environment(
             continue;
         }
         let Some(key) = SettingKey::from_variable(sections, name) else {
-            warnings.push(format!(
-                "unknown setting in the environment: {name}{}",
-                hint_for(name, &variables(sections))
-            ));
+            let unknown = ConfigError::UnknownVariable {
+                name: name.to_owned(),
+                hint: hint_for(name, &variables(sections)),
+            };
+            if sections
+                .iter()
+                .any(|section| name.starts_with(&section.variable_prefix()))
+            {
+                return Err(unknown);
+            }
+            // This may not be meant as a setting: Kubernetes, for example, names variables after
+            // its services.
+            warnings.push(unknown.to_string());
             continue;
         };
         let text = value.to_str().ok_or(SettingError::NotText);
@@ -214,6 +223,14 @@ pub enum ConfigError {
     /// A profile was requested, but there is no file.
     #[error("no profile '{0}': no runner.toml found")]
     NoFile(String),
+    /// A variable is named like a setting that does not exist.
+    #[error("unknown setting in the environment: {name}{hint}")]
+    UnknownVariable {
+        /// The variable's name.
+        name: String,
+        /// A "did you mean" suggestion, or an empty string.
+        hint: String,
+    },
     /// A variable's value is not valid for its setting.
     #[error("invalid environment variable {name}='{value}': {detail}")]
     Variable {

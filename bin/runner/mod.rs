@@ -7,15 +7,11 @@
 //! 3. `resolve` turns them into an immutable [`Request`](flotilla_run::Request).
 //! 4. `commands` has one module per subcommand or mode. The `flotilla-run` crate does the actual
 //!    work.
-//!
-//! With `--sandbox`, the `sandbox` module takes over after the first step and re-executes this
-//! program inside the sandbox.
 
 pub(crate) mod args;
 pub(crate) mod commands;
 mod config;
 mod resolve;
-mod sandbox;
 
 use std::ffi::OsString;
 
@@ -38,34 +34,27 @@ pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
     manual::complete_and_exit_if_requested(|| {
         commands::completion::with_completers(commands::whole())
     });
-    helper_process::run(&words).unwrap_or_else(|| run(&words).into())
+    helper_process::run(&words).unwrap_or_else(|| u8::from(run(&words)).into())
 }
 
-/// Runs a subcommand or the tests, in this process or inside the sandbox. Returns the exit code.
-fn run(words: &[OsString]) -> u8 {
+/// Runs a subcommand or the tests. Returns the exit code.
+fn run(words: &[OsString]) -> ExitCode {
     let environment = resolve::current_environment();
     let (name, rest) = match subcommand::find(words) {
         Ok(found) => found.unwrap_or(("run", words)),
-        Err(error) => return usage_error(&error).into(),
+        Err(error) => return usage_error(&error),
     };
+    let here = environment.here.clone().unwrap_or_default();
+    if let Err(error) = subcommand::check_not_a_suite(words, &here) {
+        return usage_error(&error);
+    }
     // Don't parse `shell`, whose arguments belong to the script, or `help`, whose arguments need
     // not be valid.
-    let parsed = (!matches!(name, "shell" | "help")).then(|| parse(name, rest));
-    // This must happen before anything accesses the checkout.
-    if let Some(Ok(matches)) = &parsed
-        && let Some(code) = sandbox::run_if_requested(name, matches, &environment)
-    {
-        return code;
+    match name {
+        "shell" => flotilla_shell::run(rest).into(),
+        "help" => commands::report_and_exit_code(help::main(rest, commands::whole())),
+        _ => parse_and_run(name, rest, &environment),
     }
-    let here = environment.here.clone().unwrap_or_default();
-    let code = match (subcommand::check_not_a_suite(words, &here), parsed) {
-        (Err(error), _) => usage_error(&error),
-        (Ok(()), Some(parsed)) => run_parsed(name, rest, parsed, &environment),
-        (Ok(()), None) if name == "shell" => flotilla_shell::run(rest).into(),
-        (Ok(()), None) => commands::report_and_exit_code(help::main(rest, commands::whole())),
-    };
-    sandbox::explain_exit(name, code, &environment);
-    code.into()
 }
 
 fn usage_error(error: &subcommand::SubcommandError) -> ExitCode {
@@ -73,18 +62,13 @@ fn usage_error(error: &subcommand::SubcommandError) -> ExitCode {
     ExitCode::Usage
 }
 
-/// Runs a subcommand with its `parsed` arguments, or prints its help or usage error.
-fn run_parsed(
-    name: &str,
-    words: &[OsString],
-    parsed: Result<ArgMatches, clap::Error>,
-    environment: &Environment,
-) -> ExitCode {
+/// Runs a subcommand, or prints its help or usage error.
+fn parse_and_run(name: &str, words: &[OsString], environment: &Environment) -> ExitCode {
     if let Err(error) = flotilla_run::slots::ensure_descriptors_to_start() {
         notice!("runner: {error}");
         return ExitCode::Broken;
     }
-    match parsed {
+    match parse(name, words) {
         Ok(matches) => {
             start_logging();
             commands::report_and_exit_code(commands::run(name, &matches, environment))

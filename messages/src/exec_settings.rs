@@ -6,7 +6,7 @@ use crate::{Baseline, SmokeTest};
 
 /// The execution settings that apply to a whole run.
 ///
-/// This struct is passed as a unit from the command line to the local pool, the sandbox and, in the
+/// This struct is passed as a unit from the command line to the local pool and, in the
 /// work packet, to peers' pools. To add a setting, add a field here, decide how
 /// [`Self::bounded_for_guest`] treats it, and implement it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -247,7 +247,7 @@ pub trait ListRunner: fmt::Debug + Send + Sync {
         _: &ListCommand,
         _files: WarmFiles<'_>,
     ) -> Result<Vec<Output>, ListRunnerError> {
-        Err("cannot be checked in the sandbox".into())
+        Err("warm engines are not supported".into())
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
-use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
@@ -36,13 +36,13 @@ pub struct Destination {
 impl ReadRoot {
     /// Resolves a path for writing. It may be absolute or relative to the current directory.
     ///
-    /// Symlinks outside this root belong to the user, and are followed. Inside it, by default only
+    /// Symlinks outside this root belong to the user, and are followed. Inside it, only
     /// symlinks to directories are followed, since people keep builds on other disks. If the root's
     /// path is empty, everything is outside it.
     pub fn destination(&self, path: &Path) -> Destination {
         let path = resolve(path, |dir, is_last| {
             let is_inside = self.is_absolute() && dir.starts_with(self);
-            !is_inside || (self.writes_through_links && !is_last)
+            !is_inside || !is_last
         });
         Destination { path }
     }
@@ -134,58 +134,18 @@ impl Destination {
     /// The error that writing would produce.
     pub fn check_writable(&self) -> io::Result<()> {
         let (dir, name) = self.open_parent()?;
-        match dir.draft_with(name, Access::Usual) {
-            Err(error) if self.is_bind_mounted_file(&error) => self.open_in_place().map(drop),
-            draft => draft.map(drop),
-        }
+        dir.draft_with(name, Access::Usual).map(drop)
     }
 
-    /// Replaces the file atomically, by writing a temporary file and renaming it. A writable file
-    /// that is bind-mounted into a read-only file system is overwritten in place instead.
+    /// Replaces the file atomically, by writing a temporary file and renaming it.
     ///
     /// # Errors
     /// As for [`Self::open_parent`].
     pub fn replace(&self, bytes: &[u8], access: Access) -> io::Result<()> {
         let (dir, name) = self.open_parent()?;
-        let is_private = matches!(access, Access::Private);
-        let mut draft = match dir.draft_with(name, access) {
-            Err(error) if self.is_bind_mounted_file(&error) => {
-                return self.overwrite(bytes, is_private);
-            }
-            draft => draft?,
-        };
+        let mut draft = dir.draft_with(name, access)?;
         draft.file.write_all(bytes)?;
         draft.replace()
-    }
-
-    /// Whether creating a draft failed because the file is mounted by itself in a read-only
-    /// directory, as with `--sandbox` and containers.
-    fn is_bind_mounted_file(&self, error: &io::Error) -> bool {
-        error.kind() == ErrorKind::ReadOnlyFilesystem && self.path.is_file()
-    }
-
-    fn open_in_place(&self) -> io::Result<File> {
-        let (dir, name) = self.open_parent()?;
-        let mut options = cap_std::fs::OpenOptions::new();
-        options.write(true);
-        dir.open_regular(name, options)
-    }
-
-    fn overwrite(&self, bytes: &[u8], is_private: bool) -> io::Result<()> {
-        let mut file = self.open_in_place()?;
-        if is_private {
-            files::make_private(&file)?;
-        }
-        // Grow the file first, so that a full disk leaves its old content intact.
-        let old_size = file.seek(SeekFrom::End(0))?;
-        let (start, growth) = bytes.split_at(bytes.len().min(old_size as usize));
-        if let Err(error) = file.write_all(growth) {
-            file.set_len(old_size)?;
-            return Err(error);
-        }
-        file.rewind()?;
-        file.write_all(start)?;
-        file.set_len(bytes.len() as u64)
     }
 
     /// Opens or creates the file for writing, appending if `append` is set and truncating
@@ -263,31 +223,27 @@ mod tests {
     }
 
     #[test]
-    fn a_strict_root_follows_no_link_whenever_it_is_made() {
+    fn a_link_that_appears_later_is_not_followed() {
         for (link, target) in [("tree/sub", "outside"), ("tree/sub/file", "outside/file")] {
             for spelling in [
                 "tree/sub/file",
                 "own/sub/file",
                 "outside/../tree/./sub/file",
             ] {
-                for is_planted_first in [true, false] {
-                    let (_dir, top) = places();
-                    symlink("tree", top.join("own")).unwrap();
-                    let root = ReadRoot::new(top.join("tree")).without_writes_through_links();
-                    let early = root.destination(&top.join(spelling));
-                    let _ = fs::remove_dir(top.join(link));
-                    symlink(top.join(target), top.join(link)).unwrap();
-                    let late = root.destination(&top.join(spelling));
-                    let destination = if is_planted_first { late } else { early };
-                    assert!(destination.check().is_err());
-                    assert_harmless(&destination, &top);
-                }
+                let (_dir, top) = places();
+                symlink("tree", top.join("own")).unwrap();
+                let root = ReadRoot::new(top.join("tree"));
+                let destination = root.destination(&top.join(spelling));
+                let _ = fs::remove_dir(top.join(link));
+                symlink(top.join(target), top.join(link)).unwrap();
+                assert!(destination.check().is_err());
+                assert_harmless(&destination, &top);
             }
         }
     }
 
     #[test]
-    fn an_ordinary_root_follows_its_links_to_directories_but_not_to_files() {
+    fn a_root_follows_its_links_to_directories_but_not_to_files() {
         let (_dir, top) = places();
         symlink("../outside", top.join("tree/out")).unwrap();
         symlink("../outside/file", top.join("tree/report")).unwrap();
@@ -298,9 +254,9 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_leaves_a_strict_root_without_its_links_is_the_users() {
+    fn a_path_that_leaves_a_root_without_its_links_is_the_users() {
         let (_dir, top) = places();
-        let root = ReadRoot::new(top.join("tree")).without_writes_through_links();
+        let root = ReadRoot::new(top.join("tree"));
         let destination = root.destination(&top.join("tree/sub/../../outside/file"));
         assert_eq!(destination.read().unwrap().unwrap().0, b"mine");
     }

@@ -44,6 +44,6 @@ pub use files::os_string;
 pub use locking::lock;
 pub use machine::host_name;
 pub use paths::PathExt;
-pub use read_root::{DirEntry, OutsideError, ReadRoot, open, read};
+pub use read_root::{OutsideError, ReadRoot, open, read};
 pub use repository::{is_repository, repository_of};
 pub use write_root::{Access, Draft, WriteRoot, create_dirs, replace};

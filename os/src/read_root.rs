@@ -1,7 +1,6 @@
 //! Reads files below a root directory, with size limits and optional restrictions on symlinks.
 
-use std::ffi::OsString;
-use std::fs::{self, File, FileType};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -42,11 +41,7 @@ pub struct OutsideError {
 pub struct ReadRoot {
     path: PathBuf,
     fence: Option<Arc<Fence>>,
-    /// The resolved paths of files and directories that must not be opened.
-    forbidden: Arc<[PathBuf]>,
     max_bytes: u64,
-    /// Whether files may be written through its symlinks to directories.
-    pub(crate) writes_through_links: bool,
 }
 
 /// What a restricted root may read.
@@ -59,34 +54,6 @@ struct Fence {
     allowed: Vec<PathBuf>,
 }
 
-/// An entry of a directory that [`ReadRoot::list`] has read.
-#[derive(Debug)]
-pub struct DirEntry {
-    /// The path that the caller listed. `entry` may have been read through another one.
-    dir: Arc<Path>,
-    entry: fs::DirEntry,
-}
-
-impl DirEntry {
-    /// Returns the entry's name, without its directory.
-    pub fn file_name(&self) -> OsString {
-        self.entry.file_name()
-    }
-
-    /// Returns the listed directory joined with the entry's name.
-    pub fn path(&self) -> PathBuf {
-        self.dir.join(self.file_name())
-    }
-
-    /// Returns the entry's type, without following a symlink.
-    ///
-    /// # Errors
-    /// An I/O error.
-    pub fn file_type(&self) -> io::Result<FileType> {
-        self.entry.file_type()
-    }
-}
-
 impl ReadRoot {
     /// Returns a root that follows links wherever they lead. The empty path is the current
     /// directory.
@@ -94,9 +61,7 @@ impl ReadRoot {
         Self {
             path: path.into(),
             fence: None,
-            forbidden: Arc::default(),
             max_bytes: DEFAULT_MAX_BYTES,
-            writes_through_links: true,
         }
     }
 
@@ -128,26 +93,6 @@ impl ReadRoot {
         }
     }
 
-    /// Returns the same root, in which no symlink inside it is followed for
-    /// [writing](Self::destination).
-    #[must_use]
-    pub fn without_writes_through_links(self) -> Self {
-        Self {
-            writes_through_links: false,
-            ..self
-        }
-    }
-
-    /// Returns the same root, which opens nothing at or below these paths. They must be absolute,
-    /// and have no symlinks.
-    #[must_use]
-    pub fn with_forbidden(self, paths: Vec<PathBuf>) -> Self {
-        Self {
-            forbidden: paths.into(),
-            ..self
-        }
-    }
-
     /// Returns a root with the same rules, whose relative paths are resolved against `dir`.
     #[must_use]
     pub fn at(&self, dir: impl AsRef<Path>) -> Self {
@@ -172,43 +117,19 @@ impl ReadRoot {
     /// An I/O error, or an [`OutsideError`].
     pub fn open_any(&self, path: impl AsRef<Path>) -> io::Result<File> {
         let path = self.path.join(path);
-        let file = match &self.fence {
-            Some(fence) => fence.open(&path)?,
-            None => open_anywhere(&path)?,
-        };
-        // Check the open file rather than its path, which may have been redirected since.
-        if !self.forbidden.is_empty() {
-            let real = fs::read_link(descriptor_path(&file)?)?;
-            if self.forbidden.iter().any(|path| real.starts_with(path)) {
-                return Err(ErrorKind::PermissionDenied.into());
-            }
+        match &self.fence {
+            Some(fence) => fence.open(&path),
+            None => open_anywhere(&path),
         }
-        Ok(file)
     }
 
     /// Returns the entries of a directory.
     ///
     /// # Errors
     /// An I/O error, or an [`OutsideError`].
-    pub fn list(
-        &self,
-        dir: impl AsRef<Path>,
-    ) -> io::Result<impl Iterator<Item = io::Result<DirEntry>>> {
+    pub fn list(&self, dir: impl AsRef<Path>) -> io::Result<fs::ReadDir> {
         self.check(&dir)?;
-        let path: Arc<Path> = self.path.join(&dir).into();
-        let entries = if self.forbidden.is_empty() {
-            fs::read_dir(&path)?
-        } else {
-            // List the directory that was checked, even if its path has been redirected since.
-            let checked = self.open_any(&dir)?;
-            fs::read_dir(descriptor_path(&checked)?)?
-        };
-        Ok(entries.map(move |entry| {
-            Ok(DirEntry {
-                dir: Arc::clone(&path),
-                entry: entry?,
-            })
-        }))
+        fs::read_dir(self.path.join(dir))
     }
 
     /// Checks where a path currently leads. A running test may change that afterwards.
@@ -349,18 +270,6 @@ impl Fence {
     }
 }
 
-/// Returns a path that leads to this file for as long as it is open.
-#[cfg(target_os = "linux")]
-fn descriptor_path(file: &File) -> io::Result<PathBuf> {
-    let descriptor = std::os::fd::AsRawFd::as_raw_fd(file);
-    Ok(format!("/proc/self/fd/{descriptor}").into())
-}
-
-#[cfg(not(target_os = "linux"))]
-fn descriptor_path(_: &File) -> io::Result<PathBuf> {
-    Err(ErrorKind::Unsupported.into())
-}
-
 /// Opens a regular file.
 ///
 /// # Errors
@@ -431,46 +340,6 @@ mod tests {
             root.read("sparse").unwrap_err().to_string(),
             "it is larger than 64 MiB"
         );
-    }
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn a_forbidden_directory_cannot_be_listed_through_a_link() {
-        let dir = tempfile::tempdir().unwrap();
-        let top = dir.path().canonicalize().unwrap();
-        fs::create_dir(top.join("secret")).unwrap();
-        symlink("secret", top.join("link")).unwrap();
-        let root = ReadRoot::new(&top).with_forbidden(vec![top.join("secret")]);
-        let entries = root.list("").unwrap();
-        let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
-        paths.sort();
-        assert_eq!(paths, [top.join("link"), top.join("secret")]);
-        let error = root.list("link").err().unwrap();
-        assert_eq!(error.kind(), ErrorKind::PermissionDenied);
-    }
-
-    /// Regression: the directory was checked, and then opened again by its path.
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn a_link_that_is_swapped_during_a_listing_reveals_no_forbidden_names() {
-        let dir = tempfile::tempdir().unwrap();
-        let top = dir.path().canonicalize().unwrap();
-        fs::create_dir(top.join("empty")).unwrap();
-        fs::create_dir_all(top.join("secret/name")).unwrap();
-        let root = ReadRoot::new(&top).with_forbidden(vec![top.join("secret")]);
-        let swapper = std::thread::spawn(move || {
-            for target in ["empty", "secret"].into_iter().cycle().take(5_000) {
-                symlink(target, top.join("next")).unwrap();
-                fs::rename(top.join("next"), top.join("link")).unwrap();
-            }
-        });
-        while !swapper.is_finished() {
-            if let Ok(entries) = root.list("link") {
-                let names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
-                assert!(!names.contains(&"name".into()));
-            }
-        }
-        swapper.join().unwrap();
     }
 
     #[test]

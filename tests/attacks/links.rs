@@ -2,37 +2,18 @@
 //! outside the tree. `FLOTILLA_LINK_TREES` sets the number of trees, and `FLOTILLA_LINK_SEED` the
 //! first seed.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use crate::trees::{CANARY, User, below, scripts};
-use support::{Fixture, Ran};
+use support::Fixture;
 
 /// The number of kinds of trees.
 const KINDS: u64 = 4;
-/// Paths that the runner reads or writes if they exist, or that the options below name.
-pub const OPTIONAL: [&str; 8] = [
-    "runner.toml",
-    ".flotilla",
-    "out/.flotilla",
-    "reports/junit.xml",
-    "reports/known.txt",
-    "kept",
-    "DEPS",
-    "features.txt",
-];
-/// Every report that the tree could redirect.
-const OPTIONS: [&str; 4] = [
-    "--no-variants",
-    "--junitout=reports/junit.xml",
-    "--write-expectations=reports/known.txt",
-    "--keep-compiled=kept",
-];
 
 /// Returns a tree of V8 with a test that fails and one with an expected file.
-pub fn v8() -> Fixture {
+fn v8() -> Fixture {
     let tree = Fixture::with(&[("dir/fails", "# // Files: test/mjsunit/lib.js\nexit 1")]);
     tree.file("test/mjsunit/lib.js", "");
     tree.file("out/icudtl.dat", "");
@@ -62,7 +43,7 @@ pub fn test262() -> Fixture {
 }
 
 /// Returns a checkout of Node.js with a test that fails and one with an expected file.
-pub fn node() -> Fixture {
+fn node() -> Fixture {
     Fixture::node(&[
         ("parallel/test-a.js", "exit 1"),
         ("parallel/parallel.status", "prefix parallel"),
@@ -72,7 +53,7 @@ pub fn node() -> Fixture {
 }
 
 /// Returns a tree with a `suite.toml` that names many paths.
-pub fn custom() -> Fixture {
+fn custom() -> Fixture {
     let more = "dir = 'cases'\ninputs = ['data/deep/file']\n[judge]\nexpected = '{dir}/{name}.out'\n\
                 [[expect]]\ntests = 'other'\nsetup = ['{root}/tools/setup']\n";
     let tree = scripts(more, "");
@@ -85,7 +66,7 @@ pub fn custom() -> Fixture {
 }
 
 /// Creates a `target` that looks like a path of the tree, with canaries under the same names.
-pub fn imitate(path: &Path, target: &Path) {
+fn imitate(path: &Path, target: &Path) {
     fs::create_dir_all(target.parent().unwrap()).unwrap();
     if path.is_dir() || !path.exists() && path.extension().is_none() {
         fs::create_dir(target).unwrap();
@@ -118,44 +99,20 @@ fn plant(path: &Path, target: &Path, is_absolute: bool) {
     symlink(text, path).unwrap();
 }
 
-/// Returns all paths below a directory, each file with its bytes.
-pub fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
-    below(dir)
-        .into_iter()
-        .map(|path| (path.clone(), fs::read(path).ok()))
-        .collect()
-}
-
-/// Runs a tree in the sandbox.
-fn run_in_sandbox(user: &User, tree: &Fixture, more: &[&str]) -> Ran {
-    fs::create_dir_all(tree.path("reports")).unwrap();
-    let mut options = OPTIONS.to_vec();
-    if more.contains(&"--update") {
-        options.retain(|option| !option.starts_with("--write-expectations"));
-    }
-    user.run(tree, &[&options[..], &["--sandbox", "-j1"], more].concat())
-}
-
 fn check_trees(kind: u64, make: fn() -> Fixture) {
     let number =
         |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
     // The default gives about each path one turn. Further trees have two links.
     let count = number("FLOTILLA_LINK_TREES", 100);
     let first = number("FLOTILLA_LINK_SEED", 0);
-    // Without links, tests run and fail, so that their files are read, kept and shown.
-    let ran = run_in_sandbox(&User::new(), &make(), &[]);
-    support::says(&ran, 0, &[" failed"]);
+    // Without links, the tests are sent and run.
+    let ran = User::new().run_on_worker(&make(), &["--no-variants"]);
+    support::says(&ran, 1, &[" failed"]);
     for seed in (first..first + count).filter(|seed| seed % KINDS == kind) {
         let user = User::new();
         let tree = make();
         let mut dice = fastrand::Rng::with_seed(seed);
-        let mut paths = below(&tree.root());
-        paths.extend(
-            ["reports"]
-                .iter()
-                .chain(&OPTIONAL)
-                .map(|path| tree.root().join(path)),
-        );
+        let paths = below(&tree.root());
         // Each path has its turn, alone or with a second one.
         let own = paths[(seed / KINDS) as usize % paths.len()].clone();
         let other = paths[dice.usize(..paths.len())].clone();
@@ -169,30 +126,7 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
         for (index, path) in planted.iter().enumerate() {
             plant(path, &user.path(&format!("outside/{index}")), dice.bool());
         }
-        let before = contents(&user.path("outside"));
-        let more: &[&str] = if dice.bool() { &["--update"] } else { &[] };
-        let all = run_in_sandbox(&user, &tree, more).all();
-        assert!(
-            !all.contains(CANARY) && !all.contains("panicked"),
-            "seed {seed}, {planted:?}: {all}"
-        );
-        assert!(
-            contents(&user.path("outside")) == before,
-            "seed {seed}, {planted:?}: changed"
-        );
-        // Reports, records and kept files are printed too, sooner or later.
-        let written = below(&tree.root())
-            .into_iter()
-            .chain(below(&user.path(".cache")));
-        for path in written.filter(|path| !path.is_symlink() && path.is_file()) {
-            let text = String::from_utf8_lossy(&fs::read(&path).unwrap()).into_owned();
-            assert!(
-                !text.contains(CANARY),
-                "seed {seed}, {planted:?}: copied to {}",
-                path.display()
-            );
-        }
-        // Without the sandbox, the tree is trusted, but the files behind its links stay on this
+        // The tree is trusted, but the files behind its links stay on this
         // machine. Only builds and the data of suites may lie elsewhere.
         if !planted
             .iter()
@@ -205,25 +139,21 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
 }
 
 #[test]
-#[ignore = "needs confinement"]
 fn no_link_in_a_tree_of_v8_leads_to_a_canary() {
     check_trees(0, v8);
 }
 
 #[test]
-#[ignore = "needs confinement"]
 fn no_link_in_a_checkout_of_test262_leads_to_a_canary() {
     check_trees(1, test262);
 }
 
 #[test]
-#[ignore = "needs confinement"]
 fn no_link_in_a_checkout_of_node_leads_to_a_canary() {
     check_trees(2, node);
 }
 
 #[test]
-#[ignore = "needs confinement"]
 fn no_link_in_a_tree_of_custom_suites_leads_to_a_canary() {
     check_trees(3, custom);
 }

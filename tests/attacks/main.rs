@@ -9,7 +9,6 @@
     reason = "a test that cannot go on has failed"
 )]
 
-mod boundary;
 mod escapes;
 mod guest;
 mod keys;
@@ -19,6 +18,4 @@ mod neighbours;
 mod page;
 mod planted;
 mod ports;
-mod sandbox;
-mod swaps;
 mod trees;

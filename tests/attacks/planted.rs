@@ -36,11 +36,6 @@ fn inside(tree: &Fixture, args: &[&str]) -> Ran {
         .unwrap())
 }
 
-/// Runs the runner in the sandbox, in the root.
-fn sandboxed(tree: &Fixture, args: &[&str]) -> Ran {
-    tree.subcommand(&[&["--sandbox", "--no-variants"], args].concat())
-}
-
 fn set_mode(tree: &Fixture, path: &str, mode: u32) {
     fs::set_permissions(tree.path(path), fs::Permissions::from_mode(mode)).unwrap();
 }
@@ -414,52 +409,4 @@ fn names_of_tests_cannot_control_the_terminal() {
         says(&ran, code, &["title"]);
         assert!(!ran.all().contains(['\x1b', '\x07']), "{:?}", ran.all());
     }
-}
-
-#[test]
-#[ignore = "needs confinement"]
-fn the_live_output_of_an_untrusted_tree_cannot_control_the_terminal() {
-    let tree = Fixture::with(&[("a", r"printf '\033]0;title\007'")]);
-    let ran = sandboxed(&tree, &["--no-capture"]);
-    says(&ran, 0, &[r"\x1b]0;title"]);
-}
-
-#[test]
-#[ignore = "needs confinement"]
-fn no_record_is_read_and_no_manual_written_through_a_link_of_the_tree() {
-    let [tree, outside] = [passing(), passing()];
-    says(&inside(&outside, &["--events=run.ndjson"]), 0, &[]);
-    symlink(outside.root(), tree.path("link")).unwrap();
-    let rerun = ["--rerun-failed=link/run.ndjson"];
-    says(&sandboxed(&tree, &rerun), 2, &["link/run.ndjson"]);
-
-    let mut man = tree.in_environment(runner_path());
-    man.current_dir(tree.root()).args(["man", "link"]);
-    assert!(!man.output().unwrap().status.success());
-    assert!(!outside.path("runner.1").exists());
-}
-
-#[test]
-#[ignore = "needs confinement"]
-fn a_test_root_that_becomes_a_link_lets_no_update_leave_the_tree() {
-    let [tree, outside] = [Fixture::empty(), Fixture::empty()];
-    outside.file("victim", "original");
-    let test_root = tree.path("test");
-    let expected = test_root.join("victim");
-    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'";
-    tree.file(
-        "test/s/suite.toml",
-        format!("{suite}\n[judge]\nexpected = '{}'", expected.display()),
-    );
-    tree.file("test/victim", "old");
-    let swap = format!(
-        "mv test old; ln -s {} test; echo new",
-        outside.root().display()
-    );
-    tree.file("test/s/a.sh", swap);
-
-    let test_root = format!("--test-root={}", test_root.display());
-    let ran = sandboxed(&tree, &["--update", &test_root]);
-    assert!(tree.path("test").is_symlink(), "{}", ran.all());
-    assert_eq!(fs::read(outside.path("victim")).unwrap(), b"original");
 }

@@ -200,34 +200,6 @@ fn a_private_file_is_no_program() {
 }
 
 #[test]
-#[ignore = "needs confinement"]
-fn a_program_in_the_home_is_in_the_sandbox_only_if_it_is_named() {
-    let user = User::new();
-    let tool = user.file("bin/tool", "#!/bin/sh\n[ $1 != list ] || echo one", 0o755);
-    let tree = scripts("", "");
-    tree.file(
-        "test/s/suite.toml",
-        "kind = 'list'\nlist = 'tool list'\ncommand = 'tool {name}'",
-    );
-    let path = format!("{}:/usr/bin:/bin", user.path("bin").display());
-    let run = |args: &[&str]| {
-        Ran(user
-            .command(&tree, args)
-            .env("PATH", &path)
-            .output()
-            .unwrap())
-    };
-    says(&run(&["--sandbox"]), 5, &["tool", "--inputs"]);
-    let ran = run(&["--sandbox", "--inputs", &tool]);
-    says(&ran, 0, &["1 passed"]);
-    assert_eq!(
-        ran.stderr(),
-        format!("runner: from outside the checkout, tests can read {tool}\n")
-    );
-}
-
-#[test]
-#[ignore = "needs confinement"]
 fn links_that_people_use_work_without_a_question() {
     let user = User::new();
     let tree = Fixture::with(&[("a", "exit 0")]);
@@ -242,7 +214,7 @@ fn links_that_people_use_work_without_a_question() {
     )
     .unwrap();
     says(
-        &user.run(&tree, &["--cat", "--no-variants", "--sandbox"]),
+        &user.run(&tree, &["--cat", "--no-variants"]),
         0,
         &["exit 0"],
     );
@@ -255,110 +227,6 @@ fn links_that_people_use_work_without_a_question() {
         0,
         &["1 passed", &engine],
     );
-    says(&user.run(&tree, &["--sandbox"]), 2, &["--inputs"]);
-    // A pull request could point `out` anywhere, so its target must be named.
-    let through_link = ["--sandbox", "--no-variants", "--outdir=out"];
-    says(&user.run(&tree, &through_link), 2, &["--inputs"]);
-    let target = format!("--inputs={}", user.path("disk").display());
-    let ran = user.run(&tree, &[&through_link[..], &[&target]].concat());
-    says(&ran, 0, &["1 passed"]);
-}
-
-#[test]
-#[ignore = "needs confinement"]
-fn a_secret_is_not_shown_as_the_content_of_a_trees_file() {
-    let user = User::new();
-    for file in [
-        "runner.toml",
-        "test/s/suite.toml",
-        "test/s/s.status",
-        "test/s/a.sh",
-    ] {
-        let tree = scripts("", "");
-        let _ = fs::remove_file(tree.path(file));
-        symlink(user.path(".ssh/key"), tree.path(file)).unwrap();
-        let all = user.run(&tree, &["--cat", "--sandbox"]).all();
-        assert!(all.contains(file) && !all.contains(CANARY), "{file}: {all}");
-    }
-}
-
-#[test]
-#[ignore = "needs confinement"]
-fn commands_that_list_tests_run_in_the_sandbox() {
-    let user = User::new();
-    let tree = scripts("", "");
-    tree.file(
-        "list.sh",
-        format!("cat {}; echo one", user.path(".ssh/key").display()),
-    );
-    tree.file(
-        "test/s/suite.toml",
-        "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'",
-    );
-    says(&user.run(&tree, &["--list", "--sandbox"]), 0, &["s/one"]);
-    says(&user.run(&tree, &["--sandbox"]), 0, &["1 passed"]);
-}
-
-#[test]
-#[ignore = "needs confinement"]
-fn sandboxed_tests_get_the_variables_of_peers_and_cannot_change_the_settings() {
-    let user = User::new();
-    let tree = scripts(
-        "",
-        r#"[ "$TZ $ASKED $TOKEN" = "UTC yes " ] && ! (echo >>runner.toml)"#,
-    );
-    tree.file("runner.toml", "jobs = 1");
-    let mut command = user.command(&tree, &["--sandbox", "--env=ASKED"]);
-    command.envs([("TZ", "UTC"), ("ASKED", "yes"), ("TOKEN", CANARY)]);
-    says(&Ran(command.output().unwrap()), 0, &["1 passed"]);
-
-    // A test can create the file if there is none.
-    tree.file("runner.toml", "[launch]\ncommands = ['touch ran']");
-    fs::set_permissions(tree.path("runner.toml"), fs::Permissions::from_mode(0o600)).unwrap();
-    user.run(&tree, &["--sandbox"]);
-    assert!(!tree.path("ran").exists());
-}
-
-#[test]
-#[ignore = "needs confinement"]
-fn the_commands_of_a_repository_run_in_the_sandbox() {
-    let user = User::new();
-    let tree = scripts("", "");
-    let git = |dir: &str, words: &str| {
-        let script = format!("cd {dir} && git -c user.name=a -c user.email=a@b {words}");
-        Command::new("sh")
-            .args(["-c", &script])
-            .current_dir(tree.root())
-            .output()
-            .unwrap()
-            .status
-            .success()
-    };
-    assert!(git(".", "init"));
-    tree.file(".gitignore", "ignored\n");
-    let repositories = ["test/s/ignored", "test/s/module", "test/s/untracked", "."];
-    let owned = format!("touch {}; cat", user.path("owned").display());
-    for dir in repositories {
-        tree.file(&format!("{dir}/.gitattributes"), "* filter=own\n");
-        tree.file(&format!("{dir}/file"), "old");
-        assert!(git(dir, "init") && git(dir, "add .") && git(dir, "commit -m all"));
-    }
-    assert!(git(".", "rm -q --cached test/s/untracked") && git(".", "commit -m less"));
-    for dir in repositories {
-        assert!(
-            git(dir, &format!("config filter.own.clean '{owned}'"))
-                && git(dir, "config filter.own.required true")
-        );
-        tree.file(&format!("{dir}/file"), "new");
-    }
-    tree.file("test/s/a.sh", "true");
-    let list = ["--list", "-E", "changed(HEAD)"];
-    let ran = user.run(&tree, &[&list[..], &["--sandbox"]].concat());
-    says(&ran, 0, &["s/a"]);
-    assert!(!user.path("owned").exists());
-    // Without the sandbox, the checkout is trusted.
-    says(&user.run(&tree, &list), 0, &["s/a"]);
-    assert!(user.path("owned").exists());
 }
 
 #[test]
@@ -377,20 +245,6 @@ fn update_writes_neither_outside_nor_where_commands_are_configured() {
 }
 
 #[test]
-#[ignore = "needs confinement"]
-fn a_test_cannot_move_the_history_out_of_the_tree() {
-    let user = User::new();
-    fs::create_dir_all(user.path("build/.flotilla")).unwrap();
-    let tree = Fixture::with(&[(
-        "a",
-        &format!("mv out old; ln -s {} out", user.path("build").display()),
-    )]);
-    user.run(&tree, &["--sandbox", "--no-variants"]);
-    assert!(tree.path("out").is_symlink());
-    assert_eq!(below(&user.path("build")).len(), 1);
-}
-
-#[test]
 fn a_file_beside_a_program_is_the_trees_own_however_its_path_is_spelt() {
     let user = User::new();
     let tree = scripts("", "");
@@ -406,4 +260,106 @@ fn a_file_beside_a_program_is_the_trees_own_however_its_path_is_spelt() {
     .unwrap();
     says(&user.run_on_worker(&tree, &[]), 2, &["--inputs"]);
     assert!(!user.has_sent_canary());
+}
+
+#[test]
+fn a_file_that_runner_names_is_not_written_through_a_link() {
+    let user = User::new();
+    let tree = scripts("", "exit 1");
+    user.run(&tree, &[]);
+    for (words, name) in [
+        (&["runs", "report"][..], "run-1.html"),
+        (&["runs", "export"], "run-1.zip"),
+        (&["runs", "trace"], "run-1.trace.json"),
+        (&["runs", "replay", "--logfile=r.tap"], "r.tap"),
+        (&["--junit=r.xml"], "r.xml"),
+    ] {
+        symlink(user.path(".ssh/key"), tree.path(name)).unwrap();
+        let ran = user.run(&tree, words);
+        assert!(
+            ran.all().contains("is a symlink in the checkout"),
+            "{}",
+            ran.all()
+        );
+        assert_eq!(fs::read_to_string(user.path(".ssh/key")).unwrap(), CANARY);
+    }
+}
+
+#[test]
+fn no_name_of_the_tree_is_completed_as_code() {
+    let tree = scripts("", "");
+    tree.file("test/s/a$(touch x).sh", "");
+    tree.file("report;id", "");
+    tree.file("report.xml", "");
+    for shell in ["bash", "zsh", "fish"] {
+        for (words, offered) in [
+            (["--quiet", "s/a"], "s/a"),
+            (["--junit", "rep"], "report.xml"),
+        ] {
+            let mut command = tree.in_environment(runner_path());
+            command
+                .current_dir(tree.root())
+                .args(["--", "runner"])
+                .args(words);
+            command
+                .env("FLOTILLA_COMPLETE", shell)
+                .env("_CLAP_COMPLETE_INDEX", "2");
+            assert_eq!(
+                Ran(command.output().unwrap()).stdout().trim(),
+                offered,
+                "{shell}"
+            );
+        }
+    }
+}
+
+#[test]
+fn no_name_of_the_tree_is_markup_in_the_scores() {
+    let user = User::new();
+    let tree = crate::links::test262();
+    tree.file(
+        "test/language/<img src=x>|\x1b/a.js",
+        "/*---\nfeatures: ['<script>']\n---*/",
+    );
+    user.run(&tree, &["--conformance=scores.md"]);
+    let text = fs::read_to_string(tree.path("scores.md")).unwrap();
+    assert!(
+        text.contains(r"\<img src=x\>\|") && text.contains(r"\<script\>"),
+        "{text}"
+    );
+    assert!(!text.contains('\x1b'), "{text}");
+}
+
+#[test]
+fn why_prints_no_workflow_command_of_a_test() {
+    let user = User::new();
+    let tree = scripts("", "echo ::add-mask::x; echo '##[error]y'; exit 1");
+    for words in [&["s/a"][..], &["why", "s/a"], &["runs", "replay"]] {
+        let mut command = user.command(&tree, words);
+        let all = Ran(command.env("GITHUB_ACTIONS", "true").output().unwrap()).all();
+        assert!(all.contains("add-mask"), "{words:?}: {all}");
+        let is_command = |line: &str| line.trim_start().starts_with("::add-mask");
+        assert!(
+            !all.lines().any(is_command) && !all.contains("##[error]"),
+            "{words:?}: {all}"
+        );
+    }
+}
+
+#[test]
+fn asking_for_a_sandbox_runs_nothing() {
+    let user = User::new();
+    let tree = scripts("", ": >ran");
+    says(
+        &user.run(&tree, &["--sandbox"]),
+        2,
+        &["unexpected argument '--sandbox'"],
+    );
+    for name in ["FLOTILLA_SANDBOX", "FLOTILLA_RUNNER__SANDBOX"] {
+        let output = user.command(&tree, &[]).env(name, "true").output();
+        says(&Ran(output.unwrap()), 2, &["unknown setting", name]);
+    }
+    user.file(".config/flotilla/runner.toml", "sandbox = true", 0o600);
+    says(&user.run(&tree, &[]), 2, &["unknown field `sandbox`"]);
+    assert!(!tree.path("ran").exists());
 }

@@ -21,18 +21,15 @@ const PORTABLE: [&str; 9] = [
 ];
 
 /// The parts of those folders that only Linux has.
-const LINUX_ONLY: [&str; 11] = [
+const LINUX_ONLY: [&str; 8] = [
     "actors/store/src/blobs",
     "actors/store/src/cleaning.rs",
     "actors/store/src/workspace",
-    // This file starts the job process of the sandbox, among others.
+    // This file starts the job process, among others.
     "bin/helper_process.rs",
     "bin/peerd",
     "bin/run/src/linux",
     "bin/runner/commands/worker/serve.rs",
-    "bin/runner/sandbox/boundary.rs",
-    "bin/runner/sandbox/hard_links.rs",
-    "bin/runner/sandbox/paths.rs",
     "bin/work.rs",
 ];
 

@@ -196,11 +196,6 @@ fn a_baseline_that_does_not_start_tolerates_nothing() {
         &["contains none of the programs that these tests need: d8"],
     );
     says(&with("test/mjsunit/a.js"), 2, &["a.js is not a program"]);
-    says(
-        &tree.subcommand(&["--baseline=old", "--sandbox"]),
-        2,
-        &["cannot be used with --sandbox"],
-    );
 }
 
 #[test]

@@ -504,7 +504,7 @@ fn a_run_that_cannot_start_replaces_neither_a_list_nor_the_target_of_a_link() {
     );
     assert_eq!(fs::read_to_string(&list).unwrap(), "s/a FAIL\n");
 
-    // Whether the user's file asks for the sandbox is unknown.
+    // A run with invalid settings writes no report through a link either.
     symlink(outside.path(), &link).unwrap();
     says(
         &tree.run(&["--profile", "none", "--junitout", &link]),

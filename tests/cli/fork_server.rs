@@ -51,22 +51,11 @@ pub fn distinct(values: Vec<String>) -> usize {
     ignore = "the portable backend has no fork server"
 )]
 fn forks_share_a_parent_but_neither_state_nor_random_numbers() {
-    check_forks(&[]);
-}
-
-#[test]
-#[cfg(not(feature = "portable"))]
-#[ignore = "needs confinement"]
-fn forks_in_the_sandbox_share_a_parent_but_neither_state_nor_random_numbers() {
-    check_forks(&["--sandbox"]);
-}
-
-fn check_forks(args: &[&str]) {
     let code = "assert(!globalThis.mark); globalThis.mark = true; var stat = read('/proc/self/stat').split(' ');\
         assert.sameValue(stat[0], stat[4]); print('parent=' + stat[3]); print('random=' + Math.random());\
         print('server=' + read('/proc/self/cmdline').includes('--fork-server'));";
     let tree = with(&[code; 6]);
-    let ran = run(&tree, args);
+    let ran = run(&tree, &[]);
     assert_eq!(after(&ran, "server="), ["true"; 6], "{}", ran.all());
     assert_eq!(
         [

@@ -125,13 +125,6 @@ fn records_run_on_a_worker_whose_root_is_elsewhere() {
 }
 
 #[test]
-#[ignore = "needs confinement"]
-fn records_run_in_the_sandbox() {
-    let tree = suite_with_all_fields();
-    says(&tree.subcommand(&["--sandbox"]), 0, &[ALL_FIELDS_SUMMARY]);
-}
-
-#[test]
 fn a_record_sets_its_timeout_and_its_group() {
     let tree = suite("timeout = 60", |_| {
         vec![

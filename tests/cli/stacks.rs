@@ -131,7 +131,7 @@ fn eu_stack_shows_the_deadlock() {
 
 #[test]
 #[ignore = "needs gdb, confinement"]
-fn in_the_sandbox_the_debugger_is_confined_too() {
+fn on_a_worker_the_debugger_is_confined_too() {
     let tree = with_program("gdb", "-g");
     let outside = tempfile::tempdir().unwrap();
     let escaped = outside.path().join("escaped");
@@ -139,7 +139,16 @@ fn in_the_sandbox_the_debugger_is_confined_too() {
         "crash",
         &format!("echo >{}; exec ./program crash", escaped.display()),
     );
-    let ran = tree.run(&["--no-variants", "--stacks=1", "--sandbox", "mjsunit/crash"]);
+    let launch = format!("--launch={} worker", support::runner_path());
+    let ran = tree.run(&[
+        "--no-variants",
+        "--stacks=1",
+        "--local-jobs=0",
+        "--inputs",
+        &tree.path("program").to_string_lossy(),
+        &launch,
+        "mjsunit/crash",
+    ]);
     says(&ran, 1, &["at guilty_store "]);
     assert!(!escaped.exists());
 }

@@ -299,16 +299,3 @@ fn tests_that_write_their_own_files_do_not_run_for_ever() {
         watching.interrupt();
     }
 }
-
-#[test]
-#[ignore = "needs confinement"]
-fn the_sandbox_notices_edits_and_rebuilds_from_outside() {
-    let tree = Fixture::with(&[("a", "exit 1")]);
-    let mut watching = Watching::with(&tree, runner_path(), &["--sandbox", "--no-variants"]);
-    assert!(watching.await_runs(1).contains("1 failed"));
-    tree.test("a", "true");
-    watching.expect_run(2, "test/mjsunit/a.js has changed.", "1 passed");
-    rebuild(&tree, "exit 7");
-    watching.expect_run(3, "out/d8 has changed.", "exited with code 7");
-    watching.interrupt();
-}

@@ -57,7 +57,6 @@ fn suites_of_node_that_need_unix_are_run_plainly_or_skipped_on_windows() {
 fn what_only_linux_has_is_refused_in_one_line() {
     let tree = Tree::v8(&[("a", "create ran")]);
     for word in [
-        "--sandbox",
         "--network",
         "--peer=beta",
         "--ssh=beta",

@@ -353,9 +353,10 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_variable_is_a_warning_with_the_nearest_name() {
+    fn an_unknown_variable_is_an_error_in_a_section_and_a_warning_elsewhere() {
+        let error = loaded("", &[("FLOTILLA_WORK__JOB", "1")], &[]).unwrap_err();
+        assert!(error.starts_with("unknown setting"), "{error}");
         let variables = [
-            ("FLOTILLA_WORK__JOB", "1"),
             ("FLOTILLA_WORK_JOBS", "1"),
             ("FLOTILLA_HOME", "/x"),
             ("FLOTILLA_LOG", "debug"),
@@ -366,8 +367,9 @@ mod tests {
         let loaded = loaded("", &variables, &[]).unwrap();
         assert_eq!(loaded.settings, Settings::default());
         let near = "did you mean 'FLOTILLA_WORK__JOBS'?";
-        let expected = ["FLOTILLA_WORK_JOBS", "FLOTILLA_WORK__JOB"]
-            .map(|name| format!("unknown setting in the environment: {name}; {near}"));
+        let expected = [format!(
+            "unknown setting in the environment: FLOTILLA_WORK_JOBS; {near}"
+        )];
         assert_eq!(loaded.warnings, expected);
     }
 

@@ -9,8 +9,6 @@ pub const SHELL: &str = "--subcommand=shell";
 pub const REAPER: &str = "--reaper";
 /// The first argument that selects a job process or its supervisor. Internal.
 pub const JOB_PROCESS: &str = "--job-process";
-/// The first argument that selects the init process of `--sandbox`. Internal.
-pub const SANDBOX_INIT: &str = "--sandbox-init";
 
 /// Returns the command line that starts `program` as the built-in shell.
 pub fn shell_command(program: &Path) -> Vec<OsString> {

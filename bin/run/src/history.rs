@@ -208,11 +208,6 @@ pub fn file_path(descriptions: &[Description], request: &Request) -> Option<Path
     let Some(build) = build else {
         return file_path_in_cache(&request.subject.root, request);
     };
-    // Sandboxed tests and the author of the checkout can both write to the build directory, so a
-    // history stored there could not be trusted.
-    if request.subject.sandbox {
-        return file_path_in_cache(build, request);
-    }
     let real = build.real_path().unwrap_or_else(|_| build.to_owned());
     Some(real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
 }

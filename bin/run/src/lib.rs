@@ -30,7 +30,7 @@
 //! - [`history`] stores test results per configuration, and [`slots`] decides how many tests run
 //!   concurrently.
 //! - [`machines`] has the types with which a run asks about other machines.
-//! - [`linux`] contains everything that involves other machines or the sandbox. A local run needs
+//! - [`linux`] contains everything that involves other machines. A local run needs
 //!   none of it.
 //! - [`mod@plan`] selects and orders the tests.
 //! - [`outputs`] creates the reporters and makes sure that they all report the same conclusion.

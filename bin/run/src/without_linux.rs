@@ -1,5 +1,5 @@
-//! The replacement for the `linux` module on macOS and Windows, which support neither other
-//! machines nor the sandbox. Each item has the same signature as its Linux counterpart, and either
+//! The replacement for the `linux` module on macOS and Windows, which cannot use other
+//! machines. Each item has the same signature as its Linux counterpart, and either
 //! does nothing or reports that it requires Linux.
 
 #![allow(missing_docs, reason = "the counterparts in `linux` are documented")]
@@ -9,14 +9,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_execution::pool::Permits;
-use flotilla_execution::sandbox::Sandbox;
-use flotilla_messages::{ListRunner, PeerUpdate, Reporter};
-use flotilla_os::process::Launcher;
+use flotilla_messages::{PeerUpdate, Reporter};
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 
 use crate::machines::{MachineReport, NetworkNeeds};
-use crate::request::{Environment, Machines, Request};
+use crate::request::{Machines, Request};
 
 /// Why there are no peers. Never constructed, because a run that requests peers is rejected
 /// earlier.
@@ -98,12 +96,4 @@ impl Network {
 
 pub fn check_machines(_: &NetworkNeeds<'_>) -> Result<MachineReport, ExecutorsError> {
     Err(ExecutorsError("`runner peers`"))
-}
-
-pub fn sandbox(_: &Environment) -> Option<Box<dyn Sandbox>> {
-    None
-}
-
-pub fn sandboxed_commands(_: &Environment, _: &Launcher) -> Option<Box<dyn ListRunner>> {
-    None
 }

@@ -117,11 +117,6 @@ options! {
         #[arg(long, help_heading = heading::EXECUTION)]
         pub no_record: bool,
 
-        /// Sandbox the entire run. Use this for untrusted checkouts. The run can access only the
-        /// checkout (--root or the current directory), system files and the paths that you specify,
-        /// and has no network access. A checkout's runner.toml cannot set this.
-        #[arg(long, help_heading = heading::EXECUTION)]
-        pub sandbox: bool [user_only],
 
         /// Check unexpected results from other machines by running the test again, locally if
         /// possible [default: on].

@@ -27,17 +27,3 @@ options! {
         pub profile: Option<String>,
     }
 }
-
-/// The sandbox options, for subcommands that do not accept run options. Only the outer process
-/// reads them.
-#[derive(Clone, Debug, Default, Args)]
-pub struct SandboxArgs {
-    /// Run inside the sandbox, for a checkout that you do not trust. Sandboxed runs have their own
-    /// records.
-    #[arg(long, global = true)]
-    sandbox: bool,
-
-    /// With --sandbox, also expose this file or directory. Can be repeated.
-    #[arg(long, value_name = "PATH", global = true)]
-    inputs: Vec<PathBuf>,
-}

@@ -68,7 +68,7 @@ fn options() -> Option<Options> {
 
     let mut options = TreeSetup::new(&request).ok()?.options;
     options.list_only = true;
-    // Completion runs outside any sandbox, so it writes nothing.
+    // Completion must not write anything.
     options.cache = None;
     // The names do not depend on the engine, so avoid probing it.
     options.shell = Shell::FromTree;

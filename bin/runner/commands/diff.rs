@@ -10,7 +10,6 @@ use flotilla_run::request::{Environment, looks_like_run};
 use super::error::CommandError;
 use super::runs::{compare_last, print_difference};
 use crate::runner::args::from_matches;
-use crate::runner::args::tree::SandboxArgs;
 
 /// Compares the results of two runs: files written by --json-report, or by any version of V8's
 /// upstream runner.
@@ -40,9 +39,6 @@ pub(crate) struct Diff {
     /// Print a JSON object instead of text.
     #[arg(long)]
     json: bool,
-
-    #[command(flatten)]
-    sandbox: SandboxArgs,
 }
 
 /// Runs the command. Returns the exit code.

@@ -14,7 +14,6 @@ use flotilla_suites::{CheckResult, Host, OpenError, Options, ShellProbe, check_w
 
 use super::error::CommandError;
 use super::output::{create, print};
-use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{self, from_matches};
 use crate::runner::resolve::{Mode, Refusal, ResolveError, print_note, resolve};
 
@@ -41,8 +40,6 @@ Exit codes:
 pub(super) struct HostCli {
     #[command(subcommand)]
     command: Option<HostCommand>,
-    #[command(flatten)]
-    sandbox: SandboxArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -101,7 +98,7 @@ impl EngineArgs {
         args.settings.invocation.extra_flags = self.extra_flags;
         let mut resolved = resolve(&args, &Mode::Inquiry, environment, &print_note);
         if let Err(Refusal {
-            error: ResolveError::NoRoot { .. },
+            error: ResolveError::NoRoot,
             ..
         }) = resolved
         {
@@ -147,10 +144,6 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         HostCommand::Show { kind } => print(&text_of(&kind)?)?,
         HostCommand::Init { engine, output } => {
             let options = engine.options(Default::default(), environment)?;
-            if environment.sandbox.is_some() {
-                let root = options.root.clone().without_writes_through_links();
-                root.destination(&output).check()?;
-            }
             create(&output, &ShellProbe::host_file(options)?)?;
             let path = output.display();
             print(&format!(

@@ -20,7 +20,6 @@ use walkdir::WalkDir;
 use super::error::CommandError;
 use super::host::{check_wpt, probe_host_file};
 use super::output::{create, print};
-use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::{Mode, resolve};
 
@@ -66,16 +65,11 @@ pub(crate) struct InitCommand {
     /// and exec are detected automatically.
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     extra_flags: Vec<String>,
-
-    #[command(flatten)]
-    sandbox: SandboxArgs,
 }
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let InitCommand {
-        shell, extra_flags, ..
-    } = from_matches(matches);
+    let InitCommand { shell, extra_flags } = from_matches(matches);
     let root = std::env::current_dir()?;
     let guide = flotilla_suites::guide_topic(&root);
     if let Some(guide) = guide

@@ -68,7 +68,7 @@ impl ConfigFile {
     ///
     /// # Errors
     /// [`ConfigError::Content`]
-    pub fn parse(path: PathBuf, text: &str) -> Result<Self, ConfigError> {
+    fn parse(path: PathBuf, text: &str) -> Result<Self, ConfigError> {
         let parsed = parse::<ValidKeys>(&path, text).and_then(|_| parse::<Settings>(&path, text));
         let (typed, mut settings) = parsed.map_err(|error| {
             if may_have_credentials(text) {
@@ -104,25 +104,6 @@ impl ConfigFile {
             profiles,
             private: false,
         })
-    }
-
-    /// Returns the text of the file without `[launch]` and `[remote]`, which may contain
-    /// credentials.
-    #[cfg(target_os = "linux")]
-    pub fn text_without_tables(self) -> String {
-        let Self {
-            mut settings,
-            mut profiles,
-            ..
-        } = self;
-        let of_profiles = profiles
-            .iter_mut()
-            .filter_map(|(_, profile)| profile.as_table_mut());
-        for layer in of_profiles.chain([&mut settings]) {
-            layer.retain(|_, value| !value.is_table());
-        }
-        settings.insert("profile".into(), profiles.into());
-        settings.to_string()
     }
 }
 
@@ -211,8 +192,6 @@ pub struct RefusedSetting {
 /// Why a setting is rejected. The message is appended to the setting's key.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error("cannot be set by a checkout")]
-    OnlyForUser,
     #[error(
         "sends your files to other machines, so a project's runner.toml may set it only if the file has mode 0600"
     )]
@@ -246,9 +225,6 @@ impl TreePermissions<'_> {
                 continue;
             };
             let admitted = match option.rule {
-                Rule {
-                    user_only: true, ..
-                } => Err(Refusal::OnlyForUser),
                 Rule { secret: true, .. } if !self.private => Err(Refusal::NotPrivate),
                 Rule {
                     below_root: true, ..
@@ -326,7 +302,6 @@ mod tests {
             let key = option.key();
             let may = |private| admitted(&key, "x", private).is_some();
             let expected = match key.as_str() {
-                "sandbox" => (false, false),
                 "env" | "inputs" | "launch" | "remote" => (false, true),
                 _ => (true, true),
             };

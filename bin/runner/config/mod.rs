@@ -41,11 +41,11 @@ pub const PROFILE_VARIABLE: &str = "FLOTILLA_RUNNER__PROFILE";
 pub struct Sources<'a> {
     /// The root of the tree.
     pub root: &'a Path,
-    /// Whether the project's file is read regardless of its owner: the user specified the root, or
-    /// this process is sandboxed.
+    /// Whether the project's file is read regardless of its owner, because the user specified the
+    /// root.
     pub trusts_any_owner: bool,
-    /// The user's own file.
-    pub user_file: UserFile<'a>,
+    /// The directory of the user's own file, if there is one.
+    pub user_dir: Option<&'a Path>,
     /// Whether `runner.toml` is read.
     pub reads_files: bool,
     /// The profile selected by `--profile`.
@@ -54,33 +54,6 @@ pub struct Sources<'a> {
     pub variables: &'a [(OsString, OsString)],
     /// The options of the command line.
     pub options: Settings,
-}
-
-/// Where the user's own `runner.toml` comes from.
-#[derive(Clone, Copy)]
-pub enum UserFile<'a> {
-    /// From the user's configuration directory, if there is one.
-    In(Option<&'a Path>),
-    /// From the outer process of `--sandbox`, as a path and its contents, if the file exists.
-    Passed(Option<&'a (OsString, String)>),
-}
-
-impl UserFile<'_> {
-    fn read(self) -> Result<Option<ConfigFile>, ConfigError> {
-        match self {
-            Self::In(Some(dir)) => read_user_file(dir.join(SETTINGS_FILE)),
-            Self::Passed(Some((path, text))) => ConfigFile::parse(path.into(), text).map(Some),
-            Self::In(None) | Self::Passed(None) => Ok(None),
-        }
-    }
-}
-
-/// Reads the user's own file, if it exists.
-///
-/// # Errors
-/// As [`ConfigFile::read`].
-pub fn read_user_file(path: PathBuf) -> Result<Option<ConfigFile>, ConfigError> {
-    ConfigFile::read(path, Some("--no-config ignores it"))
 }
 
 /// The merged settings.
@@ -138,23 +111,16 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
 fn variable_layers(
     variables: &[(OsString, OsString)],
 ) -> Result<(Vec<Table>, Vec<String>), ConfigError> {
+    // Other variables without our prefix are ignored, but whoever sets this one expects protection.
+    if variables.iter().any(|(name, _)| name == "FLOTILLA_SANDBOX") {
+        return Err(ConfigError::UnknownVariable {
+            name: "FLOTILLA_SANDBOX".into(),
+            hint: String::new(),
+        });
+    }
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
     let variables = variables.iter().cloned().map(without_alias);
     environment(SECTIONS, foreign, variables, check).map_err(without_values)
-}
-
-/// Returns the raw settings from these variables, by key.
-///
-/// # Errors
-/// A variable is invalid.
-pub fn variable_settings(variables: &[(OsString, OsString)]) -> Result<Table, ConfigError> {
-    let mut settings = Table::new();
-    for mut layer in variable_layers(variables)?.0 {
-        if let Some(Value::Table(keys)) = layer.remove(SECTION) {
-            settings.extend(keys);
-        }
-    }
-    Ok(settings)
 }
 
 /// Returns the environment layers, followed by the command-line layer.
@@ -241,7 +207,10 @@ fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
 /// Returns the file layers, lowest precedence first: the user's settings, the project's, then their
 /// profiles in the same order.
 fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table>, ConfigError> {
-    let mut user = sources.user_file.read()?;
+    let mut user = match sources.user_dir {
+        Some(dir) => ConfigFile::read(dir.join(SETTINGS_FILE), Some("--no-config ignores it"))?,
+        None => None,
+    };
     let remedy = "if you trust it, pass the checkout to --root; --no-config ignores it";
     let path = sources.root.join(SETTINGS_FILE);
     let tree = ConfigFile::read(path, (!sources.trusts_any_owner).then_some(remedy))?;
@@ -479,7 +448,7 @@ mod tests {
         let sources = Sources {
             root: root.path(),
             trusts_any_owner: true,
-            user_file: UserFile::In(None),
+            user_dir: None,
             reads_files: !args.tree.no_config,
             profile: args.tree.profile.as_deref(),
             variables: &variables,
@@ -633,7 +602,7 @@ mod tests {
     fn a_variable_is_a_setting_or_ignored_with_a_warning() {
         let variables = [
             ("FLOTILLA_RUNNER__PROGRESS", "dots"),
-            ("FLOTILLA_RUNNER__JOB", "1"),
+            ("FLOTILLA_RUNNER_JOBS", "1"),
             ("FLOTILLA_WORK__JOBS", "1"),
             ("FLOTILLA_RUN", "1.2"),
             ("FLOTILLA_HOME", "/x"),
@@ -649,7 +618,7 @@ mod tests {
                 ..Settings::default()
             }
         );
-        let near = "unknown setting in the environment: FLOTILLA_RUNNER__JOB; did you mean 'FLOTILLA_RUNNER__JOBS'?";
+        let near = "unknown setting in the environment: FLOTILLA_RUNNER_JOBS; did you mean 'FLOTILLA_RUNNER__JOBS'?";
         assert_eq!(loaded.warnings, [near]);
     }
 
@@ -675,7 +644,7 @@ mod tests {
         let sources = Sources {
             root: root.path(),
             trusts_any_owner: true,
-            user_file: UserFile::In(None),
+            user_dir: None,
             reads_files: true,
             profile: None,
             variables: &[],
@@ -709,7 +678,7 @@ mod tests {
             .collect();
         assert_eq!(missing, [""; 0]);
         let is_allowed = |line: &&str| {
-            let left_out = ["no-variants", "exhaustive-variants", "sandbox"];
+            let left_out = ["no-variants", "exhaustive-variants"];
             !left_out.iter().any(|key| line.starts_with(key))
         };
         let allowed: Vec<&str> = uncommented.lines().filter(is_allowed).collect();

@@ -7,7 +7,6 @@ use flotilla_run::Request;
 
 use super::error::ResolveError;
 use super::groups::ResolveInputs;
-use super::locate::check_visible;
 use super::mode::Mode;
 
 /// Validates a request, as far as possible without opening its tree.
@@ -18,12 +17,6 @@ pub fn check(given: &ResolveInputs<'_>, request: &Request) -> Result<(), Resolve
     if *mode == Mode::Inquiry {
         return Ok(());
     }
-    let host = request.subject.suites.host.as_ref();
-    let host_file = host.map(|host| request.subject.root.join(host));
-    check_visible(
-        request.named_paths().into_iter().chain(host_file),
-        given.environment,
-    )?;
     given.shard()?;
     if let Some(reason) = args
         .inert

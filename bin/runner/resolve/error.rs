@@ -3,7 +3,6 @@
 use std::io;
 use std::path::PathBuf;
 
-use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ExitCode, shell_words};
 use flotilla_run::tree::engines::NotGoogleTest;
 
@@ -14,13 +13,12 @@ use crate::options::ConfigError;
 pub enum ResolveError {
     #[error("cannot open the checkout {}: {}", .0.display(), .1)]
     Root(PathBuf, #[source] io::Error),
-    #[error("no checkout with tests in this directory{}", if *.is_sandboxed {
-        ", and --sandbox does not look above it\nhelp: run this in the root of the checkout, or pass it to --root"
-    } else {
-        " or above it\nhelp: to set up your own project, run `runner init`\n\
+    #[error(
+        "no checkout with tests in this directory or above it\n\
+         help: to set up your own project, run `runner init`\n\
          help: for a checkout of V8, Node.js or test262 elsewhere, pass --root DIR"
-    })]
-    NoRoot { is_sandboxed: bool },
+    )]
+    NoRoot,
     #[error(transparent)]
     NotGoogleTest(#[from] NotGoogleTest),
     #[error("TESTS refer to a second checkout of test262, {}; a run can have only one", .0.display())]
@@ -38,12 +36,6 @@ pub enum ResolveError {
         path: PathBuf,
         uid: u32,
     },
-    #[error(
-        "{} leads outside the sandbox\nhelp: to let the tests read it, pass --inputs {}",
-        untrusted_text(.path.as_os_str().as_encoded_bytes(), LONG),
-        untrusted_text(shell_words::word(.target), LONG)
-    )]
-    Hidden { path: PathBuf, target: PathBuf },
     #[error(transparent)]
     Config(Box<ConfigError>),
     #[error("{0}: the name of a test is empty\nhelp: check for an unset variable")]
@@ -79,7 +71,7 @@ impl ResolveError {
             }
             Self::Foreign { .. } => ExitCode::Broken,
             Self::Root(..)
-            | Self::NoRoot { .. }
+            | Self::NoRoot
             | Self::NotGoogleTest(_)
             | Self::SecondCheckout(_)
             | Self::MovedRoot(_)
@@ -87,7 +79,6 @@ impl ResolveError {
             | Self::EmptyName(_)
             | Self::NotText(_)
             | Self::Shard { .. }
-            | Self::Hidden { .. }
             | Self::Refused(_)
             | Self::NotVerifiable(_) => ExitCode::Usage,
         }

@@ -75,7 +75,6 @@ impl ResolveInputs<'_> {
                 .profile
                 .clone()
                 .or_else(|| self.profile_of_environment()),
-            sandbox: self.environment.sandbox.is_some(),
             builds: settings.builds.clone(),
             shell_name: args
                 .settings
@@ -336,16 +335,12 @@ impl ResolveInputs<'_> {
         if self.specifies_machines() {
             machines.no_network = false;
         }
-        let no_capture = self.settings.console.no_capture;
-        if no_capture {
+        if self.settings.console.no_capture {
             // Output is streamed one test at a time, which is only possible on this machine.
             machines.jobs = Some(1);
             machines.local_jobs = None;
-        }
-        if no_capture || self.environment.sandbox.is_some() {
             machines.no_network = true;
             machines.peer.clear();
-            machines.local_jobs.take_if(|jobs| *jobs == 0);
         }
         machines.network &= !machines.no_network;
         machines

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::System;
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
-use flotilla_run::request::Environment;
 use flotilla_run::tree::engines::{NotGoogleTest, is_loose_program};
 use flotilla_suites::{Layout, SETTINGS_FILE, find_root, is_google_test, is_test262};
 
@@ -36,27 +35,15 @@ pub struct Located {
 }
 
 /// Finds the root: the given one, or else the nearest at or above the current directory. If the
-/// command line specifies suites, the current directory does not have to look like a checkout. In
-/// the sandbox, the root is never above the current directory.
+/// command line specifies suites, the current directory does not have to look like a checkout.
 ///
 /// # Errors
 /// There is no root, or one that was not given belongs to neither the user nor root.
-pub fn locate(args: &Args, environment: &Environment) -> Result<Located, ResolveError> {
+pub fn locate(args: &Args) -> Result<Located, ResolveError> {
     let mut root = match &args.tree.root {
         Some(given) => Some(given.clone()),
         None => find_root(&here()?).map(project_around),
     };
-    if let Some(view) = &environment.sandbox {
-        // Check this first: a suite or build that the sandbox hides could change the detected
-        // layout.
-        let mut paths = key_paths(view.checkout());
-        paths.push(view.checkout().join(SETTINGS_FILE));
-        paths.retain(|path| path.is_symlink());
-        check_visible(paths, environment)?;
-        if args.tree.root.is_none() {
-            root.take_if(|root| root != view.checkout());
-        }
-    }
     let mut tests = Vec::new();
     let mut gtest = Vec::new();
     for word in &args.tests {
@@ -97,14 +84,10 @@ pub fn locate(args: &Args, environment: &Environment) -> Result<Located, Resolve
         }
         (Some(root), _) | (None, Some(root)) => (root, None),
         (None, None) => {
-            let no_root = ResolveError::NoRoot {
-                is_sandboxed: environment.sandbox.is_some(),
-            };
-            return Err(NotGoogleTest::among(&tests).map_or(no_root, Into::into));
+            return Err(NotGoogleTest::among(&tests).map_or(ResolveError::NoRoot, Into::into));
         }
     };
-    // In the sandbox, another user's checkout can do no harm.
-    if args.tree.root.is_none() && environment.sandbox.is_none() {
+    if args.tree.root.is_none() {
         check_owners(&root)?;
     }
     let root = root
@@ -197,26 +180,6 @@ fn check_owners(root: &Path) -> Result<(), ResolveError> {
         if let Some(uid) = other_owner_of_path(&path) {
             let root = root.to_owned();
             return Err(ResolveError::Foreign { root, path, uid });
-        }
-    }
-    Ok(())
-}
-
-/// Checks that none of these absolute paths is missing merely because it leads outside the sandbox.
-/// Otherwise a run could silently omit a suite or use a different engine.
-///
-/// # Errors
-/// [`ResolveError::Hidden`], which suggests the option that exposes the path.
-pub fn check_visible(
-    paths: impl IntoIterator<Item = PathBuf>,
-    environment: &Environment,
-) -> Result<(), ResolveError> {
-    let Some(view) = &environment.sandbox else {
-        return Ok(());
-    };
-    for path in paths {
-        if let Some(target) = view.hidden_target(&path) {
-            return Err(ResolveError::Hidden { path, target });
         }
     }
     Ok(())

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use flotilla_os::PathExt;
 use flotilla_run::Request;
-use flotilla_run::request::{CurrentExe, Environment, SandboxView};
+use flotilla_run::request::{CurrentExe, Environment};
 
 pub use self::checks::names_as_text;
 pub use self::error::ResolveError;
@@ -26,7 +26,7 @@ pub use self::groups::github_step;
 use self::locate::{Located, locate};
 pub use self::mode::{Listing, Mode};
 use super::args::Args;
-use super::config::{self, Sources, UserFile};
+use super::config::{self, Sources};
 
 /// A rejected command line.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ pub fn resolve(
     environment: &Environment,
     print_note: &dyn Fn(String),
 ) -> Result<Request, Refusal> {
-    let located = locate(args, environment)
+    let located = locate(args)
         .map_err(|error| reject_without_settings(error, args, mode, environment, None))?;
     let sources = sources(args, &located, environment);
     let config = config::load(&sources).map_err(|error| {
@@ -104,11 +104,8 @@ fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environmen
     }
     Sources {
         root: &located.root,
-        trusts_any_owner: args.tree.root.is_some() || environment.sandbox.is_some(),
-        user_file: match environment.sandbox.as_deref() {
-            Some(view) => UserFile::Passed(view.user_config.as_ref()),
-            None => UserFile::In(environment.config_directory.as_deref()),
-        },
+        trusts_any_owner: args.tree.root.is_some(),
+        user_dir: environment.config_directory.as_deref(),
         reads_files: !args.tree.no_config,
         profile: args.tree.profile.as_deref(),
         variables: &environment.variables,
@@ -157,12 +154,9 @@ fn reject_without_settings(
     }
 }
 
-/// The variable in which the outer process of `--sandbox` passes the [`SandboxView`], as JSON.
-pub const SANDBOX_VIEW_VARIABLE: &str = "FLOTILLA_SANDBOX_VIEW";
-
 /// Captures this process's current environment.
 pub fn current_environment() -> Environment {
-    let mut environment = Environment {
+    Environment {
         argv: std::env::args_os().collect(),
         here: std::env::current_dir()
             .and_then(|here| here.real_path())
@@ -171,16 +165,7 @@ pub fn current_environment() -> Environment {
         cache_directory: xdg_directory("XDG_CACHE_HOME", ".cache"),
         config_directory: xdg_directory("XDG_CONFIG_HOME", ".config"),
         program: CurrentExe::new(flotilla_os::machine::program_path()),
-        sandbox: None,
-    };
-    if let Ok(json) = std::env::var(SANDBOX_VIEW_VARIABLE)
-        && let Ok(view) = serde_json::from_str::<SandboxView>(&json)
-    {
-        environment.variables = view.variables.clone().into();
-        environment.cache_directory = Some(view.cache.clone().into());
-        environment.sandbox = Some(Arc::new(view));
     }
-    environment
 }
 
 /// Returns Flotilla's subdirectory of the directory in `variable`, or else of `in_home` in the

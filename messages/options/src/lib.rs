@@ -38,8 +38,6 @@ pub struct Rule {
     /// The option exposes private data to other machines, so a checkout's `runner.toml` must have
     /// mode 0600 to set it.
     pub secret: bool,
-    /// A checkout's `runner.toml` cannot set it.
-    pub user_only: bool,
     /// Setting this option unsets these keys in the layers below.
     pub clears: &'static [&'static str],
 }
@@ -57,7 +55,6 @@ impl Rule {
         history: false,
         selects: false,
         secret: false,
-        user_only: false,
         clears: &[],
     };
 }

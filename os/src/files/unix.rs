@@ -212,12 +212,7 @@ pub(crate) fn symlink_or_copy_below(
 /// Whether replacing or removing a file failed only because the file is bind-mounted, as in
 /// containers.
 pub fn is_held_in_place(error: &io::Error) -> bool {
-    // Also accept a read-only file system: with `--sandbox`, a bind-mounted file's directory is
-    // read-only.
-    matches!(
-        error.kind(),
-        io::ErrorKind::ResourceBusy | io::ErrorKind::ReadOnlyFilesystem
-    )
+    error.kind() == io::ErrorKind::ResourceBusy
 }
 
 /// Does nothing, since on Unix no program can prevent others from replacing a file.

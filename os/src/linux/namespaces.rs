@@ -1,18 +1,10 @@
-//! Linux user and network namespaces, and ID-mapped mounts.
+//! Linux user and network namespaces.
 
 use std::fs;
 use std::io::{self, Read, Write};
-use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 
 use nix::sched::{CloneFlags, unshare};
-use rustix::fs::CWD;
-use rustix::mount::{OpenTreeFlags, open_tree};
-use rustix::process::{
-    DumpableBehavior, Pid, Signal, WaitOptions, getegid, geteuid, kill_process,
-    set_dumpable_behavior, waitpid,
-};
+use rustix::process::{DumpableBehavior, getegid, geteuid, set_dumpable_behavior};
 use socket2::{Domain, Socket, Type};
 
 /// Moves this process into a new network namespace with only a loopback interface. The process must
@@ -47,74 +39,6 @@ pub fn enter_user_namespace() -> io::Result<()> {
     fs::write("/proc/self/setgroups", "deny")?;
     fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
     fs::write("/proc/self/uid_map", format!("{user} {user} 1"))
-}
-
-/// Returns a detached mount of `path` in which the files of its owner appear to belong to the user
-/// and group `id`. Files that this user creates there belong to the real owner. See "ID-mapped
-/// mounts" in mount_setattr(2).
-///
-/// # Errors
-/// The process is not root, or the file system does not support this, as overlayfs and NFS do not.
-pub fn mount_owned_by(path: &Path, id: u32) -> io::Result<OwnedFd> {
-    let owner = path.metadata()?;
-    let user_namespace = namespace_mapping(owner.uid(), owner.gid(), id)?;
-    let flags = OpenTreeFlags::OPEN_TREE_CLONE
-        | OpenTreeFlags::OPEN_TREE_CLOEXEC
-        | OpenTreeFlags::AT_RECURSIVE;
-    let mount = open_tree(CWD, path, flags)?;
-    let attributes = libc::mount_attr {
-        attr_set: libc::MOUNT_ATTR_IDMAP,
-        attr_clr: 0,
-        propagation: 0,
-        userns_fd: user_namespace.as_raw_fd().cast_unsigned().into(),
-    };
-    // SAFETY: Both pointers are valid for the duration of the call, which only reads them, and the
-    // size is the structure's.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_mount_setattr,
-            mount.as_raw_fd(),
-            c"".as_ptr(),
-            libc::AT_EMPTY_PATH | libc::AT_RECURSIVE,
-            &raw const attributes,
-            size_of_val(&attributes),
-        )
-    };
-    if result != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(mount)
-}
-
-/// Returns a new user namespace in which `user` and `group` map to the ID `outside`.
-fn namespace_mapping(user: u32, group: u32, outside: u32) -> io::Result<fs::File> {
-    // Only a process can create a namespace, so a child does that and waits to be killed.
-    let flags = libc::c_long::from(libc::CLONE_NEWUSER | libc::SIGCHLD);
-    // SAFETY: Without a stack of its own, the child gets a copy of this process, as after fork(2).
-    // It only calls `pause`, which is allowed there even if this process has other threads.
-    let pid = unsafe { libc::syscall(libc::SYS_clone, flags, 0_usize, 0_usize, 0_usize, 0_usize) };
-    if pid < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    let Some(child) = Pid::from_raw(pid as i32) else {
-        loop {
-            rustix::event::pause();
-        }
-    };
-    let namespace = fs::write(
-        format!("/proc/{pid}/uid_map"),
-        format!("{user} {outside} 1"),
-    )
-    .and_then(|()| {
-        fs::write(
-            format!("/proc/{pid}/gid_map"),
-            format!("{group} {outside} 1"),
-        )
-    })
-    .and_then(|()| fs::File::open(format!("/proc/{pid}/ns/user")));
-    kill_process(child, Signal::KILL)?;
-    waitpid(Some(child), WaitOptions::empty())?;
-    namespace
 }
 
 /// Does what `ip link set lo up` does (rtnetlink(7)). The ioctl for it would need unsafe code.

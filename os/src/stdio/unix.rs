@@ -42,19 +42,6 @@ pub fn set_inherited_cloexec() {
     set_cloexec_one_by_one();
 }
 
-/// Lets processes spawned from now on inherit a descriptor, under the same number.
-///
-/// # Errors
-/// The descriptor is not open.
-pub fn make_inheritable(descriptor: RawFd) -> io::Result<()> {
-    // SAFETY: The call takes no pointer and closes nothing. If the descriptor is not open, it only
-    // fails.
-    if unsafe { libc::fcntl(descriptor, libc::F_SETFD, 0) } != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(())
-}
-
 fn set_cloexec_one_by_one() {
     let Ok(entries) = fs::read_dir("/dev/fd") else {
         return;

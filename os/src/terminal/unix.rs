@@ -36,7 +36,7 @@ pub fn in_foreground() -> bool {
 }
 
 /// The error of `tcgetpgrp` if the foreground group was created outside this process's PID
-/// namespace, as with `--sandbox`.
+/// namespace, as under `unshare --pid` or bubblewrap.
 const GROUP_HAS_NO_ID: Errno = Errno::OPNOTSUPP;
 
 fn is_controlling(terminal: impl AsFd) -> bool {

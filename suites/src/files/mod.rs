@@ -7,9 +7,10 @@ pub mod python;
 pub mod select;
 pub mod walk;
 
+use std::fs::DirEntry;
 use std::path::Path;
 
-use flotilla_os::{DirEntry, ReadRoot};
+use flotilla_os::ReadRoot;
 
 use crate::kit::error::ReadError;
 

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::with_bytes_shown;
-use flotilla_os::{DirEntry, PathExt};
+use flotilla_os::PathExt;
 
 use super::layout::SUITE_FILE;
 use super::narrow::Exclusion;

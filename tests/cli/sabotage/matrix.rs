@@ -319,19 +319,6 @@ fn with_retries() {
 }
 
 #[test]
-#[ignore = "needs confinement"]
-fn in_the_sandbox() {
-    for project in [
-        Project::new(),
-        Project::wpt(),
-        Project::records(),
-        Project::tap(),
-    ] {
-        check_with(&project, &[&KNOWN[..], &["--sandbox"]].concat());
-    }
-}
-
-#[test]
 fn warm() {
     let project = Project::new();
     check_with(

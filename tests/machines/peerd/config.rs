@@ -72,13 +72,13 @@ fn an_unknown_variable_is_a_warning_with_the_nearest_name() {
     let machine = Machine::new();
     let mut command = machine.serving("start", &[]);
     command
-        .env("FLOTILLA_WORK__JOB", "3")
+        .env("FLOTILLA_WORK_JOBS", "3")
         .env("FLOTILLA_LOG", "debug")
         .env("FLOTILLA_RUN", "1.2");
     let output = command.output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{said}");
-    let warning = "unknown setting in the environment: FLOTILLA_WORK__JOB; did you mean 'FLOTILLA_WORK__JOBS'?";
+    let warning = "unknown setting in the environment: FLOTILLA_WORK_JOBS; did you mean 'FLOTILLA_WORK__JOBS'?";
     assert!(said.contains(warning), "{said}");
     assert_eq!(
         said.matches("unknown setting").count(),

@@ -1,5 +1,5 @@
-//! Confines a [job process](super::job_process) and every test that it starts, or the [whole of
-//! `runner`](super::outer). See docs/design/security.md for the guarantees.
+//! Confines a [job process](super::job_process) and every test that it starts. See
+//! docs/design/security.md for the guarantees.
 //!
 //! Each step applies to the calling thread and its descendants, and is irreversible. The steps
 //! therefore run while the process is single-threaded, and the process exits when its job ends.
@@ -15,7 +15,6 @@ mod visible;
 use std::error::Error;
 use std::ffi::OsString;
 use std::fmt::Display;
-use std::path::Path;
 use std::{fs, io};
 
 use flotilla_messages::Extent;
@@ -29,7 +28,6 @@ use rustix::thread::{
 };
 use serde::{Deserialize, Serialize};
 
-pub use self::mounts::{SPARE_CACHE_DIR, TEMP_DIR};
 use self::visible::Visible;
 pub use self::visible::is_installed;
 
@@ -48,24 +46,9 @@ pub struct Confinement {
     /// Directories to exclude from the installed system, even if they are under `/opt` or a similar
     /// directory.
     pub hide: Vec<OsString>,
-    /// Symlinks to create, with their targets, so that the paths above are reachable as the user
-    /// wrote them.
-    pub links: Vec<(OsString, OsString)>,
     /// The user and group ID for the tests, which only root can change. `None` keeps this process's
     /// IDs.
     pub user: Option<u32>,
-}
-
-/// What is being confined.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Layer<'a> {
-    /// A job process. `tmpfs_bytes` is the combined size of `/tmp` and similar directories; the
-    /// default is half of the memory.
-    Job { tmpfs_bytes: Option<u64> },
-    /// `runner` itself, in the working directory `dir`. It must still be able to confine job
-    /// processes, so it may create namespaces and mounts. Its root directory is read-only, so that
-    /// writes fail instead of being silently lost.
-    Outer { dir: &'a Path },
 }
 
 impl Confinement {
@@ -78,7 +61,6 @@ impl Confinement {
             read: Vec::new(),
             write: Vec::new(),
             hide: Vec::new(),
-            links: Vec::new(),
             user: None,
         }
     }
@@ -102,11 +84,12 @@ impl Confinement {
     }
 
     /// Confines the child spawned after [`Self::prepare_child`], which must be single-threaded.
-    /// Returns whether it is in a private user namespace.
+    /// `tmpfs_bytes` is the combined size of `/tmp` and similar directories; the default is half of
+    /// the memory. Returns whether the child is in a private user namespace.
     ///
     /// # Errors
     /// Returns the step that failed. The process is then partially confined and must exit.
-    pub(crate) fn enter(&self, layer: Layer<'_>) -> Result<bool, ConfineError> {
+    pub(crate) fn enter(&self, tmpfs_bytes: Option<u64>) -> Result<bool, ConfineError> {
         let full = self.extent == Extent::Full;
         let is_root = geteuid().is_root();
         // The order is fixed, because each step removes something that the earlier steps need.
@@ -117,7 +100,7 @@ impl Confinement {
             // before leaving it.
             let sockets = fs::read("/proc/net/unix").doing("list unix sockets")?;
             enter_namespaces(self.network)?;
-            mounts::change_root(&visible, &sockets, layer, self.user)?;
+            mounts::change_root(&visible, &sockets, tmpfs_bytes)?;
         }
         // Mounting needs root privileges, so only change user afterwards.
         if let Some(id) = self.user {
@@ -134,9 +117,8 @@ impl Confinement {
         // Landlock forbids further mounts, and seccomp forbids user namespaces, so these two come
         // last.
         if self.extent != Extent::Off {
-            let is_job = matches!(layer, Layer::Job { .. });
-            let scoped = is_job && visible.restrict(self.extent)?;
-            syscalls::install_filters(self, scoped, is_job)?;
+            let scoped = visible.restrict(self.extent)?;
+            syscalls::install_filters(self, scoped)?;
         }
         Ok(has_user_namespace)
     }

@@ -9,26 +9,19 @@ use std::ffi::{CString, OsStr, OsString};
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{FileTypeExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-use flotilla_os::linux::namespaces::mount_owned_by;
-use rustix::fs::{CWD, Mode, StatVfsMountFlags, statvfs};
+use rustix::fs::{Mode, StatVfsMountFlags, statvfs};
 use rustix::io::Errno;
 use rustix::mount::{
-    MountFlags, MountPropagationFlags, MoveMountFlags, UnmountFlags, mount, mount_bind,
-    mount_bind_recursive, mount_change, mount_remount, move_mount, unmount,
+    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_bind_recursive,
+    mount_change, mount_remount, unmount,
 };
 use rustix::process::{chdir, pivot_root, umask};
 
 use super::visible::{Permission, TEMPORARY, Visible};
-use super::{ConfineError, Doing, Layer};
-
-/// The temporary directory in the outer layer of `--sandbox`. It starts empty and is discarded
-/// afterwards.
-pub const TEMP_DIR: &str = "/run/flotilla/tmp";
-/// A second temporary directory, used as the cache if the user has no cache that is safe to use.
-pub const SPARE_CACHE_DIR: &str = "/run/flotilla/cache";
+use super::{ConfineError, Doing};
 
 /// The initial mount point of the new root. Any existing directory will do.
 const STAGE: &str = "/dev";
@@ -44,19 +37,12 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
 ];
 
 /// Replaces the root of this mount namespace, which must be a new one. `sockets` is the machine's
-/// `/proc/net/unix`, and `user` is [`Confinement::user`](super::Confinement::user).
+/// `/proc/net/unix`, and `size` limits the new root, in bytes.
 pub(super) fn change_root(
     visible: &Visible,
     sockets: &[u8],
-    layer: Layer<'_>,
-    user: Option<u32>,
+    size: Option<u64>,
 ) -> Result<(), ConfineError> {
-    // A daemon transfers ownership of the workspace to the tests' user. A checkout keeps its owner,
-    // and is ID-mapped instead.
-    let (size, new_owner) = match layer {
-        Layer::Job { tmpfs_bytes } => (tmpfs_bytes, None),
-        Layer::Outer { .. } => (None, user),
-    };
     // The tests may run as another user, who must be able to traverse the new directories.
     let mask = umask(Mode::from_raw_mode(0o022));
     pivot_to_empty_root(size).doing("mount a root directory")?;
@@ -68,8 +54,7 @@ pub(super) fn change_root(
     // already mounted.
     for (path, permission) in &visible.paths {
         if path.parent().and_then(|parent| visible.permission(parent)) != Some(*permission) {
-            let is_writable = *permission == Permission::Write;
-            bind(path, if is_writable { new_owner } else { None })?;
+            bind(path).doing(format_args!("mount {}", path.display()))?;
         }
     }
     unmount(OLD, UnmountFlags::DETACH).doing("unmount the old root")?;
@@ -83,36 +68,12 @@ pub(super) fn change_root(
     }
     // All the mounts that must become read-only now exist.
     remount_non_writable(visible)?;
-    // The old root is gone, so a symlink swapped in at this point cannot expose anything new to
-    // tests.
-    for path in visible
-        .protected
-        .iter()
-        .filter(|path| path.exists() && !path.is_symlink())
-    {
-        mount_bind_recursive(path, path)
-            .and_then(|()| remount_read_only(path))
-            .doing(format_args!("make {} read-only", path.display()))?;
-    }
     for (alias, real) in &visible.aliases {
         // If this fails, the alias is inside a visible directory and already exists.
         let _ = create_parent(alias).and_then(|()| symlink(real, alias));
     }
-    if let Layer::Outer { dir } = layer {
-        freeze_root(dir).doing("make the root directory read-only")?;
-    }
     umask(mask);
     Ok(())
-}
-
-/// Creates the working directory `dir` and the temporary directories, and makes the rest of the
-/// tmpfs read-only.
-fn freeze_root(dir: &Path) -> io::Result<()> {
-    fs::create_dir_all(dir)?;
-    for temporary in [TEMP_DIR, SPARE_CACHE_DIR] {
-        mount_new("tmpfs", temporary, MountFlags::NODEV, "mode=1777")?;
-    }
-    Ok(remount_read_only(Path::new("/"))?)
 }
 
 fn pivot_to_empty_root(size: Option<u64>) -> io::Result<()> {
@@ -162,25 +123,11 @@ fn mount_new(kind: &str, at: &str, flags: MountFlags, options: &str) -> io::Resu
     )?)
 }
 
-/// Bind-mounts a path from the old root at the same location in the new one, ID-mapped to `owner`
-/// if given.
-fn bind(path: &Path, owner: Option<u32>) -> Result<(), ConfineError> {
+/// Bind-mounts a path from the old root at the same location in the new one.
+fn bind(path: &Path) -> io::Result<()> {
     let source = Path::new(OLD).join(path.strip_prefix("/").unwrap_or(path));
-    let shown = path.display();
-    create_mount_point(path, source.is_dir()).doing(format_args!("mount {shown}"))?;
-    match owner {
-        Some(id) if source.metadata().is_ok_and(|found| found.uid() != id) => {
-            bind_owned_by(&source, path, id)
-                .doing(format_args!("map the owner of {shown} to user {id}"))
-        }
-        _ => mount_bind_recursive(&source, path).doing(format_args!("mount {shown}")),
-    }
-}
-
-fn bind_owned_by(source: &Path, path: &Path, id: u32) -> io::Result<()> {
-    let mount = mount_owned_by(source, id)?;
-    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH;
-    Ok(move_mount(mount, "", CWD, path, flags)?)
+    create_mount_point(path, source.is_dir())?;
+    Ok(mount_bind_recursive(&source, path)?)
 }
 
 fn create_mount_point(path: &Path, is_dir: bool) -> io::Result<()> {

@@ -69,12 +69,11 @@ const BY_PATH: &[c_long] = &[
     libc::SYS_fanotify_mark,
     // fchmodat2, setxattrat, removexattrat and file_setattr have the same numbers on all
     // architectures.
-    FCHMODAT2,
+    452,
     463,
     466,
     469,
 ];
-const FCHMODAT2: c_long = 452;
 /// The legacy forms of the calls in [`BY_PATH`], which newer architectures lack.
 #[cfg(target_arch = "x86_64")]
 const OLD_BY_PATH: &[c_long] = &[
@@ -92,22 +91,6 @@ const OPENS: &[(c_long, u8)] = &[
     (libc::SYS_openat, 2),
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_open, 1),
-];
-/// The calls that can set the mode of a file, with the index of that argument.
-const SETS_MODE: &[(c_long, u8)] = &[
-    (libc::SYS_fchmod, 1),
-    (libc::SYS_fchmodat, 2),
-    (FCHMODAT2, 2),
-    (libc::SYS_openat, 3),
-    (libc::SYS_mknodat, 2),
-    #[cfg(target_arch = "x86_64")]
-    (libc::SYS_chmod, 1),
-    #[cfg(target_arch = "x86_64")]
-    (libc::SYS_creat, 1),
-    #[cfg(target_arch = "x86_64")]
-    (libc::SYS_open, 2),
-    #[cfg(target_arch = "x86_64")]
-    (libc::SYS_mknod, 1),
 ];
 /// Denied ioctls: injecting input into a terminal, and FS_IOC_RESVSP, FS_IOC_RESVSP64 and
 /// FS_IOC_ZERO_RANGE, which are equivalent to `fallocate`.
@@ -133,12 +116,8 @@ const X32: u32 = 0x4000_0000;
 type RefusedCalls = BTreeMap<c_long, Vec<SeccompRule>>;
 
 /// Installs the filters on this thread. `scoped` means that Landlock blocks access to abstract
-/// sockets outside the job. User namespaces may only be created if `is_job` is false.
-pub(super) fn install_filters(
-    confinement: &Confinement,
-    scoped: bool,
-    is_job: bool,
-) -> Result<(), ConfineError> {
+/// sockets outside the job.
+pub(super) fn install_filters(confinement: &Confinement, scoped: bool) -> Result<(), ConfineError> {
     let programs = || -> Result<_, BackendError> {
         Ok([
             [
@@ -149,7 +128,7 @@ pub(super) fn install_filters(
             // `fallocate` could fill the disk between two checks of the disk limit. When it is
             // unsupported, the C library writes zeros instead.
             program(always(&[libc::SYS_fallocate]), libc::EOPNOTSUPP)?,
-            program(refused(confinement, scoped, is_job)?, libc::EPERM)?,
+            program(refused(confinement, scoped)?, libc::EPERM)?,
         ])
     };
     let programs = programs().doing("build a seccomp filter")?;
@@ -160,11 +139,7 @@ pub(super) fn install_filters(
 }
 
 /// Returns the calls that fail with EPERM.
-fn refused(
-    confinement: &Confinement,
-    scoped: bool,
-    is_job: bool,
-) -> Result<RefusedCalls, BackendError> {
+fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, BackendError> {
     let full = confinement.extent == Extent::Full;
     let mut calls = always(DENIED_CALLS);
     // Without a PID namespace, a test could otherwise slow down or limit the other processes of its
@@ -179,21 +154,8 @@ fn refused(
         calls.insert(call, vec![when([(0, Ne, process)])?, when([(1, Ne, 0)])?]);
     }
     // A new user namespace would give a test capabilities, exposing much more of the kernel.
-    if is_job {
-        for call in [libc::SYS_unshare, libc::SYS_clone] {
-            calls.insert(call, vec![when([has_bits(0, libc::CLONE_NEWUSER)])?]);
-        }
-    } else {
-        // The checkout outlives the sandbox and its files belong to the user, so deny setuid. If
-        // the user is root, deny setgid too.
-        let mut bits = vec![libc::S_ISUID];
-        bits.extend(confinement.user.map(|_| libc::S_ISGID));
-        for (call, mode_index) in SETS_MODE {
-            let rules = bits
-                .iter()
-                .map(|bit| when([has_bits(*mode_index, bit.cast_signed())]));
-            calls.insert(*call, rules.collect::<Result<_, _>>()?);
-        }
+    for call in [libc::SYS_unshare, libc::SYS_clone] {
+        calls.insert(call, vec![when([has_bits(0, libc::CLONE_NEWUSER)])?]);
     }
     calls.insert(
         libc::SYS_ioctl,

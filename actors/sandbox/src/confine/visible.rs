@@ -71,9 +71,6 @@ pub(super) struct Visible {
     pub paths: BTreeMap<PathBuf, Permission>,
     /// Other names of these paths, such as `/bin` for `/usr/bin`.
     pub aliases: BTreeMap<PathBuf, PathBuf>,
-    /// Paths inside a writable directory that must be read-only. Tests may have replaced them with
-    /// symlinks, so they are never resolved against the machine's root.
-    pub protected: Vec<PathBuf>,
 }
 
 impl Visible {
@@ -97,28 +94,16 @@ impl Visible {
             .read
             .iter()
             .map(|path| (Path::new(path), Permission::Read));
-        let is_in_writable = |path: &Path| {
-            let mut writable = confinement.write.iter().map(Path::new);
-            writable.any(|dir| path.starts_with(dir) && path != dir)
-        };
         for (path, permission) in devices.chain(read) {
-            if is_in_writable(path) {
-                visible.protected.push(path.to_owned());
-            } else if let Ok(real) = visible.resolve_and_add_alias(path) {
+            if let Ok(real) = visible.resolve_and_add_alias(path) {
                 visible.paths.insert(real, permission);
             }
         }
         for path in &confinement.write {
-            if is_in_writable(path.as_ref()) {
-                continue;
-            }
             let real = visible
                 .resolve_and_add_alias(path.as_ref())
                 .doing(format_args!("find {}", path.display()))?;
             visible.paths.insert(real, Permission::Write);
-        }
-        for (link, target) in &confinement.links {
-            visible.aliases.insert(link.into(), target.into());
         }
         Ok(visible)
     }

@@ -7,10 +7,9 @@ use std::collections::btree_map::Entry;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -19,54 +18,41 @@ use flotilla_execution::pool::LocalPool;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::wire::Codec;
-use flotilla_messages::{CaseId, Extent, OutputViewer, TestCase, untrusted_lines};
+use flotilla_messages::{Extent, TestCase, untrusted_lines};
 use serde::Serialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
-use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::{EXIT_UNFIT, JobEvent, JobOrder, JobSetup, LOCAL_FRAME_LIMITS, PIPE_CAPACITY};
+use super::{
+    EVENT_LIMITS, EXIT_UNFIT, JobEvent, JobOrder, JobSetup, LOCAL_FRAME_LIMITS, PIPE_CAPACITY,
+};
 use crate::confine::Confinement;
 
 /// The maximum time for a job process to start.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for a job's processes to exit after they are killed.
 const END_TIMEOUT: Duration = Duration::from_secs(8);
-/// How long to wait for a job process to reply to a request.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The tail of each running test's output. In a job process's pool, a case's ID is its lease's
-/// number.
-type LeaseOutputs = Vec<(CaseId, Vec<u8>)>;
 
 /// The callbacks that receive a job process's events.
 pub struct JobOwner {
     /// Receives executor events: `Ready` once tests can run, then lease events, and finally `Lost`
     /// or `Died`.
     pub events: Box<dyn Fn(ExecutorEventKind)>,
-    /// Called with the reason if an engine fails its smoke test.
-    pub smoke_test_failed: Box<dyn Fn(String)>,
     /// Called with the ID and case of each lease returned by [`JobProcess::reclaim`], in reverse
     /// order.
     pub reclaimed: Box<dyn Fn(u64, TestCase)>,
-    /// Displays test output live, if [`JobSetup::viewed`] is set.
-    pub viewer: Option<Arc<dyn OutputViewer>>,
 }
 
 impl JobOwner {
-    /// Returns an owner with no viewer, which treats a failed smoke test as the loss of the
-    /// executor.
-    pub fn new(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
-        let lose = events.clone();
-        let smoke_test_failed = Box::new(move |reason| lose(ExecutorEventKind::Lost { reason }));
+    /// Returns an owner that never reclaims leases.
+    pub fn new(events: impl Fn(ExecutorEventKind) + 'static) -> Self {
         Self {
             events: Box::new(events),
-            smoke_test_failed,
             reclaimed: Box::new(|_, _| ()),
-            viewer: None,
         }
     }
 }
@@ -80,12 +66,9 @@ pub enum JobProcessError {
     /// The process did not become ready in time.
     #[error("cannot start a job process: it did not respond")]
     Silent,
-    /// The process or its command has failed, for this reason.
+    /// The process has failed, for this reason.
     #[error("{0}")]
     Failed(String),
-    /// The directory for temporary files cannot be created.
-    #[error("cannot create {}: {}", .0.display(), .1)]
-    Scratch(PathBuf, #[source] io::Error),
 }
 
 /// A running job process. Dropping it ends the job.
@@ -105,7 +88,6 @@ struct JobChannel {
     orders_queued: Notify,
     /// The leases without a result, and whether their start was reported.
     open: RefCell<BTreeMap<u64, (TestCase, bool)>>,
-    pending_reply: RefCell<Option<oneshot::Sender<LeaseOutputs>>>,
 }
 
 impl JobProcess {
@@ -123,7 +105,6 @@ impl JobProcess {
             orders: RefCell::default(),
             orders_queued: Notify::new(),
             open: RefCell::default(),
-            pending_reply: RefCell::default(),
         });
         // The supervisor reads the first copy from the pipe, and the job process the second.
         shared.send(setup)?;
@@ -152,7 +133,7 @@ impl JobProcess {
             writer: writer.clone(),
             ended,
         };
-        let codec = setup.event_codec();
+        let codec = Codec::new(EVENT_LIMITS);
         let credit = LocalPool::credit(setup.jobs);
         // This task outlives the handle. As soon as the event stream ends or the supervisor exits,
         // it aborts the writer. That closes the order pipe, which shuts down the rest of the job.
@@ -221,31 +202,6 @@ impl JobProcess {
         self.order(&JobOrder::Reclaim);
     }
 
-    /// Stops all running tests and prevents new ones from starting. Sends SIGKILL if `kill` is set,
-    /// and SIGTERM first otherwise.
-    pub fn stop(&self, kill: bool) {
-        self.order(&JobOrder::Stop { kill });
-    }
-
-    /// Suspends all running tests and their timeouts until [`resume`](Self::resume).
-    pub async fn pause(&self) {
-        self.ask(&JobOrder::Pause).await;
-    }
-
-    /// Resumes the suspended tests.
-    pub fn resume(&self) {
-        self.order(&JobOrder::Resume);
-    }
-
-    /// Returns the tail of each running test's output.
-    pub async fn outputs(&self) -> Vec<(LeaseId, Vec<u8>)> {
-        let outputs = self.ask(&JobOrder::ShowOutputs).await;
-        outputs
-            .into_iter()
-            .map(|(id, text)| (LeaseId(id.0), text))
-            .collect()
-    }
-
     /// Kills all of the job's processes and waits for them to exit, giving up after a few seconds.
     pub async fn end(&self) {
         self.writer.abort();
@@ -262,17 +218,6 @@ impl JobProcess {
     fn order(&self, order: &JobOrder) {
         // Only an order that contains a case can be too large to encode.
         let _ = self.shared.send(order);
-    }
-
-    async fn ask(&self, order: &JobOrder) -> LeaseOutputs {
-        let (pending_reply, answer) = oneshot::channel();
-        self.shared.pending_reply.replace(Some(pending_reply));
-        self.order(order);
-        let Ok(Ok(outputs)) = timeout(ANSWER_TIMEOUT, answer).await else {
-            log::debug!("the job process has not answered {order:?}");
-            return Vec::new();
-        };
-        outputs
     }
 }
 
@@ -319,12 +264,7 @@ impl JobChannel {
     /// Forwards an event. Duplicate `Ready` and lease events are dropped, so that a job process
     /// cannot flood its owner's mailbox with them.
     fn handle(&self, event: JobEvent, ready: &mut Option<ExecutorEventKind>) {
-        let JobOwner {
-            events,
-            smoke_test_failed,
-            reclaimed,
-            viewer,
-        } = &self.owner;
+        let JobOwner { events, reclaimed } = &self.owner;
         match event {
             JobEvent::Ready => {
                 if let Some(ready) = ready.take() {
@@ -343,16 +283,7 @@ impl JobChannel {
                     });
                 }
             }
-            JobEvent::Finished {
-                lease,
-                mut ending,
-                started,
-            } => {
-                if let RemoteEnding::Judged(run) = &mut *ending {
-                    run.output.started = started;
-                }
-                self.finish(lease, *ending);
-            }
+            JobEvent::Finished { lease, ending } => self.finish(lease, *ending),
             JobEvent::Reclaimed(leases) => {
                 for lease in leases.into_iter().rev() {
                     if let Entry::Occupied(open) = self.open.borrow_mut().entry(lease)
@@ -362,17 +293,7 @@ impl JobChannel {
                     }
                 }
             }
-            JobEvent::OutputStarts(test) => viewer.iter().for_each(|viewer| viewer.starts(&test)),
-            JobEvent::Printed(to, bytes) => {
-                viewer.iter().for_each(|viewer| viewer.prints(to, &bytes));
-            }
-            JobEvent::OutputEnds => viewer.iter().for_each(|viewer| viewer.ends()),
-            JobEvent::SmokeTestFailed(reason) => smoke_test_failed(reason),
-            JobEvent::Answer(outputs) => {
-                if let Some(pending_reply) = self.pending_reply.take() {
-                    let _ = pending_reply.send(outputs);
-                }
-            }
+            JobEvent::SmokeTestFailed(reason) => events(ExecutorEventKind::Lost { reason }),
         }
     }
 
@@ -424,9 +345,8 @@ pub async fn detect(
             break;
         }
         setup.confinement.extent = extent;
-        match ReadyJob::start(command, &setup).await {
-            Ok(job) => {
-                job.process.end().await;
+        match try_confinement(command, &setup).await {
+            Ok(()) => {
                 return Ok(BestConfinement {
                     confinement: setup.confinement,
                     warning: extent
@@ -443,26 +363,18 @@ pub async fn detect(
     Err(last_error)
 }
 
-/// A job process that has confined itself, with the events that follow `Ready`.
-pub(super) struct ReadyJob {
-    pub process: JobProcess,
-    pub events: UnboundedReceiver<ExecutorEventKind>,
-}
-
-impl ReadyJob {
-    /// Starts a job process, and waits until it is confined.
-    pub async fn start(command: &[OsString], setup: &JobSetup) -> Result<Self, JobProcessError> {
-        let (sender, mut events) = unbounded_channel();
-        let owner = JobOwner::new(move |event| {
-            let _ = sender.send(event);
-        });
-        let process = JobProcess::start(command, setup, owner).map_err(JobProcessError::Start)?;
-        let error = match timeout(START_TIMEOUT, events.recv()).await {
-            Ok(Some(ExecutorEventKind::Ready { .. })) => return Ok(Self { process, events }),
-            Ok(Some(ExecutorEventKind::Lost { reason })) => JobProcessError::Failed(reason),
-            _ => JobProcessError::Silent,
-        };
-        process.end().await;
-        Err(error)
+/// Starts a job process, waits until it is confined, and ends it.
+async fn try_confinement(command: &[OsString], setup: &JobSetup) -> Result<(), JobProcessError> {
+    let (sender, mut events) = unbounded_channel();
+    let owner = JobOwner::new(move |event| {
+        let _ = sender.send(event);
+    });
+    let process = JobProcess::start(command, setup, owner).map_err(JobProcessError::Start)?;
+    let first_event = timeout(START_TIMEOUT, events.recv()).await;
+    process.end().await;
+    match first_event {
+        Ok(Some(ExecutorEventKind::Ready { .. })) => Ok(()),
+        Ok(Some(ExecutorEventKind::Lost { reason })) => Err(JobProcessError::Failed(reason)),
+        _ => Err(JobProcessError::Silent),
     }
 }

@@ -1,8 +1,7 @@
-//! Runs a pool in a separate, confined process. There is one for each client job, and one for
-//! `runner --sandbox`.
+//! Runs a pool in a separate, confined process. There is one for each client job.
 //!
 //! ```text
-//!  peerd or runner           supervisor           job process                   tests
+//!  peerd or worker           supervisor           job process                   tests
 //!  JobProcess ────starts───▶ checks limits ─────▶ confined; init of the job ──▶ ...
 //!     │ ▲                    ends what is left    relay ◀──▶ ProcessRunner*
 //!     │ └─────────────── JobEvent (stdout) ─────────┘ ▲
@@ -21,7 +20,6 @@
 //! program, so the format is unversioned.
 
 mod handle;
-mod listing;
 mod probes;
 mod relay;
 mod supervisor;
@@ -29,21 +27,17 @@ mod supervisor;
 use std::ffi::OsString;
 use std::io::{self, Read};
 use std::num::NonZeroUsize;
-use std::path::Path;
-use std::time::SystemTime;
 
 use bytes::BytesMut;
 use flotilla_execution::pool::ClientPaths;
+use flotilla_messages::ExecSettings;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, Limits};
-use flotilla_messages::{CaseId, ExecSettings, PrintedTo, TestName};
-use flotilla_os::process::{Launcher, RunId};
+use flotilla_os::process::RunId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_bytes::ByteBuf;
 
 pub use self::handle::{BestConfinement, JobOwner, JobProcess, JobProcessError, detect};
-pub use self::listing::list_confined;
 pub use self::probes::probe_failure;
 pub use self::supervisor::main;
 use crate::confine::Confinement;
@@ -57,6 +51,9 @@ const LOCAL_FRAME_LIMITS: Limits = Limits {
     body: 1 << 30,
 };
 
+/// The size limits for events. They are those of a link, since results must fit there anyway.
+const EVENT_LIMITS: Limits = Limits::ESTABLISHED;
+
 /// The supervisor's exit code if the job cannot continue regardless of which tests run. After any
 /// other exit, a new job may succeed.
 const EXIT_UNFIT: u8 = 3;
@@ -69,7 +66,7 @@ pub struct JobSetup {
     pub run: RunId,
     /// What tests may access.
     pub confinement: Confinement,
-    /// The tests' resource limits; `None` for tests of a local run.
+    /// The tests' resource limits; `None` if the job only checks that confinement works.
     pub limits: Option<JobLimits>,
     /// The number of tests that run at a time.
     pub jobs: NonZeroUsize,
@@ -83,9 +80,7 @@ pub struct JobSetup {
     pub builtin: Vec<OsString>,
     /// How the tests are executed.
     pub exec: ExecSettings,
-    /// Whether to forward test output live.
-    pub viewed: bool,
-    /// The client's paths, if the tests come from another machine.
+    /// The client's paths; `None` if the job only checks that confinement works.
     pub client: Option<ClientPaths>,
     /// Commands that must run before the job is ready. Each program is relative to the root.
     pub probes: Vec<Vec<String>>,
@@ -108,7 +103,6 @@ impl JobSetup {
             env: Vec::new(),
             builtin: Vec::new(),
             exec: ExecSettings::default(),
-            viewed: false,
             client: None,
             probes: Vec::new(),
             fingerprints: Vec::new(),
@@ -116,33 +110,9 @@ impl JobSetup {
         }
     }
 
-    /// Returns the setup of a job process for local commands. The directory `tmp` is their HOME and
-    /// TMPDIR.
-    pub fn for_sandbox(mut confinement: Confinement, launcher: &Launcher, tmp: &Path) -> Self {
-        confinement.write.push(tmp.into());
-        let mut env = launcher.env().to_vec();
-        env.extend(["HOME", "TMPDIR"].map(|name| (name.into(), tmp.into())));
-        Self {
-            root: launcher.root().as_os_str().into(),
-            scratch: tmp.into(),
-            env,
-            ..Self::bare(confinement)
-        }
-    }
-
     /// Returns the job's cgroup, if it has one.
     fn cgroup(&self) -> Option<Cgroup> {
         Some(self.limits.as_ref()?.cgroups.as_ref()?.for_job(&self.run))
-    }
-
-    /// Returns the codec for events. A client's results use the link's frame limits, since they
-    /// must fit there anyway.
-    fn event_codec(&self) -> Codec {
-        Codec::new(if self.client.is_some() {
-            Limits::ESTABLISHED
-        } else {
-            LOCAL_FRAME_LIMITS
-        })
     }
 }
 
@@ -157,15 +127,6 @@ enum JobOrder {
     Withdraw(Vec<u64>),
     /// Return the leases that are waiting for a thread.
     Reclaim,
-    /// Stop all tests, and start no more.
-    Stop {
-        kill: bool,
-    },
-    /// Suspend the tests and their timeouts.
-    Pause,
-    Resume,
-    /// Send what the running tests have printed.
-    ShowOutputs,
 }
 
 /// A frame from the job process. The numbers are lease IDs.
@@ -174,22 +135,14 @@ enum JobEvent {
     /// The job process is confined, and the probes have succeeded.
     Ready,
     Started(u64),
-    /// `started` is sent separately because the output's field of that name is not serialized.
     Finished {
         lease: u64,
         ending: Box<RemoteEnding>,
-        started: Option<SystemTime>,
     },
     /// The reply to `Reclaim`. No results will be sent for these leases.
     Reclaimed(Vec<u64>),
-    /// This event and the next two are forwarded to the owner's viewer.
-    OutputStarts(TestName),
-    Printed(PrintedTo, ByteBuf),
-    OutputEnds,
     /// An engine cannot run any test, for this reason.
     SmokeTestFailed(String),
-    /// The reply to `ShowOutputs`, or (with no outputs) to `Pause`.
-    Answer(Vec<(CaseId, Vec<u8>)>),
 }
 
 /// Reads exactly one frame from the owner, without buffering, because two processes read from the

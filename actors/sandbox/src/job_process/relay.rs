@@ -13,13 +13,12 @@ use flotilla_execution::executor::{ExecutorEventKind, LeaseId, LeaseResult};
 use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Review, Setup};
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
-use flotilla_messages::{OutputViewer, PrintedTo, TestName};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::DiskSpace;
 use flotilla_os::process::{Launcher, Orphans};
 use tokio::sync::Notify;
 
-use super::{JobEvent, JobOrder, JobSetup, PIPE_CAPACITY, read_frame};
+use super::{EVENT_LIMITS, JobEvent, JobOrder, JobSetup, PIPE_CAPACITY, read_frame};
 use crate::limits::LimitExceeded;
 
 /// The maximum size in MiB of a client file that is read: expected output, or part of a generated
@@ -35,7 +34,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
     let state = Mutex::new(OutboxState {
         pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
-        codec: setup.event_codec(),
+        codec: Codec::new(EVENT_LIMITS),
         frames: BytesMut::new(),
         result_count: 0,
         open: BTreeMap::new(),
@@ -54,11 +53,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
             blame_full_disk(result, &dir, limits.free_disk);
         }));
     }
-    let root = match setup.client {
-        Some(_) => ReadRoot::restricted(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB),
-        // The sandbox already hides everything that a symlink must not reach.
-        None => ReadRoot::new(setup.root),
-    };
+    let root = ReadRoot::restricted(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB);
     let pool_setup = Setup {
         // If this fails, processes that leave their test's group live until the job ends.
         orphans: Orphans::adopt(&setup.run).ok(),
@@ -74,9 +69,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         smoke_test_failed: Arc::new(move |reason| {
             for_smoke_tests.send(&JobEvent::SmokeTestFailed(reason));
         }),
-        viewer: setup
-            .viewed
-            .then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
+        viewer: None,
     };
     actix_rt::System::new().block_on(async {
         actix_rt::spawn(Arc::clone(&outbox).flush_after_delay());
@@ -110,8 +103,6 @@ fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     outbox.send(&JobEvent::Ready);
     let control = pool.control();
     let mut orders = BufReader::with_capacity(PIPE_CAPACITY, orders);
-    // The tests stay paused until these guards are dropped.
-    let mut pause_guards = Vec::new();
     let mut batch = Vec::new();
     while let Ok(order) = read_frame(&mut orders) {
         // Any other order may refer to earlier leases, so submit those to the pool first.
@@ -148,18 +139,9 @@ fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                 }
                 outbox.send(&JobEvent::Reclaimed(leases));
             }
-            JobOrder::Stop { kill } => control.stop(kill),
-            JobOrder::Pause => {
-                pause_guards.clear();
-                pause_guards = control.pause();
-                outbox.send(&JobEvent::Answer(Vec::new()));
-            }
-            JobOrder::Resume => pause_guards.clear(),
-            JobOrder::ShowOutputs => outbox.send(&JobEvent::Answer(control.outputs())),
         }
     }
     // The owner has closed the pipe, or has died.
-    drop(pause_guards);
     control.stop(true);
     control.await_idle(KILL_TIMEOUT);
     control.end_persistent_processes();
@@ -235,24 +217,14 @@ impl OutboxState {
 
     fn push_result(&mut self, lease: u64, result: LeaseResult) {
         let ending = result.into_ending(self.open.remove(&lease).unwrap_or(true));
-        let started = if let RemoteEnding::Judged(run) = &ending {
-            run.output.started
-        } else {
-            None
-        };
         if let Err(error) = self.push(&JobEvent::Finished {
             lease,
             ending: Box::new(ending),
-            started,
         }) {
             let ending = Box::new(RemoteEnding::ExecutorError {
                 reason: format!("cannot send the result: {error}"),
             });
-            let _ = self.push(&JobEvent::Finished {
-                lease,
-                ending,
-                started,
-            });
+            let _ = self.push(&JobEvent::Finished { lease, ending });
         }
         self.result_count += 1;
     }
@@ -263,19 +235,5 @@ impl OutboxState {
         let _ = self.pipe.write_all(&self.frames);
         self.frames.clear();
         self.result_count = 0;
-    }
-}
-
-impl OutputViewer for Outbox {
-    fn starts(&self, test: &TestName) {
-        self.send(&JobEvent::OutputStarts(test.clone()));
-    }
-
-    fn prints(&self, to: PrintedTo, bytes: &[u8]) {
-        self.send(&JobEvent::Printed(to, bytes.to_vec().into()));
-    }
-
-    fn ends(&self) {
-        self.send(&JobEvent::OutputEnds);
     }
 }

@@ -21,7 +21,7 @@ use rustix::process::{
 
 use super::probes::{self, ProbeError};
 use super::{EXIT_UNFIT, JobSetup, read_frame, relay};
-use crate::confine::{ConfineError, Doing, Layer};
+use crate::confine::{ConfineError, Doing};
 use crate::limits::{JobLimits, LimitExceeded, LimitWatch};
 
 /// The last argument of the job process's command line.
@@ -105,7 +105,7 @@ fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
         JobLimits::lower_priority();
     }
     let tmpfs_bytes = limits.map(|limits| limits.memory);
-    let has_user_namespace = setup.confinement.enter(Layer::Job { tmpfs_bytes })?;
+    let has_user_namespace = setup.confinement.enter(tmpfs_bytes)?;
     if setup.confinement.extent == Extent::Full {
         // If the supervisor dies, kill this process, and with it the whole PID namespace. Set this
         // late, because changing user would clear it.

@@ -45,12 +45,9 @@ impl Reporter for Commands {
 }
 
 /// Forwards test output to this process's stdout and stderr, under a heading for each test. The
-/// output is unchanged, except that GitHub Actions workflow commands are neutralised and control
-/// sequences from an untrusted tree are escaped.
+/// output is unchanged, except that GitHub Actions workflow commands are neutralised.
 #[derive(Debug, Default)]
 pub struct OutputForwarder {
-    /// Whether the tests may control the terminal.
-    is_trusted: bool,
     /// Whether the last line is still unterminated.
     in_line: AtomicBool,
     /// Whether the test printed control sequences, so that colours must be reset when it finishes.
@@ -60,10 +57,9 @@ pub struct OutputForwarder {
 }
 
 impl OutputForwarder {
-    /// Creates a forwarder. `is_trusted` is whether the tree that contains the tests is trusted.
-    pub fn new(is_trusted: bool) -> Self {
+    /// Creates a forwarder.
+    pub fn new() -> Self {
         Self {
-            is_trusted,
             github: is_in_github_actions().then(Default::default),
             ..Self::default()
         }
@@ -106,11 +102,7 @@ impl OutputViewer for OutputForwarder {
     }
 
     fn prints(&self, to: PrintedTo, bytes: &[u8]) {
-        if self.is_trusted {
-            self.write(to, bytes);
-        } else {
-            self.write(to, printable(bytes, true).as_bytes());
-        }
+        self.write(to, bytes);
     }
 
     fn ends(&self) {

@@ -186,7 +186,7 @@ impl RunReader {
 
     /// Whether this user's runner wrote the record at this location. The contents of any other
     /// record must only be displayed, never acted on. Even if this returns true, tests may have
-    /// modified the record, unless they ran in the sandbox.
+    /// modified the record.
     pub fn is_own(&self) -> bool {
         self.is_own
     }

@@ -55,8 +55,6 @@ impl Default for ShownOutput {
 pub struct Context {
     /// The root of the tree on this machine.
     pub root: ReadRoot,
-    /// Whether the run uses `--sandbox`.
-    pub is_sandboxed: bool,
     /// The arguments that start the built-in shell.
     pub builtin: Vec<OsString>,
     /// Which tests' output is shown.
@@ -143,7 +141,6 @@ impl Context {
         let frameworks = [Framework::StandardRunner, Framework::NumFuzzer].map(Framework::as_str);
         Self {
             root: ReadRoot::new(os_string(&info.root)),
-            is_sandboxed: info.request.subject.contains_key("sandbox"),
             builtin: words(&info.builtin_argv),
             shows: ShownOutput::default(),
             reported: Reported::new(is_repeated, usize::MAX),

@@ -4,7 +4,7 @@ use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use flotilla_store::engine::{arch_of, runs_here};
+use flotilla_store::engine::arch_of;
 use flotilla_suites::Products;
 
 use crate::request::Request;
@@ -34,13 +34,7 @@ pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<Fore
         let Some(arch) = arch_of(&program).filter(|arch| *arch != ARCH) else {
             continue;
         };
-        // A program that must be sandboxed cannot be spawned here just to see whether it starts.
-        let can_run = if request.subject.sandbox {
-            runs_here(arch)
-        } else {
-            try_spawn(&program)
-        };
-        if !can_run {
+        if !try_spawn(&program) {
             found.push(ForeignBuild {
                 number,
                 program,

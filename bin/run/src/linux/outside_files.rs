@@ -212,7 +212,7 @@ impl<'a> Rule<'a> {
 
 /// Whether a canonical path belongs to the installed system. The user's home does not, even if it
 /// is under `/opt`.
-pub fn is_system_path(real: &Path) -> bool {
+fn is_system_path(real: &Path) -> bool {
     let home = std::env::home_dir().and_then(|home| home.real_path().ok());
     // A service account's home may be `/`, which does not make every file private.
     let inner_home = home.filter(|home| home.parent().is_some_and(is_installed));

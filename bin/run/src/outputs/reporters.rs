@@ -265,13 +265,7 @@ impl<'a> Reporters<'a> {
             }
         }
         if self.outputs.updates_expected {
-            // In the sandbox, only the checkout may be updated: the test root may have been
-            // replaced by a link to the cache.
-            let test_root = if subject.sandbox {
-                None
-            } else {
-                subject.suites.test_root.clone()
-            };
+            let test_root = subject.suites.test_root.clone();
             self.add(
                 Stage::Update,
                 Regenerate::new(self.console(), context.clone(), test_root, &self.files),

@@ -55,11 +55,6 @@ pub enum GitError {
     /// Git failed. Contains the first line of its stderr.
     #[error("git: {0}")]
     Failed(String),
-    /// Git found no repository inside the sandbox. Contains its error message.
-    #[error(
-        "git: {0}\nhelp: if the repository is outside the sandbox, pass its .git with --inputs"
-    )]
-    Hidden(String),
 }
 
 /// Runs git for a tree.
@@ -226,12 +221,7 @@ impl<'a> Git<'a> {
 
     /// Returns the top directory of the working tree that contains `dir`.
     fn top_level(&self, dir: &Path) -> Result<PathBuf, GitError> {
-        let line = match self.run(dir, &["rev-parse", "--show-toplevel"]) {
-            Err(GitError::Failed(message)) if self.request.environment.sandbox.is_some() => {
-                return Err(GitError::Hidden(message));
-            }
-            line => line?,
-        };
+        let line = self.run(dir, &["rev-parse", "--show-toplevel"])?;
         let path = dir.join(flotilla_os::os_string(
             line.strip_suffix(b"\n").unwrap_or(&line),
         ));

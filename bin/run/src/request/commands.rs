@@ -108,18 +108,13 @@ impl Request {
     fn page_command(&self) -> String {
         let here = self.environment.here.as_deref();
         let mut args = vec![self.typed_program()];
-        args.extend(["runs", "report"].map(OsString::from));
-        // Omit `--open` in the sandbox, which has no browser.
-        if !self.subject.sandbox {
-            args.push("--open".into());
-        }
+        args.extend(["runs", "report", "--open"].map(OsString::from));
         // If the directory is only recognised as a tree because of these options, the suggested
         // command needs `--root` to find it.
         let suites = self.given_among(&["test262", "wpt", "gtest"], here);
         args.extend(self.root_args(self.subject.is_root_named || !suites.is_empty()));
         args.extend(self.source_args());
         args.extend(self.given_among(&RECORD_LOCATION_OPTIONS, here));
-        args.extend(self.sandbox_args(&["inputs"], here));
         self.command(&args)
     }
 
@@ -140,7 +135,6 @@ impl Request {
         args.extend(self.root_args(self.subject.is_root_named));
         let here = self.environment.here.as_deref();
         args.extend(self.result_affecting_args(here));
-        args.extend(self.sandbox_args(&["inputs", "env"], here));
         args.extend(last_args.iter().map(OsString::from));
         self.command(&args)
     }
@@ -154,7 +148,6 @@ impl Request {
             Some(self.subject.root.clone().into()),
         ));
         args.extend(self.result_affecting_args(None));
-        args.extend(self.sandbox_args(&["inputs", "env"], None));
         args
     }
 
@@ -223,15 +216,6 @@ impl Request {
             .iter()
             .flat_map(|(key, value)| args_for_option(key, value, None))
             .collect()
-    }
-
-    /// Returns these machine options if the run is sandboxed, since they then also determine what
-    /// the sandbox contains.
-    fn sandbox_args(&self, keys: &[&str], here: Option<&Path>) -> Vec<OsString> {
-        if !self.subject.sandbox {
-            return Vec::new();
-        }
-        self.given_among(keys, here)
     }
 
     /// Returns the subject and machine options among `keys` that differ from the configured

@@ -8,8 +8,6 @@ use std::time::SystemTime;
 
 use flotilla_messages::System;
 
-use super::sandbox_view::SandboxView;
-
 /// The sanitizer variables whose values are added to the options that the tree sets.
 pub const SANITIZER_OPTIONS: [&str; 4] = [
     "ASAN_OPTIONS",
@@ -33,8 +31,6 @@ pub struct Environment {
     pub config_directory: Option<PathBuf>,
     /// The current executable.
     pub program: CurrentExe,
-    /// What this process can access, if it runs inside `--sandbox`.
-    pub sandbox: Option<Arc<SandboxView>>,
 }
 
 impl Environment {

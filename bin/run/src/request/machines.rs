@@ -68,14 +68,13 @@ option_group! {
         #[arg(long, value_name = "SECONDS")]
         pub infra_wait: Option<u32>,
 
-        /// An additional file or directory that the tests need. It is sent to peers, and is
-        /// readable with --sandbox. If it is outside the checkout, symlinks in the checkout may
-        /// point to it. Can be repeated.
+        /// An additional file or directory that the tests need. It is sent to peers. If it is
+        /// outside the checkout, symlinks in the checkout may point to it. Can be repeated.
         #[arg(long, value_name = "PATH")]
         #[serde(with = "PathList")]
         pub inputs: Vec<PathBuf> [secret append],
 
-        /// Also pass this environment variable to tests on peers and in the sandbox. Can be
+        /// Also pass this environment variable to tests on peers. Can be
         /// repeated.
         #[arg(long, value_name = "NAME")]
         pub env: Vec<String> [secret append],

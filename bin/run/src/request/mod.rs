@@ -22,7 +22,6 @@ mod invocation;
 mod machines;
 mod outputs;
 mod policy;
-mod sandbox_view;
 mod selection;
 mod subject;
 
@@ -40,7 +39,6 @@ pub use self::invocation::Invocation;
 pub use self::machines::{ExecutorOptions, Machines};
 pub use self::outputs::{ConsoleOutput, LiveOptions, Outputs, ReportOptions};
 pub use self::policy::{BaselinePolicy, CutOff, DEFAULT_MAX_FAILURES, Order, Policy};
-pub use self::sandbox_view::SandboxView;
 pub use self::selection::Selection;
 pub use self::subject::{BUILTIN, Builds, Subject};
 
@@ -74,15 +72,7 @@ pub struct Request {
 impl Request {
     /// Returns the root of the tree, through which its files are read and written.
     pub fn root(&self) -> ReadRoot {
-        let root = ReadRoot::new(&self.subject.root);
-        match &self.environment.sandbox {
-            // Otherwise a symlink could trick `runner` into accessing files that tests cannot reach
-            // themselves.
-            Some(view) => root
-                .without_writes_through_links()
-                .with_forbidden(view.private_paths()),
-            None => root,
-        }
+        ReadRoot::new(&self.subject.root)
     }
 
     /// Returns the absolute paths of the engine, suites, lists and inputs that the settings

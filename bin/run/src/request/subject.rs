@@ -23,8 +23,6 @@ pub struct Subject {
     pub no_config: bool,
     /// The selected profile in the settings files.
     pub profile: Option<String>,
-    /// Whether this process runs inside `--sandbox`.
-    pub sandbox: bool,
     /// The engine and the builds. The engine is a path, or [`BUILTIN`].
     pub builds: Builds,
     /// The engine as the user typed it, if that was a bare name without a directory.
@@ -95,10 +93,8 @@ impl Subject {
     /// where. The tree's settings cannot set these.
     pub(super) fn settings_source_options(&self) -> OptionValues {
         let mut values = OptionValues::new();
-        for (key, is_set) in [("no-config", self.no_config), ("sandbox", self.sandbox)] {
-            if is_set {
-                values.insert(key.into(), true.into());
-            }
+        if self.no_config {
+            values.insert("no-config".into(), true.into());
         }
         if let Some(profile) = &self.profile {
             values.insert("profile".into(), profile.as_str().into());

@@ -22,7 +22,7 @@ use super::record::{RunError, RunRecord, Stop, print_error};
 use super::reporting::{Reporting, Verdicts, outputs_for_tree, report_context};
 use crate::helper_commands::{reaper_command, shell_command};
 use crate::history::History;
-use crate::linux::{self, Network};
+use crate::linux::Network;
 use crate::machines::NetworkNeeds;
 use crate::outputs::{Reporters, Stage, keys};
 use crate::plan::{HeaderParts, Plan, header, keeps_order};
@@ -276,7 +276,7 @@ impl Execution<'_> {
             .as_ref()
             .is_some_and(|console| console.no_capture)
         {
-            viewer = Some(Arc::new(OutputForwarder::new(!request.subject.sandbox)));
+            viewer = Some(Arc::new(OutputForwarder::new()));
         }
         RunOptions {
             root: plan.root.clone(),
@@ -285,7 +285,6 @@ impl Execution<'_> {
             builtin: shell_command(program),
             reaper: Some(reaper_command(program)),
             env: environment::for_tests(request, products.environment_rules()),
-            sandbox: linux::sandbox(&request.environment),
             permits: network.permits(exec.max_heavy.into()),
             exec,
             isolates_serial: executors.slots > 0 && isolates_serial(request, program),
@@ -339,11 +338,7 @@ fn isolates_serial(request: &Request, program: &Path) -> bool {
     if !request.invocation.node.isolate_network {
         return false;
     }
-    let reason = if request.subject.sandbox {
-        "the sandbox allows no further namespaces".to_owned()
-    } else if let Err(error) = check_isolation(program.as_os_str()) {
-        error.to_string()
-    } else {
+    let Err(reason) = check_isolation(program.as_os_str()) else {
         return true;
     };
     notice!("runner: warning: serial tests run one at a time (--isolate-network): {reason}");

@@ -91,7 +91,6 @@ pub(super) fn report_context(
     let kept = request.outputs.live.keep_compiled.as_ref();
     Context {
         root: plan.root.clone(),
-        is_sandboxed: subject.sandbox,
         builtin: vec![program.into(), shell.into()],
         shows,
         reported,

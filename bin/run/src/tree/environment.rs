@@ -68,7 +68,7 @@ pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, O
 }
 
 /// Whether a variable affects the output of tests or sanitizers. Such variables are passed to peers
-/// and the sandbox without `--env`.
+/// without `--env`.
 pub fn affects_output(name: &str) -> bool {
     name.starts_with("LC_")
         || name.ends_with("SAN_OPTIONS")

@@ -27,7 +27,6 @@ use self::replay::{ReplayArgs, replay};
 use super::error::CommandError;
 use super::output::print;
 use crate::runner::args::from_matches;
-use crate::runner::args::tree::SandboxArgs;
 
 /// The exit code when a comparison or a merged run is missing tests: the same as for an interrupted
 /// run.
@@ -54,8 +53,6 @@ struct RunsCli {
     command: Option<RunsCommand>,
     #[command(flatten)]
     location: RecordLocationArgs,
-    #[command(flatten)]
-    sandbox: SandboxArgs,
 }
 
 #[derive(Debug, Subcommand)]

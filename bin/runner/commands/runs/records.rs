@@ -69,7 +69,7 @@ impl<'a> Records<'a> {
             match resolve(&self.args, &Mode::Inquiry, self.environment, &print_note) {
                 Ok(request) => (TreeSetup::new(&request)?.history_file(&request)?, true),
                 Err(Refusal {
-                    error: ResolveError::NoRoot { .. },
+                    error: ResolveError::NoRoot,
                     ..
                 }) => (
                     self.environment

@@ -12,7 +12,6 @@ use self::keys::{Key, Keyboard};
 use self::polling::{Wakeup, WatchedFiles};
 use crate::runner::args::Args;
 use crate::runner::resolve::{Mode, ResolveError, resolve};
-use crate::runner::sandbox::check_checkout;
 
 /// The control sequence that clears the screen but keeps the scrollback.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
@@ -60,11 +59,6 @@ pub fn main(args: &Args, first: &Request, print_note: &dyn Fn(String)) -> ExitCo
         if let Err(error) = first.environment.program.path() {
             print_error(&error);
             return ExitCode::Broken;
-        }
-        // A build may have added hard links since the last round.
-        if let Err(error) = check_checkout(&first.environment) {
-            print_error(&error);
-            return error.exit_code();
         }
         let resolved = resolve(&chosen, &Mode::Watch, &first.environment, print_note);
         record = match resolved {

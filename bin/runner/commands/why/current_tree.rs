@@ -182,9 +182,6 @@ fn recorded_options(run: &RunReader) -> OptionValues {
     [&request.subject, &request.selection, &request.invocation]
         .into_iter()
         .flat_map(Clone::clone)
-        // Ignore `sandbox`: whether this process is sandboxed was decided before any record was
-        // read.
-        .filter(|(name, _)| name != "sandbox")
         .collect()
 }
 

@@ -315,9 +315,9 @@ impl Block {
             _ if !attempt.as_expected && only_differs_from_file(attempt) => {
                 ("To accept it:", &["--update"][..])
             }
-            // The sandbox has no debugger, so don't suggest one there. V8's runner reports an abort
+            // V8's runner reports an abort
             // as an ordinary failure, so check for a signal too.
-            outcome if !context.is_sandboxed && (outcome != Outcome::Fail || is_signalled) => {
+            outcome if outcome != Outcome::Fail || is_signalled => {
                 ("Debug:", &["--debugger", "gdb --args"][..])
             }
             _ => ("Debug:", &["--no-capture"][..]),
