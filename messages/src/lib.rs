@@ -58,7 +58,6 @@ mod ssh_host;
 pub mod statement;
 pub mod subtests;
 mod system;
-pub mod ticket;
 pub mod untrusted;
 pub mod wire;
 

@@ -1,4 +1,4 @@
-//! Key-based attacks on real daemons: clients that abuse the blob exchange, copied keys, and
+//! Key-based attacks on real daemons: copied keys, and
 //! revoked keys that request approval again.
 
 use std::fs;
@@ -8,17 +8,13 @@ use std::rc::Rc;
 
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::status::StatusMessage;
-use flotilla_messages::port::work::WorkMessage;
-use flotilla_messages::ticket::Ticket;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{DatagramKind, Fingerprint, Presence};
 use flotilla_net::link::{Admission, Link, LinkEvent, LinkUpdate, Settings, Tls};
 use flotilla_net::trust::TrustedKeys;
-use flotilla_store::inputs::Packs;
 use serde_json::Value;
-use support::client::{Client, Files};
+use support::client::Client;
 use support::machine::{Lan, Machine, befriend, until};
 use support::terminal::Terminal;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -110,123 +106,6 @@ fn service() -> TcpListener {
     let service = TcpListener::bind("127.0.0.1:0").unwrap();
     service.set_nonblocking(true).unwrap();
     service
-}
-
-/// Returns files with one large blob, and its digest.
-fn large(filling: &str) -> (Files, Digest) {
-    let files = Files::new(&[]);
-    let text = filling.repeat(1_500_000);
-    files.put("large", &text, 0o644);
-    (files, Digest::from_content(text.as_bytes()))
-}
-
-/// Begins a job and sends the peer to `holder` for a blob, which it must then want from the client
-/// after all. Returns the message that sent it there.
-async fn refer_in_vain(client: &mut Client, holder: Fingerprint) -> WorkMessage {
-    let (files, blob) = large("a");
-    let tree = files.tree();
-    client.turn().await;
-    client.say_packet(&client.packet(&files, tree.root));
-    while let WorkMessage::Want(wanted) = client.message().await
-        && !wanted.contains(&blob)
-    {
-        Packs::new(&tree, wanted)
-            .unwrap()
-            .for_each(|pack| client.say(WorkMessage::Pack(pack.unwrap())));
-    }
-    let elsewhere = WorkMessage::Elsewhere {
-        blobs: vec![blob],
-        holder,
-        ticket: Ticket::default(),
-    };
-    client.say(elsewhere.clone());
-    assert_eq!(client.message().await, WorkMessage::Want(vec![blob]));
-    elsewhere
-}
-
-/// Whether the holder gives the blob away for this ticket.
-async fn serves(holder: &Machine, fetcher: &Machine, blob: Digest, ticket: &Ticket) -> bool {
-    let mut link = connect(fetcher, holder).await.unwrap();
-    link.say(WorkMessage::Fetch {
-        blobs: vec![blob],
-        ticket: ticket.clone(),
-    });
-    loop {
-        let answer = link.message().await;
-        if !matches!(answer, WorkMessage::Queue { .. }) {
-            link.end().await;
-            return matches!(answer, WorkMessage::Pack(_));
-        }
-    }
-}
-
-#[actix_rt::test]
-async fn a_client_cannot_make_a_peer_dial_an_address_or_try_a_blob_twice() {
-    let peer = Machine::unprivileged();
-    let evil = Machine::unprivileged();
-    let service = service();
-    peer.done(&["approve", &evil.pem()]);
-    Lan::new().start(&peer);
-    announce(&evil, &service, &peer);
-    until("the address is heard", || {
-        peer.peer(&key(&evil).to_string())["address"].is_string()
-    });
-    let mut client = connect(&evil, &peer).await.unwrap();
-    let again = refer_in_vain(&mut client, key(&evil)).await;
-    assert!(service.accept().is_err(), "the service was dialled");
-    client.say(again);
-    assert_eq!(client.refusal().await, "a second source of one blob");
-}
-
-#[actix_rt::test]
-async fn a_client_cannot_make_a_peer_dial_its_own_loopback() {
-    let lan = Lan::new();
-    let peer = Machine::unprivileged();
-    let evil = Machine::unprivileged();
-    befriend(&peer, &evil);
-    lan.start_on(&peer, "0.0.0.0");
-    lan.start(&evil);
-    until_usable(&peer, &evil);
-    refer_in_vain(&mut connect(&evil, &peer).await.unwrap(), key(&evil)).await;
-    until_logged(&peer, "has a loopback address");
-}
-
-#[actix_rt::test]
-async fn a_blob_is_served_only_to_whom_the_ticket_of_its_job_names() {
-    let [holder, owner, friend, evil] = [(); 4].map(|()| Machine::unprivileged());
-    for client in [&owner, &friend, &evil] {
-        holder.done(&["approve", &client.pem()]);
-    }
-    holder.start(&[]);
-    let issue = |by: &Machine, job: &Client, to| {
-        Ticket::issue(
-            by.home().identity().unwrap().signing_key(),
-            &job.exporter,
-            key(to),
-        )
-    };
-    let (files, secret) = large("s");
-    let mut job = connect(&owner, &holder).await.unwrap();
-    job.ready(&files).await;
-    let ticket = issue(&owner, &job, &friend);
-    assert!(serves(&holder, &friend, secret, &ticket).await);
-    for bad in [&Ticket::default(), &ticket, &issue(&evil, &job, &evil)] {
-        assert!(!serves(&holder, &evil, secret, bad).await);
-    }
-    job.done().await;
-    let mut job = connect(&owner, &holder).await.unwrap();
-    job.ready(&files).await;
-    assert!(
-        !serves(&holder, &friend, secret, &ticket).await,
-        "the ticket is for an earlier job"
-    );
-    job.done().await;
-    let mut job = connect(&evil, &holder).await.unwrap();
-    job.ready(&Files::new(&[])).await;
-    assert!(
-        !serves(&holder, &evil, secret, &issue(&evil, &job, &evil)).await,
-        "not a blob of this job"
-    );
 }
 
 #[test]

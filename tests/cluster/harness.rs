@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_cluster::daemon_client::Client;
 use flotilla_daemon::registry::{GetPeers, PeerSnapshot};
-use flotilla_daemon::work::{ClientTimeouts, WorkSettings};
+use flotilla_daemon::work::WorkSettings;
 use flotilla_daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
 use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_messages::port::local::{LinkView, PeerView};
@@ -304,11 +304,6 @@ pub fn settings(network: Network, route: Route) -> Settings {
             job_process: vec![support::peerd_path().into(), "--job-process".into()],
             // As well as this machine can.
             confine: Extent::Off,
-            // All peers share a thread.
-            timeouts: ClientTimeouts {
-                piece: 10 * second,
-                ..ClientTimeouts::default()
-            },
             ..WorkSettings::default()
         },
         ..Settings::default()

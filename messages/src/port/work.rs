@@ -19,20 +19,6 @@
 //! may then answer `Want` for a large blob with `Difference`. If that does not reproduce the blob,
 //! the peer sends `Want` again and receives it in full.
 //!
-//! **Large blobs from peer to peer.** If another peer in the run already has a blob, the client may
-//! answer `Want` with `Elsewhere`, once per blob. That message identifies the holder by key, never
-//! by address. If the peer has a link to the holder, it connects to the holder's Work port and
-//! sends `Fetch` with the client's [`Ticket`] instead of waiting for its turn:
-//!
-//! ```text
-//!  peer                                     holder
-//!    |--------------- Fetch [ ... ] --------->|   sent first, ignoring any Queue
-//!    |  <------------- Pack, Pack ... --------|   pieces of the job's blobs; then Bye, or Refused
-//! ```
-//!
-//! Blobs received this way are verified by their digests as always. On any failure the peer sends
-//! `Want` to its client again.
-//!
 //! A peer serves several clients concurrently, and sends `Share` when their number changes.
 //!
 //! **A draining peer** sends `Draining` and a credit of 0, reports unstarted leases as withdrawn,
@@ -47,15 +33,14 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::inputs::{DifferencePiece, Digest, MAX_BASES, MAX_PACK_SIZE, Pack};
-use crate::ticket::Ticket;
-use crate::{Fingerprint, Judgement, Outcome, Output, TestCase, TestName};
+use crate::{Judgement, Outcome, Output, TestCase, TestName};
 
 /// The default port number.
 pub const WORK_PORT: u16 = 9992;
 
 /// The maximum number of digests in one [`Want`](WorkMessage::Want).
 pub const MAX_WANTED: usize = 4096;
-/// The minimum size in bytes of a blob that may be fetched from another peer.
+/// The minimum size in bytes of a blob that is packed on its own, and may be sent as a difference.
 pub const LARGE_BLOB: u64 = 1 << 20;
 /// The maximum number of leases in one [`Assign`](WorkMessage::Assign) or
 /// [`Withdraw`](WorkMessage::Withdraw).
@@ -63,9 +48,6 @@ pub const MAX_LEASES: usize = 256;
 /// The maximum number of entries in one [`Updates`](WorkMessage::Updates) batch. A batch is flushed
 /// earlier if it reaches [`MAX_UPDATE_DELAY`] or [`MAX_UPDATE_BYTES`].
 pub const MAX_UPDATES_PER_BATCH: usize = 64;
-/// The maximum number of digests in one [`Elsewhere`](WorkMessage::Elsewhere) or
-/// [`Fetch`](WorkMessage::Fetch).
-pub const MAX_FETCHED: usize = 64;
 /// The maximum time to hold an entry before its batch is flushed.
 pub const MAX_UPDATE_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of output bytes to hold before a batch is flushed.
@@ -86,9 +68,8 @@ pub enum WorkMessage {
     Want(Vec<Digest>),
     /// Peer to client: the store is empty, so send everything. Sent at most once, before any
     /// `Want`, and only if the packet [offers](crate::packet::WorkPacket::offers_all) it. The
-    /// client sends the directories level by level, and then all files smaller than [`LARGE_BLOB`],
-    /// each blob once. Each level starts a new pack, as do the files. `Want` for the large files
-    /// may follow at any time.
+    /// client sends the directories level by level, and then all files,
+    /// each blob once. Each level starts a new pack, as do the files.
     WantAll,
     /// Client to peer: some of the wanted blobs.
     Pack(Pack),
@@ -107,22 +88,6 @@ pub enum WorkMessage {
     Withdraw(Vec<u64>),
     /// Peer to client: what happened to leases, in order.
     Updates(Vec<LeaseUpdate>),
-    /// Client to peer: fetch these blobs from `holder` instead of from me.
-    Elsewhere {
-        /// Digests of large blobs.
-        blobs: Vec<Digest>,
-        /// The key of the peer that has them.
-        holder: Fingerprint,
-        /// The ticket to present to the holder.
-        ticket: Ticket,
-    },
-    /// Peer to holder: send these blobs from the job that the ticket identifies.
-    Fetch {
-        /// Digests of large blobs.
-        blobs: Vec<Digest>,
-        /// The ticket issued by the job's client.
-        ticket: Ticket,
-    },
     /// Client to peer: nothing more will be assigned, and results of open leases are no longer
     /// needed.
     Done,
@@ -252,7 +217,6 @@ impl WorkMessage {
             Self::Want(digests) => digests.len() <= MAX_WANTED,
             Self::Bases(digests) => digests.len() <= MAX_BASES,
             Self::Difference(piece) => piece.bytes.len() <= MAX_PACK_SIZE,
-            Self::Elsewhere { blobs, .. } | Self::Fetch { blobs, .. } => blobs.len() <= MAX_FETCHED,
             Self::Assign(leases) => leases.len() <= MAX_LEASES,
             Self::Withdraw(leases) => leases.len() <= MAX_LEASES,
             Self::Updates(updates) => updates.len() <= MAX_UPDATES_PER_BATCH,

@@ -121,15 +121,6 @@ fn messages() -> Vec<WorkMessage> {
         }]),
         WorkMessage::Withdraw(vec![5, 1 << 40]),
         WorkMessage::Updates(news),
-        WorkMessage::Elsewhere {
-            blobs: digests(),
-            holder: Fingerprint([9; 32]),
-            ticket: Ticket::default(),
-        },
-        WorkMessage::Fetch {
-            blobs: digests(),
-            ticket: Ticket::default(),
-        },
         WorkMessage::Done,
         WorkMessage::Refused {
             reason: "not trusted".into(),

@@ -385,7 +385,7 @@ impl Known {
         known
     }
 
-    /// Adds a file that peers get from one another, and a test that reads it.
+    /// Adds a large file, and a test that reads it.
     pub fn with_large_file(mut self) -> Self {
         self.tree.file("test/mjsunit/large", "y\n".repeat(600_000));
         self.test(

@@ -1,6 +1,5 @@
 //! The actor that wraps a proxy's core and performs its I/O.
 
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -14,14 +13,11 @@ use actix::{
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, WorkPacket};
-use flotilla_messages::port::work::{LARGE_BLOB, MAX_FETCHED, WorkMessage};
-use flotilla_messages::ticket::Ticket;
+use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_messages::{ChangedInputs, Extent, Fingerprint, Place};
-use flotilla_net::link::{
-    Close, IsOverdue, Link, LinkEvent, LinkUpdate, SendMessage, WaitForCapacity,
-};
+use flotilla_net::link::{Close, Link, LinkEvent, LinkUpdate, SendMessage, WaitForCapacity};
 use flotilla_net::trust::identity::Identity;
 use flotilla_runtime::{CoreActor, reactor_now, run_later};
 use flotilla_scheduler::changes::SentChanges;
@@ -32,7 +28,6 @@ use tokio::sync::mpsc;
 use super::cases::{CaseMaker, MadeCase, MadeCases, Make, relocate, relocate_programs};
 use super::core::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
 use super::dial::PortDialler;
-use super::exchange::{BlobSource, Exchange, Holder, SourceAssignments};
 use super::gateway::{Gateway, GatewayEvent, GatewayJob};
 use super::packing::{PackCache, Packing, Parcel};
 use super::platform::Platform;
@@ -46,14 +41,6 @@ use crate::launch::{Launchers, WorkerStart};
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Packing pauses while this many bytes are queued for sending.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
-/// How long a peer waits for another peer to provide a large blob before this machine sends it
-/// directly.
-const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// [`EXCHANGE_TIMEOUT`] is extended if this machine sent at least this many bytes in that time. The
-/// uplink is then the bottleneck, and another copy would only compete for it.
-const MIN_PROGRESS: u64 = 1 << 20;
-/// How often the heartbeat of a peer that is receiving large blobs is checked.
-const HEARTBEAT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The job settings shared by all peers of a run.
 pub struct JobSettings {
@@ -69,7 +56,7 @@ pub struct JobSettings {
     pub gateway: Option<Arc<dyn Gateway>>,
     /// The actor that builds test cases.
     pub case_maker: Addr<CaseMaker>,
-    /// The queue of workers waiting for their inputs.
+    /// The queue of peers waiting for their inputs.
     pub turns: Turns,
     /// The scheduler, which receives the `Join` and `ExecutorEvent` messages of the proxies.
     pub scheduler: Addr<Scheduler>,
@@ -87,13 +74,7 @@ pub struct JobInputs {
     bases: Arc<Bases>,
     /// The files that have changed since the run started.
     changed: SentChanges,
-    /// Decides where each peer fetches large blobs from.
-    exchange: RefCell<Exchange>,
-    /// All proxies that have requested large blobs.
-    requesters: RefCell<BTreeMap<ExecutorId, Recipient<BlobSource>>>,
-    /// Total bytes of packs sent to peers with daemons.
-    packed_bytes: Cell<u64>,
-    /// Cached packs for workers.
+    /// The packs that were built for earlier peers.
     pack_cache: Arc<Mutex<PackCache>>,
 }
 
@@ -104,9 +85,6 @@ impl JobInputs {
             tree: Arc::new(tree),
             bases: Arc::new(bases),
             changed,
-            exchange: RefCell::default(),
-            requesters: RefCell::default(),
-            packed_bytes: Cell::default(),
             pack_cache: Arc::default(),
         }
     }
@@ -114,16 +92,6 @@ impl JobInputs {
     /// Returns the total size of these blobs in bytes.
     fn size(&self, digests: &[Digest]) -> u64 {
         digests.iter().map(|digest| self.tree.size(digest)).sum()
-    }
-
-    /// Updates the exchange, and forwards the resulting source assignments to their proxies.
-    fn update_exchange(&self, change: impl FnOnce(&mut Exchange) -> SourceAssignments) {
-        let requesters = self.requesters.borrow();
-        for (executor, source) in change(&mut self.exchange.borrow_mut()) {
-            if let Some(requester) = requesters.get(&executor) {
-                requester.do_send(source);
-            }
-        }
     }
 }
 
@@ -292,7 +260,7 @@ impl PeerProxy {
     /// Sends ticks to the core until the proxy ends.
     fn tick_later(context: &mut Context<Self>) {
         run_later(context, TICK, |this, context| {
-            // Time spent waiting for a transfer turn must not count towards the worker's timeout.
+            // Time spent waiting for a transfer turn must not count towards the peer's timeout.
             if !matches!(this.turn, Turn::Waiting) {
                 this.input(Input::Tick, context);
             }
@@ -380,7 +348,6 @@ impl PeerProxy {
         for effect in effects {
             match effect {
                 transfer::Effect::Send(digests) => self.send_in_turn(digests, context),
-                transfer::Effect::Exchange(digests) => self.exchange_large(&digests, context),
                 transfer::Effect::Report { sent, total } => {
                     self.report(ProxyEventKind::Sending { sent, total });
                 }
@@ -391,13 +358,8 @@ impl PeerProxy {
         }
     }
 
-    /// Offers the peer to the scheduler, and its blobs to other peers.
+    /// Offers the peer to the scheduler.
     fn join(&mut self, credit: usize, context: &mut Context<Self>) {
-        if let Some((key, exporter)) = self.daemon_link {
-            self.inputs.update_exchange(|exchange| {
-                exchange.ready(self.executor, Holder { key, exporter })
-            });
-        }
         self.transfer(transfer::Input::Complete, context);
         self.job.scheduler.do_send(Join {
             executor: self.executor,
@@ -429,17 +391,14 @@ impl PeerProxy {
             context.cancel_future(launch);
         }
         self.transfer(transfer::Input::Stop, context);
-        self.inputs.requesters.borrow_mut().remove(&self.executor);
-        self.inputs
-            .update_exchange(|exchange| exchange.left(self.executor));
         self.report(ProxyEventKind::Over {
             key: self.key(),
             end,
         });
     }
 
-    /// Queues blobs to be sent directly from this machine.
-    fn send_directly(&mut self, digests: Vec<Digest>, context: &mut Context<Self>) {
+    /// Queues blobs to be sent.
+    fn queue_blobs(&mut self, digests: Vec<Digest>, context: &mut Context<Self>) {
         if digests.is_empty() {
             return;
         }
@@ -465,19 +424,12 @@ impl CoreActor for PeerProxy {
             Effect::SendPacket => self.send_packet(context),
             Effect::SendBlobs(digests) => {
                 self.transfer(transfer::Input::Asked, context);
-                // Workers cannot reach one another, so only peers with daemons exchange large
-                // blobs.
-                let large = |digest: &Digest| {
-                    self.daemon_link.is_some() && self.inputs.tree.size(digest) >= LARGE_BLOB
-                };
-                let (large, small) = digests.into_iter().partition::<Vec<_>, _>(large);
-                self.send_directly(small, context);
-                self.transfer(transfer::Input::Large(large), context);
+                self.queue_blobs(digests, context);
             }
             Effect::SendAll => {
                 self.transfer(transfer::Input::Asked, context);
-                for batch in self.inputs.tree.all_small() {
-                    self.send_directly(batch, context);
+                for batch in self.inputs.tree.all_blobs() {
+                    self.queue_blobs(batch, context);
                 }
             }
             Effect::Bases(bases) => self.packing.peer_bases = bases,
@@ -545,9 +497,6 @@ impl Handler<LinkUpdate<WorkMessage>> for PeerProxy {
                 }
                 self.slots = up.hello.jobs as usize;
                 self.inputs = Rc::clone(self.scan.for_arch(&up.hello.arch));
-                if self.daemon_link.is_none() {
-                    self.packing.pack_cache = Some(Arc::clone(&self.inputs.pack_cache));
-                }
                 for caveat in caveats(&up.hello) {
                     self.report(ProxyEventKind::Caveat(caveat));
                 }
@@ -563,11 +512,8 @@ impl Handler<LinkUpdate<WorkMessage>> for PeerProxy {
                 Input::Received(WorkMessage::Refused { reason })
             }
             LinkEvent::Message(message) => Input::Received(message),
-            LinkEvent::Suspected | LinkEvent::Recovered => {
-                let suspected = matches!(update.what, LinkEvent::Suspected);
-                self.set_silent(suspected);
-                Input::Suspected(suspected)
-            }
+            LinkEvent::Suspected => Input::Suspected(true),
+            LinkEvent::Recovered => Input::Suspected(false),
             LinkEvent::Ended(end) => {
                 self.input(Input::Ended(end), context);
                 self.link = None;
@@ -811,12 +757,12 @@ enum TransferError {
     Closed(#[from] actix::MailboxError),
 }
 
-// Blobs that this machine sends.
+// The transfer of blobs.
 impl PeerProxy {
-    /// Sends the requested blobs. A worker that needs a large transfer first waits for its turn.
+    /// Sends the requested blobs. A peer that needs a large transfer first waits for its turn.
     fn send_in_turn(&mut self, asked: Vec<Digest>, context: &mut Context<Self>) {
         let is_large = self.transfer.outstanding() >= turns::MIN_BYTES;
-        if self.packing.pack_cache.is_none() || !is_large || matches!(self.turn, Turn::Taken(_)) {
+        if !is_large || matches!(self.turn, Turn::Taken(_)) {
             self.send_blobs(asked, context);
             return;
         }
@@ -847,10 +793,11 @@ impl PeerProxy {
         let (sender, mut packs) = mpsc::channel(1);
         let tree = Arc::clone(&self.inputs.tree);
         let bases = Arc::clone(&self.inputs.bases);
+        let cache = Arc::clone(&self.inputs.pack_cache);
         let packing = self.packing.clone();
         // Dropping the receiver stops the thread.
         tokio::task::spawn_blocking(move || {
-            if let Err(error) = packing.pack(&tree, &bases, asked, |pack| {
+            if let Err(error) = packing.pack(&tree, &bases, &cache, asked, |pack| {
                 sender.blocking_send(Ok(pack)).is_ok()
             }) {
                 let _ = sender.blocking_send(Err(error));
@@ -906,103 +853,7 @@ impl Handler<Parcel> for PeerProxy {
         };
         let packed = packed as u64;
         self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
-        if self.daemon_link.is_some() {
-            self.inputs.packed_bytes.update(|before| before + packed);
-        }
         self.send(message);
         self.input(Input::Transferred(unpacked), context);
-    }
-}
-
-// Blobs that may come from other peers.
-impl PeerProxy {
-    /// Asks the exchange to choose sources for large blobs.
-    fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
-        let Some((key, exporter)) = self.daemon_link else {
-            return;
-        };
-        let requester = context.address().recipient();
-        let earlier = self
-            .inputs
-            .requesters
-            .borrow_mut()
-            .insert(self.executor, requester);
-        if earlier.is_none() {
-            run_later(context, HEARTBEAT_CHECK_INTERVAL, Self::check_heartbeat);
-        }
-        self.inputs.update_exchange(|exchange| {
-            exchange.asks(self.executor, Holder { key, exporter }, digests)
-        });
-        self.wait_for_others(context);
-    }
-
-    /// Lets the peer wait for other peers to receive the blobs, for as long as those transfers make
-    /// progress.
-    fn wait_for_others(&self, context: &mut Context<Self>) {
-        let before = self.inputs.packed_bytes.get();
-        context.run_later(EXCHANGE_TIMEOUT, move |this, context| {
-            if this.inputs.packed_bytes.get() - before >= MIN_PROGRESS {
-                this.wait_for_others(context);
-                return;
-            }
-            let overdue = this
-                .inputs
-                .exchange
-                .borrow_mut()
-                .stop_waiting(this.executor);
-            this.send_directly(overdue, context);
-        });
-    }
-
-    /// Monitors the peer's heartbeat while other peers may be waiting for it. A false alarm only
-    /// costs an extra transfer, so this reacts before the link itself suspects the peer.
-    fn check_heartbeat(&mut self, context: &mut Context<Self>) {
-        let Some(link) = &self.link else { return };
-        context.spawn(
-            link.send(IsOverdue)
-                .into_actor(self)
-                .map(|overdue, this, context| {
-                    if this.inputs.exchange.borrow().is_receiving(this.executor) {
-                        this.set_silent(overdue.unwrap_or(true));
-                        run_later(context, HEARTBEAT_CHECK_INTERVAL, Self::check_heartbeat);
-                    }
-                }),
-        );
-    }
-
-    fn set_silent(&self, silent: bool) {
-        self.inputs
-            .update_exchange(|exchange| exchange.set_silent(self.executor, silent));
-    }
-}
-
-impl Handler<BlobSource> for PeerProxy {
-    type Result = ();
-
-    fn handle(&mut self, source: BlobSource, context: &mut Self::Context) {
-        match source {
-            _ if self.core.is_over() => {}
-            BlobSource::Direct(digests) => self.send_directly(digests, context),
-            BlobSource::Elsewhere(digests, Holder { key, exporter }) => {
-                let Some(fetcher) = self.key() else { return };
-                log::debug!(
-                    "{} fetches {} blobs from {key}",
-                    self.target.name,
-                    digests.len()
-                );
-                let ticket =
-                    Ticket::issue(self.job.dialler.identity.signing_key(), &exporter, fetcher);
-                let bytes = self.inputs.size(&digests);
-                self.input(Input::Fetches(bytes), context);
-                for blobs in digests.chunks(MAX_FETCHED) {
-                    let blobs = blobs.to_vec();
-                    self.send(WorkMessage::Elsewhere {
-                        blobs,
-                        holder: key,
-                        ticket: ticket.clone(),
-                    });
-                }
-            }
-        }
     }
 }

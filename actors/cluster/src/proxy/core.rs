@@ -88,8 +88,6 @@ pub enum Input {
     Tick,
     /// This many bytes of inputs were passed to the link.
     Transferred(u64),
-    /// The peer was told to fetch this many bytes of inputs from another peer.
-    Fetches(u64),
     /// The scheduler leases tests to the peer.
     Assign(Vec<Lease>),
     /// The cases for some leases have been built, in lease order.
@@ -273,7 +271,6 @@ impl ProxyCore {
             Input::Suspected(_) => {}
             Input::Tick => self.tick(effects),
             Input::Transferred(bytes) => self.stall.credit_transfer(bytes),
-            Input::Fetches(bytes) => self.stall.allow_for_fetch(bytes),
             Input::Made(made) => self.made(made, effects),
             Input::Unsent(lease, reason) => {
                 if self.leases.remove(&lease).is_some() {
@@ -715,8 +712,6 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Assign(_) => "Assign",
         WorkMessage::Withdraw(_) => "Withdraw",
         WorkMessage::Updates(_) => "Updates",
-        WorkMessage::Elsewhere { .. } => "Elsewhere",
-        WorkMessage::Fetch { .. } => "Fetch",
         WorkMessage::Done => "Done",
         WorkMessage::JobDied { .. } => "JobDied",
         WorkMessage::Share(_) => "Share",

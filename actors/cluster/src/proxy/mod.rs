@@ -14,9 +14,9 @@
 //! cases and expectations stay on this machine, and results for leases that the peer does not hold
 //! are ignored.
 //!
-//! - The scheduler confirms a peer's first results, and a sample of the rest, on another machine
-//!   (`--confirm-failures`). This detects a broken machine, but not a malicious one that hides a
-//!   few failures among many passes.
+//! - The scheduler checks a peer's unexpected results on another machine
+//!   (`--confirm-failures`). This detects a broken machine, but not a malicious one that hides
+//!   failures.
 //! - A peer that goes silent, stalls, floods us or violates the protocol only costs time: its
 //!   leases are run elsewhere.
 //!
@@ -27,14 +27,12 @@
 //!
 //! [`ProxyCore`] implements the protocol as a pure state machine. The actor that wraps it connects
 //! to the peer (a daemon's port, a worker or a [`Gateway`]) and sends it any missing inputs. All
-//! proxies of a run share one `CaseMaker`, and those that send the same inputs share an exchange
-//! that decides which peers fetch large blobs from other peers.
+//! proxies of a run share one `CaseMaker`, and those that send the same inputs share their packs.
 
 mod actor;
 mod cases;
 mod core;
 mod dial;
-mod exchange;
 mod gateway;
 mod packing;
 mod platform;

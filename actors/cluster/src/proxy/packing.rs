@@ -32,7 +32,7 @@ const FIRST_STEP: usize = 5;
 /// Maximum bytes of packs in one [`PackCache`]. Each platform of each scan has its own.
 const MAX_CACHED_BYTES: usize = 96 << 20;
 
-/// Packs built for workers, keyed by the requested blobs. Workers in the same pool make identical
+/// Packs keyed by the requested blobs. Peers often make identical
 /// requests.
 #[derive(Debug, Default)]
 pub(super) struct PackCache {
@@ -50,8 +50,6 @@ pub(super) struct Packing {
     pub(super) peer_bases: Vec<Digest>,
     /// The blobs that were sent as deltas. If the peer requests one again, it is sent in full.
     patched: Arc<Mutex<BTreeSet<Digest>>>,
-    /// The shared pack cache, if the peer is a worker.
-    pub(super) pack_cache: Option<Arc<Mutex<PackCache>>>,
 }
 
 /// A message with the content of blobs.
@@ -69,7 +67,6 @@ impl Default for Packing {
             step: Arc::new(FIRST_STEP.into()),
             peer_bases: Vec::new(),
             patched: Arc::default(),
-            pack_cache: None,
         }
     }
 }
@@ -99,6 +96,7 @@ impl Packing {
         &self,
         tree: &Tree,
         bases: &Bases,
+        cache: &Mutex<PackCache>,
         asked: Vec<Digest>,
         mut take: impl FnMut(Parcel) -> bool,
     ) -> Result<(), SendError> {
@@ -113,15 +111,12 @@ impl Packing {
                 _ => whole.push(blob),
             }
         }
-        if self.pack_cache.is_none() {
-            return self.pack_whole(tree, whole, &mut take).map(drop);
-        }
-        // Cache each large file separately, since workers differ in which ones they lack.
+        // Cache each large file separately, since peers differ in which ones they lack.
         let (large, small): (Vec<_>, _) = whole
             .into_iter()
             .partition(|blob| tree.size(blob) >= LARGE_BLOB);
         for blobs in std::iter::once(small).chain(large.into_iter().map(|blob| vec![blob])) {
-            if !self.pack_whole(tree, blobs, &mut take)? {
+            if !self.pack_whole(tree, cache, blobs, &mut take)? {
                 break;
             }
         }
@@ -132,19 +127,16 @@ impl Packing {
     fn pack_whole(
         &self,
         tree: &Tree,
+        cache: &Mutex<PackCache>,
         blobs: Vec<Digest>,
         take: &mut impl FnMut(Parcel) -> bool,
     ) -> Result<bool, SendError> {
-        let pack_cache = self.pack_cache.as_deref();
-        if let Some(packs) =
-            pack_cache.and_then(|pack_cache| lock(pack_cache).packs.get(&blobs).cloned())
-        {
+        let cached = lock(cache).packs.get(&blobs).cloned();
+        if let Some(packs) = cached {
             return Ok(packs.iter().all(|pack| take(Parcel::Pack(pack.clone()))));
         }
-        let room = pack_cache.map_or(0, |pack_cache| {
-            MAX_CACHED_BYTES.saturating_sub(lock(pack_cache).bytes)
-        });
-        let mut made = pack_cache.map(|_| Vec::new());
+        let room = MAX_CACHED_BYTES.saturating_sub(lock(cache).bytes);
+        let mut made = Some(Vec::new());
         let mut made_bytes = 0;
         let mut packs = Packs::new(tree, blobs.iter().copied())?;
         loop {
@@ -167,10 +159,10 @@ impl Packing {
                 return Ok(false);
             }
         }
-        if let (Some(pack_cache), Some(made)) = (pack_cache, made) {
-            let mut pack_cache = lock(pack_cache);
-            if pack_cache.packs.insert(blobs, made.into()).is_none() {
-                pack_cache.bytes += made_bytes;
+        if let Some(made) = made {
+            let mut cache = lock(cache);
+            if cache.packs.insert(blobs, made.into()).is_none() {
+                cache.bytes += made_bytes;
             }
         }
         Ok(true)
@@ -223,6 +215,7 @@ mod tests {
             .pack(
                 &tree,
                 &Bases::default(),
+                &Mutex::default(),
                 tree.files.keys().copied().collect(),
                 |pack| first.replace(pack).is_none(),
             )

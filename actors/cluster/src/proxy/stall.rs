@@ -14,9 +14,6 @@ pub const TICK: Duration = Duration::from_secs(1);
 const QUEUE_FACTOR: u32 = 30;
 /// The slowest acceptable input transfer, in bytes per second.
 const SLOWEST_TRANSFER: u64 = 10_000;
-/// The slowest acceptable transfer between two peers. Its progress is not visible from here, so the
-/// timeout is extended up front.
-const SLOWEST_FETCH: u64 = 1_000_000;
 
 /// What the run is waiting for from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,13 +62,6 @@ impl StallWatch {
         self.waited = self
             .waited
             .saturating_sub(time_for(bytes, SLOWEST_TRANSFER));
-    }
-
-    /// Extends the timeout for fetching this many bytes from another peer.
-    pub(super) fn allow_for_fetch(&mut self, bytes: u64) {
-        self.allowance = self
-            .allowance
-            .saturating_add(time_for(bytes, SLOWEST_FETCH));
     }
 
     /// Extends the timeout to cover running this test, including a debugger session.

@@ -13,19 +13,15 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// The inputs of a transfer.
 #[derive(Debug)]
 pub enum Input {
-    /// The peer has requested blobs, whether they will come from this machine or from another peer.
+    /// The peer has requested blobs.
     Asked,
-    /// Blobs to be sent from this machine.
+    /// Blobs to be sent.
     Queue {
         /// The blobs to send. Empty for a gateway, which uploads them itself.
         digests: Vec<Digest>,
         /// The total size of the blobs, unpacked.
         bytes: u64,
     },
-    /// The peer has requested large blobs. These are deferred until earlier batches are sent, so
-    /// that a fetch from another peer does not compete with them and the timeout for waiting on
-    /// other peers does not start early.
-    Large(Vec<Digest>),
     /// A pack was handed to the link.
     PackSent {
         /// The size of the pack, in bytes.
@@ -46,8 +42,6 @@ pub enum Input {
 pub enum Effect {
     /// Send these blobs, and answer with [`Input::BatchSent`].
     Send(Vec<Digest>),
-    /// Find the sources of these large blobs.
-    Exchange(Vec<Digest>),
     /// Report the progress of the transfer.
     Report {
         /// Bytes handed to the link.
@@ -62,8 +56,6 @@ pub enum Effect {
 pub struct Transfer {
     /// Batches that wait until the current one is sent.
     queue: VecDeque<Vec<Digest>>,
-    /// Large blobs that wait until all batches are sent.
-    large: Vec<Digest>,
     sending: bool,
     /// Bytes of packs handed to the link.
     packed: u64,
@@ -109,10 +101,6 @@ impl Transfer {
                 self.queue.push_back(digests);
                 self.send_next(effects);
             }
-            Input::Large(digests) => {
-                self.large.extend(digests);
-                self.send_next(effects);
-            }
             Input::PackSent { packed, unpacked } => {
                 self.packed += packed;
                 self.sent += unpacked;
@@ -122,7 +110,6 @@ impl Transfer {
             Input::Stop => {
                 self.stopped = true;
                 self.queue.clear();
-                self.large.clear();
                 self.last_report(effects);
             }
         }
@@ -135,8 +122,6 @@ impl Transfer {
         if let Some(digests) = self.queue.pop_front() {
             self.sending = true;
             effects.push(Effect::Send(digests));
-        } else if !self.large.is_empty() {
-            effects.push(Effect::Exchange(std::mem::take(&mut self.large)));
         }
     }
 
@@ -228,30 +213,6 @@ mod tests {
         assert_eq!(transfer.packed(), 12);
     }
 
-    /// Regression: behind a slow link, all peers timed out while small files were sent, and got the
-    /// engine from here.
-    #[test]
-    fn large_blobs_wait_for_the_batches_before_them() {
-        let mut transfer = Transfer::default();
-        let now = Instant::now();
-        let mut handle = |input| handle(&mut transfer, now, input);
-        assert_eq!(
-            handle(Input::Large(vec![blob(9)])),
-            [Effect::Exchange(vec![blob(9)])]
-        );
-        handle(Input::Queue {
-            digests: vec![blob(1)],
-            bytes: 1,
-        });
-        handle(Input::Queue {
-            digests: vec![blob(2)],
-            bytes: 1,
-        });
-        assert_eq!(handle(Input::Large(vec![blob(8)])), []);
-        assert_eq!(handle(Input::BatchSent), [Effect::Send(vec![blob(2)])]);
-        assert_eq!(handle(Input::BatchSent), [Effect::Exchange(vec![blob(8)])]);
-    }
-
     fn input() -> impl Strategy<Value = (u64, u8)> {
         (0..700_u64, 0..12_u8)
     }
@@ -294,7 +255,6 @@ mod tests {
                             busy = true;
                             prop_assert_eq!(digests, vec![blob(sent)]);
                         }
-                        Effect::Exchange(_) => prop_assert!(false, "nothing large was requested"),
                         Effect::Report { sent, total } if ends => {
                             prop_assert!(open && sent == total);
                             open = false;

@@ -1,25 +1,24 @@
-//! Limits how many workers receive their inputs concurrently. Workers are served in order of
+//! Limits how many peers receive their inputs concurrently. Peers are served in order of
 //! arrival.
 //!
-//! All workers share this machine's uplink. If they were served concurrently, none would be ready
-//! before the last; this way, the first ones run tests while the others wait. Peers with daemons
-//! fetch large files from each other instead.
+//! All peers share this machine's uplink. If they were served concurrently, none would be ready
+//! before the last; this way, the first ones run tests while the others wait.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// How many workers are served concurrently. The second keeps the uplink busy while the first
+/// How many peers are served concurrently. The second keeps the uplink busy while the first
 /// writes to disk.
 const AT_A_TIME: usize = 2;
 /// Transfers smaller than this bypass the queue.
 pub(super) const MIN_BYTES: u64 = 256 << 10;
-/// After this long, a worker's transfer continues but stops blocking the queue, since its own
+/// After this long, a peer's transfer continues but stops blocking the queue, since its own
 /// connection may be the bottleneck.
 pub(super) const MAX_TURN: Duration = Duration::from_secs(20);
 
-/// The queue of workers waiting for their inputs.
+/// The queue of peers waiting for their inputs.
 #[derive(Clone)]
 pub struct Turns(Arc<Semaphore>);
 
@@ -36,10 +35,10 @@ impl Turns {
     }
 }
 
-/// A worker's place in the queue.
+/// A peer's place in the queue.
 pub(super) enum Turn {
     NotTaken,
     Waiting,
-    /// The worker's transfer has started. The permit is released after at most [`MAX_TURN`].
+    /// The peer's transfer has started. The permit is released after at most [`MAX_TURN`].
     Taken(Option<OwnedSemaphorePermit>),
 }

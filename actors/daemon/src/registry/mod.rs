@@ -27,7 +27,6 @@ use flotilla_net::trust::{
 };
 use flotilla_runtime::{DeathWatch, reactor_now};
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::lifecycle::DaemonEvent;
@@ -53,15 +52,11 @@ pub use view::{Viewpoint, view};
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a Work port may take to answer.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long [`GetWorkAddress`] waits for a link to a spare peer.
-const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The actor that tracks all peers and decides which ones to dial.
 pub struct PeerRegistry {
     core: RegistryCore,
     dependencies: RegistryDependencies,
-    /// Pending address requests for spare peers that are being dialled.
-    address_requests: Vec<(Fingerprint, oneshot::Sender<Option<SocketAddr>>)>,
     /// The latest write of the address book.
     writing: Option<JoinHandle<()>>,
     watch: DeathWatch<DaemonEvent>,
@@ -108,12 +103,6 @@ pub struct PeerSnapshot {
 #[rtype(result = "Option<[u8; 32]>")]
 pub struct GetAnnouncedKey(pub Fingerprint);
 
-/// Requests the address of a peer's Work port, provided that a link proves that the peer is on that
-/// host. A spare peer is dialled first.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Option<SocketAddr>")]
-pub struct GetWorkAddress(pub Fingerprint);
-
 /// Requests the untrusted machines that are running `peerd pair`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Vec<Peer>")]
@@ -143,7 +132,6 @@ impl PeerRegistry {
         Self {
             core,
             dependencies,
-            address_requests: Vec::new(),
             writing: None,
             watch,
         }
@@ -177,20 +165,6 @@ impl PeerRegistry {
         });
     }
 
-    /// Answers the pending address requests for peers that are not (or are no longer) spare.
-    fn answer_address_requests(&mut self) {
-        let table = self.core.table();
-        let is_spare = |key: &Fingerprint| table.get(key).is_some_and(PeerRecord::is_spare);
-        for (key, answer) in self
-            .address_requests
-            .extract_if(.., |(key, answer)| answer.is_closed() || !is_spare(key))
-        {
-            let linked = table.get(&key).filter(|record| record.is_linked());
-            // The requester may have timed out.
-            let _ = answer.send(linked.and_then(PeerRecord::work_address));
-        }
-    }
-
     fn input(&mut self, input: Input, context: &mut Context<Self>) {
         let mut effects = Vec::new();
         for input in [
@@ -199,7 +173,6 @@ impl PeerRegistry {
         ] {
             self.core.handle(Instant::now(), input, &mut effects);
         }
-        self.answer_address_requests();
         for effect in effects {
             match effect {
                 Effect::Dial { key, addresses } => self
@@ -428,26 +401,6 @@ impl Handler<GetAnnouncedKey> for PeerRegistry {
             .peer
             .as_ref()
             .map(|peer| peer.key)
-    }
-}
-
-impl Handler<GetWorkAddress> for PeerRegistry {
-    type Result = ResponseFuture<Option<SocketAddr>>;
-
-    fn handle(
-        &mut self,
-        GetWorkAddress(key): GetWorkAddress,
-        context: &mut Self::Context,
-    ) -> Self::Result {
-        let (answer, answered) = oneshot::channel();
-        self.address_requests.push((key, answer));
-        self.input(Input::Needed(key), context);
-        Box::pin(async {
-            tokio::time::timeout(LINK_TIMEOUT, answered)
-                .await
-                .ok()?
-                .ok()?
-        })
     }
 }
 

@@ -20,10 +20,7 @@ use flotilla_runtime::DeathWatch;
 use tempfile::TempDir;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::{
-    GetPeers, GetWorkAddress, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies,
-    Unresponsive,
-};
+use super::{GetPeers, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies, Unresponsive};
 use crate::status::{self, LinkReport};
 
 /// A message that the links received.
@@ -267,37 +264,5 @@ async fn reports_of_runners_reach_links() {
     assert_eq!(
         host.heard.recv().await,
         Some(Request::Unresponsive(friend()))
-    );
-}
-
-#[actix_rt::test]
-async fn the_address_of_a_spare_peer_is_given_only_after_a_link_has_proved_it() {
-    let mut host = Host::new().await;
-    tokio::time::pause();
-    host.report(LinkReport::Shown {
-        key: friend(),
-        view: LinkView::Spare,
-    })
-    .await;
-    host.notice(Notice::Dial(host.peer(friend(), 1))).await;
-    assert_eq!(
-        host.registry.send(GetWorkAddress(friend())).await.unwrap(),
-        None
-    );
-    assert!(matches!(host.heard.try_recv(), Ok(Request::DialPeer(..))));
-    let address = host.registry.send(GetWorkAddress(friend()));
-    for report in linked(friend()) {
-        host.report(report).await;
-    }
-    assert_eq!(address.await.unwrap(), Some(host.work_address()));
-    host.report(LinkReport::Shown {
-        key: friend(),
-        view: LinkView::Spare,
-    })
-    .await;
-    let view = host.view(friend()).await;
-    assert_eq!(
-        (view.address, view.obstacle),
-        (Some(host.work_address().to_string()), None)
     );
 }

@@ -32,7 +32,7 @@ use crate::registry::{
 use crate::settings::{Settings, UdpSettings};
 use crate::status::{StatusDependencies, StatusHandler};
 use crate::work::{
-    self, ConfinementError, DaemonParts, PeerDialler, WorkDependencies, WorkHandler, WorkSettings,
+    self, ConfinementError, DaemonParts, WorkDependencies, WorkHandler, WorkSettings,
 };
 
 mod error;
@@ -204,7 +204,6 @@ impl Daemon {
 
         let daemon = DaemonParts {
             listening: Some(listeners.work),
-            dialler: PeerDialler::new(ports.work, addresses.work, registry.clone().recipient()),
             load: local.clone().recipient(),
             activity: status.clone().recipient(),
         };

@@ -77,7 +77,7 @@ pub struct Ports {
     /// Accepts any key, because untrusted machines may send trust statements.
     pub status: Port,
     /// Accepts trusted keys.
-    pub work: Port,
+    work: Port,
     /// Accepts only this daemon's key.
     local: Port,
 }

@@ -17,16 +17,15 @@ use actix::{Actor, Addr, Handler, Message, MessageResult, SyncArbiter, SyncConte
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{
     Base, DifferencePiece, Digest, Inventory as Tree, InventoryError, MAX_BASES,
-    MAX_DIRECTORY_SIZE, MAX_PATCHED_SIZE, Pack, PackError, PackPart, Packer, TreeLimits, Unpacked,
+    MAX_DIRECTORY_SIZE, MAX_PATCHED_SIZE, Pack, PackError, PackPart, TreeLimits, Unpacked,
     max_difference_size, patch, take_inventory,
 };
 use flotilla_messages::port::activity::StoreSize;
-use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_net::link::LinkId;
 use flotilla_os::PathExt;
 use flotilla_os::files::create_private_dirs;
 use flotilla_os::linux::trash::remove_tree;
-use flotilla_store::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
+use flotilla_store::blobs::{BlobError, BlobStore, Owner, PinId};
 use flotilla_store::cleaning::Retention;
 use flotilla_store::workspace::{Workspace, WorkspaceError, WorkspaceUpdate};
 use walkdir::WalkDir;
@@ -129,29 +128,10 @@ pub enum MissingInputs {
 /// The result of [`InputStore::put`] or [`InputStore::put_difference`].
 #[derive(Debug)]
 pub struct StoredPack {
-    /// The number of blobs still outstanding, including `to_request`.
+    /// The number of blobs still outstanding, including `unpatched`.
     pub left: usize,
-    /// Large files that must be requested: all of them, once a client that pushes its whole tree
-    /// has sent the last directory, or else the one file whose difference could not be applied.
-    pub to_request: Vec<Digest>,
-}
-
-/// The result of [`InputStore::put_fetched`].
-#[derive(Debug)]
-pub struct Fetched {
-    /// The number of blobs still outstanding for the whole job.
-    pub left: usize,
-    /// The blobs of the pack that are now complete.
-    pub whole: Vec<Digest>,
-}
-
-/// A piece of a blob.
-#[derive(Debug)]
-pub struct BlobPiece {
-    /// A pack with this piece only.
-    pub pack: Pack,
-    /// The byte offset of the next piece; `None` after the last one.
-    pub next: Option<u64>,
+    /// The blob whose difference could not be applied.
+    pub unpatched: Option<Digest>,
 }
 
 /// The directories of a job.
@@ -228,8 +208,6 @@ struct StoreJob {
     /// The name of the job's workspace.
     name: String,
     pin: Option<PinId>,
-    /// The files of the tree, once all directories are known.
-    files: BTreeSet<Digest>,
     /// Blobs that have not arrived yet, with their sizes from the tree. The tree records no size
     /// for directories.
     wanted: HashMap<Digest, Option<u64>>,
@@ -339,7 +317,6 @@ impl InputStore {
             client,
             name,
             pin: None,
-            files: BTreeSet::new(),
             wanted: HashMap::new(),
             pushed: None,
             bases: Vec::new(),
@@ -409,23 +386,13 @@ impl InputStore {
             job.wanted = found.missing.iter().map(|digest| (*digest, None)).collect();
             return Ok(found.missing);
         }
-        let mut files = store.missing(found.files.keys().copied());
+        let all = found.files.keys().copied();
+        let files = match job.pushed.take() {
+            // A client that pushes its whole tree sends all files, whether they are missing or not.
+            Some(arrived) => all.filter(|digest| !arrived.contains(digest)).collect(),
+            None => store.missing(all),
+        };
         job.wanted = files_wanted(&files, &found);
-        if let Some(arrived) = job.pushed.take() {
-            // A client that pushes its whole tree sends all small files, whether they are missing
-            // or not. Only the large ones are requested, because another peer may have them.
-            let is_large = |size: &Option<u64>| size.is_some_and(|size| size >= LARGE_BLOB);
-            job.wanted.retain(|_, size| is_large(size));
-            files.retain(|digest| job.wanted.contains_key(digest));
-            let small = found
-                .files
-                .iter()
-                .filter(|(digest, size)| **size < LARGE_BLOB && !arrived.contains(digest));
-            job.wanted
-                .extend(small.map(|(digest, size)| (*digest, Some(*size))));
-        }
-        job.files = found.files.keys().copied().collect();
-
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
             none => none.insert(
@@ -454,18 +421,13 @@ impl InputStore {
         let (job, ..) = self.job(id)?;
         // A client that pushes its whole tree does not wait for requests, so the next level must be
         // known before its next pack is checked.
-        let mut to_request = Vec::new();
         if job.pushed.is_some() && job.wanted.is_empty() {
-            to_request = self.advance_tree_transfer(id)?;
+            self.advance_tree_transfer(id)?;
         }
         let (job, ..) = self.job(id)?;
-        if job.pushed.is_some() {
-            // The missing blobs are the next level of directories, which is already in flight.
-            to_request.clear();
-        }
         Ok(StoredPack {
             left: job.wanted.len(),
-            to_request,
+            unpatched: None,
         })
     }
 
@@ -540,7 +502,7 @@ impl InputStore {
         {
             return Err(StoreError::InvalidDifference(blob));
         }
-        let mut to_request = Vec::new();
+        let mut unpatched = None;
         if piece.is_last {
             let difference = std::mem::take(&mut job.difference);
             // The base may have been evicted meanwhile, or be damaged.
@@ -553,83 +515,14 @@ impl InputStore {
                 }
                 Err(error) => {
                     log::info!(target: "work", "requesting blob {blob} whole: {error}");
-                    to_request.push(blob);
+                    unpatched = Some(blob);
                 }
             }
         }
         Ok(StoredPack {
             left: job.wanted.len(),
-            to_request,
+            unpatched,
         })
-    }
-
-    /// Stores a pack from another peer. Fails if it contains a blob that is not in `only`.
-    pub fn put_fetched(
-        &mut self,
-        id: LinkId,
-        pack: &Pack,
-        only: &BTreeSet<Digest>,
-    ) -> Result<Fetched, StoreError> {
-        // The other peer may send only blobs that were requested from it, even if the job wants
-        // others too.
-        let unpacked = pack.unpack()?;
-        if let Some(part) = unpacked.parts().find(|part| !only.contains(&part.digest)) {
-            return Err(StoreError::Unrequested(part.digest));
-        }
-        let last = unpacked.parts().filter(PackPart::is_last);
-        let whole = last.map(|part| part.digest).collect();
-        Ok(Fetched {
-            left: self.put(id, pack, &unpacked)?.left,
-            whole,
-        })
-    }
-
-    /// Discards any partial data for these blobs. Returns the number of blobs still outstanding.
-    pub fn discard_partial(
-        &mut self,
-        id: LinkId,
-        blobs: &BTreeSet<Digest>,
-    ) -> Result<usize, StoreError> {
-        let (job, store, _) = self.job(id)?;
-        for digest in blobs {
-            store.abandon_blob(job.owner, *digest);
-        }
-        Ok(job.wanted.len())
-    }
-
-    /// Reads the piece of a large blob at this offset, to be sent to another peer. Returns `None`
-    /// unless the blob is in the store and is a file of this job.
-    pub fn read_piece(
-        &mut self,
-        id: LinkId,
-        digest: Digest,
-        offset: u64,
-    ) -> Result<Option<BlobPiece>, StoreError> {
-        if !self
-            .jobs
-            .get(&id)
-            .is_some_and(|job| job.files.contains(&digest))
-        {
-            return Ok(None);
-        }
-        let mut packer = Packer::new()?;
-        let room = packer.room().unwrap_or(0);
-        let Some(Piece { bytes, total }) =
-            self.get_or_open_store()?.piece(&digest, offset, room)?
-        else {
-            return Ok(None);
-        };
-        let end = offset + bytes.len() as u64;
-        packer.add(PackPart {
-            digest,
-            total,
-            offset,
-            bytes: &bytes,
-        })?;
-        Ok(Some(BlobPiece {
-            pack: packer.finish()?,
-            next: (end < total).then_some(end),
-        }))
     }
 
     /// Makes the job's workspace match its tree, and creates the empty directory `tmp_name` for

@@ -36,17 +36,11 @@ use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{BestConfinement, JobOwner, JobProcess, JobSetup, detect};
 use flotilla_store::workspace::Workspace;
 
-use super::fetch::{FetchRequest, Fetcher, PeerDialler, StopFetch};
 use super::input_store::{JobDirs, MissingInputs, StoreError, StoreThread, StoredPack};
 use super::intake::Intake;
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
 use super::{LinkedClient, SessionEvent};
-
-/// Stops a session that has not received anything, without closing its link.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub struct DismissSession;
 
 /// Requests the job's current activity.
 #[derive(Message)]
@@ -65,8 +59,6 @@ pub struct SessionDeps {
     pub confinement: Result<Confinement, ConfinementError>,
     /// Number of tests that run concurrently.
     pub slots: NonZeroUsize,
-    /// Where large blobs can be fetched. `None` in a worker.
-    pub dialler: Option<PeerDialler>,
 }
 
 /// The actor that serves one client, from the time it leaves the queue until its job is cleaned up.
@@ -85,8 +77,6 @@ pub struct WorkSession {
     failures: Failures,
     /// The suite of the test that started last.
     suite: String,
-    /// The actors that fetch blobs from other peers.
-    fetchers: Vec<Addr<Fetcher>>,
     /// Whether the cleanup has begun.
     ending: bool,
     /// Whether the cleanup is complete.
@@ -121,7 +111,6 @@ impl WorkSession {
             job: None,
             failures: Failures::default(),
             suite: String::new(),
-            fetchers: Vec::new(),
             ending: false,
             is_cleaned_up: false,
             since: reactor_now(),
@@ -267,9 +256,6 @@ impl WorkSession {
 
     /// Stops the job and cleans up after it. Another client can then be served in its place.
     fn end(&mut self, context: &mut Context<Self>) {
-        for fetcher in self.fetchers.drain(..) {
-            fetcher.do_send(StopFetch);
-        }
         if self.ending {
             return;
         }
@@ -324,9 +310,9 @@ fn was_killed(result: &LeaseResult) -> bool {
 
 fn report_stored(session: &Addr<WorkSession>, stored: Result<StoredPack, StoreError>) {
     match stored {
-        Ok(StoredPack { left, to_request }) => {
-            if !to_request.is_empty() {
-                session.do_send(Input::AlsoMissing(to_request));
+        Ok(StoredPack { left, unpatched }) => {
+            if let Some(blob) = unpatched {
+                session.do_send(Input::PatchFailed(blob));
             }
             session.do_send(Input::Stored { left });
         }
@@ -383,35 +369,6 @@ impl CoreActor for WorkSession {
             Effect::Scan => self.scan_inputs(context),
             Effect::Store(pack) => self.arriving = Some(Arriving::Pack(pack)),
             Effect::Patch(piece) => self.arriving = Some(Arriving::Difference(piece)),
-            Effect::Fetch {
-                blobs,
-                holder,
-                ticket,
-            } => {
-                let SessionDeps {
-                    inputs,
-                    dialler: Some(dialler),
-                    settings,
-                    ..
-                } = &*self.deps
-                else {
-                    context.notify(Input::Refuse(
-                        "a worker cannot fetch blobs from other peers".into(),
-                    ));
-                    return;
-                };
-                let request = FetchRequest {
-                    job: self.client.id,
-                    client: self.client.key,
-                    blobs: blobs.into_iter().collect(),
-                    holder,
-                    ticket,
-                    piece_timeout: settings.timeouts.piece,
-                };
-                let ended = context.address().recipient();
-                self.fetchers
-                    .push(Fetcher::start(request, dialler, inputs.clone(), ended));
-            }
             Effect::Prepare => self.lay_out(context),
             Effect::Demand(demand) => self
                 .handler
@@ -502,15 +459,6 @@ impl Handler<Input> for WorkSession {
 
     fn handle(&mut self, input: Input, context: &mut Self::Context) {
         self.input(input, context);
-    }
-}
-
-impl Handler<DismissSession> for WorkSession {
-    type Result = ();
-
-    fn handle(&mut self, _: DismissSession, context: &mut Self::Context) {
-        self.is_cleaned_up = true;
-        context.stop();
     }
 }
 

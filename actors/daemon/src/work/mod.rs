@@ -16,13 +16,12 @@
 //! when the job ends, whether because the client sends Done, its link closes, its key loses trust,
 //! or the daemon exits. Only then can another client take its place.
 //!
-//! The handler owns a client's link until the client's turn has come and its first message arrives.
+//! The handler owns a client's link until the client's turn has come.
 //! After that, the session owns it.
 //!
 //! [`WorkHandler`] drives two state machines: [`queue`] decides which client is served next, and
 //! [`sharing`] decides whose test starts next. Each served client has a separate actor that drives
-//! a [`session`], which validates the packet and every test case before anything is run. Large
-//! blobs may be fetched from another peer instead of from the client.
+//! a [`session`], which validates the packet and every test case before anything is run.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -36,11 +35,9 @@ use actix::{
     ResponseActFuture,
 };
 use flotilla_messages::Fingerprint;
-use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::activity::{JobActivity, RunProgress, TestTally};
 use flotilla_messages::port::local::{Exclusion, PortView};
 use flotilla_messages::port::work::WorkMessage;
-use flotilla_messages::ticket::Ticket;
 use flotilla_messages::wire::CloseReason;
 use flotilla_net::link::{
     ChangeOwner, Close, Link, LinkEvent, LinkId, LinkUpdate, Listening, SendMessage,
@@ -52,9 +49,8 @@ use flotilla_store::engine::Machine;
 use tokio::sync::oneshot;
 
 use self::activity::ActivityTracker;
-use self::fetch::MAX_BLOB_TRANSFERS;
 use self::input_store::{InputStore, StoreThread};
-use self::job::{DismissSession, GetJobActivity, SessionDeps, WorkSession};
+use self::job::{GetJobActivity, SessionDeps, WorkSession};
 use self::queue::{ClientQueue, Effect, Input, out_of_turn};
 use self::session::Session;
 use self::sharing::{Demand, Sharing};
@@ -65,7 +61,6 @@ use crate::status::OwnActivity;
 mod activity;
 mod admission;
 mod credit;
-mod fetch;
 mod input_store;
 mod intake;
 mod job;
@@ -75,7 +70,6 @@ mod settings;
 pub mod sharing;
 
 pub use admission::AdmissionPolicy;
-pub(crate) use fetch::PeerDialler;
 pub use input_store::StoreSettings;
 pub use job::{ConfinementError, detect_confinement};
 pub use settings::{ClientTimeouts, MAX_QUEUED_BYTES, WorkSettings};
@@ -109,8 +103,6 @@ pub(crate) struct WorkDependencies {
 pub(crate) struct DaemonParts {
     /// The listener; `None` once the actor is stopping.
     pub listening: Option<Listening>,
-    /// Where large blobs can be fetched.
-    pub dialler: PeerDialler,
     /// Receives the load that clients put on this machine.
     pub load: Recipient<ClientLoad>,
     /// Receives this machine's activity.
@@ -122,28 +114,16 @@ pub struct WorkHandler {
     own: Fingerprint,
     machine: Arc<Machine>,
     deps: Rc<SessionDeps>,
-    /// Each outgoing blob transfer holds a clone, so the reference count tracks how many are in
-    /// flight.
-    blob_transfers: Rc<()>,
     sharing: Sharing,
     queue: ClientQueue,
     waiting: BTreeMap<LinkId, LinkedClient>,
-    serving: BTreeMap<LinkId, Served>,
+    serving: BTreeMap<LinkId, Addr<WorkSession>>,
     tracker: ActivityTracker,
     daemon: Option<DaemonParts>,
     /// Notifies the shutdown that the last session has ended.
     stopping: Option<oneshot::Sender<()>>,
     effects: Vec<Effect>,
     watch: DeathWatch<DaemonEvent>,
-}
-
-/// A client that has a session.
-struct Served {
-    client: LinkedClient,
-    session: Addr<WorkSession>,
-    /// Whether the first message has yet to arrive. That message shows whether the peer only wants
-    /// to fetch blobs; otherwise the link is handed to the session.
-    awaits_first_message: bool,
 }
 
 /// A client and its link.
@@ -154,9 +134,6 @@ struct LinkedClient {
     exporter: [u8; 32],
     link: Addr<Link<WorkMessage>>,
 }
-
-/// The reason for rejecting a fetch. It does not reveal whether the blobs are here.
-const NO_TICKET: &str = "blobs are served only with a ticket for a current job";
 
 /// A message from a session to its handler.
 #[derive(Message)]
@@ -257,9 +234,7 @@ impl WorkHandler {
                 settings,
                 confinement,
                 slots: NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN),
-                dialler: daemon.as_ref().map(|daemon| daemon.dialler.clone()),
             }),
-            blob_transfers: Rc::new(()),
             waiting: BTreeMap::new(),
             serving: BTreeMap::new(),
             tracker: ActivityTracker::default(),
@@ -293,25 +268,21 @@ impl WorkHandler {
             context.address().recipient(),
         )
         .start();
-        self.serving.insert(
-            id,
-            Served {
-                client,
-                session,
-                awaits_first_message: true,
-            },
-        );
+        client
+            .link
+            .do_send(ChangeOwner(session.clone().recipient()));
+        self.serving.insert(id, session);
     }
 
     fn send_to_session(&self, link: LinkId, input: session::Input) {
-        if let Some(served) = self.serving.get(&link) {
-            served.session.do_send(input);
+        if let Some(session) = self.serving.get(&link) {
+            session.do_send(input);
         }
     }
 
     fn send_to_sessions(&self, input: impl Fn() -> session::Input) {
-        for served in self.serving.values() {
-            served.session.do_send(input());
+        for session in self.serving.values() {
+            session.do_send(input());
         }
     }
 
@@ -338,7 +309,7 @@ impl WorkHandler {
         let asked: Vec<_> = self
             .serving
             .iter()
-            .map(|(link, served)| (*link, served.session.send(GetJobActivity)))
+            .map(|(link, session)| (*link, session.send(GetJobActivity)))
             .collect();
         async {
             let mut jobs = Vec::new();
@@ -377,75 +348,6 @@ impl WorkHandler {
     fn measure_store(&self, context: &mut Context<Self>) {
         let asked = wrap_future::<_, Self>(self.deps.inputs.ask(|store| Ok(store.size())));
         context.spawn(asked.map(|size, this, _| this.tracker.record_store_size(size.ok())));
-    }
-
-    /// Serves blobs to a peer in the background. Rejects the request if the ticket is invalid or
-    /// too many peers are already being served.
-    fn serve_blobs(&self, peer: LinkedClient, blobs: &[Digest], ticket: &Ticket) {
-        let mut clients = self.serving.values().map(|served| &served.client);
-        match clients.find(|client| ticket.admits(client.key, &client.exporter, peer.key)) {
-            None => refuse(&peer.link, NO_TICKET),
-            Some(_) if Rc::strong_count(&self.blob_transfers) > MAX_BLOB_TRANSFERS => {
-                refuse(&peer.link, "too many peers are fetching from here");
-            }
-            Some(client) => {
-                log::debug!(
-                    "serving {} blobs of {} to {}",
-                    blobs.len(),
-                    client.key,
-                    peer.key
-                );
-                let inputs = self.deps.inputs.clone();
-                actix_rt::spawn(fetch::serve(
-                    peer.link,
-                    inputs,
-                    client.id,
-                    blobs.to_vec(),
-                    Rc::clone(&self.blob_transfers),
-                ));
-            }
-        }
-    }
-
-    /// Handles the first message of a link, which shows whether a client or a peer that fetches
-    /// blobs is at the other end. Returns false if the message is left for a session.
-    fn handle_first_message(
-        &mut self,
-        link: LinkId,
-        message: &WorkMessage,
-        context: &mut Context<Self>,
-    ) -> bool {
-        // A new link is given a session immediately if there is room, so either kind of peer may
-        // already have one.
-        let (client, session) = if let Some(client) = self.waiting.remove(&link) {
-            self.input(Input::Left(link), context);
-            (client, None)
-        } else if let Some(served) = self.serving.get_mut(&link)
-            && served.awaits_first_message
-        {
-            served.awaits_first_message = false;
-            (served.client.clone(), Some(served.session.clone()))
-        } else {
-            return false;
-        };
-        match (
-            fetch::as_request(message, self.deps.trusted.contains(client.key)),
-            session,
-        ) {
-            (Some((blobs, ticket)), session) => {
-                // A peer that only fetches blobs must not occupy a client's place.
-                if let Some(session) = session {
-                    session.do_send(DismissSession);
-                }
-                self.serve_blobs(client, blobs, ticket);
-            }
-            (None, None) => refuse(&client.link, out_of_turn(message)),
-            (None, Some(session)) => {
-                client.link.do_send(ChangeOwner(session.recipient()));
-                return false;
-            }
-        }
-        true
     }
 }
 
@@ -542,14 +444,10 @@ impl Handler<LinkUpdate<WorkMessage>> for WorkHandler {
         context: &mut Self::Context,
     ) -> Self::Result {
         let link = update.link;
-        if let LinkEvent::Message(message) = &update.what
-            && self.handle_first_message(link, message, context)
-        {
-            return Box::pin(ready(()));
-        }
-        if let Some(served) = self.serving.get(&link) {
-            // Ignore send errors: the session has already stopped.
-            return Box::pin(wrap_future(served.session.send(update)).map(|_, _, _| ()));
+        if let Some(session) = self.serving.get(&link) {
+            // This was in flight when the link changed owner. A send error means that the session
+            // has already stopped.
+            return Box::pin(wrap_future(session.send(update)).map(|_, _, _| ()));
         }
         match update.what {
             LinkEvent::Up(up) => {
@@ -570,9 +468,13 @@ impl Handler<LinkUpdate<WorkMessage>> for WorkHandler {
                 self.waiting.remove(&link);
                 self.input(Input::Left(link), context);
             }
-            // A message here is from a link that was already rejected, or whose blobs are being
-            // served.
-            LinkEvent::Message(_) | LinkEvent::Suspected | LinkEvent::Recovered => {}
+            LinkEvent::Message(message) => {
+                if let Some(client) = self.waiting.remove(&link) {
+                    self.input(Input::Left(link), context);
+                    refuse(&client.link, out_of_turn(&message));
+                }
+            }
+            LinkEvent::Suspected | LinkEvent::Recovered => {}
         }
         Box::pin(ready(()))
     }

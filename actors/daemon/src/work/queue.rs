@@ -3,7 +3,7 @@
 //!
 //! Only a limited number of clients are served concurrently. The others wait in order of arrival,
 //! except that a client whose inputs are probably cached overtakes those that would have to send
-//! theirs. A peer that only fetches blobs leaves the queue and is served separately.
+//! theirs.
 
 use std::collections::VecDeque;
 use std::num::NonZeroU16;
@@ -30,7 +30,7 @@ pub enum Input {
         /// The client's authenticated key.
         key: Fingerprint,
     },
-    /// A waiting client has left: its link closed, it was rejected, or it only fetches blobs.
+    /// A waiting client has left: its link closed, or it was rejected.
     Left(LinkId),
     /// All inputs of a served client are here.
     Ready(LinkId),

@@ -23,14 +23,11 @@ use flotilla_messages::port::work::{
     LeaseUpdate, MAX_UPDATE_BYTES, MAX_UPDATE_DELAY, MAX_UPDATES_PER_BATCH, MAX_WANTED,
     RemoteEnding, RemoteLease, Share, WorkMessage,
 };
-use flotilla_messages::ticket::Ticket;
 use flotilla_messages::wire::CloseReason;
-use flotilla_messages::{Fingerprint, Outcome, TestCase, TestName};
+use flotilla_messages::{Outcome, TestCase, TestName};
 
-use super::NO_TICKET;
 use super::admission::{AdmissionPolicy, admit, check_case};
 use super::credit::CreditEstimator;
-use super::fetch::{Referral, Referrals};
 use super::settings::ClientTimeouts;
 use super::sharing::{Allotment, Demand};
 
@@ -48,20 +45,12 @@ pub enum Input {
     Scanned(Vec<Digest>),
     /// The scan found an empty store.
     AllMissing,
-    /// These large files must be requested too: they were found in the tree after
-    /// [`Self::AllMissing`], or a difference could not be applied.
-    AlsoMissing(Vec<Digest>),
+    /// A difference could not be applied, so this blob must be requested whole.
+    PatchFailed(Digest),
     /// A pack, or a piece of a difference, is stored.
     Stored {
         /// Number of requested blobs still outstanding.
         left: usize,
-    },
-    /// A fetch from another peer has ended.
-    Fetched {
-        /// Number of requested blobs still outstanding, including `missing`.
-        left: usize,
-        /// Blobs that the other peer failed to send.
-        missing: Vec<Digest>,
     },
     /// The workspace is laid out, the pool is running, and the probe has succeeded.
     Prepared,
@@ -123,15 +112,6 @@ pub enum Effect {
     Store(Pack),
     /// Store this piece of a difference, provided that its blob was requested.
     Patch(DifferencePiece),
-    /// Fetch blobs from another peer.
-    Fetch {
-        /// The digests of the blobs.
-        blobs: Vec<Digest>,
-        /// The key of the peer that has the blobs.
-        holder: Fingerprint,
-        /// The ticket to present to the holder.
-        ticket: Ticket,
-    },
     /// Prepare everything for the first lease.
     Prepare,
     /// Send an update to the slot scheduler.
@@ -191,7 +171,6 @@ pub struct Session {
     rounds: u32,
     /// Number of packs and pieces of differences that are being stored.
     pending_stores: u32,
-    referrals: Referrals,
     /// How this machine is shared, as last sent to the client.
     share: Share,
     /// The run's number of tests and its limit on HEAVY tests, both from the work packet.
@@ -239,7 +218,6 @@ impl Session {
             state: SessionState::AwaitingPacket,
             rounds: 0,
             pending_stores: 0,
-            referrals: Referrals::default(),
             share: Share {
                 clients: 1,
                 slots,
@@ -320,19 +298,12 @@ impl Session {
                 self.until = Some(now + self.timeouts.pack);
                 effects.push(Effect::Send(WorkMessage::WantAll));
             }
-            (Input::AlsoMissing(files), SessionState::Receiving) => self.want(&files, effects),
+            (Input::PatchFailed(blob), SessionState::Receiving) => {
+                effects.push(Effect::Send(WorkMessage::Want(vec![blob])));
+            }
             (Input::Stored { left }, state) => {
                 self.pending_stores = self.pending_stores.saturating_sub(1);
                 if state == SessionState::Receiving {
-                    self.received(now, left, effects);
-                }
-            }
-            (Input::Fetched { left, missing }, state) => {
-                self.referrals.ended(missing.is_empty());
-                if state == SessionState::Receiving {
-                    if !missing.is_empty() {
-                        effects.push(Effect::Send(WorkMessage::Want(missing)));
-                    }
                     self.received(now, left, effects);
                 }
             }
@@ -408,34 +379,6 @@ impl Session {
                 self.until = None;
                 effects.push(Effect::Patch(piece));
             }
-            (
-                WorkMessage::Elsewhere {
-                    blobs,
-                    holder,
-                    ticket,
-                },
-                SessionState::Receiving,
-            ) => match self.referrals.refer(&blobs) {
-                Referral::Followed => {
-                    log::debug!("fetching {} blobs from {holder}", blobs.len());
-                    self.until = None;
-                    effects.push(Effect::Fetch {
-                        blobs,
-                        holder,
-                        ticket,
-                    });
-                }
-                Referral::Declined => {
-                    log::debug!("not fetching from {holder}: the job has used up its fetches");
-                    effects.push(Effect::Send(WorkMessage::Want(blobs)));
-                }
-                Referral::Violation(reason) => self.refuse(reason.into(), effects),
-            },
-            (WorkMessage::Elsewhere { .. }, _) => {
-                self.refuse("a source of blobs that were not requested".into(), effects);
-            }
-            // A fetch request is valid only as a link's first message, which the handler answers.
-            (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
             (WorkMessage::Pack(_) | WorkMessage::Difference(_), _) => {
                 self.refuse("blobs that were not requested".into(), effects);
             }
@@ -465,11 +408,11 @@ impl Session {
         }
     }
 
-    /// Continues after blobs were stored or a fetch has ended. `left` blobs are still missing.
+    /// Continues after blobs were stored. `left` blobs are still missing.
     fn received(&mut self, now: Instant, left: usize, effects: &mut Vec<Effect>) {
         if left == 0 {
             self.scan(effects);
-        } else if self.pending_stores == 0 && !self.referrals.is_fetching() {
+        } else if self.pending_stores == 0 {
             self.until = Some(now + self.timeouts.pack);
         }
     }
@@ -493,11 +436,6 @@ impl Session {
         }
         self.state = SessionState::Receiving;
         self.until = Some(now + self.timeouts.pack);
-        self.want(&missing, effects);
-    }
-
-    fn want(&mut self, missing: &[Digest], effects: &mut Vec<Effect>) {
-        self.referrals.begin_round(missing);
         let wants = missing
             .chunks(MAX_WANTED)
             .map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));

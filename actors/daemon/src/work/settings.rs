@@ -111,8 +111,6 @@ pub struct ClientTimeouts {
     pub packet: Duration,
     /// Between two packs, while blobs are outstanding.
     pub pack: Duration,
-    /// For each MiB of a blob from another peer. On expiry, the client sends the blob instead.
-    pub piece: Duration,
     /// For holding no leases while another client is waiting.
     pub idle: Duration,
     /// For a single test, regardless of the timeout that it requests.
@@ -142,7 +140,6 @@ impl Default for ClientTimeouts {
         Self {
             packet: minute,
             pack: minute,
-            piece: Duration::from_millis(1250),
             idle: minute / 2,
             test: 60 * minute,
         }

@@ -128,11 +128,6 @@ pub struct SendMessage<M: WireMessage>(pub M);
 #[rtype(result = "usize")]
 pub struct WaitForCapacity(pub usize);
 
-/// Queries [`LinkCore::is_overdue`].
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "bool")]
-pub struct IsOverdue;
-
 /// Changes the link's owner, so that later events are sent to the new one. An event that is already
 /// in flight reaches the previous owner, which must forward it.
 #[derive(Message)]
@@ -629,14 +624,6 @@ impl<M: WireMessage> Handler<WaitForCapacity> for Link<M> {
             outgoing.wait_for_capacity(max_unsent_bytes).await;
             outgoing.unsent_bytes()
         })
-    }
-}
-
-impl<M: WireMessage> Handler<IsOverdue> for Link<M> {
-    type Result = bool;
-
-    fn handle(&mut self, _: IsOverdue, _: &mut Self::Context) -> bool {
-        self.core.is_overdue(reactor_now())
     }
 }
 

@@ -199,11 +199,6 @@ impl LinkCore {
         matches!(self.state, LinkState::Up(_))
     }
 
-    /// Whether the peer's heartbeat is late by a quarter of its interval.
-    pub fn is_overdue(&self, now: Instant) -> bool {
-        matches!(self.state, LinkState::Up(up) if !up.delivering && now > up.heard + self.timing.heartbeat * 5 / 4)
-    }
-
     /// Whether the link has ended.
     pub fn is_over(&self) -> bool {
         self.state == LinkState::Over

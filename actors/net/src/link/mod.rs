@@ -32,7 +32,7 @@ mod tests;
 mod tls;
 
 pub use actor::{
-    AllowMessages, ChangeOwner, Close, Established, IsOverdue, Link, LinkEvent, LinkId, LinkUpdate,
+    AllowMessages, ChangeOwner, Close, Established, Link, LinkEvent, LinkId, LinkUpdate,
     SendMessage, SendMessageError, Settings, WaitForCapacity,
 };
 pub use connect::{ByteStream, Securing};

@@ -26,7 +26,6 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -215,15 +214,6 @@ impl Located {
         let (Self::File { size, .. } | Self::Packed { size, .. }) = self;
         *size
     }
-}
-
-/// A piece of a blob.
-#[derive(Debug)]
-pub struct Piece {
-    /// The bytes of the piece.
-    pub bytes: Vec<u8>,
-    /// The size of the whole blob in bytes.
-    pub total: u64,
 }
 
 /// The size of a store.
@@ -455,37 +445,8 @@ impl BlobStore {
         Ok(Some(body))
     }
 
-    /// Returns up to `most` bytes of a large blob without verifying them, since the receiver
-    /// verifies the whole blob. Returns `None` if the blob is not stored as a separate file, or
-    /// ends before `offset`.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn piece(
-        &mut self,
-        digest: &Digest,
-        offset: u64,
-        most: usize,
-    ) -> Result<Option<Piece>, BlobError> {
-        let Some(Located::File { path, size: total }) = self.locate(digest) else {
-            return Ok(None);
-        };
-        let Some(left) = total.checked_sub(offset) else {
-            return Ok(None);
-        };
-        let mut bytes = vec![0; most.min(usize::try_from(left).unwrap_or(most))];
-        match File::open(&path).and_then(|file| file.read_exact_at(&mut bytes, offset)) {
-            Ok(()) => Ok(Some(Piece { bytes, total })),
-            Err(error) if is_damage(&error) => {
-                self.discard_damaged(digest);
-                Ok(None)
-            }
-            Err(error) => Err(DiskError::at("read", &path)(error).into()),
-        }
-    }
-
     /// Discards what this owner has sent of one incomplete blob.
-    pub fn abandon_blob(&mut self, owner: Owner, digest: Digest) {
+    fn abandon_blob(&mut self, owner: Owner, digest: Digest) {
         if let Some(partial) = self.partial.remove(&(owner, digest)) {
             self.index.release(partial.total);
         }

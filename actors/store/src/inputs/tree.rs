@@ -7,7 +7,6 @@ use bytes::Bytes;
 use flotilla_messages::TestCase;
 use flotilla_messages::case::named_files;
 use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name};
-use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_os::{ReadRoot, os_string};
 
 use super::watched::ScannedFile;
@@ -34,8 +33,8 @@ pub struct Tree {
 
 impl Tree {
     /// Returns the batches to send for `WantAll`: the directories level by level, followed by the
-    /// small files.
-    pub fn all_small(&self) -> Vec<Vec<Digest>> {
+    /// files.
+    pub fn all_blobs(&self) -> Vec<Vec<Digest>> {
         let mut batches = Vec::new();
         let mut level = vec![self.root];
         let mut seen = BTreeSet::from([self.root]);
@@ -56,11 +55,8 @@ impl Tree {
             batches.push(level);
             level = below;
         }
-        let small = self
-            .files
-            .iter()
-            .filter(|(digest, source)| source.size < LARGE_BLOB && !seen.contains(digest));
-        batches.push(small.map(|(digest, _)| *digest).collect());
+        let files = self.files.keys().filter(|digest| !seen.contains(digest));
+        batches.push(files.copied().collect());
         batches
     }
 

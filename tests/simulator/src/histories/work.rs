@@ -335,7 +335,6 @@ impl Job {
                 room.machine().inputs.insert(client);
                 answer(room, Input::Stored { left: 0 });
             }
-            Effect::Fetch { .. } => unreachable!("no blob is large"),
             Effect::Prepare if std::mem::take(&mut room.machine().damaged) => {
                 room.machine().inputs.remove(&client);
                 answer(room, Input::Lacking);

@@ -459,14 +459,6 @@ fn a_peer_that_never_gets_ready_is_given_up_unless_inputs_flow() {
         "a trickle"
     );
     assert_eq!(lasts(Some(0), |_| Input::Transferred(20_000)), None);
-    assert_eq!(
-        lasts(Some(0), |second| Input::Fetches(if second == 0 {
-            50_000_000
-        } else {
-            0
-        })),
-        Some(60)
-    );
 }
 
 #[test]

@@ -9,7 +9,6 @@ use flotilla_messages::port::work::{
     JudgedRun, LeaseUpdate, MAX_LEASES, MAX_UPDATE_BYTES, MAX_UPDATE_DELAY, MAX_UPDATES_PER_BATCH,
     MAX_WANTED, RemoteEnding, RemoteLease, WorkMessage,
 };
-use flotilla_messages::ticket::Ticket;
 use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Arg, Captured, Judgement, Outcome, Output};
 use flotilla_net::link::LinkId;
@@ -225,45 +224,11 @@ fn blobs_are_wanted_until_none_is_missing() {
 }
 
 #[test]
-fn what_another_peer_does_not_send_is_wanted_from_the_client() {
+fn the_client_has_no_deadline_while_its_packs_are_stored() {
     let mut bench = Bench::new();
     bench.said(signed());
     let blob = |number| vec![Digest([number; 32])];
     bench.input(Input::Scanned([1, 2, 3].map(blob).concat()));
-    let holder = policy().own;
-    let ticket = Ticket::default;
-    let elsewhere = |number| WorkMessage::Elsewhere {
-        blobs: blob(number),
-        holder,
-        ticket: ticket(),
-    };
-    let fetch = |number| Effect::Fetch {
-        blobs: blob(number),
-        holder,
-        ticket: ticket(),
-    };
-    let want = |number| Effect::Send(WorkMessage::Want(blob(number)));
-    assert_eq!(bench.said(elsewhere(1)), [fetch(1)]);
-    // The client has no deadline meanwhile: the fetcher has its own.
-    assert_eq!(bench.pass(Duration::from_secs(1000)), []);
-    // At most two fetches at a time.
-    assert_eq!(bench.said(elsewhere(2)), [fetch(2)]);
-    assert_eq!(bench.said(elsewhere(3)), [want(3)]);
-    assert_eq!(
-        bench.input(Input::Fetched {
-            left: 1,
-            missing: blob(1)
-        }),
-        [want(1)]
-    );
-    assert_eq!(
-        bench.input(Input::Fetched {
-            left: 1,
-            missing: Vec::new()
-        }),
-        []
-    );
-    // From here on, the client has a deadline again from one pack to the next.
     bench.said(WorkMessage::Pack(pack()));
     bench.said(WorkMessage::Pack(pack()));
     bench.input(Input::Stored { left: 1 });
@@ -276,17 +241,6 @@ fn what_another_peer_does_not_send_is_wanted_from_the_client() {
     assert!(
         refused(&bench.pass(Duration::from_secs(1000))).contains("no blobs were received in time")
     );
-}
-
-#[test]
-fn nobody_fetches_blobs_in_its_own_turn() {
-    for mut bench in [Bench::new(), Bench::working()] {
-        let fetch = WorkMessage::Fetch {
-            blobs: vec![Digest::from_content(b"large")],
-            ticket: Ticket::default(),
-        };
-        assert!(refused(&bench.said(fetch)).contains("only with a ticket"));
-    }
 }
 
 #[test]
