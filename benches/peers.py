@@ -234,8 +234,8 @@ def until_joined(command):
 
 
 def idle(options, work):
-    """an idle daemon among 30 others"""
-    peers = 2 if options.quick else 30
+    """an idle daemon among 100 others"""
+    peers = 2 if options.quick else 100
     duration = 1 if options.quick else 20
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as free:
         free.bind(("", 0))
@@ -254,7 +254,7 @@ def idle(options, work):
         time.sleep(duration)
         share = (cpu_seconds(process) - before) / duration
         kibibytes = int(re.search(r"VmRSS:\s*(\d+)", (process / "status").read_text())[1])
-    yield Row(f"an idle daemon among {peers} others: share of a core", 100 * share, "%", target=0.5)
+    yield Row(f"an idle daemon among {peers} others: share of a core", 100 * share, "%", target=1)
     yield Row(f"an idle daemon among {peers} others: memory", kibibytes / 1024, "MiB", target=60)
 
 

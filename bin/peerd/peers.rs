@@ -34,7 +34,7 @@ pub struct PeerJson<'a> {
     present: bool,
     /// Milliseconds since the peer's last datagram.
     heard_ms_ago: Option<u64>,
-    /// none, spare, dialling, up, silent or down.
+    /// none, dialling, up, silent or down.
     link: &'static str,
     /// Why the link is down.
     link_reason: Option<&'a str>,
@@ -99,7 +99,6 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             heard_ms_ago: peer.heard,
             link: match &peer.link {
                 LinkView::None => "none",
-                LinkView::Spare => "spare",
                 LinkView::Dialling => "dialling",
                 LinkView::Up { suspected: false } => "up",
                 LinkView::Up { suspected: true } => "silent",
@@ -121,17 +120,12 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
 /// Whether the peer trusts this machine, according to its statements or to a link (which requires
 /// mutual trust).
 pub fn trusts_me(peer: &PeerView) -> bool {
-    !peer.trusts_me.is_empty() || matches!(peer.link, LinkView::Up { .. }) || is_on_demand(peer)
+    !peer.trusts_me.is_empty() || matches!(peer.link, LinkView::Up { .. })
 }
 
 /// Whether the peer is neither trusted nor revoked, meaning that anybody could have invented it.
 pub fn is_unknown(peer: &PeerView) -> bool {
     peer.chain.is_empty() && peer.revocation.is_none()
-}
-
-/// Whether the peer is usable without a link.
-pub fn is_on_demand(peer: &PeerView) -> bool {
-    peer.link == LinkView::Spare && peer.obstacle.is_none()
 }
 
 /// Whether the peer rejected a link because it does not trust this machine.
@@ -223,7 +217,6 @@ pub fn table(peers: &[PeerView]) -> String {
 fn row(peer: &PeerView) -> [String; 4] {
     let ready = || match peer.load {
         Some(load) => format!("ready, {}", describe_load(load)),
-        None if is_on_demand(peer) => link(peer),
         None => "ready".to_owned(),
     };
     let jobs = peer.jobs.map(jobs).unwrap_or_default();
@@ -288,9 +281,6 @@ fn paragraph(peer: &PeerView) -> String {
     line(&match (why_unusable(peer), persistent_refusal(peer)) {
         (Some(why), _) => format!("not usable: {why}"),
         (None, Some(last)) => format!("rejects every run ({} in a row)", last.in_a_row),
-        (None, None) if is_on_demand(peer) => {
-            "usable, as far as is known without a link".to_owned()
-        }
         (None, None) => "usable".to_owned(),
     });
     if let Some(RunRefusal { time, reason, .. }) = &peer.refusal {
@@ -358,7 +348,6 @@ fn trust(peer: &PeerView) -> String {
 fn link(peer: &PeerView) -> String {
     let link = match &peer.link {
         LinkView::None => "not connected".to_owned(),
-        LinkView::Spare => "not connected until it is needed".to_owned(),
         LinkView::Dialling => "connecting".to_owned(),
         LinkView::Up { suspected: false } => "connected".to_owned(),
         LinkView::Up { suspected: true } => "connected, but not responding".to_owned(),

@@ -229,15 +229,7 @@ fn a_peer_that_rejects_every_run_is_not_shown_as_ready() {
 
 #[test]
 fn a_spare_peer_is_usable_but_not_shown_as_ready() {
-    let known = [
-        usable(),
-        PeerView {
-            link: LinkView::Spare,
-            load: None,
-            heard: Some(40_000),
-            ..usable()
-        },
-    ];
+    let known = [usable()];
     let status = status::text(&overview(), None, &known, 0, false);
     assert!(
         status.contains("1 of 2 peers ready, 1 more on demand\n"),

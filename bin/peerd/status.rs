@@ -221,22 +221,13 @@ pub fn text(
 
 /// The number of ready peers, followed by a line or a paragraph for each peer.
 fn peer_list(peers: &[PeerView], verbose: bool) -> String {
-    let spare = peers
-        .iter()
-        .filter(|peer| peers::is_on_demand(peer))
-        .count();
-    let ready = peers.iter().filter(|peer| peer.obstacle.is_none()).count() - spare;
-    let more = if spare > 0 {
-        format!(", {spare} more on demand")
-    } else {
-        String::new()
-    };
+    let ready = peers.iter().filter(|peer| peer.obstacle.is_none()).count();
     let list = if verbose && !peers.is_empty() {
         peers::text(peers, false)
     } else {
         peers::table(peers)
     };
-    format!("\n{ready} of {} peers ready{more}\n\n{list}", peers.len())
+    format!("\n{ready} of {} peers ready\n\n{list}", peers.len())
 }
 
 /// The ports that other machines must reach.

@@ -353,7 +353,7 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
             MemberState::Ready => Color::Green,
             MemberState::Draining => Color::Yellow,
             MemberState::Unusable => Color::Red,
-            MemberState::Spare | MemberState::Away => Color::Reset,
+            MemberState::Away => Color::Reset,
         };
         let numbers = display::numbers(member);
         let numbers = numbers

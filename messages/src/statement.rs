@@ -32,7 +32,7 @@ pub const DOMAIN: &[u8] = b"flotilla statement v1\0";
 
 /// The maximum number of approvals in one statement; bounds the size of a statement to about 16
 /// KiB.
-pub const MAX_APPROVALS: usize = 512;
+pub const MAX_APPROVALS: usize = 256;
 
 /// The maximum number of revocations in one statement. Only the most recent are included.
 pub const MAX_REVOCATIONS: usize = 32;
@@ -606,7 +606,7 @@ mod tests {
 
     #[test]
     fn a_count_that_does_not_fit_is_refused_however_well_it_is_signed() {
-        for (approvals, count) in [(0, 1), (1, 0), (2, 1), (2, 3), (2, 512), (2, 0x0200 + 2)] {
+        for (approvals, count) in [(0, 1), (1, 0), (2, 1), (2, 3), (2, 256), (2, 0x0200 + 2)] {
             let seeds: Vec<u8> = (2..2 + approvals).collect();
             let mut body = statement(&seeds).body();
             body[HEAD_SIZE - 2..HEAD_SIZE].copy_from_slice(&u16::to_be_bytes(count));

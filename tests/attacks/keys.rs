@@ -109,7 +109,7 @@ fn service() -> TcpListener {
 }
 
 #[test]
-fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
+fn a_key_in_two_places_costs_no_link() {
     let lan = Lan::new();
     let peer = Machine::unprivileged();
     let owner = Machine::unprivileged();
@@ -118,28 +118,10 @@ fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
     [&peer, &owner, &thief]
         .into_iter()
         .for_each(|machine| lan.start(machine));
-    until_warned(
-        &peer,
-        &format!(
-            "key {} was used in two places at once, 127.0.0.1 and",
-            key(&owner).short()
-        ),
-    );
     for duplicate in [&owner, &thief] {
-        // The peer says so only while it has links to both.
-        until_logged(
-            duplicate,
-            &format!(
-                "also used at 127.0.0.1, according to {}",
-                key(&peer).short()
-            ),
-        );
+        until_warned(duplicate, "also used at 127.0.0.1");
         until_usable(duplicate, &peer);
     }
-    peer.done(&["revoke", &owner.name()]);
-    until("the warning goes with the key", || {
-        !peer.done(&["status"]).contains("two places")
-    });
 }
 
 #[test]

@@ -57,8 +57,6 @@ pub enum MemberState {
     Busy,
     /// The machine accepts tests.
     Ready,
-    /// The machine appears usable, but is only connected on demand.
-    Spare,
     /// The machine no longer starts tests for clients.
     Draining,
     /// The machine is on the network, but cannot be used.
@@ -157,7 +155,6 @@ impl Cluster {
         let trouble = peers::trouble(peer);
         let state = match &trouble {
             Some(_) if !peer.present => MemberState::Away,
-            None if peers::is_on_demand(peer) => MemberState::Spare,
             _ => MemberState::new(peer.load, activity, trouble.is_some()),
         };
         Member {
@@ -277,10 +274,9 @@ impl Member<'_> {
 
 impl MemberState {
     /// All states.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 5] = [
         Self::Busy,
         Self::Ready,
-        Self::Spare,
         Self::Draining,
         Self::Unusable,
         Self::Away,
@@ -300,7 +296,6 @@ impl MemberState {
         match self {
             Self::Busy => "busy",
             Self::Ready => "ready",
-            Self::Spare => "spare",
             Self::Draining => "draining",
             Self::Unusable => "unusable",
             Self::Away => "away",

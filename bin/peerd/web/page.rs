@@ -211,7 +211,7 @@ fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
         MemberState::Ready => "good",
         MemberState::Draining => "warn",
         MemberState::Unusable => "bad",
-        MemberState::Spare | MemberState::Away => "neutral",
+        MemberState::Away => "neutral",
     };
     let usage_bar = member.activity.zip(member.slots).map(|(activity, slots)| {
         bar(display::fraction(

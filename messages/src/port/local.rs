@@ -344,9 +344,6 @@ pub struct DiscoveryStats {
 pub enum LinkView {
     /// There is no link, and no connection attempt.
     None,
-    /// There is no link, because one of the two daemons has too many peers to link to them all. The
-    /// peer is still usable.
-    Spare,
     /// A connection attempt is in progress.
     Dialling,
     /// The link is up.

@@ -21,12 +21,8 @@ use crate::pairing::PairingMessage;
 /// The default port number.
 pub const STATUS_PORT: u16 = 9994;
 
-/// The maximum number of issuers in one [`Serials`](StatusMessage::Serials) or
-/// [`Want`](StatusMessage::Want).
-pub const MAX_ISSUERS: usize = 512;
-
-/// The maximum number of hints that one message contains or requests.
-pub const MAX_HINTS: usize = 128;
+/// The maximum number of entries in a list of serials, issuers or hints: one for each trusted key.
+pub const MAX_ISSUERS: usize = crate::statement::MAX_APPROVALS;
 
 /// The largest statement, in bytes, that fits into the single message accepted from a key that is
 /// not trusted.
@@ -45,14 +41,6 @@ pub enum StatusMessage {
     Want(Vec<Fingerprint>),
     /// The sender's load.
     Load(Load),
-    /// Requests a [`Pong`](Self::Pong), because another daemon has presented the receiver's key,
-    /// perhaps after a restart.
-    Ping,
-    /// The sender is still running.
-    Pong,
-    /// The sender has a link to another daemon with the receiver's key, on the machine with this
-    /// address.
-    DuplicateKey(IpAddr),
     /// A message between machines that are being paired.
     Pairing(PairingMessage),
     /// A monitoring message.
@@ -115,13 +103,13 @@ impl StatusMessage {
         match self {
             Self::Serials(serials) => serials.len() <= MAX_ISSUERS,
             Self::Want(issuers) => issuers.len() <= MAX_ISSUERS,
-            Self::Hint(HintMessage::Hints(hints)) => hints.len() <= MAX_HINTS,
-            Self::Hint(HintMessage::Want(serials)) => serials.len() <= MAX_HINTS,
+            Self::Hint(HintMessage::Hints(hints)) => hints.len() <= MAX_ISSUERS,
+            Self::Hint(HintMessage::Want(serials)) => serials.len() <= MAX_ISSUERS,
             Self::Hint(HintMessage::SeenAt(_)) => true,
             // Statements are not checked here, because their length is checked when they are
             // parsed.
             Self::TrustYouNow(_) | Self::Statement(_) | Self::Load(_) | Self::Pairing(_) => true,
-            Self::Ping | Self::Pong | Self::DuplicateKey(_) | Self::Watch(_) => true,
+            Self::Watch(_) => true,
         }
     }
 }

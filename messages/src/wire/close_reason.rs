@@ -19,9 +19,6 @@ pub enum CloseReason {
     /// The daemon is shutting down.
     #[error("peerd is shutting down")]
     ShuttingDown,
-    /// The link was evicted for another one, because the number of links is limited.
-    #[error("making room for another neighbour")]
-    NoRoom,
     /// The machine is busy with another pairing attempt.
     #[error("another machine is being paired there")]
     BusyPairing,
@@ -103,11 +100,10 @@ impl From<CloseReason> for WireForm {
             CloseReason::RunOver => (1, sentence),
             CloseReason::Drained => (2, sentence),
             CloseReason::ShuttingDown => (3, sentence),
-            CloseReason::NoRoom => (4, sentence),
-            CloseReason::BusyPairing => (5, sentence),
-            CloseReason::Distrusted(text) => (6, text),
-            CloseReason::StoreUnusable(text) => (7, text),
-            CloseReason::Unfit(text) => (8, text),
+            CloseReason::BusyPairing => (4, sentence),
+            CloseReason::Distrusted(text) => (5, text),
+            CloseReason::StoreUnusable(text) => (6, text),
+            CloseReason::Unfit(text) => (7, text),
         };
         Self { code, text }
     }
@@ -120,11 +116,10 @@ impl From<WireForm> for CloseReason {
             1 => Self::RunOver,
             2 => Self::Drained,
             3 => Self::ShuttingDown,
-            4 => Self::NoRoom,
-            5 => Self::BusyPairing,
-            6 => Self::Distrusted(text),
-            7 => Self::StoreUnusable(text),
-            8 => Self::Unfit(text),
+            4 => Self::BusyPairing,
+            5 => Self::Distrusted(text),
+            6 => Self::StoreUnusable(text),
+            7 => Self::Unfit(text),
             _ => Self::Other(format!("reason {code} of a newer version: {text}")),
         }
     }

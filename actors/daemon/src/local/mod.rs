@@ -26,7 +26,7 @@ use self::load::Claims;
 use crate::lifecycle::{DaemonEvent, Stop};
 use crate::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
 use crate::port::{GetPortView, port_view};
-use crate::registry::{self, GetAnnouncedKey, GetPeers, PeerRegistry, PeerSnapshot, Unresponsive};
+use crate::registry::{self, GetAnnouncedKey, GetPeers, PeerRegistry, PeerSnapshot};
 use crate::status::{self, GetActivities, StatusHandler};
 use crate::work::{
     ClaimPermits, Claimed, ClientLoad, Drain, DrainAndShutDown, GetClientLoad, LocalRunProgress,
@@ -180,7 +180,7 @@ impl LocalHandler {
             Question::Unresponsive { peer, reason } => {
                 let reason = untrusted_text(reason, SHORT);
                 log::info!(target: "local", "a runner reports that {peer} is not responding: {reason}");
-                registry.do_send(Unresponsive(peer));
+                status.do_send(status::Input::Unresponsive(peer));
                 immediate(Answer::Done)
             }
             Question::InformService { peer, refusal } => {
@@ -338,7 +338,7 @@ impl LocalHandler {
         let ports = [socket, work, status, tcp];
         let mut warnings = self.info.warnings.clone();
         warnings.extend(snapshot.trust_snapshot.unsaved_reason);
-        warnings.extend(snapshot.warnings);
+        warnings.extend(snapshot.warning);
         Overview {
             fingerprint: self.info.fingerprint,
             pid: std::process::id(),

@@ -14,15 +14,14 @@ use flotilla_messages::port::status::HintMessage;
 use flotilla_messages::wire::Versions;
 use flotilla_net::discovery::OwnState;
 use flotilla_net::membership::{GoneReason, LinkFeedback, Peer};
+use flotilla_net::trust::Decision;
 use flotilla_net::trust::identity::AddressBook;
-use flotilla_net::trust::{Decision, UnlinkedPeer};
 
-use super::duplicate_keys::DuplicateKeys;
-use super::neighbours::Neighbours;
+use super::duplicate_key::DuplicateKey;
 use super::own_hint::OwnHint;
 use super::search::Search;
 use super::table::{PeerRecord, RegistryTable};
-use crate::status::{FULL_MESH, LinkReport};
+use crate::status::LinkReport;
 
 mod finding;
 
@@ -101,15 +100,8 @@ pub enum Input {
     CheckAgain,
     /// Whether `peerd pair` is running on this machine.
     Pairing(bool),
-    /// The number of trusted keys. Sent before any other input that results from a trust change.
-    TrustedCount(usize),
     /// A [`TICK`](super::TICK) has passed.
     Tick,
-    /// If this peer is [spare](PeerRecord::is_spare), dial it now to find out whether and where it
-    /// is reachable.
-    Needed(Fingerprint),
-    /// The answer to [`Effect::FindUnconfirmed`]: the trust chain length and key of each peer.
-    Unconfirmed(Vec<(u32, Fingerprint)>),
 }
 
 /// An action for the registry's actor.
@@ -132,11 +124,6 @@ pub enum Effect {
     },
     /// Report the result of a dial to discovery, or request a dial.
     Feedback(LinkFeedback),
-    /// Tell the Status port whether to limit the number of links from now on.
-    LimitLinks(bool),
-    /// Ask the trust store which of these peers are
-    /// [unconfirmed](flotilla_net::trust::TrustCore::unconfirmed).
-    FindUnconfirmed(Vec<UnlinkedPeer>),
     /// Send a hint message to a neighbour.
     Tell(Fingerprint, HintMessage),
     /// Resolve this key's host name again, if the user specified one. Answered by
@@ -160,10 +147,7 @@ pub enum Effect {
 #[derive(Debug)]
 pub struct RegistryCore {
     table: RegistryTable,
-    duplicate_keys: DuplicateKeys,
-    /// Whether too many keys are trusted to link to all of them.
-    bounded: bool,
-    neighbours: Neighbours,
+    duplicate_key: DuplicateKey,
     search: Search,
     own_hint: OwnHint,
     /// Whether any entry has changed since the address book was last taken for saving.
@@ -174,14 +158,12 @@ pub struct RegistryCore {
 
 impl RegistryCore {
     /// Creates an empty registry for a daemon that supports `versions` and announces `state` and
-    /// `own_hint`. `seed` drives the choice of neighbours, and must differ between daemons.
-    pub fn new(versions: Versions, state: OwnState, own_hint: OwnHint, seed: u64) -> Self {
+    /// `own_hint`.
+    pub fn new(versions: Versions, state: OwnState, own_hint: OwnHint) -> Self {
         Self {
             table: RegistryTable::default(),
-            duplicate_keys: DuplicateKeys::default(),
-            bounded: false,
-            neighbours: Neighbours::new(seed),
-            search: Search::new(seed),
+            duplicate_key: DuplicateKey::default(),
+            search: Search::default(),
             own_hint,
             book_has_changed: false,
             versions,
@@ -194,9 +176,9 @@ impl RegistryCore {
         &self.table
     }
 
-    /// Warnings about duplicate keys.
-    pub fn warnings(&self) -> Vec<String> {
-        self.duplicate_keys.warnings()
+    /// The warning about a copy of this machine's key, if one was found.
+    pub fn warning(&self) -> Option<String> {
+        self.duplicate_key.warning()
     }
 
     /// The protocol versions that this daemon supports.
@@ -219,7 +201,6 @@ impl RegistryCore {
             Input::Dial { peer, trusted } => self.dial(now, peer, trusted, effects),
             Input::Updated { peer, trusted } => self.peer_seen(now, peer, trusted, effects),
             Input::Gone { key, why } => {
-                self.release(now, key);
                 self.table
                     .change(now, key, |record| record.gone = Some(why));
                 self.search.begin(now, key);
@@ -231,7 +212,7 @@ impl RegistryCore {
             }
             Input::Decision(decision) => self.decided(now, decision, effects),
             Input::OwnKey { key, boot, address } => {
-                if self.duplicate_keys.try_claim_dial(now, boot) {
+                if self.duplicate_key.try_claim_dial(now, boot) {
                     effects.push(Effect::Dial {
                         key,
                         addresses: vec![address],
@@ -270,21 +251,7 @@ impl RegistryCore {
                 self.table
                     .change(now, key, |record| record.record_service(time, refusal));
             }
-            Input::TrustedCount(count) => self.set_bounded(now, count > FULL_MESH, effects),
-            Input::Tick => {
-                effects.extend(
-                    self.neighbours
-                        .take_due_check(now, &self.table)
-                        .map(Effect::FindUnconfirmed),
-                );
-                self.find(now, effects);
-                self.dial_neighbours(now, effects);
-            }
-            Input::Needed(key) => {
-                self.neighbours.need(key);
-                self.dial_neighbours(now, effects);
-            }
-            Input::Unconfirmed(keys) => self.neighbours.set_unconfirmed(now, keys),
+            Input::Tick => self.find(now, effects),
         }
     }
 
@@ -296,46 +263,12 @@ impl RegistryCore {
             }
             // The port handlers close the key's links themselves.
             Decision::Distrusted(key) => {
-                self.release(now, key);
-                self.duplicate_keys.distrusted(key);
                 self.stop_finding(now, key);
             }
             Decision::Issued(serial) => {
                 self.state.serial = serial;
                 effects.push(Effect::Announce(self.state));
             }
-        }
-    }
-
-    fn set_bounded(&mut self, now: Instant, bounded: bool, effects: &mut Vec<Effect>) {
-        if std::mem::replace(&mut self.bounded, bounded) == bounded {
-            return;
-        }
-        log::debug!("limiting links to a subset of the trusted peers: {bounded}");
-        effects.push(Effect::LimitLinks(bounded));
-        // Have discovery offer these peers again, so that the new mode's rules apply to them.
-        let unlinked = self
-            .table
-            .iter()
-            .filter(|(_, record)| record.link.is_some() && !record.is_linked());
-        for key in unlinked.map(|(key, _)| *key).collect::<Vec<_>>() {
-            self.release(now, key);
-            self.search.begin(now, key);
-            effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
-        }
-    }
-
-    /// Removes a peer from the neighbour candidates, and clears its spare state.
-    fn release(&mut self, now: Instant, key: Fingerprint) {
-        self.neighbours.remove(key);
-        if self.table.get(&key).is_some_and(PeerRecord::is_spare) {
-            self.table.change(now, key, PeerRecord::clear_spare);
-        }
-    }
-
-    fn dial_neighbours(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        for (key, addresses) in self.neighbours.choose(now, &self.table) {
-            effects.push(Effect::Dial { key, addresses });
         }
     }
 
@@ -347,21 +280,6 @@ impl RegistryCore {
             .negotiate(Versions { oldest, newest })
             .is_some();
         self.peer_seen(now, peer, trusted, effects);
-        let can_wait =
-            |record: &&PeerRecord| record.is_spare() || (self.bounded && !record.is_linked());
-        if trusted
-            && speaks
-            && let Some(record) = self.table.get(&key).filter(can_wait)
-        {
-            self.neighbours.offer(now, key, record);
-            log::debug!("{key} is spare: it is dialled when a neighbour is needed");
-            self.table.change(now, key, |record| {
-                record.link.get_or_insert(LinkView::Spare);
-            });
-            effects.push(Effect::Feedback(LinkFeedback::Spare(key)));
-            return;
-        }
-        self.release(now, key);
         if trusted
             && speaks
             && let Some(record) = self.table.get(&key)
@@ -381,9 +299,7 @@ impl RegistryCore {
         let issuer = peer.fingerprint;
         let serial = peer.presence.serial;
         // The datagram only advertises the serial; the statement itself is fetched over a link.
-        // Skip this in a large mesh, where every daemon would ask all its neighbours for a
-        // statement that is already on its way.
-        if serial > 0 && trusted && !self.bounded {
+        if serial > 0 && trusted {
             effects.push(Effect::Announced { issuer, serial });
         }
         // A new statement changes which keys the peer approves. It may now approve this machine, so
@@ -412,11 +328,6 @@ impl RegistryCore {
             if record.peer.as_ref().is_some_and(restarted) && !record.is_linked() {
                 record.hello = None;
                 record.load = None;
-            }
-            // The last link predates the new statement, so it no longer shows that the peer trusts
-            // this machine.
-            if again && record.is_spare() {
-                record.hello = None;
             }
             record.peer = Some(peer);
         });
@@ -449,7 +360,6 @@ impl RegistryCore {
                 address,
                 hello,
             } => {
-                self.neighbours.linked(key);
                 self.table
                     .change(now, key, |record| record.hello = Some((address, hello)));
                 effects.push(Effect::Feedback(LinkFeedback::Linked(key)));
@@ -465,25 +375,20 @@ impl RegistryCore {
                 }
             }
             LinkReport::Failed { key, hopeless } => {
-                self.neighbours.failed(now, key);
                 self.search.failed(now, key);
                 if self.search.trusts(key) {
                     effects.push(Effect::LookUp(key));
                 }
-                // The dial may have started before links were limited, so discovery must offer the
-                // peer again soon.
-                let hopeless = hopeless && !self.bounded;
                 effects.push(Effect::Feedback(LinkFeedback::DialFailed {
                     fingerprint: key,
                     hopeless,
                 }));
             }
             LinkReport::Lost(key) => {
-                self.neighbours.lost(key);
                 self.table.change(now, key, |record| record.load = None);
                 effects.push(Effect::Feedback(LinkFeedback::LinkLost(key)));
             }
-            // Keep the current state during a dial, so that a spare peer stays usable and the last
+            // Keep the current state during a dial, so that the last
             // failure stays visible. A peer behind a firewall is being dialled most of the time.
             LinkReport::Shown {
                 key,
@@ -513,8 +418,8 @@ impl RegistryCore {
                 self.check_work_port(now, key, effects);
             }
             LinkReport::Hint { key, message } => self.hint_message(now, key, message, effects),
-            LinkReport::DuplicateKey(duplicate) => {
-                effects.extend(self.duplicate_keys.note(now, duplicate).map(Effect::Warn));
+            LinkReport::DuplicateKey(host) => {
+                effects.extend(self.duplicate_key.note(host).map(Effect::Warn));
             }
             LinkReport::Load { key, load } => {
                 self.table
@@ -535,8 +440,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::registry::TICK;
-    use crate::status::{KEPT_DIALLED, MAX_DIALLED};
 
     const BOB: Fingerprint = Fingerprint([2; 32]);
 
@@ -548,7 +451,6 @@ mod tests {
                 ..OwnState::default()
             },
             OwnHint::new(SigningKey::from_bytes(&[9; 32]), Hint::default()),
-            0,
         )
     }
 
@@ -748,117 +650,6 @@ mod tests {
             [announce]
         );
         assert_eq!(core.state().serial, 9);
-    }
-
-    #[test]
-    fn a_daemon_with_enough_neighbours_dials_another_about_once_a_minute() {
-        let mut core = core();
-        let start = Instant::now();
-        handled(&mut core, Input::TrustedCount(100));
-        for number in 0..100 {
-            let peer = Peer {
-                fingerprint: Fingerprint([number; 32]),
-                ..bob(1, 1)
-            };
-            core.handle(
-                start,
-                Input::Dial {
-                    peer,
-                    trusted: true,
-                },
-                &mut Vec::new(),
-            );
-        }
-        let mut dials = 0;
-        for ticks in 0..600 {
-            let mut effects = Vec::new();
-            core.handle(start + TICK * ticks, Input::Tick, &mut effects);
-            for effect in effects {
-                let Effect::Dial { key, addresses } = effect else {
-                    continue;
-                };
-                let linked = LinkReport::Linked {
-                    key,
-                    address: addresses[0],
-                    hello: Hello::for_this_build(4),
-                };
-                handled(&mut core, Input::Link(linked));
-                dials += 1;
-            }
-        }
-        assert!((6..=20).contains(&(dials - KEPT_DIALLED)), "{dials}");
-    }
-
-    /// Regression: among 100 new daemons, some could not use each other for five minutes.
-    #[test]
-    fn a_refusal_is_not_hopeless_once_the_threshold_is_crossed() {
-        let mut core = core();
-        handled(
-            &mut core,
-            Input::Dial {
-                peer: bob(1, 0),
-                trusted: true,
-            },
-        );
-        handled(&mut core, Input::TrustedCount(FULL_MESH + 1));
-        let soon = Effect::Feedback(LinkFeedback::DialFailed {
-            fingerprint: BOB,
-            hopeless: false,
-        });
-        assert_eq!(
-            handled(
-                &mut core,
-                Input::Link(LinkReport::Failed {
-                    key: BOB,
-                    hopeless: true
-                })
-            ),
-            [soon]
-        );
-    }
-
-    #[test]
-    fn made_up_keys_that_never_speak_do_not_keep_a_nearer_issuer_from_being_dialled() {
-        let mut core = core();
-        let start = Instant::now();
-        let mut dialled = |ticks: u32, input| {
-            let mut effects = Vec::new();
-            core.handle(start + TICK * ticks, input, &mut effects);
-            let key = |effect| {
-                if let Effect::Dial { key, .. } = effect {
-                    Some(key)
-                } else {
-                    None
-                }
-            };
-            effects.into_iter().filter_map(key).collect::<Vec<_>>()
-        };
-        let offer = |fingerprint| Input::Dial {
-            peer: Peer {
-                fingerprint,
-                ..bob(1, 1)
-            },
-            trusted: true,
-        };
-        dialled(0, Input::TrustedCount(100));
-        let mut keys: Vec<_> = (0..99)
-            .map(|number| (3, Fingerprint([number; 32])))
-            .collect();
-        assert!(
-            keys.iter()
-                .all(|(_, key)| dialled(0, offer(*key)).is_empty())
-        );
-        dialled(0, Input::Unconfirmed(keys.clone()));
-        let needed = keys
-            .iter()
-            .flat_map(|(_, key)| dialled(10, Input::Needed(*key)));
-        assert_eq!(needed.count(), MAX_DIALLED);
-        let issuer = Fingerprint([255; 32]);
-        dialled(10, offer(issuer));
-        keys.push((1, issuer));
-        dialled(10, Input::Unconfirmed(keys.clone()));
-        dialled(20, Input::Unconfirmed(keys));
-        assert_eq!(dialled(25, Input::Tick).first(), Some(&issuer));
     }
 
     #[derive(Clone, Debug)]

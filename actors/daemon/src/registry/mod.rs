@@ -2,7 +2,7 @@
 //!
 //! [`PeerRegistry`] combines announcements from discovery with decisions from the trust store, and
 //! dials the trusted peers. The logic is in [`RegistryCore`], which keeps a [`PeerRecord`] for each
-//! peer and, in a large mesh, chooses the neighbours. Peers that discovery cannot see are found
+//! peer. Peers that discovery cannot see are found
 //! through the address book and through hints (signed address records that neighbours pass on).
 //! [`view()`] turns a record into its user-facing form, including the reason why a peer is
 //! unusable.
@@ -23,7 +23,7 @@ use flotilla_net::host;
 use flotilla_net::membership::Peer;
 use flotilla_net::trust::identity::{AddressBook, Home};
 use flotilla_net::trust::{
-    Decision, GetTrustSnapshot, GetUnconfirmed, TrustInput, TrustSnapshot, TrustStore, TrustedKeys,
+    Decision, GetTrustSnapshot, TrustInput, TrustSnapshot, TrustStore, TrustedKeys,
 };
 use flotilla_runtime::{DeathWatch, reactor_now};
 use tokio::net::TcpStream;
@@ -33,8 +33,7 @@ use crate::lifecycle::DaemonEvent;
 use crate::status::{self, LinkReport};
 
 mod core;
-mod duplicate_keys;
-mod neighbours;
+mod duplicate_key;
 mod own_hint;
 mod search;
 mod table;
@@ -43,11 +42,12 @@ mod tests;
 mod view;
 
 pub use core::{Effect, Input, RegistryCore};
-pub use neighbours::TICK;
 pub use own_hint::OwnHint;
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};
 
+/// How often to decide which peers to dial.
+pub const TICK: Duration = Duration::from_secs(1);
 /// How often to recheck unreachable Work ports and this machine's addresses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a Work port may take to answer.
@@ -94,8 +94,8 @@ pub struct PeerSnapshot {
     pub discovery: Option<DiscoveryStats>,
     /// The trust status of every known key.
     pub trust_snapshot: TrustSnapshot,
-    /// Warnings about duplicate keys.
-    pub warnings: Vec<String>,
+    /// The warning about a copy of this machine's key.
+    pub warning: Option<String>,
 }
 
 /// Requests the public key with this fingerprint, if discovery has seen it.
@@ -116,11 +116,6 @@ pub struct GetPairingPeers {
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct SaveAddressBook;
-
-/// A runner's report that this peer is not responding.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "()")]
-pub struct Unresponsive(pub Fingerprint);
 
 impl PeerRegistry {
     /// Creates a registry without any peers.
@@ -167,12 +162,7 @@ impl PeerRegistry {
 
     fn input(&mut self, input: Input, context: &mut Context<Self>) {
         let mut effects = Vec::new();
-        for input in [
-            Input::TrustedCount(self.dependencies.trusted.count()),
-            input,
-        ] {
-            self.core.handle(Instant::now(), input, &mut effects);
-        }
+        self.core.handle(Instant::now(), input, &mut effects);
         for effect in effects {
             match effect {
                 Effect::Dial { key, addresses } => self
@@ -188,17 +178,6 @@ impl PeerRegistry {
                     if let Some(discovery) = &self.dependencies.discovery {
                         discovery.do_send(feedback);
                     }
-                }
-                Effect::LimitLinks(bounded) => self
-                    .dependencies
-                    .links
-                    .do_send(status::Input::LimitLinks(bounded)),
-                Effect::FindUnconfirmed(peers) => {
-                    let asked =
-                        wrap_future::<_, Self>(self.dependencies.trust.send(GetUnconfirmed(peers)));
-                    context.spawn(asked.map(|keys, this, context| {
-                        this.input(Input::Unconfirmed(keys.unwrap_or_default()), context);
-                    }));
                 }
                 Effect::Tell(key, message) => self
                     .dependencies
@@ -360,25 +339,6 @@ impl Handler<LinkReport> for PeerRegistry {
     }
 }
 
-impl Handler<Unresponsive> for PeerRegistry {
-    type Result = ();
-
-    fn handle(&mut self, Unresponsive(key): Unresponsive, context: &mut Self::Context) {
-        if self
-            .core
-            .table()
-            .get(&key)
-            .is_some_and(PeerRecord::is_spare)
-        {
-            self.input(Input::Needed(key), context);
-        } else {
-            self.dependencies
-                .links
-                .do_send(status::Input::Unresponsive(key));
-        }
-    }
-}
-
 impl Handler<Input> for PeerRegistry {
     type Result = ();
 
@@ -510,7 +470,7 @@ impl PeerRegistry {
             peers,
             discovery: peer_list.map(|peer_list| discovery_stats(&peer_list)),
             trust_snapshot,
-            warnings: self.core.warnings(),
+            warning: self.core.warning(),
         }
     }
 }

@@ -13,7 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::status::{MAX_HINTS, Serial};
+use flotilla_messages::port::status::Serial;
 use flotilla_net::trust::identity::AddressEntry;
 
 use super::table::RegistryTable;
@@ -32,7 +32,6 @@ const HINT_REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 /// The state of the search.
 #[derive(Debug, Default)]
 pub struct Search {
-    random: fastrand::Rng,
     trusted: BTreeSet<Fingerprint>,
     /// The trusted peers that are being searched for.
     missing: BTreeMap<Fingerprint, Attempts>,
@@ -52,14 +51,6 @@ struct Attempts {
 }
 
 impl Search {
-    /// Creates a search with no trusted keys.
-    pub fn new(seed: u64) -> Self {
-        Self {
-            random: fastrand::Rng::with_seed(seed),
-            ..Self::default()
-        }
-    }
-
     /// Whether this key is trusted.
     pub fn trusts(&self, key: Fingerprint) -> bool {
         self.trusted.contains(&key)
@@ -167,7 +158,7 @@ impl Search {
     }
 
     /// If a request for hints is due, returns the neighbour to ask, and the hint serials known here
-    /// for a sample of the missing peers.
+    /// for the missing peers.
     pub fn take_due_request(
         &mut self,
         now: Instant,
@@ -181,11 +172,10 @@ impl Search {
         let next = neighbours.iter().find(|key| Some(**key) > self.asked);
         let neighbour = *next.or(neighbours.first())?;
         self.asked = Some(neighbour);
-        let issuers = self.random.choose_multiple(self.missing.keys(), MAX_HINTS);
         let known = |issuer: &Fingerprint| Serial {
             issuer: *issuer,
             serial: table.get(issuer).map_or(0, |record| record.entry.serial),
         };
-        Some((neighbour, issuers.into_iter().map(known).collect()))
+        Some((neighbour, self.missing.keys().map(known).collect()))
     }
 }

@@ -98,12 +98,12 @@ impl PeerRecord {
 
     /// Whether the peer is present, as far as a link or discovery shows.
     pub fn is_present(&self) -> bool {
-        self.is_linked() || self.is_spare() || self.announced().is_some()
+        self.is_linked() || self.announced().is_some()
     }
 
     /// Whether the current link state should stay visible while the peer is being dialled.
     pub fn keeps_state_while_dialling(&self) -> bool {
-        matches!(self.link, Some(LinkView::Spare | LinkView::Down { .. }))
+        matches!(self.link, Some(LinkView::Down { .. }))
     }
 
     /// Returns the number of tests that the peer runs concurrently.
@@ -123,22 +123,6 @@ impl PeerRecord {
     /// Whether a link to the peer is up.
     pub fn is_linked(&self) -> bool {
         matches!(self.link, Some(LinkView::Up { .. }))
-    }
-
-    /// Whether the peer is spare: it has no link only because the number of links is limited.
-    pub fn is_spare(&self) -> bool {
-        self.link == Some(LinkView::Spare)
-    }
-
-    /// Whether a link has shown that the peer trusts this machine, and the peer has not rejected
-    /// one since.
-    pub fn has_accepted(&self) -> bool {
-        self.hello.is_some() && !self.has_refused
-    }
-
-    /// Clears the peer's spare state.
-    pub fn clear_spare(&mut self) {
-        self.link.take_if(|link| *link == LinkView::Spare);
     }
 
     /// Returns the Status port addresses learned from datagrams or links, most likely first.
@@ -176,15 +160,10 @@ impl PeerRecord {
     }
 
     /// Returns the Work port's address: on the host of the peer's link, or else where it was last
-    /// seen or reached. Anyone can replay a datagram, so for a spare peer the host of its last link
-    /// takes precedence.
+    /// seen or reached.
     pub fn work_address(&self) -> Option<SocketAddr> {
-        let is_heard = |at: &SocketAddr| {
-            let hosts = self.announced().map(|peer| &peer.addresses);
-            hosts.is_none_or(|hosts| hosts.iter().any(|heard| heard.ip() == at.ip()))
-        };
         let linked = self.hello.as_ref().map(|(at, _)| canonical(*at));
-        let linked = linked.filter(|at| self.is_linked() || (self.is_spare() && is_heard(at)));
+        let linked = linked.filter(|_| self.is_linked());
         let heard = self.peer.iter().flat_map(|peer| &peer.addresses);
         let mut others = heard.chain(&self.entry.reached).chain(&self.entry.hinted);
         let mut address = linked.or_else(|| others.next().copied())?;
@@ -278,7 +257,6 @@ impl RegistryTable {
         for key in &missing {
             self.change(now, *key, |record| {
                 record.gone = Some(GoneReason::Silent);
-                record.clear_spare();
             });
         }
         missing

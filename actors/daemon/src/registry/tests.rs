@@ -20,14 +20,13 @@ use flotilla_runtime::DeathWatch;
 use tempfile::TempDir;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::{GetPeers, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies, Unresponsive};
+use super::{GetPeers, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies};
 use crate::status::{self, LinkReport};
 
 /// A message that the links received.
 #[derive(Debug, PartialEq)]
 enum Request {
     DialPeer(Fingerprint, Vec<SocketAddr>),
-    Unresponsive(Fingerprint),
 }
 
 struct Links(UnboundedSender<Request>);
@@ -42,7 +41,6 @@ impl Handler<status::Input> for Links {
     fn handle(&mut self, input: status::Input, _: &mut Self::Context) {
         let request = match input {
             status::Input::Dial { key, addresses } => Request::DialPeer(key, addresses),
-            status::Input::Unresponsive(key) => Request::Unresponsive(key),
             _ => return,
         };
         let _ = self.0.send(request);
@@ -102,7 +100,6 @@ impl Host {
             SUPPORTED_VERSIONS,
             OwnState::new(1),
             OwnHint::new(secret(), Default::default()),
-            0,
         );
         let dependencies = RegistryDependencies {
             own: Fingerprint([0; 32]),
@@ -255,14 +252,4 @@ async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
     host.notice(Notice::Updated(host.peer(friend(), 2))).await;
     let view = host.view(friend()).await;
     assert!(view.present && view.platform.is_none(), "{view:#?}");
-}
-
-#[actix_rt::test]
-async fn reports_of_runners_reach_links() {
-    let mut host = Host::new().await;
-    host.registry.send(Unresponsive(friend())).await.unwrap();
-    assert_eq!(
-        host.heard.recv().await,
-        Some(Request::Unresponsive(friend()))
-    );
 }

@@ -7,7 +7,7 @@ use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Versions;
 use flotilla_net::membership::GoneReason;
-use flotilla_net::trust::{DistrustReason, Revoked, TrustStatus};
+use flotilla_net::trust::{DistrustReason, Revoked, TOO_MANY_ADVICE, TrustStatus};
 use flotilla_os::date;
 
 use super::table::{PeerRecord, RegistryTable};
@@ -153,12 +153,7 @@ fn unusable(
     }
     match (&record.link, &record.gone) {
         (Some(LinkView::Up { suspected: true }), _) => without_remedy("not responding"),
-        (Some(LinkView::Spare), _)
-            if !record.has_accepted() && trust_chain_to_me(record, trust_status).is_none() =>
-        {
-            without_remedy("not known to trust this machine")
-        }
-        (Some(LinkView::Up { .. } | LinkView::Spare), _) => unfit(record),
+        (Some(LinkView::Up { .. }), _) => unfit(record),
         (_, Some(GoneReason::Goodbye)) => without_remedy("left the network"),
         (
             Some(LinkView::Down {
@@ -211,7 +206,7 @@ fn without_remedy(reason: &str) -> Option<Unusable> {
     })
 }
 
-/// Returns why a peer that is linked or spare cannot run tests; `None` if it can.
+/// Returns why a linked peer cannot run tests; `None` if it can.
 fn unfit(record: &PeerRecord) -> Option<Unusable> {
     // The hint with the peer's Work port has not arrived yet.
     if record.work_address().is_none() {
@@ -226,10 +221,6 @@ fn unfit(record: &PeerRecord) -> Option<Unusable> {
     let Some((address, Some(failure))) = &record.checked else {
         return None;
     };
-    // Only neighbours' ports are rechecked, so for other peers the failure may be stale.
-    if !record.is_linked() {
-        return None;
-    }
     let silence = format!("TCP port {} does not answer ({failure})", address.port());
     if record.was_dialled_by_peer() && record.announced().is_none() {
         with_remedy(&format!("reaches this machine, but its {silence}"), ONE_WAY)
@@ -282,6 +273,7 @@ fn untrusted(key: Fingerprint, why: &DistrustReason, trusts_me: bool) -> Option<
             let remedy = format!("run `peerd pair` on both machines, or {approve}");
             with_remedy("not trusted yet", &remedy)
         }
+        DistrustReason::TooMany => with_remedy(&format!("not trusted: {why}"), TOO_MANY_ADVICE),
         other => with_remedy(&format!("not trusted: {other}"), &command),
     }
 }
@@ -390,11 +382,6 @@ mod tests {
             (Some(LinkView::Dialling), None, Some("connecting")),
             (down(), None, Some("not connected: cut")),
             (None, None, Some("not connected yet")),
-            (
-                Some(LinkView::Spare),
-                None,
-                Some("not known to trust this machine"),
-            ),
         ];
         for (link, gone, words) in cases {
             let case = format!("{link:?} {gone:?}");

@@ -166,7 +166,6 @@ impl Daemon {
             settings.versions,
             OwnState::new(settings.slots),
             OwnHint::new(key, first_hint(&settings.name, boot, addresses)),
-            fastrand::u64(..),
         );
         let for_registry = RegistryDependencies {
             own,

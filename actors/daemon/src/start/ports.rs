@@ -25,7 +25,7 @@ use crate::port::Port;
 use crate::settings::Settings;
 use crate::work::MAX_QUEUED_BYTES;
 
-/// The maximum size of a message between daemons. A page of serials takes 40 KiB.
+/// The maximum size of a message between daemons. The longest is a list of hints.
 const STATUS_LIMITS: Limits = Limits {
     wire: 256 << 10,
     body: 512 << 10,

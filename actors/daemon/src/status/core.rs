@@ -6,7 +6,7 @@
 //! sending one.
 //!
 //! Two links with the same key but different boot numbers mean that the daemon has restarted, or
-//! that two daemons share the key. Both links are kept and pinged: a dead link times out by itself,
+//! that two daemons share the key. Both links are kept: a dead link times out by itself,
 //! whereas two daemons that replaced each other's links would never stop dialling.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -23,9 +23,7 @@ use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{TrustInput, TrustOrder};
 use serde_bytes::ByteBuf;
 
-use super::bounds::{surplus, was_evicted};
-
-/// An input to [`StatusCore`]. Other actors send `Dial`, `LimitLinks`, `OwnLoad`, `Tell` and
+/// An input to [`StatusCore`]. Other actors send `Dial`, `OwnLoad`, `Tell` and
 /// `Unresponsive` to its handler.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
@@ -74,8 +72,6 @@ pub enum Input {
     },
     /// An instruction from the trust store: trust has changed, or something must be sent.
     Order(TrustOrder),
-    /// Whether to limit the number of links from now on.
-    LimitLinks(bool),
     /// The load of this machine.
     OwnLoad(Load),
     /// Send a hint message to a neighbour.
@@ -162,34 +158,14 @@ pub enum LinkReport {
         /// The message.
         message: HintMessage,
     },
-    /// A key is in use in two places.
-    DuplicateKey(DuplicateKey),
+    /// A daemon on this host has proved that it holds this machine's key.
+    DuplicateKey(IpAddr),
     /// A peer reports its load.
     Load {
         /// The key of the peer.
         key: Fingerprint,
         /// The load of the peer.
         load: Load,
-    },
-}
-
-/// A key that two daemons use at the same time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DuplicateKey {
-    /// Two daemons have proved that they hold a peer's key.
-    OfPeer {
-        /// The key.
-        key: Fingerprint,
-        /// The hosts of the two daemons, sorted.
-        hosts: [IpAddr; 2],
-    },
-    /// Another daemon holds this machine's key.
-    Own {
-        /// The host of that daemon.
-        host: IpAddr,
-        /// The trusted peer that reported it; `None` if the other daemon proved it directly to this
-        /// one.
-        witness: Option<Fingerprint>,
     },
 }
 
@@ -204,17 +180,8 @@ struct LiveLink {
     suspected: bool,
     /// Whether this end has closed the link. Nothing more is sent over it.
     closing: bool,
-    ping: PingState,
     /// The last load received on this link. Peers do not send the default load initially.
     load: Load,
-}
-
-/// Whether a link has answered a ping since the same key appeared with a different boot number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum PingState {
-    Unasked,
-    Asked,
-    Answered,
 }
 
 /// The attempt to link to one key.
@@ -247,9 +214,8 @@ pub struct StatusCore {
     /// Keys for which [`LinkReport::Linked`] was emitted after the last [`LinkReport::Lost`].
     linked: BTreeSet<Fingerprint>,
     /// Lists of serials to send as soon as a link to the key is mutual.
-    pending_serials: BTreeMap<Fingerprint, Vec<Vec<Serial>>>,
+    pending_serials: BTreeMap<Fingerprint, Vec<Serial>>,
     load: Load,
-    bounded: bool,
 }
 
 impl LiveLink {
@@ -277,7 +243,6 @@ impl StatusCore {
             linked: BTreeSet::new(),
             pending_serials: BTreeMap::new(),
             load: Load::default(),
-            bounded: false,
         }
     }
 
@@ -303,10 +268,8 @@ impl StatusCore {
                     suspected: false,
                     load: Load::default(),
                     closing: false,
-                    ping: PingState::Unasked,
                 };
                 self.up(link, live, effects);
-                self.make_room(Some(link), effects);
             }
             Input::Message { link, message } => self.message(link, message, effects),
             Input::Silence { link, suspected } => {
@@ -324,10 +287,6 @@ impl StatusCore {
                     self.load = load;
                     self.broadcast(&StatusMessage::Load(load), effects);
                 }
-            }
-            Input::LimitLinks(bounded) => {
-                self.bounded = bounded;
-                self.make_room(None, effects);
             }
             Input::Tell(key, message) => {
                 self.send_to_key(key, &StatusMessage::Hint(message), effects);
@@ -416,12 +375,8 @@ impl StatusCore {
         let stranger = live.stranger;
         // If the boot number is the same too, this daemon has merely dialled itself.
         if key == self.own && live.hello.boot != self.boot {
-            effects.push(Effect::Report(LinkReport::DuplicateKey(
-                DuplicateKey::Own {
-                    host: live.address.ip().to_canonical(),
-                    witness: None,
-                },
-            )));
+            let host = live.address.ip().to_canonical();
+            effects.push(Effect::Report(LinkReport::DuplicateKey(host)));
         }
         let dial = self
             .dials
@@ -536,16 +491,6 @@ impl StatusCore {
             StatusMessage::Hint(message) => {
                 effects.push(Effect::Report(LinkReport::Hint { key, message }));
             }
-            StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
-            StatusMessage::Pong => self.handle_pong(link, key, effects),
-            StatusMessage::DuplicateKey(host) => {
-                effects.push(Effect::Report(LinkReport::DuplicateKey(
-                    DuplicateKey::Own {
-                        host,
-                        witness: Some(key),
-                    },
-                )));
-            }
             StatusMessage::Pairing(_) => {
                 self.end_link(link, "this link does not support pairing", effects);
             }
@@ -562,7 +507,7 @@ impl StatusCore {
                 message: StatusMessage::Load(self.load),
             });
         }
-        for serials in self.pending_serials.remove(&key).unwrap_or_default() {
+        if let Some(serials) = self.pending_serials.remove(&key) {
             effects.push(Effect::Send {
                 link,
                 message: StatusMessage::Serials(serials),
@@ -582,82 +527,10 @@ impl StatusCore {
             .links_to(key)
             .any(|(_, live)| live.mutual && live.hello.boot != boot)
         {
-            self.ping_and_resend_serials(key, effects);
+            // The newly linked daemon needs the list of statements too.
+            resend_serials(key, effects);
         }
         self.report_view(key, None, effects);
-        self.make_room(Some(link), effects);
-    }
-
-    /// Evicts the links that exceed the limits, except `newest`.
-    fn make_room(&mut self, newest: Option<LinkId>, effects: &mut Vec<Effect>) {
-        if !self.bounded {
-            return;
-        }
-        let mutual: BTreeSet<LinkId> = self.mutual_links().collect();
-        for link in surplus(self.open_links().collect(), &mutual, newest) {
-            // A peer that dialled trusts this machine, and may need this machine's statement to
-            // find other neighbours, so send it before closing.
-            if matches!(link, LinkId::Accepted(_))
-                && !mutual.contains(&link)
-                && let Some(statement) = self.large_statement()
-            {
-                self.send(link, StatusMessage::TrustYouNow(statement), effects);
-            }
-            self.end_link(link, CloseReason::NoRoom, effects);
-        }
-    }
-
-    /// Pings every daemon with this key to check that it is still running.
-    fn ping_and_resend_serials(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
-        for (link, live) in &mut self.links {
-            if live.key == key && live.mutual && !live.closing {
-                live.ping = PingState::Asked;
-                effects.push(Effect::Send {
-                    link: *link,
-                    message: StatusMessage::Ping,
-                });
-            }
-        }
-        // The newly linked daemon needs the list of statements too.
-        resend_serials(key, effects);
-    }
-
-    /// Handles a Pong. If two daemons both answer after both have linked, they are running
-    /// concurrently with the same key.
-    fn handle_pong(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
-        let Some(live) = self
-            .links
-            .get_mut(&link)
-            .filter(|live| live.ping == PingState::Asked)
-        else {
-            return;
-        };
-        live.ping = PingState::Answered;
-        let boot = live.hello.boot;
-        let host = live.address.ip().to_canonical();
-        let duplicate = self
-            .links_to(key)
-            .find(|(_, live)| live.ping == PingState::Answered && live.hello.boot != boot);
-        let Some((other_link, other)) = duplicate else {
-            return;
-        };
-        let other = other.address.ip().to_canonical();
-        effects.push(Effect::Report(LinkReport::DuplicateKey(
-            DuplicateKey::OfPeer {
-                key,
-                hosts: [host.min(other), host.max(other)],
-            },
-        )));
-        // Notify both daemons, since they may not be able to see each other.
-        self.send(link, StatusMessage::DuplicateKey(other), effects);
-        self.send(*other_link, StatusMessage::DuplicateKey(host), effects);
-    }
-
-    /// Sends a message, unless the link is closing.
-    fn send(&self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {
-        if self.links.get(&link).is_some_and(|live| !live.closing) {
-            effects.push(Effect::Send { link, message });
-        }
     }
 
     /// Sends a message to every daemon with this key, so that one holder of a duplicate key cannot
@@ -741,7 +614,7 @@ impl StatusCore {
             // A peer that proved its key and then left without a message does not trust this
             // machine. It would reject the link at its other addresses too, so those are not tried.
             let bye = matches!(end, End::ByeByPeer(_) | End::RefusedByPeer { .. });
-            let refused = live.is_some_and(|live| !live.mutual) && bye && !was_evicted(end);
+            let refused = live.is_some_and(|live| !live.mutual) && bye;
             if refused {
                 reason = format!("it does not trust this machine ({end})");
                 cause = LinkFailure::Distrust;
@@ -765,11 +638,7 @@ impl StatusCore {
                 effects.push(Effect::Report(LinkReport::Failed { key, hopeless }));
             }
         }
-        let view = if was_evicted(end) {
-            LinkView::Spare
-        } else {
-            LinkView::Down { reason, cause }
-        };
+        let view = LinkView::Down { reason, cause };
         self.report_view(key, Some(view), effects);
     }
 
@@ -813,9 +682,7 @@ impl StatusCore {
             }
             TrustOrder::Introduce { to, serials } => {
                 if self.is_mutual(to) {
-                    for page in serials {
-                        self.send_to_key(to, &StatusMessage::Serials(page), effects);
-                    }
+                    self.send_to_key(to, &StatusMessage::Serials(serials), effects);
                 } else if self.links_to(to).next().is_some() {
                     self.pending_serials.insert(to, serials);
                 }

@@ -27,15 +27,13 @@ use self::watching::ActivityMonitor;
 use crate::lifecycle::{DaemonEvent, Stop};
 use crate::port::{GetPortView, Port, Route, port_view};
 
-mod bounds;
 mod core;
 
 #[cfg(test)]
 mod simulation;
 mod watching;
 
-pub use bounds::{FULL_MESH, KEPT_DIALLED, MAX_DIALLED};
-pub use core::{DuplicateKey, Effect, Input, LinkReport, StatusCore};
+pub use core::{Effect, Input, LinkReport, StatusCore};
 
 /// The actor that maintains the links between daemons.
 pub struct StatusHandler {

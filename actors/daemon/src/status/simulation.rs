@@ -396,7 +396,7 @@ impl Network {
             Step::Introduce(from, to) => {
                 let order = TrustOrder::Introduce {
                     to: key(to),
-                    serials: vec![Vec::new()],
+                    serials: Vec::new(),
                 };
                 self.input(from, Input::Order(order));
             }

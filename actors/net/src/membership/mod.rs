@@ -104,8 +104,8 @@ pub enum Input {
     Stop,
 }
 
-/// A report from the owner of the links. Every [`Effect::Dial`] must be answered by `Linked`,
-/// `DialFailed` or `Spare`.
+/// A report from the owner of the links. Every [`Effect::Dial`] must be answered by `Linked`
+/// or `DialFailed`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub enum LinkFeedback {
@@ -119,8 +119,6 @@ pub enum LinkFeedback {
         /// peer's protocol is incompatible.
         hopeless: bool,
     },
-    /// This key is trusted, but was not dialled.
-    Spare(Fingerprint),
     /// The link to this key has ended.
     LinkLost(Fingerprint),
     /// A link to this key is wanted now, regardless of how the last dial ended.
@@ -398,7 +396,6 @@ impl MembershipCore {
             // A peer that has restarted or moved may answer now, so skip its backoff.
             let dial = match entry.contact {
                 Contact::None => true,
-                Contact::Spare => arrived || moved,
                 Contact::Failed { retry_at, .. } => arrived || moved || retry_at <= now,
                 Contact::Waiting | Contact::Dialling | Contact::Linked => false,
             };
@@ -491,9 +488,6 @@ impl MembershipCore {
                 fingerprint,
                 hopeless,
             } => self.dial_failed(now, fingerprint, hopeless),
-            LinkFeedback::Spare(fingerprint) => {
-                self.table.change(fingerprint, Entry::set_spare);
-            }
             LinkFeedback::LinkLost(fingerprint) => {
                 self.table.change(fingerprint, |entry| {
                     if entry.contact == Contact::Linked {
@@ -507,10 +501,7 @@ impl MembershipCore {
             LinkFeedback::Wanted(fingerprint) => {
                 self.last_ticket += 1;
                 self.table.change(fingerprint, |entry| {
-                    let idle = matches!(
-                        entry.contact,
-                        Contact::None | Contact::Spare | Contact::Failed { .. }
-                    );
+                    let idle = matches!(entry.contact, Contact::None | Contact::Failed { .. });
                     if entry.gone_at.is_none() && idle {
                         entry.queue_for_dial(self.last_ticket);
                         entry.failed_dials = 0;

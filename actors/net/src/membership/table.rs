@@ -28,7 +28,7 @@ pub(super) struct Entry {
     pub(super) last_multicast: Option<Instant>,
     pub(super) contact: Contact,
     pub(super) uses_unicast: bool,
-    /// Whether the peer has ever been linked or reported as trusted ([`Contact::Spare`]), which
+    /// Whether the peer has ever been linked, which
     /// shows that it is not a made-up identity.
     pub(super) proven: bool,
     /// When the peer left or fell silent.
@@ -138,14 +138,6 @@ impl Entry {
     pub(super) fn queue_for_dial(&mut self, ticket: u64) {
         self.contact = Contact::Waiting;
         self.ticket = ticket;
-    }
-
-    /// Marks the peer as spare: it is trusted, but the requested dial was not needed.
-    pub(super) fn set_spare(&mut self) {
-        self.proven = true;
-        if self.contact == Contact::Dialling {
-            self.contact = Contact::Spare;
-        }
     }
 
     /// Whether this entry may be evicted to make room for a new peer.
@@ -292,9 +284,6 @@ pub enum Contact {
     Dialling,
     /// A link is up, so the peer has proved that it holds the key.
     Linked,
-    /// The peer is trusted, but discovery leaves it to the daemon's registry to dial it. The registry
-    /// is notified again if the peer restarts or moves.
-    Spare,
     /// The last dial failed, or the link was lost.
     Failed {
         /// The number of dials that failed in a row; 0 after a lost link.

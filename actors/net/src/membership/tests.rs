@@ -170,15 +170,6 @@ fn replies<'a>(effects: impl IntoIterator<Item = &'a Effect>) -> Vec<SocketAddr>
 }
 
 #[test]
-fn strangers_do_not_displace_a_spare_peer() {
-    let mut host = Host::new(1);
-    host.at(seconds(0), announce(1, 1, 1, 1));
-    host.at(seconds(0), Input::Link(LinkFeedback::Spare(name(1))));
-    host.at(seconds(1), announce(2, 1, 1, 2));
-    assert_eq!(host.peer(name(1)).unwrap().contact, Contact::Spare);
-}
-
-#[test]
 fn a_new_label_is_news() {
     let mut host = Host::new(8);
     let unnamed = Label::default();

@@ -4,10 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::Fingerprint;
 
-/// The mean number of approvals allowed per key. The search's total budget is this times its key
-/// limit.
-pub const MAX_MEAN_APPROVALS: usize = 100;
-
 /// The last step of a shortest chain to a key. Among several shortest chains, the one through the
 /// lowest fingerprints wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,8 +21,8 @@ pub struct Closure {
 
 impl Closure {
     /// Searches breadth-first from `roots` (depth 1) along `approvals`, up to `max_depth`. An
-    /// excluded key is neither reached nor traversed. Stops after `max_keys` keys, or once the
-    /// reached keys hold [`MAX_MEAN_APPROVALS`] times that many approvals. Nearer keys come first.
+    /// excluded key is neither reached nor traversed. Stops after `max_keys` keys. Nearer keys come
+    /// first.
     pub fn reach<'a>(
         roots: impl Iterator<Item = Fingerprint>,
         approvals: impl Fn(&Fingerprint) -> Option<&'a [Fingerprint]>,
@@ -35,14 +31,8 @@ impl Closure {
         max_keys: usize,
     ) -> Self {
         let mut closure = Self::default();
-        let mut spent = 0;
         let mut take = |key: &Fingerprint, step, level: &mut BTreeSet<Fingerprint>| {
-            if closure.steps.len() < max_keys
-                && spent < max_keys * MAX_MEAN_APPROVALS
-                && !is_excluded(key)
-                && !closure.contains(key)
-            {
-                spent += approvals(key).unwrap_or_default().len();
+            if closure.steps.len() < max_keys && !is_excluded(key) && !closure.contains(key) {
                 closure.steps.insert(*key, step);
                 level.insert(*key);
             }
@@ -156,13 +146,6 @@ mod tests {
             "the nearest ones"
         );
         assert_eq!(three.keys().count(), 3);
-    }
-
-    #[test]
-    fn keys_with_many_approvals_take_the_room_of_several() {
-        let many = [key(1); 2 * MAX_MEAN_APPROVALS];
-        let closure = Closure::reach((1..9).map(key), |_| Some(&many[..]), |_| false, 9, 6);
-        assert_eq!(closure.keys().count(), 3);
     }
 
     #[test]

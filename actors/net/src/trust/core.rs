@@ -11,7 +11,7 @@ use flotilla_messages::statement::{
     LIFETIME, MAX_APPROVALS, MAX_REVOCATIONS, Revocation, SKEW, SignedStatement, Statement,
 };
 
-use super::closure::{Closure, MAX_MEAN_APPROVALS};
+use super::closure::Closure;
 use super::effect::{Effect, Refusal, TrustRecord};
 use super::status::{Revoked, WholeGraph};
 
@@ -19,9 +19,9 @@ use super::status::{Revoked, WholeGraph};
 /// may fail.
 pub const RENEWAL: u64 = 24 * 60 * 60;
 
-/// Maximum number of keys that are trusted at a time; the nearest ones come first. Bounds what one
-/// careless or hostile peer can make every other machine remember.
-pub const MAX_TRUSTED: usize = 10_000;
+/// Maximum number of keys that are trusted at a time, each of which gets a link. The nearest ones
+/// come first, so there is always room for those that are approved here.
+pub const MAX_TRUSTED: usize = MAX_APPROVALS;
 
 /// Maximum number of statements kept from strangers: untrusted keys that approve this machine.
 /// These statements are kept in memory only.
@@ -59,17 +59,6 @@ impl Policy {
             1
         }
     }
-}
-
-/// What is known about an unlinked peer from sources other than its statements.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UnlinkedPeer {
-    /// The key of the peer.
-    pub key: Fingerprint,
-    /// The statement serial that the peer has announced.
-    pub serial: u64,
-    /// Whether an earlier link has shown that it trusts this machine.
-    pub has_accepted: bool,
 }
 
 /// The trust state as read from disk when the program starts. Signatures have been verified.
@@ -233,7 +222,7 @@ impl TrustCore {
     /// Computes who is trusted at `now` without any effects. Used for display, and before the first
     /// input so that keys that were trusted before are not reported as newly trusted.
     pub fn compute_trusted(&mut self, now: u64) {
-        self.trusted = self.closure(now, self.policy.limit());
+        self.trusted = self.closure(now, self.policy.limit(), MAX_TRUSTED);
         self.revoked = self.find_revoked();
     }
 
@@ -274,6 +263,12 @@ impl TrustCore {
     /// requests it. Does not return this machine's own statement.
     pub fn held(&self, issuer: &Fingerprint) -> Option<&SignedStatement> {
         self.statements.get(issuer)
+    }
+
+    /// Whether exactly this statement is kept, so that it need not be verified again.
+    pub fn holds(&self, bytes: &[u8]) -> bool {
+        let held = SignedStatement::claimed_issuer(bytes).and_then(|issuer| self.held(&issuer));
+        held.is_some_and(|held| held.bytes() == bytes)
     }
 
     /// Returns the issuer and serial of each trusted key's statement, in order of fingerprint.
@@ -418,13 +413,8 @@ impl TrustCore {
         }
 
         log::debug!("keeping statement {serial} of {issuer}");
-        // Most statements are renewals, so skip the graph search for them: it would take too long
-        // in a large mesh.
-        let may_change_chains = !self.changes_no_chain(now, &statement);
         self.keep(statement.clone(), effects);
-        if may_change_chains || self.excess_approvals() > 0 {
-            self.settled = None;
-        }
+        self.settled = None;
 
         let to: Vec<_> = self
             .live
@@ -553,7 +543,7 @@ impl TrustCore {
         // trusted, and may lead to more strangers, so repeat the search until it finds none.
         let before = std::mem::take(&mut self.trusted);
         loop {
-            self.trusted = self.closure(now, self.policy.limit());
+            self.trusted = self.closure(now, self.policy.limit(), MAX_TRUSTED);
 
             let Some(key) = self
                 .strangers
@@ -607,19 +597,18 @@ impl TrustCore {
         }
 
         self.forget(now, effects);
-        self.shed(now, self.excess_approvals(), effects);
         self.settled = self.deadline(now).map(|end| now..end);
     }
 
-    /// Computes the keys that valid statements reach at `now`, through chains of at most
-    /// `max_depth` keys.
-    pub(super) fn closure(&self, now: u64, max_depth: u32) -> Closure {
+    /// Computes the nearest `max_keys` keys that valid statements reach at `now`, through chains of
+    /// at most `max_depth` keys.
+    pub(super) fn closure(&self, now: u64, max_depth: u32, max_keys: usize) -> Closure {
         Closure::reach(
             self.approvals.keys().copied(),
             |issuer| self.approved_by(now, issuer),
             |key| *key == self.own_fingerprint || self.barred.contains(key),
             max_depth,
-            MAX_TRUSTED,
+            max_keys,
         )
     }
 
@@ -712,89 +701,6 @@ impl TrustCore {
 /// the same issuer, even if the issuer's clock was wrong within reason.
 fn forgettable_at(statement: &SignedStatement) -> u64 {
     statement.content().expires.saturating_add(LIFETIME + SKEW)
-}
-
-// Detection of redundant and missing statements. With thousands of keys, most statements change
-// nothing.
-impl TrustCore {
-    /// Whether exactly this statement is kept, so that it need not be verified again.
-    pub fn holds(&self, bytes: &[u8]) -> bool {
-        let held = SignedStatement::claimed_issuer(bytes).and_then(|issuer| self.held(&issuer));
-        held.is_some_and(|held| held.bytes() == bytes)
-    }
-
-    /// Returns the trusted peers that are unconfirmed: their announced statement is missing, or
-    /// there is no evidence that they trust this machine. Each is paired with the length of its
-    /// chain.
-    pub fn unconfirmed(&self, now: u64, peers: &[UnlinkedPeer]) -> Vec<(u32, Fingerprint)> {
-        let trusting = self.trusting_keys(now);
-        let unconfirmed = peers.iter().filter(|peer| {
-            let is_missing = self
-                .held(&peer.key)
-                .is_none_or(|held| held.content().serial < peer.serial);
-            is_missing || !(peer.has_accepted || trusting.contains(&peer.key))
-        });
-        unconfirmed
-            .filter_map(|peer| Some((self.trusted.depth(&peer.key)?, peer.key)))
-            .collect()
-    }
-
-    /// Whether storing this valid statement is certain to leave all chains and revocations
-    /// unchanged. That holds for a renewal, and for an issuer's first statement if it approves only
-    /// keys at the same depth or less.
-    pub(super) fn changes_no_chain(&self, now: u64, statement: &SignedStatement) -> bool {
-        let issuer = statement.issuer();
-        let approvals = &statement.content().approvals;
-        let Some(depth) = self.trusted.depth(&issuer) else {
-            return false;
-        };
-        let revoked_before = self
-            .held(&issuer)
-            .map_or(&[][..], |held| &held.content().revocations);
-        if revoked_before != statement.content().revocations {
-            return false;
-        }
-        let is_as_near = |key| self.trusted.depth(key).is_some_and(|other| other <= depth);
-        let is_own = |key: &Fingerprint| *key == self.own_fingerprint;
-        match self.approved_by(now, &issuer) {
-            Some(before) => before == approvals,
-            None => approvals.iter().all(|key| is_as_near(key) || is_own(key)),
-        }
-    }
-}
-
-// The total size of the stored statements is bounded. The maximum number of keys, each with the
-// maximum number of approvals, would take 330 MB.
-impl TrustCore {
-    /// Returns how many approvals must be dropped for the stored statements to fit.
-    fn excess_approvals(&self) -> usize {
-        let approval_count: usize = self
-            .statements
-            .values()
-            .map(|kept| kept.content().approvals.len())
-            .sum();
-        (approval_count + 1).saturating_sub(MAX_TRUSTED * MAX_MEAN_APPROVALS)
-    }
-
-    /// Drops untrusted or currently invalid statements, largest first, until `excess` approvals
-    /// are gone. The remaining statements are bounded by the search for trusted keys.
-    pub(super) fn shed(&mut self, now: u64, mut excess: usize, effects: &mut Vec<Effect>) {
-        let unused = self
-            .statements
-            .iter()
-            .filter(|(key, kept)| !self.trusts(key) || kept.check_time(now).is_err());
-        let mut unused: Vec<_> = unused
-            .map(|(key, kept)| (kept.content().approvals.len(), *key))
-            .collect();
-        unused.sort_unstable();
-        while excess > 0
-            && let Some((approval_count, key)) = unused.pop()
-        {
-            excess = excess.saturating_sub(approval_count);
-            self.statements.remove(&key);
-            effects.push(Effect::Store(TrustRecord::NoStatement(key)));
-        }
-    }
 }
 
 // Another machine's revocation does not bar a key here, or one stolen key could lock out all the
@@ -905,6 +811,30 @@ mod tests {
         let mut host = Host::with_chain();
         host.statement(NOW, revoking(1, &[2], 5));
         assert_eq!(host.statement(NOW, says(5, 1, NOW, &[0])), []);
+    }
+
+    #[test]
+    fn a_key_beyond_the_limit_is_rejected_and_displaces_no_direct_approval() {
+        let mut host = Host::with_chain();
+        let numbered = |number: usize| {
+            let mut seed = [0xff; 32];
+            seed[..8].copy_from_slice(&(number as u64).to_le_bytes());
+            ed25519_dalek::SigningKey::from_bytes(&seed).verifying_key()
+        };
+        for number in 1..MAX_TRUSTED {
+            host.core
+                .handle(NOW, Input::Approve(numbered(number)), &mut Vec::new());
+        }
+        let mut effects = Vec::new();
+        host.core
+            .handle(NOW, Input::Approve(numbered(0)), &mut effects);
+        assert_eq!(effects, [Effect::Refused(Refusal::TooManyApprovals)]);
+        assert!(host.core.trusted().eq(host.core.approvals.keys()));
+        let whole = host.core.whole_graph(NOW);
+        assert_eq!(
+            host.core.distrust_reason(&whole, &name(2)),
+            DistrustReason::TooMany
+        );
     }
 
     #[test]

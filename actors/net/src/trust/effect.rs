@@ -3,12 +3,12 @@
 use actix::Message;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
+use flotilla_messages::port::status::Serial;
 use flotilla_messages::statement::{MAX_APPROVALS, SignedStatement, Statement, StatementError};
 use serde_bytes::ByteBuf;
 
 use super::core::TrustCore;
-use super::status::DistrustReason;
+use super::status::{DistrustReason, TOO_MANY_ADVICE};
 
 /// One change of the state on disk. Replaying all of them restores the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,9 +91,7 @@ pub enum Refusal {
     #[error("{0} is a weak key: anyone can forge its signatures")]
     WeakKey(Fingerprint),
     /// This machine's statement has no room for another approval.
-    #[error(
-        "{MAX_APPROVALS} keys are already approved here; approve a machine that approves the others"
-    )]
+    #[error("{MAX_APPROVALS} keys are already approved here; {TOO_MANY_ADVICE}")]
     TooManyApprovals,
     /// An untrusted key sent a list of serials, or issued a statement that does not approve this
     /// machine.
@@ -158,8 +156,8 @@ pub enum TrustOrder {
     Introduce {
         /// The key of the receiver.
         to: Fingerprint,
-        /// The issuers with their serials, divided into messages of at most [`MAX_ISSUERS`].
-        serials: Vec<Vec<Serial>>,
+        /// The issuers with their serials.
+        serials: Vec<Serial>,
     },
     /// Request this issuer's statement.
     Ask {
@@ -190,14 +188,11 @@ impl TrustOrder {
                 statement: ByteBuf::from(statement.bytes()),
             },
             Effect::Introduce(to) => {
-                let all: Vec<Serial> = core
+                let serials = core
                     .serials()
                     .map(|(issuer, serial)| Serial { issuer, serial })
                     .collect();
-                Self::Introduce {
-                    to: *to,
-                    serials: all.chunks(MAX_ISSUERS).map(<[Serial]>::to_vec).collect(),
-                }
+                Self::Introduce { to: *to, serials }
             }
             Effect::Fetch { issuer, from } => Self::Ask {
                 issuer: *issuer,

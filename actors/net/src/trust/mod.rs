@@ -35,17 +35,16 @@ mod status;
 mod store;
 
 pub use core::Policy;
-pub use core::UnlinkedPeer;
 pub use core::{Input, MAX_STRANGERS, MAX_TRUSTED, RENEWAL, State, TrustCore};
 pub use effect::Refusal;
 pub use effect::TrustOrder;
 pub use effect::{Effect, TrustRecord};
 pub use persistent::{Handled, PersistentTrust};
 pub use status::TrustStatus;
-pub use status::{DistrustReason, Revoked};
+pub use status::{DistrustReason, Revoked, TOO_MANY_ADVICE};
 pub use store::{
     Command, CommandError, CommandOutcome, Decision, GetStatements, GetTrustSnapshot,
-    GetUnconfirmed, StopTrustStore, TrustInput, TrustSnapshot, TrustStore, consequences,
+    StopTrustStore, TrustInput, TrustSnapshot, TrustStore, consequences,
 };
 
 /// A set of keys that may change while links are up. Clones share the same set.
@@ -59,11 +58,6 @@ impl TrustedKeys {
     /// Whether the key is in the set now.
     pub fn contains(&self, key: Fingerprint) -> bool {
         self.read().contains(&key)
-    }
-
-    /// Returns the number of keys.
-    pub fn count(&self) -> usize {
-        self.read().len()
     }
 
     /// Adds a key.

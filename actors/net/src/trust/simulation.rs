@@ -158,25 +158,15 @@ fn trust_spreads_along_a_chain_and_is_shown_with_it() {
 }
 
 #[test]
-fn a_renewal_needs_no_search_but_expires_on_time() {
+fn a_renewal_expires_on_time() {
     let mut host = Host::with_chain();
     let renewal = says(2, 2, NOW + HOUR - LIFETIME, &[3]);
-    assert!(host.core.changes_no_chain(NOW, &renewal) && !host.core.holds(renewal.bytes()));
+    assert!(!host.core.holds(renewal.bytes()));
     host.statement(NOW, renewal.clone());
     assert!(host.core.holds(renewal.bytes()));
     assert_eq!(host.core.deadline(NOW), Some(NOW + HOUR));
     host.hear(NOW + HOUR, Input::Tick);
     assert_eq!(host.trusted(), [1, 2]);
-}
-
-#[test]
-fn only_statements_that_do_not_count_make_room() {
-    let mut host = Host::with_chain();
-    let mut effects = Vec::new();
-    host.statement(NOW, says(1, 2, NOW, &[4]));
-    assert!(host.core.held(&name(2)).is_some());
-    host.core.shed(NOW, 9, &mut effects);
-    assert_eq!(effects, [Effect::Store(TrustRecord::NoStatement(name(2)))]);
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub struct TrustStatus {
 /// The data needed to explain why keys are not trusted, computed once for all of them.
 #[derive(Default)]
 pub(super) struct WholeGraph {
-    /// The keys that would be trusted if chains could have any length.
+    /// The keys that would be trusted without the limits on depth and number.
     reached: Closure,
     /// The trusted keys whose statements are not valid now.
     stale: Vec<Fingerprint>,
@@ -73,7 +73,8 @@ impl TrustCore {
         };
         let stale = self.trusted.keys().copied().filter(is_stale).collect();
         WholeGraph {
-            reached: self.closure(now, u32::MAX),
+            // The search is still bounded, because each of these keys is listed as a peer.
+            reached: self.closure(now, u32::MAX, 4 * MAX_TRUSTED),
             stale,
         }
     }
@@ -88,7 +89,9 @@ impl TrustCore {
         }
         if let Some(depth) = whole.reached.depth(key) {
             let limit = self.policy.limit();
-            return if self.policy.transitive {
+            return if depth <= limit {
+                DistrustReason::TooMany
+            } else if self.policy.transitive {
                 DistrustReason::TooDeep { depth, limit }
             } else {
                 DistrustReason::TransitiveOff
@@ -105,7 +108,7 @@ impl TrustCore {
 
     /// Computes which keys trust this machine: the same search, from this machine's key and along
     /// approvals in reverse.
-    pub(super) fn trusting_keys(&self, now: u64) -> Closure {
+    fn trusting_keys(&self, now: u64) -> Closure {
         let mut approvers: BTreeMap<Fingerprint, Vec<Fingerprint>> = BTreeMap::new();
         for (issuer, statement) in self.statements.iter().chain(&self.strangers) {
             if statement.check_time(now).is_ok() {
@@ -142,6 +145,10 @@ pub struct Revoked {
     pub time: u64,
 }
 
+/// What to do about more than [`MAX_TRUSTED`] machines.
+pub const TOO_MANY_ADVICE: &str =
+    "revoke unused keys, or use workers, Slurm or Remote Execution for a larger fleet";
+
 /// Why a key is not trusted. The message is shown to users.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DistrustReason {
@@ -162,6 +169,9 @@ pub enum DistrustReason {
         /// Maximum number of keys in a chain.
         limit: u32,
     },
+    /// The key has a valid chain, but [`MAX_TRUSTED`] others come first.
+    #[error("{MAX_TRUSTED} keys are already trusted")]
+    TooMany,
     /// The key is approved by this trusted key, whose statement is not valid now.
     #[error("approved by {0}, whose statement is not currently valid")]
     Stale(Fingerprint),

@@ -16,7 +16,7 @@ use flotilla_runtime::rate_limit::{PerSourceRateLimit, RateLimit};
 use flotilla_runtime::{AnyDeathWatch, Timed, Timer, reactor_now, run_later};
 use serde_bytes::ByteBuf;
 
-use super::core::{Input, MAX_TRUSTED, UnlinkedPeer};
+use super::core::{Input, MAX_TRUSTED};
 use super::effect::{Effect, Refusal, TrustOrder};
 use super::identity::HomeError;
 use super::persistent::{Handled, PersistentTrust};
@@ -140,11 +140,6 @@ pub enum TrustInput {
 #[derive(Message)]
 #[rtype(result = "Vec<ByteBuf>")]
 pub struct GetStatements(pub Vec<Fingerprint>);
-
-/// Requests [`TrustCore::unconfirmed`](super::TrustCore::unconfirmed) for these peers.
-#[derive(Message)]
-#[rtype(result = "Vec<(u32, Fingerprint)>")]
-pub struct GetUnconfirmed(pub Vec<UnlinkedPeer>);
 
 /// Requests the trust status of every known key.
 #[derive(Message)]
@@ -488,18 +483,6 @@ impl Handler<GetStatements> for TrustStore {
             .filter_map(|issuer| self.trust.statement(issuer));
         held.map(|statement| ByteBuf::from(statement.bytes()))
             .collect()
-    }
-}
-
-impl Handler<GetUnconfirmed> for TrustStore {
-    type Result = Vec<(u32, Fingerprint)>;
-
-    fn handle(
-        &mut self,
-        GetUnconfirmed(peers): GetUnconfirmed,
-        _: &mut Self::Context,
-    ) -> Self::Result {
-        self.trust.core().unconfirmed(unix_seconds(), &peers)
     }
 }
 

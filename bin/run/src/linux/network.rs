@@ -13,7 +13,7 @@ use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{PeerNames, Platform, Reach, Target};
 use flotilla_execution::pool::Permits;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
-use flotilla_messages::port::local::{LinkView, PeerView, Question};
+use flotilla_messages::port::local::{PeerView, Question};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::{Fingerprint, PeerRole, PeerUpdate, Reporter};
 use flotilla_net::Endpoint;
@@ -621,15 +621,14 @@ impl Found {
     }
 }
 
-/// Sorts peers into dialling order: least busy first, then largest. A [spare](LinkView::Spare) peer
-/// may be busy or gone, so it sorts after those that are known to be idle.
+/// Sorts peers into dialling order: least busy first, then largest.
 fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
     let mut peers: Vec<&PeerView> = peers.iter().collect();
     peers.sort_by_key(|peer| {
         let load = peer.load.unwrap_or_default();
         // We would have to share the peer with its waiting clients, so they weigh the most.
         let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
-        (busy, peer.link == LinkView::Spare, Reverse(peer.jobs))
+        (busy, Reverse(peer.jobs))
     });
     peers.into_iter()
 }
@@ -898,6 +897,8 @@ fn peers_within_limit(
 
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::port::local::LinkView;
+
     use flotilla_messages::port::status::Load;
 
     use super::*;

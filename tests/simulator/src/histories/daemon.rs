@@ -124,7 +124,6 @@ impl Daemon {
                     ..OwnState::default()
                 },
                 registry::OwnHint::new(KEYS[machine].0.clone(), hint),
-                0,
             ),
             status: status::StatusCore::new(own, hello.boot),
             links: BTreeMap::new(),
@@ -304,7 +303,6 @@ impl Daemon {
                 Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
                 Tell(key, message) => room.post(Step::Status(status::Input::Tell(key, message))),
                 LookUp(_) => {}
-                LimitLinks(_) | FindUnconfirmed(_) => unreachable!("no room is large"),
                 Check { key, address } => {
                     let to = machine_at(address);
                     let limit = room.time + 5 * SECOND;

@@ -17,9 +17,6 @@ use crate::registry::PeerRecord;
 const MAX_REACHED: usize = 2;
 /// The maximum number of concurrent dials by the search.
 const MAX_DIALS: usize = 16;
-/// Replaces [`MAX_DIALS`] while the number of links is limited. It is lower because each successful
-/// dial then displaces a neighbour.
-const MAX_DIALS_IF_BOUNDED: usize = 2;
 /// While the table has at most this many records, a key that loses trust keeps its entry. A revoked
 /// machine then keeps its name, and can be found if it is approved again.
 const MAX_RECORDS_TO_KEEP_DISTRUSTED: usize = 1024;
@@ -188,26 +185,17 @@ impl RegistryCore {
             let neighbours = self.table.linked().into_iter();
             effects.extend(neighbours.map(|key| self.own_hint_for(key)));
         }
-        let max_dials = if self.bounded {
-            MAX_DIALS_IF_BOUNDED
-        } else {
-            MAX_DIALS
-        };
-        let mut free = max_dials.saturating_sub(self.search.count_dials());
+        let mut free = MAX_DIALS.saturating_sub(self.search.count_dials());
         let unknown = PeerRecord::default();
         for key in self.search.due(now) {
             let record = self.table.get(&key).unwrap_or(&unknown);
             if record.is_linked() || record.announced().is_some() {
-                self.search.end(key);
-            } else if record.is_spare() {
-                self.neighbours.offer(now, key, record);
                 self.search.end(key);
             } else if free > 0 {
                 let addresses = self.search.take_addresses(now, &record.entry);
                 if !addresses.is_empty() {
                     free -= 1;
                     self.search.dialled(key);
-                    self.neighbours.remove(key);
                     effects.push(Effect::Dial { key, addresses });
                 }
             }

@@ -8,7 +8,7 @@ use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{TrustInput, TrustOrder};
 
-use crate::status::core::{DuplicateKey, Effect, Input, LinkReport, StatusCore};
+use crate::status::core::{Effect, Input, LinkReport, StatusCore};
 use crate::status::simulation::{address, close_order, closed, key, statement};
 
 /// A core, with the effects of its last input.
@@ -204,7 +204,7 @@ fn messages_on_a_replaced_link_are_sent_again() {
     }];
     let order = TrustOrder::Introduce {
         to: key(1),
-        serials: vec![serials.clone()],
+        serials: serials.clone(),
     };
     let message = StatusMessage::Serials(serials);
     assert_eq!(
@@ -465,7 +465,7 @@ fn silence_is_shown_while_it_lasts() {
 }
 
 #[test]
-fn two_daemons_with_one_key_keep_their_links_and_are_duplicates_once_both_answer() {
+fn two_daemons_with_one_key_keep_their_links() {
     let mut one = One::new(true);
     let second = LinkId::Accepted(2);
     for (link, boot) in [(THEIRS, 1), (second, 2)] {
@@ -475,25 +475,6 @@ fn two_daemons_with_one_key_keep_their_links_and_are_duplicates_once_both_answer
             []
         );
     }
-    assert_eq!(
-        one.says(second, StatusMessage::Pong),
-        [],
-        "so far, this is a restart"
-    );
-    let hosts = [1, 2].map(|host| [10, 0, 0, host].into());
-    let told = |link, host| Effect::Send {
-        link,
-        message: StatusMessage::DuplicateKey(host),
-    };
-    let duplicate = Effect::Report(LinkReport::DuplicateKey(DuplicateKey::OfPeer {
-        key: key(1),
-        hosts,
-    }));
-    assert_eq!(
-        one.says(THEIRS, StatusMessage::Pong),
-        [duplicate, told(THEIRS, hosts[1]), told(second, hosts[0])]
-    );
-    assert_eq!(one.says(THEIRS, StatusMessage::Pong), [], "once");
     let news = TrustOrder::Tell {
         to: vec![key(1)],
         statement: statement(9),
@@ -505,7 +486,7 @@ fn two_daemons_with_one_key_keep_their_links_and_are_duplicates_once_both_answer
     );
     let left = one.ended(second, End::ByeByPeer("".into()));
     assert!(left.iter().any(
-        |effect| matches!(effect, Effect::Report(LinkReport::Linked{ address, .. }) if address.ip() == hosts[0])
+        |effect| matches!(effect, Effect::Report(LinkReport::Linked{ address, .. }) if address.ip().to_string() == "10.0.0.1")
     ));
 }
 
@@ -513,41 +494,9 @@ fn two_daemons_with_one_key_keep_their_links_and_are_duplicates_once_both_answer
 fn a_daemon_that_reaches_itself_is_not_its_own_duplicate() {
     let mut one = One::new(true);
     assert_eq!(one.up_as(THEIRS, 0, 1, Allowance::OneMessage), []);
-    let duplicate = DuplicateKey::Own {
-        host: [10, 0, 0, 2].into(),
-        witness: None,
-    };
+    let duplicate = [10, 0, 0, 2].into();
     assert_eq!(
         one.up_as(LinkId::Accepted(2), 0, 2, Allowance::OneMessage),
         [Effect::Report(LinkReport::DuplicateKey(duplicate))]
     );
-}
-
-#[test]
-fn silent_links_displace_no_chosen_neighbour_and_get_the_statement_when_they_give_way() {
-    let mut one = One::new(true);
-    let large = statement(MAX_BYTES_TO_STRANGERS + 1);
-    one.input(Input::LimitLinks(true));
-    one.input(Input::Order(TrustOrder::Own(large.clone())));
-    one.dial();
-    one.mutual(LinkId::Dialled(1));
-    let mut effects = Vec::new();
-    for number in 2..50_u8 {
-        for link in [
-            LinkId::Accepted(number.into()),
-            LinkId::Dialled(number.into()),
-        ] {
-            effects.extend(one.up_as(link, number.into(), 1, Allowance::Full));
-        }
-    }
-    let closed = effects
-        .iter()
-        .filter(|effect| matches!(effect, Effect::Close { .. }))
-        .count();
-    assert_eq!(one.core.count() - closed, 28);
-    assert!(!effects.contains(&Effect::Report(LinkReport::Lost(key(1)))));
-    assert!(effects.contains(&Effect::Send {
-        link: LinkId::Accepted(2),
-        message: StatusMessage::TrustYouNow(large)
-    }));
 }

@@ -49,7 +49,7 @@ struct Registry {
 impl Registry {
     fn new(trusted: impl IntoIterator<Item = u8>, book: AddressBook) -> Self {
         let own = OwnHint::new(secret(1), hint(1, 1));
-        let core = RegistryCore::new(SUPPORTED_VERSIONS, OwnState::new(1), own, 0);
+        let core = RegistryCore::new(SUPPORTED_VERSIONS, OwnState::new(1), own);
         let mut registry = Self {
             core,
             now: Instant::now(),
