@@ -31,7 +31,6 @@ const COMPONENTS: &[&str] = &[
     "execution::pool",
     "net::discovery",
     "net::link",
-    "net::membership",
     "net::trust",
     "net::trust::identity",
     "os::process",

@@ -105,7 +105,6 @@ async fn prepare_daemon(settings: &config::Settings) -> Settings {
         Some(UdpSettings {
             network: config::udp(&settings.discovery),
             static_peers,
-            capacity: settings.discovery.capacity.get(),
         })
     } else {
         None

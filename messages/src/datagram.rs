@@ -54,7 +54,7 @@ pub struct Presence {
     /// Increases each time the sender starts. It is the start time in milliseconds since the epoch,
     /// or the previous value plus one if the clock went backwards.
     pub boot: u64,
-    /// Increases with every datagram of one boot.
+    /// Increases with every Announce and Goodbye of one boot. A Reply repeats the last value.
     pub sequence: u64,
     /// The maximum number of seconds until the next Announce; see [`INTERVAL_LIMITS`].
     pub interval: u16,

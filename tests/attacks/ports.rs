@@ -358,8 +358,7 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
     let shared = reserved_udp_port();
     let listener = UdpSocket::bind("127.0.0.1:0").unwrap();
     let peers = format!("peers = [\"{}\"]", listener.local_addr().unwrap());
-    let settings =
-        format!("[discovery]\ncapacity = 30\ninterfaces = [\"lo\"]\nport = {shared}\n{peers}\n");
+    let settings = format!("[discovery]\ninterfaces = [\"lo\"]\nport = {shared}\n{peers}\n");
     fs::write(machine.path("peerd.toml"), settings).unwrap();
     // There may be warnings about multicast on loopback.
     assert!(
@@ -385,7 +384,7 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
         serial: 0,
         label: Default::default(),
     };
-    let keys: Vec<_> = (0..60)
+    let keys: Vec<_> = (0..30)
         .map(|seed| SigningKey::from_bytes(&[seed; 32]))
         .collect();
     // Few at a time, so that none is dropped.

@@ -1,29 +1,12 @@
 //! Machines on a network find and trust each other, also without IPv4. Needs root and iproute2.
 //! With `--nocapture` the tests print how long each step takes.
 
-use std::fs::File;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::os::fd::AsFd;
 use std::process::Command;
-use std::sync::Arc;
-use std::thread::JoinHandle;
-use std::time::Duration;
 
-use actix::{Actor, Context, Handler};
-use ed25519_dalek::SigningKey;
-use flotilla_messages::MachineName;
-use flotilla_net::discovery::{
-    Announced, Discovery, DiscoverySetup, GetPeerList, Network, Notice, OwnState, PeerList,
-    StopDiscovery,
-};
-use flotilla_net::membership::Peer;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use actix::Actor;
 use support::bridge::{Bridge, Host, inside, ip, usable};
 use support::machine::failed;
 use support::{Fixture, Ran, runner_path};
-use tokio::sync::Barrier;
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::time::{Instant, timeout_at};
 
 #[test]
 #[ignore = "needs root, namespaces"]
@@ -162,105 +145,20 @@ fn tests_run_on_a_peer_without_ipv4() {
     }
 }
 
-const HOSTS: u8 = 3;
-/// The maximum time for each wait of a host.
-const PATIENCE: Duration = Duration::from_secs(20);
-
-/// Forwards each notice to the host that waits for a change.
-struct Registry(UnboundedSender<Notice>);
-
-impl Actor for Registry {
-    type Context = Context<Self>;
-}
-
-impl Handler<Notice> for Registry {
-    type Result = ();
-
-    fn handle(&mut self, notice: Notice, _: &mut Self::Context) {
-        let _ = self.0.send(notice);
-    }
-}
-
-/// Runs a peer in this namespace until it has seen all others. Then the first peer leaves, and the
-/// others notice.
-fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<PeerList> {
-    std::thread::spawn(move || {
-        let file = File::open(format!("/var/run/netns/{namespace}")).unwrap();
-        // Affects only this thread and those it starts.
-        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
-        actix_rt::System::new().block_on(async {
-            let (sender, mut notices) = unbounded_channel();
-            let setup = DiscoverySetup {
-                key: SigningKey::from_bytes(&[n; 32]),
-                announced: Announced {
-                    boot: 1,
-                    protocol: (1, 1),
-                    work_port: 9992,
-                    status_port: 9994,
-                    name: MachineName::default(),
-                },
-                state: OwnState {
-                    slots: 1,
-                    ..OwnState::default()
-                },
-                network: Network::default(),
-                static_peers: Vec::new(),
-                capacity: 64,
-                seed: n.into(),
-                notices: Registry(sender).start().recipient(),
-            };
-            let discovery = Discovery::start(setup).unwrap();
-            // Every arrival and departure causes a notice, so there is no need to look before the
-            // next one.
-            let mut until = async |count: usize| {
-                let end = Instant::now() + PATIENCE;
-                loop {
-                    let peer_list = discovery.send(GetPeerList).await.unwrap();
-                    if peer_list.peers.len() == count {
-                        return peer_list;
-                    }
-                    let notice = timeout_at(end, notices.recv()).await;
-                    assert!(
-                        notice.is_ok(),
-                        "host {n} does not see {count} peers: {peer_list:?}"
-                    );
-                }
-            };
-            let peer_list = until(usize::from(HOSTS) - 1).await;
-            let others = timeout_at(Instant::now() + PATIENCE, all_are_seen.wait()).await;
-            assert!(others.is_ok(), "host {n} waits for the others");
-            if n == 1 {
-                discovery.send(StopDiscovery).await.unwrap();
-            } else {
-                until(usize::from(HOSTS) - 2).await;
-            }
-            peer_list
-        })
-    })
-}
-
 #[test]
 #[ignore = "needs root, namespaces"]
 fn three_hosts_on_a_bridge_without_a_default_route_find_each_other() {
-    let bridge = Bridge::build(&["1", "2", "3"]);
-    let all_are_seen = Arc::new(Barrier::new(HOSTS.into()));
-    let hosts: Vec<_> = (1..=HOSTS)
-        .map(|n| host(bridge.host(&n.to_string()), n, all_are_seen.clone()))
-        .collect();
-    for (n, host) in (1_u8..).zip(hosts) {
-        let peer_list = host.join().unwrap();
-        let mut seen: Vec<SocketAddr> = peer_list
-            .peers
-            .iter()
-            .flat_map(Peer::status_addresses)
-            .collect();
-        seen.retain(SocketAddr::is_ipv4);
-        seen.sort();
-        let others = (1..=HOSTS).filter(|other| *other != n);
-        let expected: Vec<SocketAddr> = others
-            .map(|other| (Ipv4Addr::new(10, 78, 0, other), 9994).into())
-            .collect();
-        assert_eq!(seen, expected, "host {n}");
-        assert!(peer_list.heard.good > 0 && peer_list.heard.forged == 0);
+    let bridge = Bridge::build(&["a", "b", "c"]);
+    let hosts = ["a", "b", "c"].map(|name| Host::new(&bridge, name));
+    for host in &hosts {
+        host.start();
     }
+    for (who, whom) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+        let address = format!("10.78.0.{}:9992", whom + 1);
+        hosts[who].until_sees("it is heard", &hosts[whom], |peer| {
+            peer["address"] == address
+        });
+    }
+    hosts[0].done(&["stop"]);
+    hosts[1].until_sees("it has left", &hosts[0], |peer| peer["present"] == false);
 }

@@ -6,10 +6,10 @@
 //!                │               │                │                │
 //!          LocalHandler     WorkHandler     StatusHandler      Discovery
 //!            │   │  └─────────────┴──GetPortView──┘ ▲  │           ▲ │
-//!   Command  │   └──GetPeers─▶ PeerRegistry ──Dial──┘  │           │ │ Notice
+//!   Command  │   └──GetPeers─▶ PeerRegistry ──Dial──┘  │           │ │ Heard
 //!            ▼                    │   ▲ ▲              │           │ │
 //!        TrustStore ───Decision───┼───┘ └──LinkReport──┘           │ │
-//!    (on its own arbiter)         └──────────LinkFeedback──────────┘ │
+//!    (on its own arbiter)         └────────────OwnState────────────┘ │
 //!            └──TrustOrder──▶ StatusHandler     PeerRegistry ◀───────┘
 //! ```
 //!
@@ -27,7 +27,7 @@
 //! there to `status`. To report in the other direction, an actor holds only a `Recipient` for the
 //! message, which `start` supplies.
 //!
-//! Threads: the main arbiter, and one each for trust, input stores and discovery's sockets.
+//! Threads: the main arbiter, and one each for trust, input stores and discovery.
 //!
 //! Invariants: if any actor dies, the daemon exits. Only currently trusted keys can run tests.
 

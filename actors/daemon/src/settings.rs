@@ -8,14 +8,10 @@ use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::wire::{SUPPORTED_VERSIONS, Versions};
 use flotilla_net::discovery::Network;
 use flotilla_net::link::{Quotas, Timing};
-use flotilla_net::trust::{MAX_TRUSTED, Policy};
+use flotilla_net::trust::Policy;
 
 use crate::port::Route;
 use crate::work::WorkSettings;
-
-/// How many untrusted machines discovery remembers by default, on top of the maximum number of
-/// trusted ones.
-const ROOM_FOR_STRANGERS: usize = 2000;
 
 /// The settings of a daemon. For port 0, the system chooses a port.
 #[derive(Clone, Debug)]
@@ -50,24 +46,12 @@ pub struct Settings {
 }
 
 /// The settings for finding peers over UDP.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct UdpSettings {
     /// The port, the multicast groups and the interfaces.
     pub network: Network,
     /// Peers to which announcements are also sent by unicast.
     pub static_peers: Vec<SocketAddr>,
-    /// The maximum number of peers remembered.
-    pub capacity: usize,
-}
-
-impl Default for UdpSettings {
-    fn default() -> Self {
-        Self {
-            network: Network::default(),
-            static_peers: Vec::new(),
-            capacity: MAX_TRUSTED + ROOM_FOR_STRANGERS,
-        }
-    }
 }
 
 impl Default for Settings {

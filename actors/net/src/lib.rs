@@ -5,13 +5,12 @@
 //!
 //! 1. [`discovery`] owns the UDP sockets. It signs this machine's announcements and verifies those
 //!    of others.
-//! 2. [`membership`] decides from these datagrams which peers are present, and when to dial them.
-//! 3. [`trust`] decides which keys are trusted, from approvals and signed statements.
-//! 4. [`link`] connects to a peer over TLS, in which the peer proves its key, and carries messages.
+//! 2. [`trust`] decides which keys are trusted, from approvals and signed statements.
+//! 3. [`link`] connects to a peer over TLS, in which the peer proves its key, and carries messages.
 //!
-//! A worker needs none of the first three to [`join`] a run, only an address and a secret.
+//! A worker needs neither of the first two to [`join`] a run, only an address and a secret.
 //!
-//! Threads: one thread owns the UDP sockets. Links live on the arbiter that opened them.
+//! Threads: discovery has its own arbiter. Links live on the arbiter that opened them.
 //!
 //! Invariants: everything read from a peer is bounded by a predefined limit. An untrusted key
 //! cannot open a link, except to send one small message to a port that accepts any key.
@@ -24,7 +23,6 @@ pub mod discovery;
 pub mod host;
 pub mod join;
 pub mod link;
-pub mod membership;
 pub mod trust;
 
 /// Converts an IPv4-mapped IPv6 address to IPv4, and returns any other address unchanged.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::num::{NonZeroU16, NonZeroU32, NonZeroUsize};
+use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 
 use flotilla_daemon::UdpSettings;
@@ -104,8 +104,6 @@ options! {
         /// Peers that cannot be reached by multicast. Each is written as host:port, using the
         /// peer's UDP port.
         pub peers: Vec<HostPort>,
-        /// Maximum number of peers to remember.
-        pub capacity: NonZeroUsize,
         /// This machine's name, as shown on other machines [default: the host name].
         pub name: Option<String>,
     }
@@ -193,9 +191,7 @@ impl Default for Status {
 
 impl Default for Discovery {
     fn default() -> Self {
-        let UdpSettings {
-            network, capacity, ..
-        } = UdpSettings::default();
+        let network = UdpSettings::default().network;
         Self {
             enabled: true,
             port: NonZeroU16::new(network.port).unwrap_or(NonZeroU16::MIN),
@@ -203,7 +199,6 @@ impl Default for Discovery {
             group_v6: network.group_v6,
             interfaces: Vec::new(),
             peers: Vec::new(),
-            capacity: NonZeroUsize::new(capacity).unwrap_or(NonZeroUsize::MIN),
             name: None,
         }
     }

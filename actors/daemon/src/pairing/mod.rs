@@ -22,14 +22,13 @@ use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::CloseReason;
 use flotilla_net::link::{AllowMessages, Close, Link, LinkEvent, LinkId, LinkUpdate, SendMessage};
-use flotilla_net::membership::Peer;
 use flotilla_net::trust::{Command, TrustStore};
 use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
 
 use self::core::{COMPARISON_TIMEOUT, Candidate, Effect, Input, PairingCore, RemoteMachine};
 use crate::lifecycle::DaemonEvent;
 use crate::port::Port;
-use crate::registry::{self, GetPairingPeers, PeerRegistry};
+use crate::registry::{self, GetPairingPeers, PeerRegistry, Sighting};
 
 mod core;
 #[cfg(test)]
@@ -151,11 +150,11 @@ impl Pairing {
     }
 }
 
-fn candidate(peer: &Peer) -> Candidate {
+fn candidate((key, peer): &(Fingerprint, Sighting)) -> Candidate {
     Candidate {
-        key: peer.fingerprint,
+        key: *key,
         name: peer.presence.label.name.shown(),
-        addresses: peer.status_addresses().collect(),
+        addresses: peer.status_addresses(),
     }
 }
 

@@ -7,6 +7,7 @@
 //! [`view()`] turns a record into its user-facing form, including the reason why a peer is
 //! unusable.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -18,9 +19,8 @@ use actix::{
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{DiscoveryStats, PeerView};
 use flotilla_messages::port::status::STATUS_PORT;
-use flotilla_net::discovery::{Discovery, GetPeerList, Notice, PeerList};
+use flotilla_net::discovery::{Discovery, GetStats, Heard};
 use flotilla_net::host;
-use flotilla_net::membership::Peer;
 use flotilla_net::trust::identity::{AddressBook, Home};
 use flotilla_net::trust::{
     Decision, GetTrustSnapshot, TrustInput, TrustSnapshot, TrustStore, TrustedKeys,
@@ -36,6 +36,7 @@ mod core;
 mod duplicate_key;
 mod own_hint;
 mod search;
+mod sighting;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ mod view;
 
 pub use core::{Effect, Input, RegistryCore};
 pub use own_hint::OwnHint;
+pub use sighting::{GoneReason, Sighting};
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};
 
@@ -59,7 +61,7 @@ pub struct PeerRegistry {
     dependencies: RegistryDependencies,
     /// The latest write of the address book.
     writing: Option<JoinHandle<()>>,
-    watch: DeathWatch<DaemonEvent>,
+    _watch: DeathWatch<DaemonEvent>,
 }
 
 /// The parts of the daemon that a [`PeerRegistry`] uses.
@@ -105,7 +107,7 @@ pub struct GetAnnouncedKey(pub Fingerprint);
 
 /// Requests the untrusted machines that are running `peerd pair`.
 #[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Vec<Peer>")]
+#[rtype(result = "Vec<(Fingerprint, Sighting)>")]
 pub struct GetPairingPeers {
     /// Return only the machine with this key, if discovery has seen it, whether or not it is
     /// running `peerd pair`.
@@ -128,7 +130,7 @@ impl PeerRegistry {
             core,
             dependencies,
             writing: None,
-            watch,
+            _watch: watch,
         }
     }
 
@@ -174,11 +176,6 @@ impl PeerRegistry {
                         .trust
                         .do_send(TrustInput::Announced { issuer, serial });
                 }
-                Effect::Feedback(feedback) => {
-                    if let Some(discovery) = &self.dependencies.discovery {
-                        discovery.do_send(feedback);
-                    }
-                }
                 Effect::Tell(key, message) => self
                     .dependencies
                     .links
@@ -212,9 +209,8 @@ impl Actor for PeerRegistry {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        // Discovery never waits for this actor. If its mailbox is full, discovery sends `Missed`
-        // later.
-        context.set_mailbox_capacity(256);
+        // Discovery never waits for this actor. Leave room for a reply from every peer.
+        context.set_mailbox_capacity(1024);
         context.run_interval(TICK, |this, context| {
             this.input(Input::Tick, context);
             this.write_book();
@@ -270,52 +266,14 @@ async fn check(address: SocketAddr) -> Option<String> {
     }
 }
 
-impl Handler<Notice> for PeerRegistry {
+impl Handler<Heard> for PeerRegistry {
     type Result = ();
 
-    fn handle(&mut self, notice: Notice, context: &mut Self::Context) {
-        match notice {
-            Notice::Dial(peer) => {
-                let trusted = self.dependencies.trusted.contains(peer.fingerprint);
-                self.input(Input::Dial { peer, trusted }, context);
-            }
-            Notice::Updated(peer) => {
-                let trusted = self.dependencies.trusted.contains(peer.fingerprint);
-                self.input(Input::Updated { peer, trusted }, context);
-            }
-            Notice::Gone { fingerprint, why } => {
-                self.input(
-                    Input::Gone {
-                        key: fingerprint,
-                        why,
-                    },
-                    context,
-                );
-            }
-            Notice::OwnKey { boot, address } => {
-                self.input(
-                    Input::OwnKey {
-                        key: self.dependencies.own,
-                        boot,
-                        address,
-                    },
-                    context,
-                );
-            }
-            Notice::Missed => {
-                let Some(discovery) = &self.dependencies.discovery else {
-                    return;
-                };
-                let peer_list = wrap_future::<_, Self>(discovery.send(GetPeerList));
-                // Hold back later notices, so that a peer that appears after the list was taken is
-                // not marked as gone.
-                context.wait(peer_list.map(|peer_list, this, context| {
-                    if let Ok(peer_list) = peer_list {
-                        this.input(Input::PeerList(peer_list.peers), context);
-                    }
-                }));
-            }
-            Notice::Failed => self.watch.give_up(),
+    fn handle(&mut self, heard: Heard, context: &mut Self::Context) {
+        if heard.datagram.fingerprint == self.dependencies.own {
+            self.input(Input::OwnKey(heard), context);
+        } else {
+            self.input(Input::Heard(heard), context);
         }
     }
 }
@@ -358,34 +316,36 @@ impl Handler<GetAnnouncedKey> for PeerRegistry {
         self.core
             .table()
             .get(&key)?
-            .peer
+            .sighting
             .as_ref()
             .map(|peer| peer.key)
     }
 }
 
 impl Handler<GetPairingPeers> for PeerRegistry {
-    type Result = Vec<Peer>;
+    type Result = Vec<(Fingerprint, Sighting)>;
 
     fn handle(
         &mut self,
         GetPairingPeers { only }: GetPairingPeers,
         _: &mut Self::Context,
     ) -> Self::Result {
-        let present = self
-            .core
-            .table()
-            .iter()
-            .filter(|(_, record)| record.is_present());
-        let heard = present.filter_map(|(_, record)| record.peer.as_ref());
-        let pairing = |peer: &&Peer| match only {
-            Some(only) => peer.fingerprint == only,
-            None => {
-                let is_pairing = peer.presence.label.pairing;
-                is_pairing && !self.dependencies.trusted.contains(peer.fingerprint)
+        let mut peers = Vec::new();
+        for (key, record) in self.core.table().iter() {
+            let Some(sighting) = &record.sighting else {
+                continue;
+            };
+            let is_wanted = match only {
+                Some(only) => *key == only,
+                None => {
+                    sighting.presence.label.pairing && !self.dependencies.trusted.contains(*key)
+                }
+            };
+            if is_wanted && record.is_present() {
+                peers.push((*key, sighting.clone()));
             }
-        };
-        heard.filter(pairing).cloned().collect()
+        }
+        peers
     }
 }
 
@@ -394,103 +354,56 @@ impl Handler<GetPeers> for PeerRegistry {
 
     fn handle(&mut self, _: GetPeers, _: &mut Self::Context) -> Self::Result {
         let trust_snapshot = self.dependencies.trust.send(GetTrustSnapshot);
-        let peer_list = self
+        let stats = self
             .dependencies
             .discovery
             .as_ref()
-            .map(|discovery| discovery.send(GetPeerList));
+            .map(|discovery| discovery.send(GetStats));
         let asked = async move {
-            let peer_list = match peer_list {
-                Some(peer_list) => peer_list.await.ok(),
+            let stats = match stats {
+                Some(stats) => stats.await.ok(),
                 None => None,
             };
-            (trust_snapshot.await, peer_list)
+            (trust_snapshot.await, stats)
         };
         Box::pin(
-            wrap_future::<_, Self>(asked).map(|(trust_snapshot, peer_list), this, _| {
+            wrap_future::<_, Self>(asked).map(|(trust_snapshot, stats), this, _| {
                 // If the trust store has died, the daemon is about to exit. Until then, trust no
                 // key.
                 let trust_snapshot = trust_snapshot.unwrap_or_default();
-                this.snapshot(trust_snapshot, peer_list)
+                this.snapshot(trust_snapshot, stats)
             }),
         )
     }
 }
 
 impl PeerRegistry {
-    fn snapshot(&self, trust_snapshot: TrustSnapshot, peer_list: Option<PeerList>) -> PeerSnapshot {
+    fn snapshot(
+        &self,
+        trust_snapshot: TrustSnapshot,
+        stats: Option<DiscoveryStats>,
+    ) -> PeerSnapshot {
         let here = Viewpoint {
             now: reactor_now(),
             versions: self.core.versions(),
             own: self.dependencies.own,
             others: Some(self.core.table()),
         };
-        let heard_keys = peer_list
-            .iter()
-            .flat_map(|peer_list| &peer_list.peers)
-            .map(|peer| peer.fingerprint);
-        let required = heard_keys
-            .chain(
-                trust_snapshot
-                    .keys
-                    .iter()
-                    .map(|trust_status| trust_status.key),
-            )
-            .collect();
-        let keys = self.core.table().shown(
-            required,
-            peer_list
-                .as_ref()
-                .map_or(usize::MAX, |peer_list| peer_list.capacity),
-        );
-        let mut peers = Vec::with_capacity(keys.len());
-        for key in keys {
-            let trust_status = trust_snapshot
-                .keys
-                .binary_search_by_key(&key, |trust_status| trust_status.key)
-                .ok()
-                .map(|at| &trust_snapshot.keys[at]);
-            peers.push(
-                match peer_list
-                    .as_ref()
-                    .and_then(|peer_list| listed(peer_list, &key))
-                {
-                    // Prefer discovery's data, which is fresher because it does not report every
-                    // datagram.
-                    Some(peer) => {
-                        let mut record = self.core.table().get(&key).cloned().unwrap_or_default();
-                        record.peer = Some(peer.clone());
-                        view(key, Some(&record), trust_status, here)
-                    }
-                    None => view(key, self.core.table().get(&key), trust_status, here),
-                },
-            );
+        let table = self.core.table();
+        let mut keys: BTreeMap<_, _> = table.iter().map(|(key, _)| (*key, None)).collect();
+        for trust_status in &trust_snapshot.keys {
+            keys.insert(trust_status.key, Some(trust_status));
         }
+        let peers = keys
+            .into_iter()
+            .map(|(key, trust_status)| view(key, table.get(&key), trust_status, here))
+            .collect();
+        let replayed = self.core.replayed();
         PeerSnapshot {
             peers,
-            discovery: peer_list.map(|peer_list| discovery_stats(&peer_list)),
+            discovery: stats.map(|stats| DiscoveryStats { replayed, ..stats }),
             trust_snapshot,
             warning: self.core.warning(),
         }
-    }
-}
-
-fn listed<'a>(peer_list: &'a PeerList, key: &Fingerprint) -> Option<&'a Peer> {
-    let at = peer_list
-        .peers
-        .binary_search_by_key(key, |peer| peer.fingerprint)
-        .ok()?;
-    peer_list.peers.get(at)
-}
-
-fn discovery_stats(peer_list: &PeerList) -> DiscoveryStats {
-    DiscoveryStats {
-        port: peer_list.unicast_port,
-        shared_port: peer_list.shared_port,
-        good: peer_list.heard.good,
-        forged: peer_list.heard.forged,
-        malformed: peer_list.heard.malformed,
-        dropped: peer_list.heard.dropped,
-        replayed: peer_list.counters.replayed,
     }
 }

@@ -1,6 +1,6 @@
-//! The search for trusted peers that have no link and that discovery cannot see.
+//! The search for trusted peers that have no link.
 //!
-//! Such a peer is dialled at the addresses in its
+//! Such a peer is dialled where it was heard, or else at the addresses in its
 //! [entry](flotilla_net::trust::identity::AddressEntry), with exponential backoff. Meanwhile the
 //! neighbours are asked, round-robin, for a newer hint.
 //!
@@ -82,7 +82,7 @@ impl Search {
         self.missing.insert(key, Attempts { due, failures: 0 });
     }
 
-    /// Stops searching for a peer, because it is linked or is handled elsewhere.
+    /// Stops searching for a peer, because it is linked.
     pub fn end(&mut self, key: Fingerprint) {
         self.missing.remove(&key);
     }
@@ -95,7 +95,7 @@ impl Search {
         self.next_request = None;
     }
 
-    /// Records a failed dial to a trusted peer, whether or not the search started it.
+    /// Records a failed dial to a trusted peer.
     pub fn failed(&mut self, now: Instant, key: Fingerprint) {
         if !self.trusts(key) {
             return;
@@ -112,12 +112,9 @@ impl Search {
         self.missing.insert(key, attempts);
     }
 
-    /// Returns the number of dials in progress.
-    pub fn count_dials(&self) -> usize {
-        self.missing
-            .values()
-            .filter(|attempts| attempts.due.is_none())
-            .count()
+    /// Returns the number of trusted keys.
+    pub fn count_trusted(&self) -> usize {
+        self.trusted.len()
     }
 
     /// Returns the peers whose backoff has expired, longest waiting first.

@@ -1,6 +1,5 @@
 //! The table of peers, built from reports by discovery, links and runners.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -12,17 +11,18 @@ use flotilla_messages::port::status::Load;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Hello;
 use flotilla_net::canonical;
-use flotilla_net::membership::{GoneReason, Peer};
 use flotilla_net::trust::identity::AddressEntry;
 
-/// Maximum number of remembered peers that are not present, and have no entry in the address book.
+use super::sighting::{GoneReason, Sighting};
+
+/// Maximum number of remembered peers that have neither a link nor an entry in the address book.
 const MAX_EVICTABLE: usize = 1024;
 
 /// Everything known about one peer, except trust.
 #[derive(Clone, Debug, Default)]
 pub struct PeerRecord {
-    /// The peer as discovery last reported it, from its datagrams.
-    pub peer: Option<Peer>,
+    /// The peer as described by its latest datagram.
+    pub sighting: Option<Sighting>,
     /// Why the peer is no longer on the network; `None` if it still is, or never was.
     pub gone: Option<GoneReason>,
     /// The peer's name and addresses, as saved on disk. Empty unless the key is or was trusted.
@@ -75,7 +75,7 @@ impl PeerRecord {
 
     /// Returns the peer's last self-reported name.
     pub fn name(&self) -> Option<String> {
-        let announced = self.peer.as_ref().map(|peer| peer.presence.label.name);
+        let announced = self.sighting.as_ref().map(|peer| peer.presence.label.name);
         let greeted = self.hello.as_ref().map(|(_, hello)| &hello.name);
         let kept = self.entry.name.as_ref();
         let name = announced.and_then(|name| name.shown());
@@ -84,11 +84,11 @@ impl PeerRecord {
     }
 
     /// Returns discovery's data for the peer, unless its datagrams have stopped.
-    pub fn announced(&self) -> Option<&Peer> {
+    pub fn announced(&self) -> Option<&Sighting> {
         if self.gone.is_some() {
             return None;
         }
-        self.peer.as_ref()
+        self.sighting.as_ref()
     }
 
     /// Whether the peer has an address book entry.
@@ -108,7 +108,7 @@ impl PeerRecord {
 
     /// Returns the number of tests that the peer runs concurrently.
     pub fn jobs(&self) -> Option<u16> {
-        let heard = self.peer.as_ref().map(|peer| peer.presence.jobs);
+        let heard = self.sighting.as_ref().map(|peer| peer.presence.jobs);
         let greeted = self
             .hello
             .as_ref()
@@ -131,7 +131,7 @@ impl PeerRecord {
         let heard = self
             .announced()
             .into_iter()
-            .flat_map(Peer::status_addresses);
+            .flat_map(Sighting::status_addresses);
         for address in heard.chain(self.entry.reached.iter().copied()) {
             if !addresses.contains(&address) {
                 addresses.push(address);
@@ -150,7 +150,7 @@ impl PeerRecord {
 
     /// Returns the Work port's number, from the peer's datagram or hint, whichever is newer.
     fn work_port(&self) -> Option<u16> {
-        let heard = self.peer.as_ref().map(|peer| &peer.presence);
+        let heard = self.sighting.as_ref().map(|peer| &peer.presence);
         let hinted = self.hint.as_ref().map(|signed| &signed.hint);
         match (heard, hinted) {
             (Some(heard), Some(hinted)) if heard.boot > hinted.serial => Some(heard.work_port),
@@ -164,9 +164,10 @@ impl PeerRecord {
     pub fn work_address(&self) -> Option<SocketAddr> {
         let linked = self.hello.as_ref().map(|(at, _)| canonical(*at));
         let linked = linked.filter(|_| self.is_linked());
-        let heard = self.peer.iter().flat_map(|peer| &peer.addresses);
-        let mut others = heard.chain(&self.entry.reached).chain(&self.entry.hinted);
-        let mut address = linked.or_else(|| others.next().copied())?;
+        let heard = self.sighting.iter().flat_map(Sighting::status_addresses);
+        let stored = self.entry.reached.iter().chain(&self.entry.hinted);
+        let mut others = heard.chain(stored.copied());
+        let mut address = linked.or_else(|| others.next())?;
         address.set_port(self.work_port()?);
         Some(canonical(address))
     }
@@ -202,15 +203,19 @@ impl RegistryTable {
         self.records.get(key)
     }
 
-    /// Updates a peer's record. Discovery bounds the number of present peers, and trust bounds the
-    /// number that are linked or have entries. Of the rest, only the most recently changed are
-    /// kept.
-    pub fn change(&mut self, now: Instant, key: Fingerprint, change: impl FnOnce(&mut PeerRecord)) {
+    /// Updates a peer's record. Trust bounds the number of peers that are linked or have entries.
+    /// Of the rest, only the most recently changed are kept.
+    pub fn change<R>(
+        &mut self,
+        now: Instant,
+        key: Fingerprint,
+        change: impl FnOnce(&mut PeerRecord) -> R,
+    ) -> R {
         let record = self.records.entry(key).or_default();
         self.evictable.remove(&(record.changed_at, key));
-        change(record);
+        let result = change(record);
         record.changed_at = Some(now);
-        if !record.is_present() && !record.has_entry() {
+        if !record.is_linked() && !record.has_entry() {
             self.evictable.insert((record.changed_at, key));
         }
         if self.evictable.len() > MAX_EVICTABLE
@@ -218,48 +223,7 @@ impl RegistryTable {
         {
             self.records.remove(&oldest);
         }
-    }
-
-    /// Returns the keys to display, sorted: all keys in `required` and all linked ones, plus the
-    /// most recently changed others, up to a total of `capacity`.
-    pub fn shown(
-        &self,
-        mut required: BTreeSet<Fingerprint>,
-        capacity: usize,
-    ) -> BTreeSet<Fingerprint> {
-        required.extend(self.linked());
-        let mut others: Vec<_> = self
-            .records
-            .iter()
-            .filter(|(key, _)| !required.contains(key))
-            .collect();
-        others.sort_by_key(|(_, record)| Reverse(record.changed_at));
-        others.truncate(capacity.saturating_sub(required.len()));
-        required.extend(others.into_iter().map(|(key, _)| *key));
-        required
-    }
-
-    /// Applies the complete peer list from discovery. Announced peers that are not in the list
-    /// are marked as gone and returned.
-    pub fn replace_announced(&mut self, now: Instant, peers: Vec<Peer>) -> BTreeSet<Fingerprint> {
-        let heard = self
-            .records
-            .iter()
-            .filter(|(_, record)| record.announced().is_some());
-        let mut missing: BTreeSet<Fingerprint> = heard.map(|(key, _)| *key).collect();
-        for peer in peers {
-            missing.remove(&peer.fingerprint);
-            self.change(now, peer.fingerprint, |record| {
-                record.gone = None;
-                record.peer = Some(peer);
-            });
-        }
-        for key in &missing {
-            self.change(now, *key, |record| {
-                record.gone = Some(GoneReason::Silent);
-            });
-        }
-        missing
+        result
     }
 }
 
@@ -287,10 +251,5 @@ mod tests {
         assert_eq!(table.iter().count(), MAX_EVICTABLE + 1);
         assert!(table.get(&key(0)).is_some() && table.get(&key(2999)).is_some());
         assert!(table.get(&key(1)).is_none());
-        assert_eq!(
-            table.shown([key(7)].into(), 3),
-            [0, 7, 2999].map(key).into()
-        );
-        assert_eq!(table.shown([key(7)].into(), 1), [0, 7].map(key).into());
     }
 }

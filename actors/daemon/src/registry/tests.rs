@@ -1,16 +1,14 @@
 //! Tests of the registry's actor, which play discovery and the links.
 
 use std::net::{SocketAddr, TcpListener};
-use std::time::Instant;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler};
 use ed25519_dalek::SigningKey;
+use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
 use flotilla_messages::port::status::Load;
 use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
-use flotilla_messages::{Fingerprint, Presence};
-use flotilla_net::discovery::{Notice, OwnState};
-use flotilla_net::membership::{Contact, GoneReason, Peer};
+use flotilla_net::discovery::{Heard, OwnState};
 use flotilla_net::trust::identity::Home;
 use flotilla_net::trust::{
     Command, GetTrustSnapshot, PersistentTrust, Policy, TrustOrder, TrustStore, TrustedKeys,
@@ -119,8 +117,8 @@ impl Host {
         }
     }
 
-    async fn notice(&self, notice: Notice) {
-        self.registry.send(notice).await.unwrap();
+    async fn hear(&self, heard: Heard) {
+        self.registry.send(heard).await.unwrap();
     }
 
     async fn report(&self, report: LinkReport) {
@@ -140,33 +138,10 @@ impl Host {
         self.work.local_addr().unwrap()
     }
 
-    fn peer(&self, key: Fingerprint, boot: u64) -> Peer {
-        let presence = Presence {
-            boot,
-            sequence: 1,
-            interval: 5,
-            protocol: (SUPPORTED_VERSIONS.oldest, SUPPORTED_VERSIONS.newest),
-            work_port: self.work_address().port(),
-            status_port: 9994,
-            unicast_port: 7,
-            jobs: 4,
-            serial: 0,
-            label: Default::default(),
-        };
-        let addresses = vec![
-            "127.0.0.2:0".parse().unwrap(),
-            "127.0.0.1:0".parse().unwrap(),
-        ];
-        let last_heard = Instant::now();
-        Peer {
-            fingerprint: key,
-            key: key.0,
-            presence,
-            addresses,
-            last_heard,
-            contact: Contact::None,
-            uses_unicast: false,
-        }
+    fn peer(&self, key: Fingerprint, boot: u64) -> Heard {
+        let mut heard = super::core::tests::announcement(key, boot, 1);
+        heard.datagram.presence.work_port = self.work_address().port();
+        heard
     }
 }
 
@@ -189,15 +164,13 @@ fn linked(key: Fingerprint) -> [LinkReport; 2] {
 async fn only_trusted_peers_that_speak_the_protocol_are_dialled() {
     let mut host = Host::new().await;
     let stranger = Fingerprint([9; 32]);
-    host.notice(Notice::Dial(host.peer(stranger, 1))).await;
-    let mut other = host.peer(friend(), 1);
-    other.presence.protocol = (SUPPORTED_VERSIONS.newest + 1, SUPPORTED_VERSIONS.newest + 2);
-    host.notice(Notice::Dial(other)).await;
-    host.notice(Notice::Dial(host.peer(friend(), 1))).await;
-    let addresses = vec![
-        "127.0.0.2:9994".parse().unwrap(),
-        "127.0.0.1:9994".parse().unwrap(),
-    ];
+    host.hear(host.peer(stranger, 1)).await;
+    let mut other = host.peer(friend(), 0);
+    other.datagram.presence.protocol =
+        (SUPPORTED_VERSIONS.newest + 1, SUPPORTED_VERSIONS.newest + 2);
+    host.hear(other).await;
+    host.hear(host.peer(friend(), 1)).await;
+    let addresses = vec!["10.0.0.2:9994".parse().unwrap()];
     assert_eq!(
         host.heard.recv().await,
         Some(Request::DialPeer(friend(), addresses))
@@ -216,7 +189,7 @@ async fn only_trusted_peers_that_speak_the_protocol_are_dialled() {
 #[actix_rt::test]
 async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
     let host = Host::new().await;
-    host.notice(Notice::Updated(host.peer(friend(), 1))).await;
+    host.hear(host.peer(friend(), 1)).await;
     for report in linked(friend()) {
         host.report(report).await;
     }
@@ -243,13 +216,7 @@ async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
     .await;
     let view = host.view(friend()).await;
     assert!(view.load.is_none() && view.platform.is_some());
-    host.notice(Notice::Gone {
-        fingerprint: friend(),
-        why: GoneReason::Silent,
-    })
-    .await;
-    assert!(!host.view(friend()).await.present);
-    host.notice(Notice::Updated(host.peer(friend(), 2))).await;
+    host.hear(host.peer(friend(), 2)).await;
     let view = host.view(friend()).await;
     assert!(view.present && view.platform.is_none(), "{view:#?}");
 }

@@ -6,10 +6,10 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Versions;
-use flotilla_net::membership::GoneReason;
 use flotilla_net::trust::{DistrustReason, Revoked, TOO_MANY_ADVICE, TrustStatus};
 use flotilla_os::date;
 
+use super::sighting::GoneReason;
 use super::table::{PeerRecord, RegistryTable};
 
 /// The facts about this machine that a view depends on.
@@ -40,7 +40,7 @@ pub fn view(
 ) -> PeerView {
     let nothing = PeerRecord::default();
     let record = record.unwrap_or(&nothing);
-    let peer = record.peer.as_ref();
+    let peer = record.sighting.as_ref();
     let hello = record.hello.as_ref().map(|(_, hello)| hello);
     let chain = trust_status
         .and_then(|trust_status| trust_status.trust.as_deref().ok())
@@ -128,9 +128,7 @@ fn unusable(
             return without_remedy(known.as_deref().unwrap_or("revoked"));
         }
         // The machine may have a new key by now, so approving this one might not help.
-        None | Some(Err(DistrustReason::NotApproved))
-            if matches!(record.gone, Some(GoneReason::Goodbye | GoneReason::Silent)) =>
-        {
+        None | Some(Err(DistrustReason::NotApproved)) if record.gone.is_some() => {
             return without_remedy("not trusted, and no longer on the network");
         }
         Some(Err(why)) => {
@@ -141,8 +139,7 @@ fn unusable(
         None => return untrusted(key, &DistrustReason::NotApproved, false),
     }
     if let Some(peer) = record.announced() {
-        let (oldest, newest) = peer.presence.protocol;
-        let theirs = Versions { oldest, newest };
+        let theirs = peer.versions();
         if from.versions.negotiate(theirs).is_none() {
             let reason = format!(
                 "speaks protocol version {theirs}, this machine {}",
@@ -163,7 +160,6 @@ fn unusable(
             _,
         ) => refusing(record, trust_status, from.own),
         (_, Some(GoneReason::Silent)) => without_remedy("no longer seen on the network"),
-        (_, Some(GoneReason::Evicted)) => without_remedy("dropped: too many unknown peers"),
         (Some(LinkView::Dialling), None) => without_remedy("connecting"),
         (
             Some(LinkView::Down {
@@ -173,7 +169,7 @@ fn unusable(
             None,
         ) => {
             // Receiving its datagrams proves that the peer is running.
-            let remedy = if record.peer.is_some() {
+            let remedy = if record.sighting.is_some() {
                 FIREWALL
             } else {
                 OUT_OF_REACH
@@ -183,7 +179,7 @@ fn unusable(
         (Some(LinkView::Down { reason, .. }), None) => {
             without_remedy(&format!("not connected: {reason}"))
         }
-        (Some(LinkView::None) | None, None) if record.peer.is_none() => {
+        (Some(LinkView::None) | None, None) if record.sighting.is_none() => {
             without_remedy("not seen on the network")
         }
         (Some(LinkView::None) | None, None) => without_remedy("not connected yet"),
@@ -282,10 +278,11 @@ fn untrusted(key: Fingerprint, why: &DistrustReason, trusts_me: bool) -> Option<
 mod tests {
     use std::time::Duration;
 
+    use crate::registry::Sighting;
+    use crate::registry::core::tests::announcement;
+    use flotilla_messages::MachineName;
     use flotilla_messages::port::status::Load;
     use flotilla_messages::wire::Hello;
-    use flotilla_messages::{Label, MachineName, Presence};
-    use flotilla_net::membership::{Contact, Peer};
 
     use super::*;
 
@@ -314,38 +311,16 @@ mod tests {
         }
     }
 
-    fn heard() -> Peer {
-        let presence = Presence {
-            boot: 1,
-            sequence: 1,
-            interval: 5,
-            protocol: (1, 1),
-            work_port: 9992,
-            status_port: 9994,
-            unicast_port: 7,
-            jobs: 4,
-            serial: 1,
-            label: Label {
-                name: MachineName::new("beta"),
-                pairing: false,
-            },
-        };
-        let addresses = vec!["[::ffff:10.0.0.1]:0".parse().unwrap()];
-        let last_heard = Instant::now();
-        Peer {
-            fingerprint: KEY,
-            key: [0; 32],
-            presence,
-            addresses,
-            last_heard,
-            contact: Contact::None,
-            uses_unicast: false,
-        }
+    fn heard() -> Sighting {
+        let mut heard = announcement(KEY, 1, 1);
+        heard.from = "[::ffff:10.0.0.1]:0".parse().unwrap();
+        heard.datagram.presence.label.name = MachineName::new("beta");
+        Sighting::new(Instant::now(), &heard)
     }
 
     fn record(link: Option<LinkView>, gone: Option<GoneReason>) -> PeerRecord {
         let mut record = PeerRecord::default();
-        record.peer = Some(heard());
+        record.sighting = Some(heard());
         record.link = link;
         record.gone = gone;
         record
@@ -374,11 +349,6 @@ mod tests {
                 Some(GoneReason::Silent),
                 Some("no longer seen on the network"),
             ),
-            (
-                None,
-                Some(GoneReason::Evicted),
-                Some("dropped: too many unknown peers"),
-            ),
             (Some(LinkView::Dialling), None, Some("connecting")),
             (down(), None, Some("not connected: cut")),
             (None, None, Some("not connected yet")),
@@ -400,7 +370,7 @@ mod tests {
     #[test]
     fn a_peer_that_dialled_before_it_was_heard_cannot_be_used_yet() {
         let mut dialled = record(Some(LinkView::Up { suspected: false }), None);
-        dialled.peer = None;
+        dialled.sighting = None;
         let shown = view(KEY, Some(&dialled), Some(&trusted()), here());
         assert_eq!(shown.address, None);
         assert_eq!(shown.obstacle.as_deref(), Some("connecting"));
@@ -487,7 +457,7 @@ mod tests {
     #[test]
     fn trust_comes_first_then_the_version_then_the_link_then_its_slots() {
         let mut busy = record(Some(LinkView::Up { suspected: false }), None);
-        if let Some(peer) = &mut busy.peer {
+        if let Some(peer) = &mut busy.sighting {
             peer.presence.jobs = 0;
             peer.presence.protocol = (2, 3);
         }
@@ -501,7 +471,7 @@ mod tests {
         assert_eq!(obstacle_of(&busy, Some(&barred)).unwrap(), "revoked here");
         let version = obstacle_of(&busy, Some(&trusted())).unwrap();
         assert_eq!(version, "speaks protocol version 2 to 3, this machine 1");
-        if let Some(peer) = &mut busy.peer {
+        if let Some(peer) = &mut busy.sighting {
             peer.presence.protocol = (1, 3);
         }
         assert_eq!(
@@ -515,7 +485,7 @@ mod tests {
         let mut known = record(None, None);
         known.load = Some(Load::default());
         let mut clock = here();
-        clock.now = known.peer.as_ref().unwrap().last_heard + Duration::from_secs(1);
+        clock.now = known.sighting.as_ref().unwrap().last_heard + Duration::from_secs(1);
         let shown = view(KEY, Some(&known), Some(&trusted()), clock);
         assert_eq!(
             shown.address.as_deref(),
@@ -539,7 +509,7 @@ mod tests {
             Some(4),
             "what it announces is newer than what it said first on its link"
         );
-        known.peer = None;
+        known.sighting = None;
         let shown = view(KEY, Some(&known), Some(&trusted()), clock);
         assert_eq!(
             (shown.jobs, shown.address, shown.present),

@@ -4,7 +4,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use flotilla_net::discovery::DiscoveryError;
 use flotilla_net::link::TlsError;
 use flotilla_net::trust::identity::HomeError;
 
@@ -36,6 +35,6 @@ pub enum StartError {
         source: io::Error,
     },
     /// Discovery cannot start.
-    #[error(transparent)]
-    Discovery(#[from] DiscoveryError),
+    #[error("cannot open UDP sockets: {0}")]
+    Discovery(#[source] io::Error),
 }

@@ -10,8 +10,7 @@ use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Fingerprint, MachineName};
 use flotilla_net::Endpoint;
 use flotilla_net::discovery::{
-    Announced, Discovery, DiscoveryError, DiscoverySetup, GetPeerList, Notice, OwnState,
-    StopDiscovery,
+    Announced, Discovery, DiscoverySetup, GetStats, Heard, OwnState, StopDiscovery,
 };
 use flotilla_net::link::{Listening, OpenConnections};
 use flotilla_net::trust::identity::Home;
@@ -133,24 +132,17 @@ impl Daemon {
                 local.clone().recipient(),
             )
             .await?;
-        let discovery = settings
-            .discovery
-            .clone()
-            .map(|udp| {
-                start_discovery(
-                    &settings,
-                    udp,
-                    key.clone(),
-                    boot,
-                    &listeners,
-                    registry.clone().recipient(),
-                )
-            })
-            .transpose()?;
-        let mut addresses = Addresses::new(&listeners);
-
         let (event_sender, events) = unbounded_channel();
         let watch = |name| DeathWatch::new(name, event_sender.clone());
+        let mut discovery = None;
+        if let Some(udp) = settings.discovery.clone() {
+            let listener = registry.clone().recipient();
+            let setup = discovery_setup(&settings, udp, key.clone(), boot, &listeners, listener);
+            let started = Discovery::start(setup, Box::new(watch("Discovery")));
+            discovery = Some(started.map_err(StartError::Discovery)?);
+        }
+        let mut addresses = Addresses::new(&listeners);
+
         let arbiter = Arbiter::new();
         let decisions = vec![registry.clone().recipient(), work.clone().recipient()];
         let store = TrustStore::new(
@@ -244,9 +236,9 @@ impl Daemon {
         ));
 
         if let Some(discovery) = &discovery
-            && let Ok(peer_list) = discovery.send(GetPeerList).await
+            && let Ok(stats) = discovery.send(GetStats).await
         {
-            addresses.discovery = Some(peer_list.unicast_port);
+            addresses.discovery = Some(stats.port);
         }
         Ok(Self {
             fingerprint: own,
@@ -359,16 +351,16 @@ fn first_hint(name: &str, boot: u64, addresses: Addresses) -> Hint {
     }
 }
 
-/// Starts discovery, which announces these listeners.
-fn start_discovery(
+/// Returns the setup of discovery, which announces these listeners.
+fn discovery_setup(
     settings: &Settings,
     udp: UdpSettings,
     key: SigningKey,
     boot: u64,
     listeners: &Listeners,
-    notices: Recipient<Notice>,
-) -> Result<Addr<Discovery>, DiscoveryError> {
-    Discovery::start(DiscoverySetup {
+    listener: Recipient<Heard>,
+) -> DiscoverySetup {
+    DiscoverySetup {
         key,
         announced: Announced {
             boot,
@@ -380,8 +372,6 @@ fn start_discovery(
         state: OwnState::new(settings.slots),
         network: udp.network,
         static_peers: udp.static_peers,
-        capacity: udp.capacity,
-        seed: boot,
-        notices,
-    })
+        listener,
+    }
 }

@@ -135,13 +135,8 @@ pub enum LinkReport {
         /// The peer's Hello.
         hello: Hello,
     },
-    /// A dial did not lead to a mutual link.
-    Failed {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// Whether retrying soon would fail as well.
-        hopeless: bool,
-    },
+    /// A dial to this key did not lead to a mutual link.
+    Failed(Fingerprint),
     /// There is no longer a mutual link to this key.
     Lost(Fingerprint),
     /// The state of the links, as shown to users.
@@ -338,10 +333,7 @@ impl StatusCore {
             );
             if !self.try_next(key, effects) {
                 self.dials.remove(&key);
-                effects.push(Effect::Report(LinkReport::Failed {
-                    key,
-                    hopeless: true,
-                }));
+                effects.push(Effect::Report(LinkReport::Failed(key)));
                 return;
             }
             self.report_view(key, None, effects);
@@ -634,8 +626,7 @@ impl StatusCore {
             self.dials.remove(&key);
             if !is_linked {
                 log::debug!("cannot link to {key}: {reason}");
-                let hopeless = refused || hopeless(end);
-                effects.push(Effect::Report(LinkReport::Failed { key, hopeless }));
+                effects.push(Effect::Report(LinkReport::Failed(key)));
             }
         }
         let view = LinkView::Down { reason, cause };
@@ -786,27 +777,6 @@ fn fits_for_strangers(statement: &ByteBuf) -> bool {
 fn resend_serials(key: Fingerprint, effects: &mut Vec<Effect>) {
     effects.push(Effect::Trust(TrustInput::LinkDown(key)));
     effects.push(Effect::Trust(TrustInput::LinkUp(key)));
-}
-
-/// Whether retrying the dial soon would fail in the same way.
-fn hopeless(end: &End) -> bool {
-    match end {
-        End::TlsFailed(_) | End::OtherKey { .. } | End::RefusedByUs { .. } | End::Violated(_) => {
-            true
-        }
-        // The port accepts any key, and incompatible versions are never dialled, so a rejection
-        // means that the peer is busy.
-        End::RefusedByPeer { .. }
-        | End::Unreachable(_)
-        | End::PortClosed
-        | End::PortProbe
-        | End::TimedOut(_)
-        | End::Closed(_)
-        | End::ByeByPeer(_)
-        | End::Cut(_)
-        | End::Silent(_)
-        | End::SendQueueFull(_) => false,
-    }
 }
 
 #[cfg(test)]

@@ -193,7 +193,7 @@ impl Network {
                 said.linked = true;
                 said.asked = false;
             }
-            Effect::Report(LinkReport::Failed { key, .. }) => {
+            Effect::Report(LinkReport::Failed(key)) => {
                 self.said[from][host(key)].asked = false;
             }
             Effect::Report(LinkReport::Lost(key)) => {
@@ -341,7 +341,7 @@ impl Network {
     }
 
     fn dial(&mut self, from: usize, to: usize, reachable: bool) {
-        // As in membership: one dial at a time, and only of trusted keys.
+        // As in the registry: one dial at a time, and only of trusted keys.
         if from == to || self.said[from][to].asked || !self.trusts[from][to] {
             return;
         }

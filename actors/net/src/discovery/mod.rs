@@ -1,44 +1,45 @@
-//! Discovery of peers over UDP: the sockets, their thread, and the actor that connects them to
-//! [`membership`](crate::membership).
+//! Discovery of peers over UDP.
 //!
-//! ```text
-//!  sockets ──▶ UDP thread (reads, drops echoes, checks signatures) ───────bounded──▶ Discovery ──Notice──▶ registry
-//!     ▲                                                                                │  core, timer, key
-//!     └──────────────────────────── bounded queue of datagrams ◀───────────────────────┘
-//! ```
+//! [`Discovery`] announces this machine, and reports each datagram with a valid signature as
+//! [`Heard`]. It remembers nothing about peers: the daemon's registry decides who is present, and
+//! whom to dial.
 //!
-//! Each address of each interface has its own sockets, so that the interface and the delivery mode
-//! (multicast, broadcast, unicast) of every datagram are known. An interface that cannot multicast
-//! or broadcast causes a warning, never an error. A flood of datagrams only fills bounded queues,
-//! and the dropped datagrams are counted, so it cannot overwhelm the arbiter that serves links.
+//! Each address of each interface has its own sockets. An interface that cannot multicast or
+//! broadcast causes a warning, never an error. The actor has its own arbiter, so that verifying a
+//! flood of datagrams cannot delay links.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, MessageResult, Recipient};
-use ed25519_dalek::SigningKey;
-use flotilla_messages::{DatagramKind, Fingerprint, Label, MachineName, Presence};
-use flotilla_runtime::{Timed, Timer, reactor_now};
-
-use self::udp_thread::{Received, SharedCounters, UdpThread};
-use crate::membership::{
-    Counters, Destination, Effect, GoneReason, Input, LinkFeedback, MembershipCore, Peer, Settings,
+use actix::{
+    Actor, ActorContext, Addr, Arbiter, AsyncContext, Context, Handler, Message, MessageResult,
+    Recipient,
 };
+use ed25519_dalek::SigningKey;
+use flotilla_messages::datagram::INTERVAL_LIMITS;
+use flotilla_messages::port::local::DiscoveryStats;
+use flotilla_messages::{Datagram, DatagramError, DatagramKind, Label, MachineName, Presence};
+use flotilla_runtime::{AnyDeathWatch, Timed, Timer, reactor_now};
 
+use self::shared_port::SharedPort;
+use self::sockets::{DeliveryMode, Readers, Received, UnicastSockets};
+
+mod shared_port;
 mod sockets;
 #[cfg(test)]
 mod tests;
-mod udp_thread;
 
-pub use sockets::Interfaces;
-pub use sockets::Network;
-pub use udp_thread::DatagramCounters;
+pub use sockets::{Interfaces, Network};
 
-/// Maximum number of valid datagrams queued for the actor. Any more are dropped and counted.
-const MAILBOX: usize = 512;
-/// The delay before sending [`Notice::Missed`] after the recipient's mailbox was full.
-const MISSED_NOTICE_DELAY: Duration = Duration::from_secs(1);
+/// The delay before the first announcement, in which the daemon reports its initial state.
+const FIRST_ANNOUNCE_DELAY: Duration = Duration::from_millis(100);
+/// Minimum time between announcements that report a change.
+const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
+/// How often the list of interfaces is read.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of replies per [`REFRESH_INTERVAL`], since a sender's address can be forged.
+const MAX_REPLIES: usize = 256;
 
 /// Announced properties of this machine that may change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
@@ -50,6 +51,10 @@ pub struct OwnState {
     pub serial: u64,
     /// Whether `peerd pair` runs on this machine.
     pub pairing: bool,
+    /// The number of trusted keys, which determines the interval between announcements.
+    pub trusted: usize,
+    /// Whether to use IPv6 even on interfaces that have IPv4, because some peer has only IPv6.
+    pub ipv6_too: bool,
 }
 
 impl OwnState {
@@ -59,6 +64,14 @@ impl OwnState {
             slots,
             ..Self::default()
         }
+    }
+
+    /// Returns the seconds between announcements, chosen so that a whole cluster sends at most
+    /// about three per second.
+    pub fn interval(&self) -> u16 {
+        let (shortest, longest) = INTERVAL_LIMITS;
+        let wanted = u16::try_from(self.trusted / 3).unwrap_or(longest);
+        wanted.clamp(shortest, longest)
     }
 }
 
@@ -83,226 +96,148 @@ pub struct DiscoverySetup {
     pub key: SigningKey,
     /// The announced properties that stay the same.
     pub announced: Announced,
-    /// The initial values of the properties that may change.
+    /// The properties that may change.
     pub state: OwnState,
     /// The port, groups and interfaces that the peers share.
     pub network: Network,
     /// Addresses of peers to which announcements are also sent by unicast.
     pub static_peers: Vec<SocketAddr>,
-    /// Maximum number of remembered peers.
-    pub capacity: usize,
-    /// The seed for random delays.
-    pub seed: u64,
-    /// The owner of the links. Notices are sent without waiting: if its mailbox is full, a dial
-    /// counts as failed, and all other notices are replaced by [`Notice::Missed`].
-    pub notices: Recipient<Notice>,
+    /// Receives what is heard. If its mailbox is full, the datagram is dropped and counted.
+    pub listener: Recipient<Heard>,
 }
 
-/// A notice to the owner of the links.
-#[derive(Clone, Debug, PartialEq, Eq, Message)]
+impl DiscoverySetup {
+    fn presence(&self, sequence: u64, unicast_port: u16) -> Presence {
+        let Self {
+            announced, state, ..
+        } = self;
+        Presence {
+            boot: announced.boot,
+            sequence,
+            interval: state.interval(),
+            protocol: announced.protocol,
+            work_port: announced.work_port,
+            status_port: announced.status_port,
+            unicast_port,
+            jobs: state.slots,
+            serial: state.serial,
+            label: Label {
+                name: announced.name,
+                pairing: state.pairing,
+            },
+        }
+    }
+}
+
+/// A datagram with a valid signature. It may be a replay, or a copy that took another route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-pub enum Notice {
-    /// Try to open a link to this peer, and answer with [`LinkFeedback`].
-    Dial(Peer),
-    /// A peer appeared or changed.
-    Updated(Peer),
-    /// A peer is no longer present.
-    Gone {
-        /// The key of the peer.
-        fingerprint: Fingerprint,
-        /// Why the peer is no longer listed.
-        why: GoneReason,
-    },
-    /// A datagram arrived with this machine's key but a different boot number. It may be a replay
-    /// of an old one.
-    OwnKey {
-        /// The datagram's boot number.
-        boot: u64,
-        /// Where that daemon's Status port would be.
-        address: SocketAddr,
-    },
-    /// Some notices were dropped because the mailbox was full. [`GetPeerList`] returns the current
-    /// state.
-    Missed,
-    /// Discovery has stopped working, because its thread has exited.
-    Failed,
+pub struct Heard {
+    /// The content of the datagram.
+    pub datagram: Datagram,
+    /// The sender's address, which is not authenticated.
+    pub from: SocketAddr,
 }
 
-/// Requests the list of peers.
+/// Requests the ports and counters. `replayed` is 0, since only the registry recognizes replays.
 #[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "PeerList")]
-pub struct GetPeerList;
-
-/// The peers that are present, and counters of received datagrams.
-#[derive(Clone, Debug)]
-pub struct PeerList {
-    /// The peers, in order of fingerprint.
-    pub peers: Vec<Peer>,
-    /// Maximum number of remembered peers.
-    pub capacity: usize,
-    /// Counters of valid datagrams that announced nothing new.
-    pub counters: Counters,
-    /// Counters of all datagrams.
-    pub heard: DatagramCounters,
-    /// This machine's own UDP port.
-    pub unicast_port: u16,
-    /// The UDP port that all peers share.
-    pub shared_port: u16,
-}
+#[rtype(result = "DiscoveryStats")]
+pub struct GetStats;
 
 /// Sends Goodbye to all peers and closes the sockets. Answered once Goodbye is sent.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct StopDiscovery;
 
-/// Why discovery could not start.
-#[derive(Debug, thiserror::Error)]
-pub enum DiscoveryError {
-    /// A socket, pipe or thread could not be created.
-    #[error("cannot open UDP sockets: {0}")]
-    Sockets(#[source] io::Error),
-}
-
-/// The actor that finds peers and announces this machine to them.
+/// The actor that hears peers and announces this machine to them.
 pub struct Discovery {
-    core: MembershipCore,
-    capacity: usize,
-    /// The thread that owns the sockets; `None` once discovery has stopped or failed.
-    udp_thread: Option<UdpThread>,
-    unicast_port: u16,
-    shared_port: u16,
-    heard: SharedCounters,
-    key: SigningKey,
-    announced: Announced,
-    state: OwnState,
-    sequence: u64,
-    notices: Recipient<Notice>,
+    setup: DiscoverySetup,
+    shared: SharedPort,
+    unicast: UnicastSockets,
+    unicast_readers: Readers,
+    /// The content of the last announcement. Replies repeat it, so that a reply that overtakes an
+    /// announcement does not make that look like a replay.
+    presence: Presence,
+    last_announce: Instant,
+    next_announce: Instant,
+    replies_left: usize,
+    /// The last valid datagram. Its copies arrive right after it, and need not be verified again.
+    verified: Option<(Vec<u8>, Datagram)>,
+    stats: DiscoveryStats,
     timer: Timer,
-    is_missed_notice_pending: bool,
+    _watch: AnyDeathWatch,
 }
 
 impl Discovery {
-    /// Starts discovery on the current arbiter, and the thread that reads the sockets.
+    /// Starts discovery on a new arbiter.
     ///
     /// # Errors
-    /// [`DiscoveryError`] when this machine's own sockets cannot be opened. An interface that
-    /// cannot be used is only a warning in the log, and is retried later.
-    pub fn start(setup: DiscoverySetup) -> Result<Addr<Self>, DiscoveryError> {
-        let DiscoverySetup {
-            key,
-            announced,
-            state,
-            network,
-            static_peers,
-            capacity,
-            seed,
-            notices,
-        } = setup;
-        let context = Context::new();
-        let actor = context.address().recipient::<Received>();
-        let own_key = key.verifying_key();
-        let shared_port = network.port;
-        let heard = SharedCounters::default();
-        let udp_thread = UdpThread::start(network, own_key, announced.boot, heard.clone(), actor)
-            .map_err(DiscoveryError::Sockets)?;
-        let settings = Settings {
-            own: Fingerprint::from_key(&own_key),
-            static_peers,
-            capacity,
-        };
-        let core = MembershipCore::new(settings, reactor_now(), fastrand::Rng::with_seed(seed));
-        Ok(context.run(Self {
-            core,
-            capacity,
-            unicast_port: udp_thread.unicast_port,
-            shared_port,
-            udp_thread: Some(udp_thread),
-            heard,
-            key,
-            announced,
-            state,
-            sequence: 0,
-            notices,
+    /// This machine's own sockets cannot be opened. An interface that cannot be used is only a
+    /// warning in the log, and is retried later.
+    pub fn start(setup: DiscoverySetup, watch: AnyDeathWatch) -> io::Result<Addr<Self>> {
+        let unicast = UnicastSockets::open()?;
+        let arbiter = Arbiter::new().handle();
+        Ok(Self::start_in_arbiter(&arbiter, |context| Self {
+            shared: SharedPort::new(setup.network.clone(), context.address().recipient()),
+            unicast_readers: Readers::new(context.address().recipient()),
+            presence: setup.presence(0, unicast.port),
+            last_announce: reactor_now(),
+            next_announce: reactor_now() + FIRST_ANNOUNCE_DELAY,
+            replies_left: MAX_REPLIES,
+            verified: None,
+            stats: DiscoveryStats {
+                port: unicast.port,
+                shared_port: setup.network.port,
+                ..DiscoveryStats::default()
+            },
             timer: Timer::default(),
-            is_missed_notice_pending: false,
+            _watch: watch,
+            unicast,
+            setup,
         }))
     }
 
-    fn input(&mut self, input: Input, context: &mut Context<Self>) {
-        let now = reactor_now();
-        let mut inputs = vec![input];
-        let mut effects = Vec::new();
-        while let Some(input) = inputs.pop() {
-            self.core.handle(now, input, &mut effects);
-            for effect in effects.drain(..) {
-                match effect {
-                    Effect::Send { to, kind, interval } => self.send(to, kind, interval, context),
-                    Effect::Dial(peer) => {
-                        let fingerprint = peer.fingerprint;
-                        // The core expects an answer to every dial, even if the notice was dropped.
-                        if !self.notify(Notice::Dial(peer), context) {
-                            inputs.push(Input::Link(LinkFeedback::DialFailed {
-                                fingerprint,
-                                hopeless: false,
-                            }));
-                        }
-                    }
-                    Effect::Updated(peer) => {
-                        self.notify(Notice::Updated(peer), context);
-                    }
-                    Effect::Gone { fingerprint, why } => {
-                        self.notify(Notice::Gone { fingerprint, why }, context);
-                    }
-                }
-            }
+    fn send_to_everyone(&mut self, kind: DatagramKind) {
+        let sequence = self.presence.sequence + 1;
+        self.presence = self.setup.presence(sequence, self.unicast.port);
+        let bytes = self.presence.sign(kind, &self.setup.key);
+        self.shared.send_to_all(&bytes, self.setup.state.ipv6_too);
+        for peer in &self.setup.static_peers {
+            self.send_to(&bytes, *peer);
         }
+    }
+
+    fn send_to(&self, bytes: &[u8], to: SocketAddr) {
+        if let Err(error) = self.unicast.send(bytes, to) {
+            log::debug!("cannot send to {to}: {error}");
+        }
+    }
+
+    fn announce_soon(&mut self, context: &mut Context<Self>) {
+        self.next_announce = self.next_announce.min(self.last_announce + ANNOUNCE_PAUSE);
         self.set_timer(context);
     }
 
-    /// Sends a notice without waiting, because peers can cause any number of them. Returns whether
-    /// there was room.
-    fn notify(&mut self, notice: Notice, context: &mut Context<Self>) -> bool {
-        let is_sent = self.notices.try_send(notice).is_ok();
-        if !is_sent && !self.is_missed_notice_pending {
-            self.is_missed_notice_pending = true;
-            context.run_later(MISSED_NOTICE_DELAY, |this, context| {
-                this.is_missed_notice_pending = false;
-                this.notify(Notice::Missed, context);
-            });
+    fn verify(&mut self, bytes: Vec<u8>) -> Result<Datagram, DatagramError> {
+        if let Some((known, datagram)) = &self.verified
+            && *known == bytes
+        {
+            return Ok(*datagram);
         }
-        is_sent
+        let datagram = Datagram::open(&bytes)?;
+        self.verified = Some((bytes, datagram));
+        Ok(datagram)
     }
 
-    fn send(
-        &mut self,
-        to: Destination,
-        kind: DatagramKind,
-        interval: u16,
-        context: &mut Context<Self>,
-    ) {
-        let Some(udp_thread) = &self.udp_thread else {
-            return;
-        };
-        self.sequence += 1;
-        let presence = Presence {
-            boot: self.announced.boot,
-            sequence: self.sequence,
-            interval,
-            protocol: self.announced.protocol,
-            work_port: self.announced.work_port,
-            status_port: self.announced.status_port,
-            unicast_port: udp_thread.unicast_port,
-            jobs: self.state.slots,
-            serial: self.state.serial,
-            label: Label {
-                name: self.announced.name,
-                pairing: self.state.pairing,
-            },
-        };
-        if udp_thread.send(to, presence.sign(kind, &self.key)).is_err() {
-            log::error!("the discovery thread has stopped; new peers will not be found");
-            self.udp_thread = None;
-            self.notify(Notice::Failed, context);
+    /// Replies to a daemon's first announcement, so that it need not wait for ours, and to every
+    /// unicast one, whose sender may receive nothing else from this machine.
+    fn reply(&mut self, Heard { datagram, mut from }: Heard, mode: DeliveryMode) {
+        let is_needed = mode == DeliveryMode::Direct || datagram.presence.sequence == 1;
+        if datagram.kind == DatagramKind::Announce && is_needed && self.replies_left > 0 {
+            self.replies_left -= 1;
+            from.set_port(datagram.presence.unicast_port);
+            let bytes = self.presence.sign(DatagramKind::Reply, &self.setup.key);
+            self.send_to(&bytes, from);
         }
     }
 }
@@ -313,11 +248,16 @@ impl Timed for Discovery {
     }
 
     fn due(&self) -> Option<Instant> {
-        self.core.deadline()
+        Some(self.next_announce)
     }
 
     fn on_time(&mut self, context: &mut Context<Self>) {
-        self.input(Input::Tick, context);
+        self.send_to_everyone(DatagramKind::Announce);
+        // Jitter keeps daemons out of lockstep. It only shortens the interval, which is a promise.
+        let interval = Duration::from_secs(self.presence.interval.into());
+        self.last_announce = reactor_now();
+        self.next_announce = self.last_announce + interval.mul_f64(1.0 - fastrand::f64() / 5.0);
+        self.set_timer(context);
     }
 }
 
@@ -325,54 +265,41 @@ impl Actor for Discovery {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        context.set_mailbox_capacity(MAILBOX);
+        if let Err(error) = self.unicast.read(&mut self.unicast_readers) {
+            log::warn!("cannot receive replies to announcements: {error}");
+        }
+        self.shared.refresh();
         self.set_timer(context);
+        context.run_interval(REFRESH_INTERVAL, |this, context| {
+            this.replies_left = MAX_REPLIES;
+            if this.shared.refresh() {
+                this.announce_soon(context);
+            }
+        });
     }
-}
-
-impl Message for Received {
-    type Result = ();
 }
 
 impl Handler<Received> for Discovery {
     type Result = ();
 
-    fn handle(
-        &mut self,
-        Received {
-            datagram,
-            from,
-            mode,
-        }: Received,
-        context: &mut Self::Context,
-    ) {
-        if datagram.issuer == self.key.verifying_key().to_bytes() {
-            let mut address = from;
-            address.set_port(datagram.presence.status_port);
-            self.notify(
-                Notice::OwnKey {
-                    boot: datagram.presence.boot,
-                    address,
-                },
-                context,
-            );
+    fn handle(&mut self, Received { bytes, from, mode }: Received, _: &mut Self::Context) {
+        // Multicast and broadcast loop this daemon's own datagrams back.
+        let own_key = self.setup.key.verifying_key();
+        if Datagram::claims_key_and_boot(&bytes, &own_key, self.presence.boot) {
+            return;
         }
-        self.input(
-            Input::Heard {
-                datagram,
-                from,
-                mode,
-            },
-            context,
-        );
-    }
-}
-
-impl Handler<LinkFeedback> for Discovery {
-    type Result = ();
-
-    fn handle(&mut self, feedback: LinkFeedback, context: &mut Self::Context) {
-        self.input(Input::Link(feedback), context);
+        match self.verify(bytes) {
+            Ok(datagram) => {
+                self.stats.good += 1;
+                let heard = Heard { datagram, from };
+                self.reply(heard, mode);
+                if self.setup.listener.try_send(heard).is_err() {
+                    self.stats.dropped += 1;
+                }
+            }
+            Err(DatagramError::Signature | DatagramError::Key(_)) => self.stats.forged += 1,
+            Err(_) => self.stats.malformed += 1,
+        }
     }
 }
 
@@ -380,34 +307,25 @@ impl Handler<OwnState> for Discovery {
     type Result = ();
 
     fn handle(&mut self, state: OwnState, context: &mut Self::Context) {
-        if self.state != state {
-            self.state = state;
-            self.input(Input::OwnChanged, context);
-        }
+        self.setup.state = state;
+        self.announce_soon(context);
     }
 }
 
-impl Handler<GetPeerList> for Discovery {
-    type Result = MessageResult<GetPeerList>;
+impl Handler<GetStats> for Discovery {
+    type Result = MessageResult<GetStats>;
 
-    fn handle(&mut self, _: GetPeerList, _: &mut Self::Context) -> Self::Result {
-        MessageResult(PeerList {
-            peers: self.core.peers().collect(),
-            capacity: self.capacity,
-            counters: self.core.counters(),
-            heard: *self.heard.lock(),
-            unicast_port: self.unicast_port,
-            shared_port: self.shared_port,
-        })
+    fn handle(&mut self, _: GetStats, _: &mut Self::Context) -> Self::Result {
+        MessageResult(self.stats)
     }
 }
 
 impl Handler<StopDiscovery> for Discovery {
     type Result = ();
 
-    /// Blocks until the thread has sent its queue and exited, which takes a few microseconds.
     fn handle(&mut self, _: StopDiscovery, context: &mut Self::Context) {
-        self.input(Input::Stop, context);
-        self.udp_thread = None;
+        self.send_to_everyone(DatagramKind::Goodbye);
+        context.terminate();
+        Arbiter::current().stop();
     }
 }

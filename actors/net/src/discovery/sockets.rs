@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 
+use actix::{Message, Recipient};
+use flotilla_messages::datagram::MAX_DATAGRAM_BYTES;
 use if_addrs::{IfAddr, IfOperStatus, Interface};
 use socket2::{Domain, Protocol, Socket, Type};
-
-use crate::membership::DeliveryMode;
+use tokio::task::JoinSet;
 
 /// Number of attempts to find a port that is free for both IPv4 and IPv6.
 const ATTEMPTS: usize = 16;
@@ -40,10 +41,59 @@ impl Default for Network {
     }
 }
 
-/// A socket to read from, with the delivery mode of the datagrams that it receives.
-pub(super) struct Receiver {
-    pub(super) socket: UdpSocket,
+/// How a datagram was addressed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DeliveryMode {
+    /// By multicast or broadcast.
+    Group,
+    /// By unicast, to this machine alone.
+    Direct,
+}
+
+/// A datagram that has not been verified yet.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct Received {
+    pub(super) bytes: Vec<u8>,
+    pub(super) from: SocketAddr,
     pub(super) mode: DeliveryMode,
+}
+
+/// The tasks that read from sockets. Dropping this stops them.
+pub(super) struct Readers {
+    tasks: JoinSet<()>,
+    actor: Recipient<Received>,
+}
+
+impl Readers {
+    pub(super) fn new(actor: Recipient<Received>) -> Self {
+        Self {
+            tasks: JoinSet::new(),
+            actor,
+        }
+    }
+
+    /// Starts passing a socket's datagrams to the actor. Each is handled before the next one is
+    /// read, so a flood can only fill the kernel's buffer.
+    fn add(&mut self, socket: impl Into<UdpSocket>, mode: DeliveryMode) -> io::Result<()> {
+        let socket = tokio::net::UdpSocket::from_std(socket.into())?;
+        let actor = self.actor.clone();
+        self.tasks.spawn(async move {
+            // One byte more than the largest datagram, so that a longer one is recognized.
+            let mut buffer = [0; MAX_DATAGRAM_BYTES + 1];
+            loop {
+                // Errors from earlier sends, for example to a closed port, surface here.
+                let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
+                    continue;
+                };
+                let bytes = buffer[..length].to_vec();
+                if actor.send(Received { bytes, from, mode }).await.is_err() {
+                    return;
+                }
+            }
+        });
+        Ok(())
+    }
 }
 
 /// A socket with the multicast or broadcast address that it sends to.
@@ -61,7 +111,7 @@ impl Sender {
 /// The sockets of one address, except those that could not be opened.
 pub(super) struct InterfaceSockets {
     pub(super) nic: InterfaceAddress,
-    pub(super) receivers: Vec<Receiver>,
+    readers: Readers,
     pub(super) group: Option<Sender>,
     /// Sends to the group from this address. By default the OS uses a link-local source address for
     /// a link-local group, so other peers would not learn the global one.
@@ -78,11 +128,12 @@ impl InterfaceSockets {
     pub(super) fn open(
         nic: InterfaceAddress,
         network: &Network,
+        actor: Recipient<Received>,
         mut warn: impl FnMut(&str, &io::Error),
     ) -> Self {
         let mut interface = Self {
             nic,
-            receivers: Vec::new(),
+            readers: Readers::new(actor),
             group: None,
             group_from_here: None,
             broadcast: None,
@@ -91,10 +142,7 @@ impl InterfaceSockets {
 
         if interface.nic.joins_group {
             match interface.open_group(network) {
-                Ok((receiver, sender)) => {
-                    interface.receivers.push(receiver);
-                    interface.group = Some(sender);
-                }
+                Ok(sender) => interface.group = Some(sender),
                 Err(error) => {
                     interface.is_healthy = false;
                     warn("multicast", &error);
@@ -111,7 +159,7 @@ impl InterfaceSockets {
     /// Opens the group's socket, which receives what is sent to the group on this interface only.
     /// The socket is bound to the group's address, with IP_MULTICAST_ALL off: otherwise Linux
     /// delivers the datagrams of every group that any socket of the host has joined.
-    fn open_group(&self, network: &Network) -> io::Result<(Receiver, Sender)> {
+    fn open_group(&mut self, network: &Network) -> io::Result<Sender> {
         let (socket, group) = match self.nic.address {
             IpAddr::V4(address) => {
                 let group = SocketAddr::from((network.group_v4, network.port));
@@ -135,23 +183,16 @@ impl InterfaceSockets {
             }
         };
         let socket: UdpSocket = socket.into();
-        Ok((
-            Receiver {
-                socket: socket.try_clone()?,
-                mode: DeliveryMode::Group,
-            },
-            Sender { socket, to: group },
-        ))
+        self.readers.add(socket.try_clone()?, DeliveryMode::Group)?;
+        Ok(Sender { socket, to: group })
     }
 
     /// Opens a unicast socket on this address, which is also used for sending, and a socket for
     /// broadcasts to its network.
     fn open_address(&mut self, network: &Network) -> io::Result<()> {
         let socket = bind_shared(self.at(network.port))?;
-        self.receivers.push(Receiver {
-            socket: socket.try_clone()?.into(),
-            mode: DeliveryMode::Direct,
-        });
+        self.readers
+            .add(socket.try_clone()?, DeliveryMode::Direct)?;
         match self.nic.address {
             IpAddr::V4(_) => {
                 let Some(broadcast) = self.nic.broadcast else {
@@ -160,10 +201,7 @@ impl InterfaceSockets {
                 let to = SocketAddr::from((broadcast, network.port));
                 // Without this, sending fails with EACCES.
                 socket.set_broadcast(true)?;
-                self.receivers.push(Receiver {
-                    socket: bind_shared(to)?.into(),
-                    mode: DeliveryMode::Broadcast,
-                });
+                self.readers.add(bind_shared(to)?, DeliveryMode::Group)?;
                 self.broadcast = Some(Sender {
                     socket: socket.into(),
                     to,
@@ -234,8 +272,8 @@ fn socket(address: SocketAddr) -> io::Result<Socket> {
 /// the system does not support IPv6.
 pub(super) struct UnicastSockets {
     pub(super) port: u16,
-    pub(super) v4: UdpSocket,
-    pub(super) v6: Option<UdpSocket>,
+    v4: UdpSocket,
+    v6: Option<UdpSocket>,
 }
 
 impl UnicastSockets {
@@ -270,6 +308,14 @@ impl UnicastSockets {
                 }
             }
         }
+    }
+
+    /// Starts reading from the sockets.
+    pub(super) fn read(&self, readers: &mut Readers) -> io::Result<()> {
+        for socket in [&self.v4].into_iter().chain(&self.v6) {
+            readers.add(socket.try_clone()?, DeliveryMode::Direct)?;
+        }
+        Ok(())
     }
 
     pub(super) fn send(&self, bytes: &[u8], to: SocketAddr) -> io::Result<()> {

@@ -10,34 +10,37 @@ use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, MachineName, Presence};
 
 use super::*;
-use crate::membership::GoneReason;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A replacement for the owner of the links, which records the notices that it receives.
+/// A replacement for the registry, which records what is heard.
 #[derive(Default)]
-struct Registry(Vec<Notice>);
+struct Registry(Vec<Heard>);
 
 impl Actor for Registry {
     type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        context.set_mailbox_capacity(256);
+    }
 }
 
-impl Handler<Notice> for Registry {
+impl Handler<Heard> for Registry {
     type Result = ();
 
-    fn handle(&mut self, notice: Notice, _: &mut Self::Context) {
-        self.0.push(notice);
+    fn handle(&mut self, heard: Heard, _: &mut Self::Context) {
+        self.0.push(heard);
     }
 }
 
 struct Told;
 
 impl Message for Told {
-    type Result = Vec<Notice>;
+    type Result = Vec<Heard>;
 }
 
 impl Handler<Told> for Registry {
-    type Result = Vec<Notice>;
+    type Result = Vec<Heard>;
 
     fn handle(&mut self, _: Told, _: &mut Self::Context) -> Self::Result {
         self.0.clone()
@@ -80,42 +83,45 @@ fn host(seed: u8, network: Network, static_peers: Vec<SocketAddr>) -> Host {
         },
         network,
         static_peers,
-        capacity: 64,
-        seed: seed.into(),
-        notices: registry.clone().recipient(),
+        listener: registry.clone().recipient(),
     };
     let name = Fingerprint::from_key(&key(seed).verifying_key());
     Host {
         name,
-        discovery: Discovery::start(setup).unwrap(),
+        discovery: Discovery::start(setup, Box::new(())).unwrap(),
         registry,
     }
 }
 
 impl Host {
-    async fn peer_list(&self) -> PeerList {
-        self.discovery.send(GetPeerList).await.unwrap()
+    async fn stats(&self) -> DiscoveryStats {
+        self.discovery.send(GetStats).await.unwrap()
     }
 
-    /// Polls the peer list until the condition holds.
-    async fn until(&self, what: &str, holds: impl Fn(&PeerList) -> bool) -> PeerList {
+    /// Polls the counters and the datagrams until the condition holds.
+    async fn until(&self, what: &str, holds: impl Fn(DiscoveryStats, &[Heard]) -> bool) {
         let end = Instant::now() + TEST_TIMEOUT;
         loop {
-            let peer_list = self.peer_list().await;
-            if holds(&peer_list) {
-                return peer_list;
+            let stats = self.stats().await;
+            let heard = self.registry.send(Told).await.unwrap();
+            if holds(stats, &heard) {
+                return;
             }
-            assert!(Instant::now() < end, "not in time: {what}; {peer_list:?}");
-            tokio::task::yield_now().await;
+            assert!(Instant::now() < end, "not in time: {what}; {heard:?}");
         }
+    }
+
+    /// Waits for a datagram of `other` that `matches`.
+    async fn hears(&self, other: &Self, matches: impl Fn(&Datagram) -> bool) {
+        let is_wanted =
+            |heard: &Heard| heard.datagram.fingerprint == other.name && matches(&heard.datagram);
+        self.until("a datagram arrives", |_, heard| heard.iter().any(is_wanted))
+            .await;
     }
 }
 
-fn sees(peer_list: &PeerList, host: &Host) -> bool {
-    peer_list
-        .peers
-        .iter()
-        .any(|peer| peer.fingerprint == host.name)
+fn is_goodbye(datagram: &Datagram) -> bool {
+    datagram.kind == DatagramKind::Goodbye
 }
 
 fn announcement(seed: u8, sequence: u64) -> Vec<u8> {
@@ -145,20 +151,14 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
         .map(|seed| host(seed, on_loopback(port), Vec::new()))
         .collect();
     for one in &hosts {
-        let others = || hosts.iter().filter(|other| other.name != one.name);
-        let peer_list = one
-            .until("all see all", |peer_list| {
-                others().all(|other| sees(peer_list, other))
-            })
-            .await;
-        assert!(!sees(&peer_list, one));
+        for other in hosts.iter().filter(|other| other.name != one.name) {
+            one.hears(other, |_| true).await;
+        }
         let told = one.registry.send(Told).await.unwrap();
-        let dials = |other: &Host| {
+        assert!(
             told.iter()
-                .filter(|n| matches!(n, Notice::Dial(peer) if peer.fingerprint == other.name))
-                .count()
-        };
-        assert!(others().all(|other| dials(other) == 1), "{told:?}");
+                .all(|heard| heard.datagram.fingerprint != one.name)
+        );
     }
     let [first, second, third] = &hosts[..] else {
         unreachable!()
@@ -169,40 +169,27 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
             slots: 9,
             serial: 7,
             pairing: true,
+            trusted: 90,
+            ipv6_too: false,
         })
         .await
         .unwrap();
-    let changed = |peer_list: &PeerList| {
-        peer_list.peers.iter().any(|peer| {
-            let label = Label {
-                name: MachineName::new("alpha"),
-                pairing: true,
-            };
-            let presence = &peer.presence;
-            let seen = (presence.jobs, presence.serial, presence.label);
-            peer.fingerprint == first.name && seen == (9, 7, label)
-        })
+    let changed = |datagram: &Datagram| {
+        let presence = datagram.presence;
+        (presence.jobs, presence.serial, presence.interval) == (9, 7, 30) && presence.label.pairing
     };
-    second.until("the change is heard", changed).await;
-    third.until("the change is heard", changed).await;
+    second.hears(first, changed).await;
+    third.hears(first, changed).await;
     first.discovery.send(StopDiscovery).await.unwrap();
-    second
-        .until("the first is gone", |peer_list| !sees(peer_list, first))
-        .await;
-    let told = second.registry.send(Told).await.unwrap();
-    assert!(told.contains(&Notice::Gone {
-        fingerprint: first.name,
-        why: GoneReason::Goodbye
-    }));
-    assert!(sees(&second.peer_list().await, third));
+    second.hears(first, is_goodbye).await;
 }
 
 #[actix_rt::test]
-async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
+async fn forged_and_foreign_datagrams_are_ignored_and_counted() {
     let port = reserved_udp_port();
     let one = host(11, on_loopback(port), Vec::new());
     let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.peer_list().await.unicast_port));
+    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.stats().await.port));
     let mut forged = announcement(12, 1);
     forged[DATAGRAM_SIZE - 1] ^= 1;
     let mut altered = announcement(12, 1);
@@ -219,31 +206,11 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
     // Forged in this machine's name: it counts as an echo, because only the key it names is
     // compared.
     stranger.send_to(&announcement(11, 99), own).unwrap();
-    let peer_list = one
-        .until("all are read", |c| c.heard.forged + c.heard.malformed >= 5)
+    stranger.send_to(&announcement(12, 7), own).unwrap();
+    one.until("the last one is heard", |_, heard| !heard.is_empty())
         .await;
-    assert_eq!(
-        (
-            peer_list.heard.forged,
-            peer_list.heard.malformed,
-            peer_list.heard.good
-        ),
-        (2, 3, 0)
-    );
-    assert!(peer_list.peers.is_empty());
-    // The daemon still works and accepts datagrams that are signed correctly. A replay has no
-    // effect.
-    for _ in 0..3 {
-        stranger.send_to(&announcement(12, 7), own).unwrap();
-        stranger.send_to(&announcement(12, 6), own).unwrap();
-    }
-    let peer_list = one
-        .until("all are handled", |c| {
-            c.counters.replayed + c.counters.duplicate == 5
-        })
-        .await;
-    assert_eq!(peer_list.peers.len(), 1);
-    assert_eq!(peer_list.peers[0].presence.sequence, 7);
+    let stats = one.stats().await;
+    assert_eq!((stats.forged, stats.malformed, stats.good), (2, 3, 1));
 }
 
 /// Regression (amplification): with a forged source address, nobody can make a machine send more to
@@ -251,7 +218,7 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
 #[actix_rt::test]
 async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
     let one = host(15, on_loopback(reserved_udp_port()), Vec::new());
-    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.peer_list().await.unicast_port));
+    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.stats().await.port));
     let bind = async || {
         tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))
             .await
@@ -274,11 +241,10 @@ async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
     ] {
         noisy.send_to(bytes, own).await.unwrap();
     }
-    one.until("the noise is read", |c| {
-        c.heard.forged + c.heard.malformed == 6
+    one.until("the noise is read", |stats, _| {
+        stats.forged + stats.malformed == 6
     })
     .await;
-    // The membership core decides how many replies are sent; its tests cover that.
     stranger
         .send_to(&announcement_from(17, 1, port(&stranger)), own)
         .await
@@ -309,15 +275,10 @@ async fn peers_without_a_common_group_find_each_other_by_a_static_address() {
         on_loopback(here),
         vec![SocketAddr::from((Ipv4Addr::LOCALHOST, there))],
     );
-    other
-        .until("it is told", |peer_list| sees(peer_list, &one))
-        .await;
-    one.until("it is answered", |peer_list| sees(peer_list, &other))
-        .await;
+    other.hears(&one, |_| true).await;
+    one.hears(&other, |_| true).await;
     one.discovery.send(StopDiscovery).await.unwrap();
-    other
-        .until("it is told of the end", |peer_list| !sees(peer_list, &one))
-        .await;
+    other.hears(&one, is_goodbye).await;
 }
 
 #[actix_rt::test]
@@ -328,18 +289,16 @@ async fn a_missing_interface_is_not_an_error() {
     };
     let one = host(31, network, Vec::new());
     let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.peer_list().await.unicast_port));
+    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.stats().await.port));
     stranger.send_to(&announcement(32, 1), own).unwrap();
-    one.until("it hears all the same", |peer_list| {
-        peer_list.peers.len() == 1
-    })
-    .await;
+    one.until("it hears all the same", |_, heard| heard.len() == 1)
+        .await;
 }
 
 #[actix_rt::test]
 async fn a_flood_half_of_it_forged_delays_nothing_on_the_arbiter() {
     let one = host(41, on_loopback(reserved_udp_port()), Vec::new());
-    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.peer_list().await.unicast_port));
+    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.stats().await.port));
     let flood = std::thread::spawn(move || {
         let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let good: Vec<_> = (50..82).map(|seed| announcement(seed, 1)).collect();
@@ -358,14 +317,14 @@ async fn a_flood_half_of_it_forged_delays_nothing_on_the_arbiter() {
         }
     });
     let mut longest = Duration::ZERO;
-    let mut peer_list = one.peer_list().await;
-    while !flood.is_finished() || peer_list.heard.good == 0 {
+    let mut stats = one.stats().await;
+    while !flood.is_finished() || stats.good == 0 {
         let before = Instant::now();
         actix_rt::time::sleep(Duration::from_millis(1)).await;
-        peer_list = one.peer_list().await;
+        stats = one.stats().await;
         longest = longest.max(before.elapsed());
     }
     flood.join().unwrap();
-    println!("longest pause {longest:?}; {:?}", peer_list.heard);
+    println!("longest pause {longest:?}; {stats:?}");
     assert!(longest < Duration::from_secs(1), "{longest:?}");
 }

@@ -1,4 +1,4 @@
-//! The cores of a daemon, wired as their actors are: membership, registry, status and trust.
+//! The cores of a daemon, wired as their actors are: registry, status and trust.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +14,13 @@ use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_messages::{Datagram, DatagramKind, Presence};
 use flotilla_net::discovery::OwnState;
 use flotilla_net::link::{Admission, LinkId};
-use flotilla_net::membership::{self, DeliveryMode, Destination};
 use flotilla_net::trust::{
     self, Decision, TrustInput, TrustOrder, TrustRecord, TrustStatus, TrustedKeys,
 };
 
 use super::network::Listener;
 use super::plan::{ANCHOR, KEYS, MILLI, SECOND, Site, address, key, machine_at};
-use super::room::{Pid, Room, Timer, effects};
+use super::room::{Pid, Room, effects};
 use super::step::{Socket, SocketEvent, Step};
 use super::work::WorkPort;
 
@@ -30,8 +29,6 @@ pub struct Daemon {
     pub trusted: TrustedKeys,
     pub work: WorkPort,
     hello: Hello,
-    membership: membership::MembershipCore,
-    timer: Timer,
     sequence: u64,
     registry: registry::RegistryCore,
     status: status::StatusCore,
@@ -105,17 +102,10 @@ impl Daemon {
         };
         room.post(Step::Tick);
         room.post(Step::RegistryTime);
-        room.post(Step::Membership(membership::Input::Tick));
-        let settings = membership::Settings {
-            own,
-            static_peers: Vec::new(),
-            capacity: KEYS.len(),
-        };
+        room.post(Step::AnnounceTime);
         Self {
             pid,
             work: WorkPort::new(room, trusted.clone()),
-            membership: membership::MembershipCore::new(settings, room.now, room.dice.fork()),
-            timer: Timer::default(),
             sequence: 0,
             registry: registry::RegistryCore::new(
                 hello.versions,
@@ -182,11 +172,10 @@ impl Daemon {
             Step::Link(socket, news) if room.endpoint(socket).port == STATUS_PORT => {
                 self.link(room, socket, news);
             }
-            Step::Membership(input) => self.membership(room, input),
-            Step::MembershipTime if self.timer.rings(room.now) => {
-                self.membership(room, membership::Input::Tick);
+            Step::AnnounceTime => {
+                self.announce(room, DatagramKind::Announce);
+                room.after(4 * SECOND, Step::AnnounceTime);
             }
-            Step::MembershipTime => {}
             Step::Registry(input) => self.registry(room, input),
             Step::RegistryTime => {
                 self.registry(room, registry::Input::Tick);
@@ -205,7 +194,7 @@ impl Daemon {
             Step::Shutdown => {
                 room.machine().listener = None;
                 room.post(Step::Queue(queue::Input::Stop(CloseReason::ShuttingDown)));
-                self.membership(room, membership::Input::Stop);
+                self.announce(room, DatagramKind::Goodbye);
                 self.links
                     .values()
                     .for_each(|&socket| room.close(socket, CloseReason::ShuttingDown));
@@ -215,38 +204,10 @@ impl Daemon {
         }
     }
 
-    fn membership(&mut self, room: &mut Room, input: membership::Input) {
-        use membership::Effect::*;
-        for effect in effects(|out| self.membership.handle(room.now, input, out)) {
-            let input = match effect {
-                Send {
-                    to, kind, interval, ..
-                } => {
-                    self.announce(room, to, kind, interval);
-                    continue;
-                }
-                Dial(peer) => registry::Input::Dial {
-                    trusted: self.trusted.contains(peer.fingerprint),
-                    peer,
-                },
-                Updated(peer) => registry::Input::Updated {
-                    trusted: self.trusted.contains(peer.fingerprint),
-                    peer,
-                },
-                Gone { fingerprint, why } => registry::Input::Gone {
-                    key: fingerprint,
-                    why,
-                },
-            };
-            room.post(Step::Registry(input));
+    fn announce(&mut self, room: &mut Room, kind: DatagramKind) {
+        if room.machine().listener.is_none() && kind != DatagramKind::Goodbye {
+            return;
         }
-        room.wake(
-            self.timer.set(self.membership.deadline()),
-            Step::MembershipTime,
-        );
-    }
-
-    fn announce(&mut self, room: &mut Room, to: Destination, kind: DatagramKind, interval: u16) {
         self.sequence += 1;
         let OwnState {
             slots: jobs,
@@ -256,7 +217,7 @@ impl Daemon {
         let presence = Presence {
             boot: self.pid as u64,
             sequence: self.sequence,
-            interval,
+            interval: self.registry.state().interval(),
             protocol: (self.hello.versions.oldest, self.hello.versions.newest),
             work_port: WORK_PORT,
             status_port: STATUS_PORT,
@@ -272,14 +233,8 @@ impl Daemon {
             kind,
             presence,
         };
-        match to {
-            Destination::One(to) => {
-                room.send_datagram(machine_at(to), DeliveryMode::Direct, datagram);
-            }
-            Destination::Everyone { .. } => {
-                (0..room.machines.len())
-                    .for_each(|to| room.send_datagram(to, DeliveryMode::Group, datagram));
-            }
+        for to in 0..room.machines.len() {
+            room.send_datagram(to, datagram);
         }
     }
 
@@ -293,14 +248,11 @@ impl Daemon {
                 Announced { issuer, serial } => {
                     room.post(Step::Trust(trust::Input::Announced { issuer, serial }));
                 }
-                Feedback(feedback) => {
-                    room.post(Step::Membership(membership::Input::Link(feedback)));
-                }
                 Warn(warning) => panic!(
                     "protocol: no key is duplicated, but m{} warns: {warning}",
                     room.here
                 ),
-                Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
+                Announce(_) => self.announce(room, DatagramKind::Announce),
                 Tell(key, message) => room.post(Step::Status(status::Input::Tell(key, message))),
                 LookUp(_) => {}
                 Check { key, address } => {

@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 use std::sync::LazyLock;
 
 use flotilla_daemon::Settings;
+use flotilla_daemon::registry;
 use flotilla_messages::Datagram;
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::wire::{CloseReason, Hello};
+use flotilla_net::discovery::Heard;
 use flotilla_net::link::{
     Admission, Allowance, Effect, End, Input, LinkCore, LinkId, Timing, TlsFailure,
 };
-use flotilla_net::membership::{self, DeliveryMode};
 use flotilla_net::trust::TrustedKeys;
 
 use super::plan::{MILLI, Micros, SECOND, Site, address, key, machine_at, one_in};
@@ -90,7 +91,7 @@ impl Room {
         time
     }
 
-    pub fn send_datagram(&mut self, to: usize, mode: DeliveryMode, datagram: Datagram) {
+    pub fn send_datagram(&mut self, to: usize, datagram: Datagram) {
         let sender = &self.machines[self.here];
         let receiver = &self.machines[to];
         let Some(Listener { pid, .. }) = receiver.listener else {
@@ -108,11 +109,7 @@ impl Room {
             self.at(
                 time,
                 pid,
-                Step::Membership(membership::Input::Heard {
-                    datagram,
-                    from,
-                    mode,
-                }),
+                Step::Registry(registry::Input::Heard(Heard { datagram, from })),
             );
         }
     }

@@ -9,7 +9,7 @@ use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint};
 use flotilla_net::link::{self, Allowance, End};
-use flotilla_net::{membership, trust};
+use flotilla_net::trust;
 use flotilla_scheduler as scheduler;
 use flotilla_scheduler::aggregator::AggregatorMsg;
 
@@ -55,8 +55,7 @@ pub enum Step {
     Tick,
     Exit,
     // Of a daemon.
-    Membership(membership::Input),
-    MembershipTime,
+    AnnounceTime,
     Registry(registry::Input),
     RegistryTime,
     Status(status::Input),
@@ -92,13 +91,13 @@ impl Step {
             | Self::LinkTime(_)
             | Self::TestEnds(..)
             | Self::Tick
-            | Self::MembershipTime
+            | Self::AnnounceTime
             | Self::RegistryTime
             | Self::SessionTime(_)
             | Self::AskDaemon
             | Self::Sharing(_)
             | Self::Session(_, session::Input::Allotted(sharing::Allotment::Start(_)))
-            | Self::Membership(membership::Input::Heard { .. })
+            | Self::Registry(registry::Input::Heard(_))
             | Self::Status(status::Input::Order(
                 trust::TrustOrder::Own(_) | trust::TrustOrder::Tell { .. },
             ))
@@ -126,12 +125,6 @@ impl Step {
             Self::Link(_, SocketEvent::Work(message)) => work_message(message),
             Self::Pool(None, event) => format!("local pool: {}", executor_event(event)?),
             Self::Pool(Some(job), event) => format!("job {job}: {}", executor_event(event)?),
-            Self::Registry(registry::Input::Dial { peer, .. }) => {
-                format!("discovery wants a link to {}", peer.fingerprint)
-            }
-            Self::Registry(registry::Input::Updated { peer, .. }) => {
-                format!("discovery has news of {}", peer.fingerprint)
-            }
             Self::Registry(registry::Input::Link(status::LinkReport::Linked { key, .. })) => {
                 format!("linked to {key}")
             }

@@ -1,5 +1,5 @@
-//! Finds peers without UDP discovery: by remembering their addresses, exchanging hints (signed
-//! address records) with neighbours, and dialling.
+//! Dials trusted peers, and finds them without UDP discovery: by remembering their addresses, and
+//! exchanging hints (signed address records) with neighbours.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -11,12 +11,9 @@ use flotilla_net::canonical;
 use flotilla_net::trust::identity::{AddressBook, AddressEntry};
 
 use super::{Effect, RegistryCore};
-use crate::registry::PeerRecord;
 
 /// How many addresses of earlier links are remembered for each peer.
 const MAX_REACHED: usize = 2;
-/// The maximum number of concurrent dials by the search.
-const MAX_DIALS: usize = 16;
 /// While the table has at most this many records, a key that loses trust keeps its entry. A revoked
 /// machine then keeps its name, and can be found if it is approved again.
 const MAX_RECORDS_TO_KEEP_DISTRUSTED: usize = 1024;
@@ -58,11 +55,10 @@ impl RegistryCore {
         key: Fingerprint,
         change: impl FnOnce(&mut AddressEntry),
     ) -> bool {
-        let mut differs = false;
-        self.table.change(now, key, |record| {
+        let differs = self.table.change(now, key, |record| {
             let before = record.entry.clone();
             change(&mut record.entry);
-            differs = record.entry != before;
+            record.entry != before
         });
         self.book_has_changed |= differs;
         differs
@@ -178,6 +174,30 @@ impl RegistryCore {
             .change(now, issuer, |record| record.hint = Some(signed));
     }
 
+    /// Dials the trusted peers that have no link, and whose backoff has expired.
+    pub(super) fn dial_due(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        for key in self.search.due(now) {
+            let Some(record) = self.table.get(&key) else {
+                continue;
+            };
+            if record.is_linked() {
+                self.search.end(key);
+                continue;
+            }
+            let addresses = match record.announced() {
+                Some(sighting) if self.versions.negotiate(sighting.versions()).is_none() => {
+                    continue;
+                }
+                Some(_) => record.status_addresses(),
+                None => self.search.take_addresses(now, &record.entry),
+            };
+            if !addresses.is_empty() {
+                self.search.dialled(key);
+                effects.push(Effect::Dial { key, addresses });
+            }
+        }
+    }
+
     /// Renews this machine's hint if necessary, and starts the dials and hint requests that are
     /// due.
     pub(super) fn find(&mut self, now: Instant, effects: &mut Vec<Effect>) {
@@ -185,21 +205,7 @@ impl RegistryCore {
             let neighbours = self.table.linked().into_iter();
             effects.extend(neighbours.map(|key| self.own_hint_for(key)));
         }
-        let mut free = MAX_DIALS.saturating_sub(self.search.count_dials());
-        let unknown = PeerRecord::default();
-        for key in self.search.due(now) {
-            let record = self.table.get(&key).unwrap_or(&unknown);
-            if record.is_linked() || record.announced().is_some() {
-                self.search.end(key);
-            } else if free > 0 {
-                let addresses = self.search.take_addresses(now, &record.entry);
-                if !addresses.is_empty() {
-                    free -= 1;
-                    self.search.dialled(key);
-                    effects.push(Effect::Dial { key, addresses });
-                }
-            }
-        }
+        self.dial_due(now, effects);
         if let Some((neighbour, wanted)) = self.search.take_due_request(now, &self.table) {
             effects.push(Effect::Tell(neighbour, HintMessage::Want(wanted)));
         }

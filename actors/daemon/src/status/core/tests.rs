@@ -131,10 +131,7 @@ fn a_link_that_came_up_after_trust_was_withdrawn_answers_its_dial_all_the_same()
     assert_eq!(closes(&one.up(FIRST, Allowance::OneMessage)), [FIRST]);
     let effects = one.ended(FIRST, closed("not trusted"));
     assert!(
-        effects.contains(&Effect::Report(LinkReport::Failed {
-            key: key(1),
-            hopeless: false
-        })),
+        effects.contains(&Effect::Report(LinkReport::Failed(key(1)))),
         "{effects:?}"
     );
     assert!(
@@ -224,13 +221,7 @@ fn nothing_is_sent_over_a_link_that_is_already_closing() {
     assert_eq!(one.input(close_order(1)), [], "once is enough");
     assert_eq!(one.up(FIRST, Allowance::Full), []);
     let ended = one.ended(FIRST, closed("not trusted"));
-    assert_eq!(
-        ended[0],
-        Effect::Report(LinkReport::Failed {
-            key: key(1),
-            hopeless: false
-        })
-    );
+    assert_eq!(ended[0], Effect::Report(LinkReport::Failed(key(1))));
 }
 
 #[test]
@@ -323,10 +314,7 @@ fn a_dial_tries_each_address_and_a_bye_without_a_word_means_no_trust() {
         refused[..2],
         [
             Effect::Trust(TrustInput::LinkDown(key(1))),
-            Effect::Report(LinkReport::Failed {
-                key: key(1),
-                hopeless: true
-            })
+            Effect::Report(LinkReport::Failed(key(1)))
         ]
     );
     let Some(Effect::Report(LinkReport::Shown {
@@ -347,13 +335,7 @@ fn a_dial_tries_each_address_and_a_bye_without_a_word_means_no_trust() {
         LinkId::Dialled(3),
         End::Cut("in the TLS handshake".to_owned()),
     );
-    assert_eq!(
-        cut[0],
-        Effect::Report(LinkReport::Failed {
-            key: key(1),
-            hopeless: false
-        })
-    );
+    assert_eq!(cut[0], Effect::Report(LinkReport::Failed(key(1))));
 }
 
 #[test]
@@ -428,23 +410,6 @@ fn a_load_does_not_outlast_its_link() {
     assert!(effects.iter().any(
         |effect| matches!(effect, Effect::Report(LinkReport::Load{ load, .. }) if !load.draining)
     ));
-}
-
-#[test]
-fn a_busy_port_is_dialled_again_soon() {
-    let mut one = One::new(true);
-    one.dial();
-    let busy = End::RefusedByPeer {
-        reason: "full".into(),
-        versions: Hello::for_this_build(1).versions,
-    };
-    assert_eq!(
-        one.ended(FIRST, busy)[0],
-        Effect::Report(LinkReport::Failed {
-            key: key(1),
-            hopeless: false
-        })
-    );
 }
 
 #[test]

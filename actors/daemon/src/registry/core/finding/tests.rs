@@ -95,10 +95,7 @@ impl Registry {
         for effect in self.handle(Input::Tick) {
             if let Effect::Dial { key, addresses } = effect {
                 dialled.extend(addresses);
-                self.handle(Input::Link(LinkReport::Failed {
-                    key,
-                    hopeless: true,
-                }));
+                self.handle(Input::Link(LinkReport::Failed(key)));
             }
         }
         dialled
