@@ -25,7 +25,7 @@ pub struct Section {
 pub enum EntrySpelling {
     /// The entry name, unchanged: `FLOTILLA_WORK__ENV__TZ`.
     Verbatim,
-    /// The entry name, converted to lower case: `FLOTILLA_LOG__LEVELS__TRUST`.
+    /// The entry name, converted to lower case: `FLOTILLA_LOG__LEVELS__RUSTLS`.
     Lowercase,
     /// A path of nested keys, as in a file: `FLOTILLA_RUNNER__LAUNCH__SSH__HOSTS`.
     Nested,
@@ -108,7 +108,7 @@ impl SettingKey {
     }
 
     /// Looks up the setting for an environment variable, such as `FLOTILLA_WORK__JOBS` or
-    /// `FLOTILLA_LOG__LEVELS__TRUST`.
+    /// `FLOTILLA_LOG__LEVELS__RUSTLS`.
     pub fn from_variable(sections: &[Section], name: &str) -> Option<Self> {
         let parts = name.strip_prefix(PREFIX)?.splitn(3, "__");
         let read_entry = |spelling, entry: &str| match spelling {
@@ -127,7 +127,7 @@ impl SettingKey {
         )
     }
 
-    /// Looks up a setting by its dotted name, such as `work.jobs` or `log.levels.trust`.
+    /// Looks up a setting by its dotted name, such as `work.jobs` or `log.levels.rustls`.
     ///
     /// # Errors
     /// Fails if there is no such setting. The error suggests the closest match.

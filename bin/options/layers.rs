@@ -85,7 +85,7 @@ pub fn environment(
 ) -> Result<(Vec<Layer>, Vec<String>), ConfigError> {
     let mut layers = Vec::new();
     let mut warnings = Vec::new();
-    // Sorted, because the environment has no defined order: FLOTILLA_LOG__LEVELS__TRUST overrides
+    // Sorted, because the environment has no defined order: FLOTILLA_LOG__LEVELS__RUSTLS overrides
     // FLOTILLA_LOG__LEVELS.
     for (name, value) in BTreeMap::from_iter(environment) {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else {

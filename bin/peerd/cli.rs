@@ -99,8 +99,6 @@ pub enum Command {
     Peers(PeersArgs),
     /// Show the status of the daemon and its peers, and how to fix any unusable peers.
     Status(StatusArgs),
-    /// Watch the cluster's machines, runs and trust relationships in the terminal.
-    Top,
     /// Watch the cluster in a browser. Enables the page if necessary, then prints and opens a
     /// one-time login URL.
     Web(WebArgs),

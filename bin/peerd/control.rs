@@ -71,9 +71,8 @@ fn prepare_start(
     settings: &config::Settings,
     held: Ports,
 ) -> Result<(), CommandError> {
-    let held = [held.local, Some(held.work), Some(held.status), held.web];
+    let held = [Some(held.work), Some(held.status), held.web];
     for (section, address) in [
-        ("local", settings.local.address),
         ("work", Some(settings.work.address)),
         ("status", Some(settings.status.address)),
         ("web", settings.web.enabled.then_some(settings.web.address)),
@@ -170,8 +169,8 @@ fn request_shutdown(
     identity: Identity,
     question: Question,
 ) -> Result<Answer, ShutdownError> {
-    let ports = home.ports()?.ok_or(ShutdownError::Starting)?;
-    let local = home.local_endpoint(Some(ports));
+    home.ports()?.ok_or(ShutdownError::Starting)?;
+    let local = home.local_endpoint();
     let asking = async {
         let mut client = Client::connect(local.clone(), &identity).await?;
         let answer = client.ask(question).await;

@@ -65,9 +65,6 @@ pub enum CommandError {
          the output of `peerd fingerprint` from the other one"
     )]
     PairNeedsTerminal,
-    /// `top` is not running in a terminal.
-    #[error("top needs a terminal\nhelp: in scripts, use `peerd status --json`")]
-    TopNeedsTerminal,
     /// The daemon did not enable the cluster page.
     #[error("the daemon could not turn the cluster page on\nhelp: run `peerd log` to see why")]
     NoPage,

@@ -18,7 +18,6 @@ mod serve;
 mod snapshots;
 mod status;
 mod tail;
-mod top;
 mod trust;
 pub(crate) mod web;
 
@@ -106,7 +105,6 @@ fn run_command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Peers(args) => trust::show_peers(home, &args),
         Command::Pair { host } => pair::pair(home, host.as_deref()),
         Command::Status(args) => trust::show_status(home, &args),
-        Command::Top => top::top(home),
         Command::Web(args) => web::open_page(home, &args),
         Command::Verify => verify_and_clean(home),
         // `run` has already handled these, since they need no home directory.

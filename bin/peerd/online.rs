@@ -29,9 +29,9 @@ impl RunningDaemon {
         let Some(pid) = home.daemon_pid()? else {
             return Ok(None);
         };
-        let ports = home.ports()?.ok_or(CommandError::Starting(pid))?;
+        home.ports()?.ok_or(CommandError::Starting(pid))?;
         Ok(Some(Self {
-            local: home.local_endpoint(Some(ports)),
+            local: home.local_endpoint(),
             identity,
         }))
     }

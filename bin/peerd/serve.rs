@@ -110,7 +110,6 @@ async fn prepare_daemon(settings: &config::Settings) -> Settings {
         None
     };
     Settings {
-        local: settings.local.address,
         work: settings.work.address,
         status: settings.status.address,
         slots: settings.work.jobs(),
@@ -161,7 +160,6 @@ async fn run_daemon(
     let at = daemon.addresses();
     let publish = |web| {
         claim.publish(&Ports {
-            local: at.local,
             work: at.work,
             status: at.status,
             discovery: at.discovery,

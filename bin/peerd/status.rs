@@ -236,7 +236,7 @@ fn describe_required_ports(overview: &Overview) -> String {
     let tcp: Vec<String> = overview
         .ports
         .iter()
-        .filter(|port| !port.name.starts_with("Local"))
+        .filter(|port| port.name != "Local")
         .filter_map(number)
         .collect();
     let udp = overview.discovery.map_or(String::new(), |stats| {

@@ -1,4 +1,4 @@
-//! Attacks on the cluster page, `/metrics` and `peerd top` by local users, by other web pages, and
+//! Attacks on the cluster page and `/metrics` by local users, by other web pages, and
 //! through crafted names.
 
 use std::fs::{self, File, Permissions};
@@ -9,11 +9,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use rustix::process::{Pid, Signal, kill_process};
-
 use crate::guest::Guest;
 use support::machine::{Lan, Machine, WEB, befriend, failed, succeeded, until};
-use support::terminal::Terminal;
 use support::{Fixture, copy};
 
 /// A client of a daemon's server.
@@ -250,12 +247,7 @@ fn a_restart_that_would_fail_leaves_the_daemon_running() {
             .output()
             .unwrap()
     };
-    for setting in [
-        "web.address",
-        "work.address",
-        "status.address",
-        "local.address",
-    ] {
+    for setting in ["web.address", "work.address", "status.address"] {
         failed(
             restart(setting, squatter.local_addr().unwrap()),
             1,
@@ -279,28 +271,6 @@ fn a_restart_that_would_fail_leaves_the_daemon_running() {
             .done(&["status"])
             .contains(&format!("http://{}", http.0))
     );
-}
-
-#[test]
-fn top_reports_a_frozen_daemon_and_restores_the_terminal_after_a_signal() {
-    let machine = Machine::running();
-    for (signal, freeze) in [(Signal::HUP, false), (Signal::QUIT, true)] {
-        let mut terminal = Terminal::new(100);
-        let mut top = terminal.start(&[], r#"exec "$@""#, &machine.command(&["top"]));
-        terminal.until("it shows the cluster", |terminal| {
-            terminal.text().contains("Queued")
-        });
-        if freeze {
-            machine.send(Signal::STOP);
-            terminal.until("it warns", |terminal| {
-                terminal.text().contains("is not responding")
-            });
-            machine.send(Signal::CONT);
-        }
-        kill_process(Pid::from_child(&top), signal).unwrap();
-        assert_eq!(terminal.wait(&mut top), Some(0));
-        assert!(terminal.is_untouched());
-    }
 }
 
 #[test]
@@ -406,16 +376,6 @@ fn a_run_with_hostile_names_is_shown_as_text_on_the_page_and_in_top() {
             until(part, || http.get(&page, &cookie).contains(part));
         }
     }
-    own.refused(&["top"], 1, &["needs a terminal"]);
-    let mut terminal = Terminal::new(100);
-    let mut top = terminal.start(&[], r#"exec "$@""#, &own.command(&["top"]));
-    terminal.until("it shows the run", |terminal| {
-        terminal.text().contains(r"<i>\x1b[5m/mjsunit")
-    });
-    terminal.type_keys(b"q");
-    assert_eq!(terminal.wait(&mut top), Some(0));
-    assert!(terminal.is_untouched() && !terminal.text().contains("\x1b[5m"));
-
     drop(run);
     let metrics = |machine| Http::of(machine).get("/metrics", &bearer(machine));
     until("the run is gone", || {

@@ -134,8 +134,7 @@ async fn silent_connections_do_not_shut_a_trusted_client_out() {
 #[actix_rt::test]
 async fn silent_local_connections_do_not_block_revoke() {
     let machine = Machine::new();
-    machine.start(&["--set", "local.address=127.0.0.1:0"]);
-    let _tcp = silent(machine.ports().unwrap().local.unwrap(), [1], 70).await;
+    machine.start(&[]);
     let _unix: Vec<_> = (0..70)
         .map(|_| UnixStream::connect(machine.home().socket()).unwrap())
         .collect();
@@ -146,7 +145,6 @@ async fn silent_local_connections_do_not_block_revoke() {
 fn the_local_port_is_a_socket_for_its_owner_alone() {
     let machine = running();
     let socket = machine.home().socket();
-    assert_eq!(machine.ports().unwrap().local, None, "TCP only on request");
     assert_eq!(
         fs::metadata(&socket).unwrap().permissions().mode() & 0o777,
         0o600
@@ -223,16 +221,14 @@ fn a_home_may_be_too_long_for_a_socket_address() {
 }
 
 #[test]
-fn a_home_that_cannot_hold_the_socket_uses_tcp_on_request() {
+fn a_home_that_cannot_hold_the_socket_is_an_error() {
     let machine = Machine::new();
     fs::create_dir(machine.home().socket()).unwrap();
     failed(
         machine.serving("start", &[]).output().unwrap(),
         1,
-        &["data/peerd.sock", "set local.address"],
+        &["data/peerd.sock", "--home"],
     );
-    machine.start(&["--set", "local.address=127.0.0.1:0"]);
-    obeys_its_owner(&machine);
 }
 
 #[actix_rt::test]
@@ -338,12 +334,14 @@ async fn fresh_keys_do_not_fill_the_log() {
 #[test]
 fn the_log_is_rotated_at_64_mib() {
     let machine = running();
+    machine.done(&["stop"]);
     File::options()
         .write(true)
         .open(machine.path("log/peerd.log"))
         .unwrap()
         .set_len(64 << 20)
         .unwrap();
+    machine.start(&[]);
     machine.done(&["stop"]);
     assert!(machine.path("log/peerd.log.1").exists());
     assert!(machine.log().len() < 4096 && machine.log().contains("stopped"));

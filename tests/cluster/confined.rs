@@ -183,10 +183,10 @@ async fn a_test_cannot_signal_the_daemon() {
 
 #[actix_rt::test]
 #[ignore = "needs confinement"]
-async fn a_test_cannot_reach_the_local_port() {
+async fn a_test_cannot_reach_the_ports_of_its_daemon() {
     // bash is the only shell that can open TCP connections.
     let cluster = three().await;
-    let port = cluster.daemon(0).addresses().local.unwrap().port();
+    let port = cluster.daemon(0).addresses().work.port();
     assert!(
         std::net::TcpStream::connect(("127.0.0.1", port)).is_ok(),
         "it is there"

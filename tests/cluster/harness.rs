@@ -196,7 +196,7 @@ impl Cluster {
 
     /// Connects to a peer's Local port, as the `peerd` command does.
     pub async fn client(&self, number: usize) -> Client {
-        let address = self.peers[number].home().local_endpoint(None);
+        let address = self.peers[number].home().local_endpoint();
         Client::connect(address, &self.peers[number].identity())
             .await
             .unwrap()
@@ -290,7 +290,6 @@ pub fn settings(network: Network, route: Route) -> Settings {
         ..Timing::default()
     };
     Settings {
-        local: Some(anywhere),
         work: anywhere,
         status: anywhere,
         slots: 2,

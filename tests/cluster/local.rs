@@ -28,8 +28,8 @@ async fn another_identity_is_refused_and_nothing_is_written() {
         }
         assert!(polls.next().await, "not both statements are kept");
     };
-    let local = cluster.daemon(0).addresses().local.unwrap();
-    let refused = Client::connect(local, &cluster.peers[1].identity())
+    let local = cluster.peers[0].home().local_endpoint();
+    let refused = Client::connect(local.clone(), &cluster.peers[1].identity())
         .await
         .err()
         .unwrap();
@@ -39,13 +39,13 @@ async fn another_identity_is_refused_and_nothing_is_written() {
     );
     // A client that accepts any key and is trusted as a peer.
     let friend = cluster.peers[1].identity();
-    let mut visitor =
-        Visitor::<LocalMessage>::call(friend.signing_key(), cluster.peers[0].fingerprint, local);
+    let daemon = cluster.peers[0].fingerprint;
+    let mut visitor = Visitor::<LocalMessage>::call(friend.signing_key(), daemon, local.clone());
     let end = visitor.end().await.to_string();
     assert!(end.contains("the peer does not trust our key"), "{end}");
     assert_eq!(cluster.peers[0].files("trusted"), before);
     let overview = cluster.client(0).await.overview().await.unwrap();
-    assert!(overview.ports[3].name == "Local TCP" && overview.ports[3].refused >= 1);
+    assert!(overview.ports[0].name == "Local" && overview.ports[0].refused >= 1);
     cluster.end().await;
     let nobody = Client::connect(local, &friend).await.err().unwrap();
     assert!(
@@ -88,11 +88,7 @@ async fn the_own_key_sees_the_daemon_and_all_peers_over_several_pages() {
         .iter()
         .map(|port| (&*port.name, port.address.clone()))
         .collect();
-    let expected = [
-        ("Work", addresses.work),
-        ("Status", addresses.status),
-        ("Local TCP", addresses.local.unwrap()),
-    ];
+    let expected = [("Work", addresses.work), ("Status", addresses.status)];
     assert_eq!(
         ports[0],
         (

@@ -538,14 +538,12 @@ fn publish_ports(cluster: &Cluster) -> impl Sized + use<> {
     let home = cluster.peers[0].home();
     let claim = home.claim().unwrap();
     let flotilla_daemon::Addresses {
-        local,
         work,
         status,
         discovery,
     } = cluster.daemon(0).addresses();
     claim
         .publish(&Ports {
-            local,
             work,
             status,
             discovery,

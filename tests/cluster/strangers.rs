@@ -306,7 +306,7 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     }
     let before = stored(&cluster);
     let at = cluster.daemon(0).addresses();
-    let ports = [at.local.unwrap(), at.work, at.status];
+    let ports = [at.work, at.status];
     for port in ports {
         throw(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
         // A frame that claims 4 GiB, without TLS around it.

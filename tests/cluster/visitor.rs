@@ -1,12 +1,12 @@
 //! Helpers that let tests open links directly, posing as untrusted machines, runners or impostors.
 
-use std::net::SocketAddr;
 use std::rc::Rc;
 
 use actix::{Actor, Addr, Context, Handler};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::wire::Hello;
+use flotilla_net::Endpoint;
 use flotilla_net::link::{
     Admission, End, Link, LinkEvent, LinkUpdate, SendMessage, Settings, Tls, WireMessage,
 };
@@ -47,12 +47,17 @@ pub fn name(key: &SigningKey) -> Fingerprint {
 
 impl<M: WireMessage> Visitor<M> {
     /// Dials a port of this daemon with this key.
-    pub fn call(key: &SigningKey, daemon: Fingerprint, at: SocketAddr) -> Self {
+    pub fn call(key: &SigningKey, daemon: Fingerprint, at: impl Into<Endpoint>) -> Self {
         Self::call_as(key, daemon, at, Hello::for_this_build(0))
     }
 
     /// Dials a port with this key and this Hello.
-    pub fn call_as(key: &SigningKey, daemon: Fingerprint, at: SocketAddr, hello: Hello) -> Self {
+    pub fn call_as(
+        key: &SigningKey,
+        daemon: Fingerprint,
+        at: impl Into<Endpoint>,
+        hello: Hello,
+    ) -> Self {
         let tls = Tls::new(key, Admission::AnyKey(TrustedKeys::from_iter([daemon]))).unwrap();
         let (sender, news) = unbounded_channel();
         let owner = Owner(sender).start().recipient();

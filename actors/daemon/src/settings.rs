@@ -16,9 +16,6 @@ use crate::work::WorkSettings;
 /// The settings of a daemon. For port 0, the system chooses a port.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// A TCP address for the Local port, in addition to the unix socket in the home directory.
-    /// Should be a loopback address, since other machines are rejected anyway.
-    pub local: Option<SocketAddr>,
     /// The address of the Work port, for runners of peers.
     pub work: SocketAddr,
     /// The address of the Status port, over which daemons exchange trust statements.
@@ -55,14 +52,13 @@ pub struct UdpSettings {
 }
 
 impl Default for Settings {
-    /// Returns the defaults: Local without TCP, Work 9992 and Status 9994 on all addresses, UDP
+    /// Returns the defaults: Work 9992 and Status 9994 on all addresses, UDP
     /// 9993; as many slots as the machine can run in parallel. Between daemons, heartbeats are sent
     /// every 3 s; a peer is suspected after 7 s and lost after 12 s.
     fn default() -> Self {
         let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
         let slots = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
-            local: None,
             work: any(WORK_PORT),
             status: any(STATUS_PORT),
             slots: u16::try_from(slots).unwrap_or(u16::MAX),

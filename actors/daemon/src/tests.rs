@@ -32,7 +32,6 @@ fn home() -> (TempDir, Home) {
 fn alone() -> Settings {
     let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     Settings {
-        local: Some(anywhere),
         work: anywhere,
         status: anywhere,
         discovery: None,
@@ -105,10 +104,9 @@ async fn a_stopped_daemon_has_closed_its_ports_and_can_be_started_on_them_again(
     for _ in 0..3 {
         let daemon = Daemon::start(&home, settings.clone()).await.unwrap();
         let addresses = daemon.addresses();
-        let ports = [addresses.local.unwrap(), addresses.work, addresses.status];
-        settings.local = Some(ports[0]);
-        settings.work = ports[1];
-        settings.status = ports[2];
+        let ports = [addresses.work, addresses.status];
+        settings.work = ports[0];
+        settings.status = ports[1];
         for port in ports {
             TcpStream::connect(port).await.unwrap();
         }

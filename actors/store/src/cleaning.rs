@@ -59,7 +59,7 @@ impl Retention {
         let expired = store.expire(self.blob_age);
         self.keep_free(work, store);
         if let Err(error) = expired.and_then(|()| store.compact()) {
-            log::warn!(target: "work", "{error}");
+            log::warn!("{error}");
         }
     }
 
@@ -113,8 +113,8 @@ fn free(work: &Path, store: &mut BlobStore, shortfall: impl Fn(&Path) -> u64) {
         .map(|()| before - store.usage().blobs)
     {
         Ok(0) => {}
-        Ok(count) => log::info!(target: "work", "removed {count} blobs: {WHY}"),
-        Err(error) => log::warn!(target: "work", "{error}"),
+        Ok(count) => log::info!("removed {count} blobs: {WHY}"),
+        Err(error) => log::warn!("{error}"),
     }
 }
 
@@ -124,9 +124,9 @@ fn remove(found: &FoundWorkspace, why: &str) -> bool {
         return false;
     }
     let dir = found.dir.display();
-    log::info!(target: "work", "removing {dir}: {why}");
+    log::info!("removing {dir}: {why}");
     remove_tree(&found.dir)
-        .inspect_err(|error| log::warn!(target: "work", "cannot remove {dir}: {error}"))
+        .inspect_err(|error| log::warn!("cannot remove {dir}: {error}"))
         .is_ok()
 }
 

@@ -1,4 +1,4 @@
-//! Labels, number formatting and chart data shared by the web page and `peerd top`.
+//! Labels, number formatting and chart data for the web page.
 
 use flotilla_messages::port::activity::{
     Activity, JobActivity, JobStage, RunProgress, SAMPLE_SECONDS, Sample, Subject,

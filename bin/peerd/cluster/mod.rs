@@ -1,4 +1,4 @@
-//! One daemon's view of the cluster: the data behind the web page, `/metrics` and `peerd top`.
+//! One daemon's view of the cluster: the data behind the web page and `/metrics`.
 
 pub mod display;
 

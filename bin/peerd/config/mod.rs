@@ -264,14 +264,18 @@ mod tests {
 
     #[test]
     fn layers_leave_what_they_do_not_name() {
-        let file = "[work]\naddress = \"[::1]:7\"\n[log]\nlevels = { trust = \"debug\", rustls = \"off\" }\n";
+        let file = "[work]\naddress = \"[::1]:7\"\n[log]\nlevels = { flotilla_net = \"debug\", rustls = \"off\" }\n";
         let variables = [
-            ("FLOTILLA_LOG__LEVELS__TRUST", "trace"),
+            ("FLOTILLA_LOG__LEVELS__FLOTILLA_NET", "trace"),
             ("FLOTILLA_DISCOVERY__GROUP_V4", "239.1.2.3"),
         ];
-        let settings = loaded(file, &variables, &["work.jobs=2", "log.levels.link=warn"])
-            .unwrap()
-            .settings;
+        let settings = loaded(
+            file,
+            &variables,
+            &["work.jobs=2", "log.levels.flotilla::peerd=warn"],
+        )
+        .unwrap()
+        .settings;
         assert_eq!(settings.work.address, "[::1]:7".parse().unwrap());
         assert_eq!(
             settings.discovery.group_v4,
@@ -279,9 +283,9 @@ mod tests {
         );
         let levels: Vec<_> = settings.log.levels.into_iter().collect();
         let expected = [
-            ("link", Level::Warn),
+            ("flotilla::peerd", Level::Warn),
+            ("flotilla_net", Level::Trace),
             ("rustls", Level::Off),
-            ("trust", Level::Trace),
         ];
         assert_eq!(
             levels,
@@ -293,21 +297,21 @@ mod tests {
     fn values_outside_of_a_file_need_no_quotes() {
         let options = [
             "discovery.enabled=false",
-            "local.address=127.0.0.1:0",
+            "status.address=127.0.0.1:0",
             "work.address=[::]:0",
             "discovery.peers=a:1, b:2",
             "discovery.interfaces=[\"eth0\"]",
             "log.file=5",
-            "log.levels={ trust = \"warn\" }",
+            "log.levels={ flotilla_net = \"warn\" }",
         ];
         let settings = loaded("", &[], &options).unwrap().settings;
         assert!(!settings.discovery.enabled);
-        assert_eq!(settings.local.address.unwrap().port(), 0);
+        assert_eq!(settings.status.address.port(), 0);
         assert_eq!(settings.work.address, "[::]:0".parse().unwrap());
         assert_eq!(settings.discovery.peers.len(), 2);
         assert_eq!(settings.discovery.interfaces, ["eth0"]);
         assert_eq!(settings.log.file, PathBuf::from("5"));
-        assert_eq!(settings.log.levels.get("trust"), Some(&Level::Warn));
+        assert_eq!(settings.log.levels.get("flotilla_net"), Some(&Level::Warn));
     }
 
     #[test]

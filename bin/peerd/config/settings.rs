@@ -18,7 +18,6 @@ use crate::work::Work;
 
 /// All sections of `peerd.toml`.
 pub const SECTIONS: &[Section] = &[
-    Section::new("local", Local::OPTIONS),
     Section::new("work", Work::OPTIONS),
     Section::new("status", Status::OPTIONS),
     Section::new("discovery", Discovery::OPTIONS),
@@ -40,8 +39,6 @@ pub const SECTIONS: &[Section] = &[
     expecting = "a table"
 )]
 pub struct Settings {
-    /// How commands on this machine reach the daemon.
-    pub local: Local,
     /// How this machine runs tests for other machines.
     pub work: Work,
     /// How daemons exchange trust statements.
@@ -54,20 +51,6 @@ pub struct Settings {
     pub web: Web,
     /// Log file location and verbosity.
     pub log: Log,
-}
-
-options! {
-    /// Section `local`.
-    #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-    #[cfg_attr(test, derive(schemars::JsonSchema))]
-    #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
-    pub struct Local {
-        /// A loopback address on which local runners and peerd commands can connect, in addition to
-        /// the socket in the home directory [default: none]. In any address setting, use port 0 to
-        /// pick a free port.
-        #[serde(deserialize_with = "loopback")]
-        pub address: Option<SocketAddr>,
-    }
 }
 
 options! {
@@ -151,7 +134,8 @@ options! {
         pub limit: NonZeroU32,
         /// Log level: off, error, warn, info, debug or trace.
         pub level: Level,
-        /// Log levels for individual parts of the daemon and for libraries, by name.
+        /// Log levels by module path, as shown in the log, such as "flotilla_net::trust".
+        #[serde(deserialize_with = "module_levels")]
         pub levels: BTreeMap<String, Level> [table key_only],
     }
 }
@@ -279,16 +263,18 @@ impl<'de> Deserialize<'de> for HostPort {
     }
 }
 
-fn loopback<'de, D: Deserializer<'de>>(from: D) -> Result<Option<SocketAddr>, D::Error> {
-    let address = SocketAddr::deserialize(from)?;
-    if address.ip().is_loopback() {
-        Ok(Some(address))
-    } else {
-        Err(D::Error::custom(format!(
-            "{} is not a loopback address; this port is only for this host",
-            address.ip()
-        )))
+/// Rejects names that can match no line of the log.
+fn module_levels<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, Level>, D::Error> {
+    const CRATES: [&str; 3] = ["flotilla", "actix", "rustls"];
+    let levels = BTreeMap::<String, Level>::deserialize(from)?;
+    for name in levels.keys() {
+        if !CRATES.iter().any(|prefix| name.starts_with(prefix)) {
+            return Err(D::Error::custom(format!(
+                "unknown module `{name}`; use a path from the log, such as `flotilla_net::trust`"
+            )));
+        }
     }
+    Ok(levels)
 }
 
 fn localhost<'de, D: Deserializer<'de>>(from: D) -> Result<SocketAddr, D::Error> {
@@ -352,7 +338,6 @@ mod tests {
 
     /// With the keys that have no fixed default, as in the example file.
     fn complete(mut settings: Settings) -> Settings {
-        settings.local.address = Some((Ipv4Addr::LOCALHOST, 9991).into());
         settings.work.jobs = NonZeroU16::new(8);
         let limits = settings.work.limits();
         settings.work.max_memory = NonZeroU32::new(12288);
@@ -386,7 +371,7 @@ mod tests {
         assert_eq!(keys(&example().parse().unwrap()), known());
         let mut settings: Settings = toml::from_str(&example()).unwrap();
         assert_eq!(
-            settings.log.levels.remove("link"),
+            settings.log.levels.remove("flotilla_net::link"),
             Some(Level::Info),
             "an example"
         );
@@ -406,10 +391,6 @@ mod tests {
     #[test]
     fn invalid_values_are_refused_with_their_place() {
         for (text, part) in [
-            (
-                "[local]\naddress = \"0.0.0.0:9991\"\n",
-                "not a loopback address",
-            ),
             ("[web]\naddress = \"0.0.0.0:9995\"\n", "use `ssh -L`"),
             ("[work]\njobs = 0\n", "nonzero"),
             ("[work]\njobs = 70000\n", "70000"),

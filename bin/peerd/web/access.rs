@@ -187,8 +187,6 @@ fn random_token() -> Result<String, HomeError> {
 /// Prints a new login URL, and opens it if there is a desktop session.
 pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     let daemon = RunningDaemon::require(home)?;
-    // This request prompts the neighbours to report, so that the page is complete when it opens.
-    daemon.ask(async |client| Ok(client.activities().await?))?;
     let mut server = ensure_page_enabled(home, &daemon)?;
     if let Some(port) = args.port {
         server.set_port(port.get());

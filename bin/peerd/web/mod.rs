@@ -286,7 +286,7 @@ impl Feed {
                 .map(|part| server_sent_event(&part.0))
                 .into(),
         );
-        // With thousands of machines, update less often to limit the rendering cost.
+        // With hundreds of machines, update less often to limit the rendering cost.
         Some((start.elapsed() * 20).clamp(UPDATE_INTERVAL, SAMPLE_INTERVAL))
     }
 

@@ -17,7 +17,7 @@ pub use values::{Values, args_for_option, long_option_args, shortened};
 pub struct Rule {
     /// The list is appended to that of lower layers instead of replacing it.
     pub append: bool,
-    /// A table whose entries are set individually: `log.levels.trust`.
+    /// A table whose entries are set individually: `log.levels.rustls`.
     pub table: bool,
     /// Can only be set in files and environment variables, not on the command line.
     pub key_only: bool,

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::activity::{Activities, RunProgress};
+use super::activity::RunProgress;
 use super::status::Load;
 use crate::pairing::PairingCode;
 use crate::{Fingerprint, TestCase};
@@ -35,9 +35,6 @@ pub enum Question {
         /// The last fingerprint of the previous page; `None`: start at the first.
         after: Option<Fingerprint>,
     },
-    /// The activity of this machine and its neighbours. Neighbours only report while this is polled
-    /// every few seconds.
-    Activities,
     /// Reports the progress of the sender's run. The run is considered active until this link
     /// closes.
     InformProgress(RunProgress),
@@ -204,8 +201,6 @@ pub enum PairingEvent {
 pub enum Answer {
     /// To [`Question::Overview`].
     Overview(Box<Overview>),
-    /// To [`Question::Activities`].
-    Activities(Box<Activities>),
     /// To [`Question::Peers`].
     Peers {
         /// At most [`MAX_ANSWER_ITEMS`].

@@ -2,7 +2,6 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -138,29 +137,6 @@ fn what_a_run_writes_into_the_tree_is_no_input() {
     assert!(!run().contains("(nothing sent)"));
     let second = run();
     assert!(second.contains("(nothing sent)"), "{second}");
-}
-
-#[test]
-fn a_worker_serves_one_runner_at_a_socket() {
-    let tree = Fixture::with(&[("a", "exit 0")]);
-    let home = Fixture::new();
-    let socket = home.path("socket");
-    let mut worker = Command::new(runner_path());
-    worker
-        .arg("worker")
-        .arg("--socket")
-        .arg(&socket)
-        .arg("--store")
-        .arg(home.path("store"));
-    let mut worker = worker.stdin(Stdio::null()).spawn().unwrap();
-    until("it listens", || socket.exists());
-    let launch = format!("--launch=unix:{}", socket.display());
-    says(
-        &ran(&tree.root(), &home, &[&launch, "--local-jobs=0"]),
-        0,
-        &["1 on launch-1"],
-    );
-    assert!(worker.wait().unwrap().success() && !socket.exists());
 }
 
 #[test]

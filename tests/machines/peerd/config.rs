@@ -32,8 +32,8 @@ fn errors_in_the_file_have_a_position_and_show_the_line() {
             ["line 1, column 2", "[wrok]", "unknown field"],
         ),
         (
-            "[local]\naddress = \"0.0.0.0:1\"\n",
-            ["line 2, column 11", "0.0.0.0", "loopback"],
+            "[web]\naddress = \"0.0.0.0:1\"\n",
+            ["line 2, column 11", "0.0.0.0", "ssh -L"],
         ),
         ("[work\n", ["line 1, column 6", "[work", "peerd.toml"]),
     ] {

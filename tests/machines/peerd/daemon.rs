@@ -289,7 +289,8 @@ fn in_the_foreground_signals_end_it_in_order_and_the_log_goes_to_standard_error_
         assert_eq!(output.status.code(), Some(0));
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(
-            said.contains(&format!("shutting down ({name})")) && said.contains("info  peerd: "),
+            said.contains(&format!("shutting down ({name})"))
+                && said.contains("info  flotilla::peerd::serve: "),
             "{said}"
         );
         assert!(machine.log().contains(&*said), "{said}");

@@ -50,9 +50,16 @@ fn levels_are_for_all_and_for_parts() {
     machine.start(&["--set", "log.level=warn"]);
     assert_eq!(machine.log(), "");
     machine.done(&["stop"]);
-    machine.start(&["--set", "log.level=off", "--set", "log.levels.peerd=info"]);
+    machine.start(&[
+        "--set",
+        "log.level=off",
+        "--set",
+        "log.levels.flotilla::peerd=info",
+    ]);
     assert!(
-        machine.log().contains("info  peerd: fingerprint"),
+        machine
+            .log()
+            .contains("info  flotilla::peerd::serve: fingerprint"),
         "{}",
         machine.log()
     );

@@ -10,7 +10,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
-use flotilla_messages::port::activity::Activities;
 use flotilla_messages::port::local::{Answer, LocalMessage, Overview, PeerView, Question};
 use flotilla_messages::wire::Hello;
 use flotilla_net::Endpoint;
@@ -216,17 +215,6 @@ impl Client {
     pub async fn overview(&mut self) -> Result<Overview, AskError> {
         match self.ask(Question::Overview).await? {
             Answer::Overview(overview) => Ok(*overview),
-            _ => Err(AskError::UnexpectedAnswer),
-        }
-    }
-
-    /// Returns what this machine and its neighbours are doing.
-    ///
-    /// # Errors
-    /// [`AskError`].
-    pub async fn activities(&mut self) -> Result<Activities, AskError> {
-        match self.ask(Question::Activities).await? {
-            Answer::Activities(activities) => Ok(*activities),
             _ => Err(AskError::UnexpectedAnswer),
         }
     }

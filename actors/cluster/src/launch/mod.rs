@@ -24,8 +24,6 @@ use flotilla_messages::amount::bytes;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_net::join::SecretError;
 use flotilla_net::link::{ByteStream, WORKER, begin, find_line};
-use tokio::io::BufReader;
-use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
 use self::binaries::Binaries;
@@ -76,9 +74,6 @@ pub enum LaunchError {
     /// The host cannot run any build.
     #[error(transparent)]
     Unfit(#[from] UnfitError),
-    /// Something other than a worker is listening on the socket.
-    #[error("it is not the socket of a worker")]
-    OtherSocket,
     /// The worker disconnected after its greeting.
     #[error("the worker disconnected: {0}")]
     Left(#[source] io::Error),
@@ -247,11 +242,6 @@ impl Launchers {
                 }
                 Ok("its worker answers".into())
             }
-            // Don't connect: the worker serves only one connection.
-            (WorkerStart::Socket(path), _) => {
-                path.metadata()?;
-                Ok("the socket exists".into())
-            }
             _ => self
                 .open_until_greeting(start, &drop)
                 .await
@@ -304,17 +294,6 @@ impl Launchers {
                 let (stream, _) = self.launch(command, notify).await?;
                 Ok(stream)
             }
-            WorkerStart::Socket(path) => {
-                let stream = UnixStream::connect(path)
-                    .await
-                    .map_err(LaunchError::file("connect to", path))?;
-                let mut stream = BufReader::new(stream);
-                match timeout(self.limit, find_line(&mut stream, &[WORKER])).await {
-                    Ok(Ok(_)) => Ok(Box::new(stream)),
-                    Ok(Err(_)) => Err(LaunchError::OtherSocket),
-                    Err(_) => Err(LaunchError::WorkerTimeout(self.limit)),
-                }
-            }
             WorkerStart::Pilot(number) => self.pilots.take(*number).await,
             WorkerStart::Joins(id) => match &self.options.join_listener {
                 Some(join_listener) => Ok(join_listener.take(id).await),
@@ -334,8 +313,6 @@ pub enum WorkerStart {
     /// By running this command with `sh`. Its standard input and output are connected to the
     /// worker.
     Command(String),
-    /// The worker is already running and listens on this Unix socket.
-    Socket(PathBuf),
     /// As the Slurm pilot with this number (1-based).
     Pilot(u32),
     /// Externally. The worker has connected to the run's [`JoinListener`] with this id.
@@ -352,7 +329,7 @@ impl WorkerStart {
     pub fn store_advice(&self) -> String {
         let key = match self {
             Self::Ssh(_) => "launch.ssh.store",
-            Self::Command(_) | Self::Socket(_) | Self::Joins(_) => "the worker's --store",
+            Self::Command(_) | Self::Joins(_) => "the worker's --store",
             Self::Pilot(_) => "launch.slurm.store",
         };
         format!("set {key} to a private directory that has free space and allows execution")

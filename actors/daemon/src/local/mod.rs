@@ -27,7 +27,7 @@ use crate::lifecycle::{DaemonEvent, Stop};
 use crate::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
 use crate::port::{GetPortView, port_view};
 use crate::registry::{self, GetAnnouncedKey, GetPeers, PeerRegistry, PeerSnapshot};
-use crate::status::{self, GetActivities, StatusHandler};
+use crate::status::{self, StatusHandler};
 use crate::work::{
     ClaimPermits, Claimed, ClientLoad, Drain, DrainAndShutDown, GetClientLoad, LocalRunProgress,
     WorkHandler,
@@ -79,9 +79,8 @@ pub struct LocalHandler {
     /// The load from remote clients, as last reported by the Work port.
     client_load: ClientLoad,
     links: BTreeMap<LinkId, LocalClient>,
-    /// The unix socket if it could be created, then TCP if that was requested. Empty once the actor
-    /// is stopping.
-    listening: Vec<Listening>,
+    /// `None` once the actor is stopping.
+    listening: Option<Listening>,
     watch: DeathWatch<DaemonEvent>,
 }
 
@@ -99,9 +98,9 @@ type AnswerFuture = ResponseActFuture<LocalHandler, Answer>;
 const LOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 impl LocalHandler {
-    /// Creates the handler for the given listeners.
+    /// Creates the handler for the given listener.
     pub fn new(
-        listening: Vec<Listening>,
+        listening: Listening,
         info: DaemonInfo,
         dependencies: LocalDependencies,
         watch: DeathWatch<DaemonEvent>,
@@ -112,7 +111,7 @@ impl LocalHandler {
             info,
             dependencies,
             links: BTreeMap::new(),
-            listening,
+            listening: Some(listening),
             watch,
         }
     }
@@ -150,9 +149,6 @@ impl LocalHandler {
                 self.ask_status()
                     .map(|(overview, _), _, _| Answer::Overview(Box::new(overview))),
             ),
-            Question::Activities => map_reply(status.send(GetActivities), |activities| {
-                Answer::Activities(Box::new(activities))
-            }),
             Question::Peers { after: None } => self.first_page(link),
             Question::Peers { after } => immediate(self.page(link, after)),
 
@@ -179,7 +175,7 @@ impl LocalHandler {
             }
             Question::Unresponsive { peer, reason } => {
                 let reason = untrusted_text(reason, SHORT);
-                log::info!(target: "local", "a runner reports that {peer} is not responding: {reason}");
+                log::info!("a runner reports that {peer} is not responding: {reason}");
                 status.do_send(status::Input::Unresponsive(peer));
                 immediate(Answer::Done)
             }
@@ -213,7 +209,7 @@ impl LocalHandler {
                 }
             }),
             Question::DrainAndShutdown => {
-                log::info!(target: "local", "shutdown requested");
+                log::info!("shutdown requested");
                 map_reply(work.send(DrainAndShutDown), |limit| match limit {
                     Some(limit) => Answer::Draining {
                         seconds: limit.as_secs().try_into().unwrap_or(u32::MAX),
@@ -226,7 +222,7 @@ impl LocalHandler {
                 immediate(Answer::Done)
             }
             Question::Shutdown => {
-                log::info!(target: "local", "shutdown requested");
+                log::info!("shutdown requested");
                 // The answer is still sent, because the daemon stops this actor last.
                 self.watch.send(DaemonEvent::ShutdownRequested);
                 immediate(Answer::Done)
@@ -327,15 +323,11 @@ impl LocalHandler {
         [work, status]: [Option<PortView>; 2],
         clients: ClientLoad,
     ) -> Overview {
-        // The Local port listens on its unix socket first, and then on TCP if that is configured.
-        let mut listening = self.listening.iter();
-        let socket = listening
-            .next()
+        let local = self
+            .listening
+            .as_ref()
             .map(|listener| port_view("Local", listener));
-        let tcp = listening
-            .next()
-            .map(|listener| port_view("Local TCP", listener));
-        let ports = [socket, work, status, tcp];
+        let ports = [local, work, status];
         let mut warnings = self.info.warnings.clone();
         warnings.extend(snapshot.trust_snapshot.unsaved_reason);
         warnings.extend(snapshot.warning);
@@ -453,7 +445,7 @@ impl Handler<Stop> for LocalHandler {
     type Result = ();
 
     fn handle(&mut self, Stop { reason }: Stop, context: &mut Self::Context) {
-        self.listening.clear();
+        self.listening = None;
         for (link, client) in &self.links {
             self.dependencies.pairing.do_send(EndPairing(*link));
             client.link.do_send(Close {

@@ -181,7 +181,7 @@ impl PeerRegistry {
                     .links
                     .do_send(status::Input::Tell(key, message)),
                 Effect::LookUp(key) => self.look_up(key, context),
-                Effect::Warn(line) => log::warn!(target: "registry", "{line}"),
+                Effect::Warn(line) => log::warn!("{line}"),
                 Effect::Announce(state) => {
                     if let Some(discovery) = &self.dependencies.discovery {
                         discovery.do_send(state);
@@ -253,7 +253,7 @@ impl Handler<SaveAddressBook> for PeerRegistry {
 fn write(home: Home, book: AddressBook) -> JoinHandle<()> {
     spawn_blocking(move || {
         if let Err(error) = home.store_address_book(&book) {
-            log::warn!(target: "registry", "{error}");
+            log::warn!("{error}");
         }
     })
 }

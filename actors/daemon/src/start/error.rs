@@ -26,8 +26,8 @@ pub enum StartError {
         /// The underlying I/O error.
         source: io::Error,
     },
-    /// The Local port's socket cannot be created, and no TCP address was requested.
-    #[error("cannot listen on {} (Local port): {source}; to use TCP instead, set local.address", path.display())]
+    /// The Local port's socket cannot be created.
+    #[error("cannot listen on {} (Local port): {source}; the home (--home) must support sockets", path.display())]
     Socket {
         /// The socket's path.
         path: PathBuf,

@@ -8,11 +8,10 @@ use ed25519_dalek::SigningKey;
 use flotilla_messages::hint::Hint;
 use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Fingerprint, MachineName};
-use flotilla_net::Endpoint;
 use flotilla_net::discovery::{
     Announced, Discovery, DiscoverySetup, GetStats, Heard, OwnState, StopDiscovery,
 };
-use flotilla_net::link::{Listening, OpenConnections};
+use flotilla_net::link::OpenConnections;
 use flotilla_net::trust::identity::Home;
 use flotilla_net::trust::{PersistentTrust, StopTrustStore, TrustStore, TrustedKeys};
 use flotilla_os::unix_seconds;
@@ -45,8 +44,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The addresses that a daemon listens on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// The Local port's TCP address, if one was requested.
-    pub local: Option<SocketAddr>,
     /// The Work port.
     pub work: SocketAddr,
     /// The Status port.
@@ -57,9 +54,7 @@ pub struct Addresses {
 
 impl Addresses {
     fn new(listeners: &Listeners) -> Self {
-        let is_tcp = |local: &&Listening| matches!(local.endpoint(), Endpoint::Tcp(_));
         Self {
-            local: listeners.local.iter().find(is_tcp).map(Listening::address),
             work: listeners.work.address(),
             status: listeners.status.address(),
             discovery: None,
@@ -93,7 +88,7 @@ impl Daemon {
         let (persistent_trust, mut warnings) =
             PersistentTrust::open(home, settings.trust, unix_seconds())?;
         for warning in &warnings {
-            log::warn!(target: "trust", "{warning}");
+            log::warn!("{warning}");
         }
         let boot = home.advance_boot_number(SystemTime::now())?;
         let own = persistent_trust.identity().fingerprint();
@@ -308,7 +303,7 @@ impl Daemon {
             .await
             .is_err()
         {
-            log::debug!(target: "daemon", "timed out waiting for peers to read the last messages");
+            log::debug!("timed out waiting for peers to read the last messages");
         }
         let _ = self.registry.send(SaveAddressBook).await;
         let _ = self.trust.send(StopTrustStore).await;
@@ -327,13 +322,16 @@ async fn detect_confinement(
 ) -> Result<Confinement, ConfinementError> {
     match work::detect_confinement(home.path(), settings, guest_user()).await {
         Ok(best) => {
-            log::info!(target: "work", "{}", best.warning.as_deref().unwrap_or("confinement is full"));
+            log::info!(
+                "{}",
+                best.warning.as_deref().unwrap_or("confinement is full")
+            );
             warnings.extend(best.warning);
             Ok(best.confinement)
         }
         Err(why) => {
             let warning = format!("this machine cannot run tests for others: {why}");
-            log::warn!(target: "work", "{warning}");
+            log::warn!("{warning}");
             warnings.push(warning);
             Err(why)
         }

@@ -58,7 +58,7 @@ async fn listen_tcp<M: WireMessage>(
         address,
         source,
     })?;
-    log::info!(target: "daemon", "{name} port: {}", listening.address());
+    log::info!("{name} port: {}", listening.address());
     Ok(listening)
 }
 
@@ -86,8 +86,7 @@ pub struct Ports {
 pub struct Listeners {
     pub status: Listening,
     pub work: Listening,
-    /// The unix socket if it could be created, then TCP if that was requested.
-    pub local: Vec<Listening>,
+    pub local: Listening,
 }
 
 impl Ports {
@@ -152,46 +151,30 @@ impl Ports {
         // The pipes and directories of a job take about as many descriptors as a slot.
         let slots = settings.slots.max(settings.work_settings.clients.get());
         let quotas = PortQuotas::raise_file_limit_and_fit(settings.quotas, slots);
-        let mut listeners = Listeners {
-            status: listen_tcp(
-                &self.status,
-                "Status",
-                settings.status,
-                quotas.network,
-                &status,
-            )
-            .await?,
-            work: listen_tcp(&self.work, "Work", settings.work, quotas.network, &work).await?,
-            local: Vec::new(),
-        };
-
-        // The socket and TCP have separate quotas, because any local user can exhaust the TCP
-        // quota.
-        match self
+        let status = listen_tcp(
+            &self.status,
+            "Status",
+            settings.status,
+            quotas.network,
+            &status,
+        )
+        .await?;
+        let work = listen_tcp(&self.work, "Work", settings.work, quotas.network, &work).await?;
+        let endpoint = Endpoint::Unix(socket.clone());
+        let local = self
             .local
-            .listen(Endpoint::Unix(socket.clone()), quotas.local, &local)
+            .listen(endpoint, quotas.local, &local)
             .await
-        {
-            Ok(listening) => {
-                log::info!(target: "daemon", "Local port: {}", socket.display());
-                listeners.local.push(listening);
-            }
-            Err(source) if settings.local.is_none() => {
-                return Err(StartError::Socket {
-                    path: socket,
-                    source,
-                });
-            }
-            // Some file systems cannot hold sockets, so continue with TCP alone.
-            Err(error) => {
-                log::info!(target: "daemon", "cannot listen on {}: {error}", socket.display());
-            }
-        }
-        if let Some(address) = settings.local {
-            let listening = listen_tcp(&self.local, "Local", address, quotas.local, &local).await?;
-            listeners.local.push(listening);
-        }
-        Ok(listeners)
+            .map_err(|source| StartError::Socket {
+                path: socket,
+                source,
+            })?;
+        log::info!("Local port: {}", local.endpoint());
+        Ok(Listeners {
+            status,
+            work,
+            local,
+        })
     }
 }
 
@@ -213,7 +196,7 @@ const DESCRIPTORS_PER_SLOT: usize = 10;
 struct PortQuotas {
     /// For each of Work and Status.
     network: Quotas,
-    /// For each listener of the Local port.
+    /// For the Local port.
     local: Quotas,
 }
 
@@ -238,10 +221,10 @@ impl PortQuotas {
     }
 
     /// Returns the descriptors needed when all ports are full: one network quota each for Work,
-    /// Status and dialled links, plus two local listeners.
+    /// Status and dialled links, plus the local one.
     fn descriptors(self) -> usize {
         let full = |quotas: Quotas| quotas.half_open + quotas.links;
-        3 * full(self.network) + 2 * full(self.local)
+        3 * full(self.network) + full(self.local)
     }
 
     fn within(self, limit: usize, slots: u16) -> Self {
@@ -254,7 +237,7 @@ impl PortQuotas {
         }
         Self {
             network: shrunk(self.network, available / 4),
-            local: shrunk(self.local, available / 8),
+            local: shrunk(self.local, available / 4),
         }
     }
 }

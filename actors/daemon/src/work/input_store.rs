@@ -514,7 +514,7 @@ impl InputStore {
                     job.wanted.remove(&blob);
                 }
                 Err(error) => {
-                    log::info!(target: "work", "requesting blob {blob} whole: {error}");
+                    log::info!("requesting blob {blob} whole: {error}");
                     unpatched = Some(blob);
                 }
             }
@@ -546,14 +546,14 @@ impl InputStore {
         job.laid = Some(update.tree().clone());
         match workspace.finish(update, store) {
             Ok(updated) => {
-                log::debug!(target: "work", "the workspace of {}: {updated:?}", job.client);
+                log::debug!("the workspace of {}: {updated:?}", job.client);
                 Ok(Some(JobDirs {
                     root: workspace.root().to_owned(),
                     tmp,
                 }))
             }
             Err(WorkspaceError::Missing(missing)) => {
-                log::debug!(target: "work", "{} blobs of {} are missing", missing.len(), job.client);
+                log::debug!("{} blobs of {} are missing", missing.len(), job.client);
                 Ok(None)
             }
             Err(error) => Err(error.into()),
@@ -567,7 +567,7 @@ impl InputStore {
             && let Some(workspace) = &mut job.workspace
             && let Err(error) = workspace.save()
         {
-            log::warn!(target: "work", "{error}");
+            log::warn!("{error}");
         }
     }
 
@@ -583,7 +583,7 @@ impl InputStore {
     pub fn open_and_sweep(&mut self) {
         let opens_temporarily = self.store.is_none() && self.settings.blobs.exists();
         if opens_temporarily && let Err(error) = self.get_or_open_store() {
-            log::warn!(target: "work", "{error}");
+            log::warn!("{error}");
         }
         self.sweep();
         if opens_temporarily {
@@ -618,7 +618,7 @@ impl InputStore {
             && let Some(update) = job.update.map(Ok).or_else(|| Some(workspace.begin(job.laid?)))
             && let Err(error) = update.and_then(|update| workspace.save_progress(update))
         {
-            log::warn!(target: "work", "cannot clean up the workspace of {}: {error}", job.client);
+            log::warn!("cannot clean up the workspace of {}: {error}", job.client);
         }
         if let Some(store) = &mut self.store {
             store.abandon(job.owner);
@@ -703,6 +703,6 @@ fn open_to_tests(user: u32, root: &Path, tmp: &Path) -> io::Result<()> {
 
 fn remove(dir: &Path) {
     if let Err(error) = remove_tree(dir) {
-        log::warn!(target: "work", "cannot remove {}: {error}", dir.display());
+        log::warn!("cannot remove {}: {error}", dir.display());
     }
 }

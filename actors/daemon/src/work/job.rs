@@ -124,9 +124,12 @@ impl WorkSession {
         let clock = unix_seconds();
         let age = i128::from(clock) - i128::from(packet.issued);
         log::info!(
-            target: "work",
             "starting a job of {}: tree {} ({:?}), {} tests so far, for {}, requested {age} s ago by its clock",
-            self.client.key, packet.root, untrusted_text(&packet.client_root, SHORT), packet.tests, packet.engine
+            self.client.key,
+            packet.root,
+            untrusted_text(&packet.client_root, SHORT),
+            packet.tests,
+            packet.engine
         );
     }
 
@@ -267,7 +270,7 @@ impl WorkSession {
             // Mark the workspace, so that it is verified before it is reused.
             self.deps.inputs.enqueue(move |_| {
                 if let Err(error) = Workspace::mark_suspect(&root) {
-                    log::warn!(target: "work", "{error}");
+                    log::warn!("{error}");
                 }
             });
         }
@@ -394,9 +397,13 @@ impl CoreActor for WorkSession {
             Effect::Over(reason) => {
                 let done = self.core.lease_counts();
                 log::info!(
-                    target: "work",
                     "finished the job of {}: {:?}; {} tests ran, {} of them with unexpected results, and {} were not run; it took {:.1} s",
-                    self.client.key, untrusted_text(reason, LONG), done.ran, done.unexpected, done.others, self.since.elapsed().as_secs_f32()
+                    self.client.key,
+                    untrusted_text(reason, LONG),
+                    done.ran,
+                    done.unexpected,
+                    done.others,
+                    self.since.elapsed().as_secs_f32()
                 );
                 self.end(context);
             }
@@ -583,7 +590,10 @@ impl Failures {
         } else {
             ""
         };
-        log::warn!(target: "work", "cannot run {name} for {client}: {}{suffix}", untrusted_text(reason, LONG));
+        log::warn!(
+            "cannot run {name} for {client}: {}{suffix}",
+            untrusted_text(reason, LONG)
+        );
     }
 
     /// Returns the root of the workspace, if damage to it could explain the failures.
@@ -680,7 +690,10 @@ pub fn job_setup(
     let libraries = native.and_then(|native| library_path(job_dirs, &native.libraries));
     let (env, left_out) = guest_environment(&job_dirs.tmp, libraries, &packet.env, &settings.env);
     if !left_out.is_empty() {
-        log::info!(target: "work", "environment variables not passed on: {}", untrusted_text(left_out.join(" "), SHORT));
+        log::info!(
+            "environment variables not passed on: {}",
+            untrusted_text(left_out.join(" "), SHORT)
+        );
     }
     let elsewhere = native.map_or(&[][..], |native| &native.elsewhere);
     let write = vec![job_dirs.root.clone().into(), job_dirs.tmp.clone().into()];

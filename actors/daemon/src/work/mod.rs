@@ -503,7 +503,7 @@ impl Handler<SessionEvent> for WorkHandler {
                 self.measure_store(context);
                 self.serving.remove(&link);
                 if !is_clean {
-                    log::error!(target: "work", "a session did not shut down cleanly");
+                    log::error!("a session did not shut down cleanly");
                     self.watch.give_up();
                 }
                 self.resume_shutdown_if_idle();
@@ -590,7 +590,14 @@ impl Handler<Drain> for WorkHandler {
         if self.queue.is_leaving() {
             return on;
         }
-        log::info!(target: "work", "{}", if on { "draining" } else { "accepting tests again" });
+        log::info!(
+            "{}",
+            if on {
+                "draining"
+            } else {
+                "accepting tests again"
+            }
+        );
         self.input(Input::Drain(on), context);
         true
     }
@@ -605,9 +612,9 @@ impl Handler<DrainAndShutDown> for WorkHandler {
             return None;
         }
         let limit = self.deps.settings.drain;
-        log::info!(target: "work", "draining for at most {} s", limit.as_secs());
+        log::info!("draining for at most {} s", limit.as_secs());
         context.run_later(limit, |this, _| {
-            log::info!(target: "work", "draining timed out (work.drain)");
+            log::info!("draining timed out (work.drain)");
             this.watch.send(DaemonEvent::ShutdownRequested);
         });
         Some(limit)
@@ -636,7 +643,7 @@ impl Handler<Stop> for WorkHandler {
         let inputs = self.deps.inputs.clone();
         let stopped = async move {
             if tokio::time::timeout(CLEANUP_TIMEOUT, over).await.is_err() {
-                log::warn!(target: "work", "a job was not cleaned up in time");
+                log::warn!("a job was not cleaned up in time");
             }
             let closed = inputs.ask(|store| {
                 store.close();

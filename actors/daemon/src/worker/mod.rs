@@ -19,7 +19,7 @@ use flotilla_messages::Extent;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_net::join::JoinError;
-use flotilla_net::link::{self, ByteStream, Duplex, End, Link, PrivateSocket, Reception, greet};
+use flotilla_net::link::{self, ByteStream, Duplex, End, Link, Reception, greet};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
 use flotilla_os::files::lock_error;
@@ -71,9 +71,6 @@ pub enum StoreAt {
 pub enum RunnerAt {
     /// At the other end of standard input and output, which must be pipes or sockets.
     Stdio,
-    /// The first process of this user that connects to a unix socket, which the worker creates at
-    /// this path.
-    Socket(PathBuf),
     /// At an address to which the worker connects.
     Address(Box<Joining>),
 }
@@ -109,7 +106,7 @@ pub enum WorkerError {
     /// The runner cannot be reached, or it rejected the worker.
     #[error("cannot work for a runner at {place}: {reason}")]
     Runner {
-        /// An address, a path, or standard input.
+        /// An address, or standard input.
         place: String,
         /// What went wrong.
         reason: String,
@@ -344,22 +341,18 @@ impl WorkPort {
         runner: RunnerAt,
         partition: &Path,
     ) -> Result<(), WorkerError> {
-        let (place, stream) = match runner {
-            RunnerAt::Stdio => ("standard input".into(), stdio()),
-            RunnerAt::Socket(path) => (path.display().to_string(), bind_and_accept(&path).await),
-            RunnerAt::Address(joining) => {
-                let id = joining
-                    .id
-                    .clone()
-                    .unwrap_or_else(|| read_or_create_id(partition));
-                return joining.serve(&id, self).await;
-            }
-        };
+        if let RunnerAt::Address(joining) = runner {
+            let id = joining
+                .id
+                .clone()
+                .unwrap_or_else(|| read_or_create_id(partition));
+            return joining.serve(&id, self).await;
+        }
         let failed = |error: io::Error| WorkerError::Runner {
-            place: place.clone(),
+            place: "standard input".into(),
             reason: error.to_string(),
         };
-        let mut stream = stream.map_err(failed)?;
+        let mut stream = stdio().map_err(failed)?;
         match greet(&mut *stream, std::env::consts::ARCH).await {
             Ok(Reception::Begin) => {
                 self.serve(stream).await?;
@@ -417,23 +410,6 @@ fn stdio() -> io::Result<Box<dyn ByteStream>> {
     Ok(Box::new(pipes.map_err(|_| {
         io::Error::other("input and output must be pipes or sockets; runner starts workers itself")
     })?))
-}
-
-async fn bind_and_accept(path: &Path) -> io::Result<Box<dyn ByteStream>> {
-    use std::os::unix::fs::FileTypeExt;
-    if path
-        .symlink_metadata()
-        .is_ok_and(|found| !found.file_type().is_socket())
-    {
-        return Err(io::Error::other("it exists and is not a socket"));
-    }
-    let socket = PrivateSocket::bind(path)?;
-    loop {
-        if let Ok(stream) = socket.accept().await? {
-            std::fs::remove_file(path)?;
-            return Ok(Box::new(stream));
-        }
-    }
 }
 
 #[cfg(test)]

@@ -244,7 +244,7 @@ async fn accept<M: WireMessage>(
 }
 
 /// A listening unix socket that is private to one user.
-pub struct PrivateSocket {
+struct PrivateSocket {
     listener: UnixListener,
     owner: u32,
 }

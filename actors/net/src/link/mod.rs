@@ -41,7 +41,6 @@ pub use core::{Allowance, Effect, Input, LinkCore, Timing};
 pub use end::{End, Stage, TlsFailure};
 pub use gate::LinkRecords;
 pub use gate::{Occupancy, Quotas, RefusedConnection};
-pub use listen::PrivateSocket;
 pub use listen::{Listening, SecureListener, listen};
 pub use plain::{Duplex, Reception, WORKER, begin, dismiss_worker, find_line, greet};
 pub use pump::OpenConnections;

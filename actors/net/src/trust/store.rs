@@ -250,19 +250,18 @@ impl TrustStore {
                 } else {
                     "approved here".to_owned()
                 };
-                log::info!(target: "trust", "now trusted: {key}, {how}");
+                log::info!("now trusted: {key}, {how}");
                 self.trusted.insert(*key);
                 self.broadcast_decision(Decision::Trusted(*key));
             }
             Effect::Distrust { key, reason } => {
-                log::info!(target: "trust", "no longer trusted: {key} ({reason})");
+                log::info!("no longer trusted: {key} ({reason})");
                 self.trusted.remove(*key);
                 self.broadcast_decision(Decision::Distrusted(*key));
             }
             Effect::TrustedBy(key) => {
                 if let Some(suppressed) = self.log.pass(Instant::now(), Some(*key)) {
                     log::info!(
-                        target: "trust",
                         "{key} trusts this machine, but is not trusted here; run `peerd approve {key}`{suppressed}"
                     );
                 }
@@ -278,7 +277,7 @@ impl TrustStore {
     fn announce_own_statement(&self, statement: &SignedStatement) {
         let serial = statement.content().serial;
         let approval_count = statement.content().approvals.len();
-        log::info!(target: "trust", "published statement {serial}, approved keys: {approval_count}");
+        log::info!("published statement {serial}, approved keys: {approval_count}");
         self.orders
             .do_send(TrustOrder::Own(ByteBuf::from(statement.bytes())));
         self.broadcast_decision(Decision::Issued(serial));
@@ -293,7 +292,7 @@ impl TrustStore {
     fn set_unsaved_reason(&mut self, error: &HomeError) {
         let why = error.to_string();
         if self.unsaved_reason.as_ref() != Some(&why) {
-            log::error!(target: "trust", "{why}; the change is lost if peerd stops before it is saved");
+            log::error!("{why}; the change is lost if peerd stops before it is saved");
         }
         self.unsaved_reason = Some(why);
     }
@@ -304,9 +303,9 @@ impl TrustStore {
         };
         match from {
             Some(from) => {
-                log::warn!(target: "trust", "rejected a message from {from}: {why}{suppressed}");
+                log::warn!("rejected a message from {from}: {why}{suppressed}");
             }
-            None => log::warn!(target: "trust", "rejected: {why}{suppressed}"),
+            None => log::warn!("rejected: {why}{suppressed}"),
         }
     }
 
@@ -367,7 +366,7 @@ impl Timed for TrustStore {
             }
             match &handled.save_error {
                 Some(error) => self.set_unsaved_reason(error),
-                None => log::info!(target: "trust", "saved the pending changes"),
+                None => log::info!("saved the pending changes"),
             }
         }
         self.input_from(None, Input::Tick, context);
@@ -409,7 +408,7 @@ impl Handler<Command> for TrustStore {
             return Err(refusal.into());
         }
         if handled.changed {
-            log::info!(target: "trust", "{what} {key}");
+            log::info!("{what} {key}");
         }
         if let Some(error) = handled.save_error {
             return Err(CommandError::Unsaved(error.to_string()));

@@ -129,7 +129,7 @@ async fn check_target(
         Reach::Worker(start) => {
             let by = match start {
                 WorkerStart::Ssh(_) => "ssh",
-                WorkerStart::Command(_) | WorkerStart::Socket(_) => "launch",
+                WorkerStart::Command(_) => "launch",
                 WorkerStart::Pilot(_) => "slurm",
                 WorkerStart::Joins(_) => "listen",
             };

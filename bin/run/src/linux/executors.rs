@@ -111,10 +111,7 @@ impl Executors {
             );
         }
         for (number, command) in (1..).zip(commands) {
-            let start = match command.strip_prefix("unix:") {
-                Some(socket) => WorkerStart::Socket(socket.into()),
-                None => WorkerStart::Command(command),
-            };
+            let start = WorkerStart::Command(command);
             all.add(&format!("launch-{number}"), Reach::Worker(start));
         }
         let pilots = u32::from(slurm.pilots);

@@ -566,7 +566,7 @@ impl Network {
         jobs: usize,
         timeout: Duration,
     ) -> Result<Vec<PeerView>, PeersError> {
-        let address = home.local_endpoint(home.ports()?);
+        let address = home.local_endpoint();
         let query = async {
             let mut client = Client::connect(address.clone(), identity).await?;
             let slots = u16::try_from(jobs).unwrap_or(u16::MAX);

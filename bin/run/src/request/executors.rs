@@ -27,7 +27,7 @@ table! {
     /// Workers that a run starts, or that join it.
     struct LaunchTable {
         /// Commands that launch workers. Each must start `runner worker` and connect to its stdin
-        /// and stdout. Use `unix:PATH` for a worker that is waiting on a socket.
+        /// and stdout.
         commands: Vec<String>,
         /// Directory containing builds of runner for other platforms, named like
         /// `runner-aarch64-linux` [default: PREFIX/lib/flotilla, if this program is in PREFIX/bin].

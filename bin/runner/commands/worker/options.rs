@@ -37,14 +37,9 @@ pub struct WorkerCommand {
     #[arg(long, value_name = "work.KEY=VALUE")]
     pub set: Vec<String>,
 
-    /// Listen for one runner on this Unix socket instead of using stdin and stdout. The runner
-    /// connects with --launch unix:PATH.
-    #[arg(long, value_name = "PATH")]
-    pub socket: Option<PathBuf>,
-
     /// Join the runner that listens at this address. The secret is read from FLOTILLA_JOIN_SECRET.
     /// Can be repeated for a runner with several addresses.
-    #[arg(long, value_name = "HOST:PORT", conflicts_with = "socket", value_parser = host_and_port)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
     pub join: Vec<String>,
 
     /// The --join-id of the runner to join.

@@ -60,9 +60,6 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> ExitCode {
 
 impl WorkerCommand {
     fn runner(&self, environment: &Environment) -> Result<RunnerAt, WorkerCommandError> {
-        if let Some(path) = &self.socket {
-            return Ok(RunnerAt::Socket(std::path::absolute(path)?));
-        }
         if self.join.is_empty() && io::stdin().is_terminal() {
             return Err(WorkerCommandError::Terminal);
         }

@@ -9,7 +9,7 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::net::SocketAddr;
-use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use flotilla_os::files::is_same_file;
@@ -28,9 +28,6 @@ const MAX_BYTES: usize = 4096;
 /// IPv6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ports {
-    /// The TCP address of the Local port, if one was requested.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub local: Option<SocketAddr>,
     /// The address of the Work port.
     pub work: SocketAddr,
     /// The address of the Status port.
@@ -80,15 +77,9 @@ impl Home {
         self.path().join("data/peerd.sock")
     }
 
-    /// Returns the Local endpoint of a daemon with these ports. Prefers the unix socket, whose
-    /// quota other users cannot exhaust, and falls back to TCP if there is no socket.
-    pub fn local_endpoint(&self, ports: Option<Ports>) -> Endpoint {
-        let socket = self.socket();
-        let has_socket = fs::metadata(&socket).is_ok_and(|meta| meta.file_type().is_socket());
-        match ports.and_then(|ports| ports.local) {
-            Some(address) if !has_socket => Endpoint::Tcp(address),
-            _ => Endpoint::Unix(socket),
-        }
+    /// Returns the endpoint of the Local port.
+    pub fn local_endpoint(&self) -> Endpoint {
+        Endpoint::Unix(self.socket())
     }
 
     /// Makes this process the daemon of the home directory.
@@ -267,7 +258,6 @@ mod tests {
     fn ports() -> Ports {
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
         Ports {
-            local: Some(address(1)),
             work: address(2),
             status: address(3),
             discovery: Some(4),
@@ -339,7 +329,7 @@ mod tests {
     #[test]
     fn a_ports_file_that_no_daemon_wrote_is_refused() {
         let (_dir, home) = home();
-        fs::write(home.ports_file(), "local = 9991\n").unwrap();
+        fs::write(home.ports_file(), "work = 9992\n").unwrap();
         let error = home.ports().unwrap_err().to_string();
         assert!(error.contains("peerd.ports"), "{error}");
     }
