@@ -22,5 +22,5 @@ body:
   - type: textarea
     attributes:
       label: Other machines
-      description: If other machines take part, the output of `peerd status --verbose` and of `runner why --peers`.
+      description: If other machines take part, the output of `peerd status --verbose` and of `runner peers`.
       render: text

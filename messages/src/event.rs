@@ -1,7 +1,6 @@
 //! The events of a run, and the [`Reporter`] trait for displaying or recording them. Every reporter
 //! receives the same events.
 
-use std::fmt;
 use std::fmt::Debug;
 use std::time::{Duration, SystemTime};
 
@@ -369,8 +368,6 @@ impl Shortcut {
 pub struct Placement {
     /// The test.
     pub test: CaseId,
-    /// How many tests were listed before it.
-    pub position: u32,
     /// The executor.
     pub place: Place,
     /// The number of the attempt, from 1.
@@ -379,7 +376,7 @@ pub struct Placement {
     pub why: Why,
 }
 
-/// Why a test was assigned to an executor. The message is worded to follow "TEST on EXECUTOR: ".
+/// Why a test was assigned to an executor, as recorded in the event log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Why {
     /// The test was the longest of the waiting tests, and the executor had capacity.
@@ -457,51 +454,6 @@ impl Why {
             Self::Check { .. } => "check",
             Self::Repeat => "repeat",
         }
-    }
-}
-
-impl fmt::Display for Why {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Next { expected: None } => f.write_str("next in the queue"),
-            Self::Next { expected } => write!(
-                f,
-                "longest of the remaining tests ({})",
-                estimate(*expected)
-            ),
-            Self::Share { expected } => {
-                write!(
-                    f,
-                    "its share of the remaining tests ({})",
-                    estimate(*expected)
-                )
-            }
-            Self::Early(priority) => write!(f, "early, because {priority}"),
-            Self::Heavy => f.write_str("next heavy test"),
-            Self::Group => f.write_str("next test of its group"),
-            Self::Serial => f.write_str("next serial test"),
-            Self::Alone => f.write_str("rerun alone, because it failed beside other tests"),
-            Self::TakenOver { from } => {
-                write!(f, "taken over from {from}, which would start it much later")
-            }
-            Self::Lost { at, reason } => write!(f, "rerun, because {at} was lost: {reason}"),
-            Self::TakenBack { from, reason } => write!(f, "taken back from {from}: {reason}"),
-            Self::ExecutorError { reasons } => {
-                write!(f, "peers cannot run it: {}", reasons.join("; "))
-            }
-            Self::Rerun => f.write_str("rerun after an unexpected outcome"),
-            Self::Check { peer } => write!(f, "to check the result from {peer}"),
-            Self::Repeat => f.write_str("repeated, because the check had the expected result"),
-        }
-    }
-}
-
-/// Formats a test's estimated duration: `est. 1.5 s`.
-fn estimate(expected: Option<Duration>) -> String {
-    match expected.map(|expected| expected.as_secs_f64()) {
-        None => "no estimate".into(),
-        Some(seconds) if seconds < 0.1 => format!("est. {:.0} ms", seconds * 1000.0),
-        Some(seconds) => format!("est. {seconds:.1} s"),
     }
 }
 
@@ -608,28 +560,5 @@ mod tests {
             }
         );
         assert_eq!(Times::remote(ms(100), ms(20), ms(9000)), Times::default());
-    }
-
-    #[test]
-    fn reasons_read_well() {
-        let why = Why::Next {
-            expected: Some(Duration::from_millis(1250)),
-        };
-        assert_eq!(
-            why.to_string(),
-            "longest of the remaining tests (est. 1.2 s)"
-        );
-        let why = Why::Share { expected: None };
-        assert_eq!(
-            why.to_string(),
-            "its share of the remaining tests (no estimate)"
-        );
-        let why = Why::TakenOver {
-            from: Place::Peer("bob".into()),
-        };
-        assert_eq!(
-            why.to_string(),
-            "taken over from bob, which would start it much later"
-        );
     }
 }

@@ -118,19 +118,6 @@ impl Priority {
     }
 }
 
-/// Worded to follow "early, because ".
-impl fmt::Display for Priority {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Failed => "it failed when it last ran",
-            Self::New => "it is new",
-            Self::Edited => "it was edited",
-            Self::Related => "it shares rare words with the change",
-            Self::Long => "it is long enough to decide when the run ends",
-        })
-    }
-}
-
 /// A group of tests that never run concurrently, identified by the hash of its name. A collision is
 /// harmless: it only serialises more tests than necessary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

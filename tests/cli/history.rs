@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use insta::assert_snapshot;
+use support::runs::placements;
 use support::{Fixture, Ran, json};
 
 /// Creates a tree with tests of these durations, in the order in which they are listed.
@@ -21,7 +22,8 @@ fn file(tree: &Fixture) -> PathBuf {
 }
 
 fn run(tree: &Fixture, args: &[&str]) -> Ran {
-    let ran = tree.run(&[&["-j1", "--variants=default", "--no-network"], args].concat());
+    let log = format!("--events={}", tree.path("log").display());
+    let ran = tree.run(&[&["-j1", "--variants=default", "--no-network", &log], args].concat());
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     ran
 }
@@ -56,55 +58,41 @@ fn is_about(printed: &str, seconds: f64) {
     );
 }
 
-/// Returns the tests in the order in which they were placed.
-fn placed(ran: &Ran) -> Vec<String> {
-    let lines = ran.stdout();
-    let name = |line: &str| {
-        Some(
-            line.strip_prefix("scheduled mjsunit/")?
-                .split(' ')
-                .next()?
-                .to_owned(),
-        )
-    };
-    lines.lines().filter_map(name).collect()
+/// Returns the tests in the order in which the last run placed them.
+fn placed(tree: &Fixture) -> Vec<String> {
+    placements(&tree.path("log"))
+        .iter()
+        .map(|event| event["test"]["name"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[test]
 fn the_longest_of_the_last_run_come_first() {
     let tree = tree();
-    let (first, longest, seconds) = measure(&tree, &["--explain"]);
-    assert_eq!(placed(&first), ["a", "b", "c", "d"], "{}", first.all());
-    assert!(!first.stdout().contains("(est. "), "{}", first.all());
+    let (first, longest, seconds) = measure(&tree, &[]);
+    assert_eq!(placed(&tree), ["a", "b", "c", "d"], "{}", first.all());
     assert_eq!(first.stderr(), "");
     assert!(file(&tree).exists());
-    let second = run(&tree, &["--explain"]);
-    assert_eq!(placed(&second)[..2], longest[..2], "{}", second.all());
-    let start = format!("scheduled mjsunit/{} (default) locally: ", longest[0]);
-    let out = second.stdout();
-    let said = out.lines().find(|line| line.starts_with(&start)).unwrap();
-    let (_, estimate) = said.split_once("(est. ").unwrap();
-    // The history keeps whole milliseconds. The scheduler keeps those as one of three steps for
-    // each doubling, and shows the middle of the step.
-    let millis = (seconds[0] * 1000.0).floor();
-    let step = (3.0 * millis.log2()).floor();
-    let middle = ((step + 0.5) / 3.0).exp2() / 1000.0;
-    is_about(estimate.split_once(" s)").unwrap().0, middle);
+    let second = run(&tree, &[]);
+    assert_eq!(placed(&tree)[..2], longest[..2], "{}", second.all());
+    let first_placed = &placements(&tree.path("log"))[0];
+    // The scheduler keeps estimates in steps of about a quarter.
+    let ratio = first_placed["estimate_ns"].as_f64().unwrap() / 1e9 / seconds[0];
+    assert!((0.75..1.3).contains(&ratio), "{first_placed}");
     assert_eq!(second.stderr(), "");
     // Another configuration has no durations of these tests.
-    let other = run(&tree, &["--explain", "--extra-flags=--jitless"]);
-    assert_eq!(placed(&other), ["a", "b", "c", "d"], "{}", other.all());
+    let other = run(&tree, &["--extra-flags=--jitless"]);
+    assert_eq!(placed(&tree), ["a", "b", "c", "d"], "{}", other.all());
 }
 
 #[test]
-fn nothing_is_read_or_kept_without_history_and_nothing_is_explained_unasked() {
+fn nothing_is_read_or_kept_without_history() {
     let tree = tree();
-    let ran = run(&tree, &["--no-history"]);
+    run(&tree, &["--no-history"]);
     assert!(!tree.path("out/.flotilla").exists());
-    assert!(!ran.stdout().contains("scheduled "), "{}", ran.all());
     run(&tree, &[]);
-    let ran = run(&tree, &["--no-history", "--explain"]);
-    assert_eq!(placed(&ran), ["a", "b", "c", "d"], "{}", ran.all());
+    let ran = run(&tree, &["--no-history"]);
+    assert_eq!(placed(&tree), ["a", "b", "c", "d"], "{}", ran.all());
     // Listing tests is not a run.
     let fresh = self::tree();
     assert_eq!(fresh.run(&["--list"]).code(), Some(0));
@@ -154,9 +142,9 @@ fn a_damaged_history_is_renamed_and_the_run_continues() {
         ran.all()
     );
     assert!(tree.path("out/.flotilla/history.sqlite.damaged-1").exists());
-    let next = run(&tree, &["--explain"]);
+    let next = run(&tree, &[]);
     assert_eq!(
-        (placed(&next)[0].as_str(), next.stderr().as_str()),
+        (placed(&tree)[0].as_str(), next.stderr().as_str()),
         ("b", ""),
         "{}",
         next.all()
@@ -195,8 +183,8 @@ fn two_runners_at_once_on_one_tree_both_keep_what_they_saw() {
             );
         }
     }
-    let next = run(&tree, &["--explain"]);
-    assert_eq!(placed(&next)[..2], ["b", "c"], "{}", next.all());
+    let next = run(&tree, &[]);
+    assert_eq!(placed(&tree)[..2], ["b", "c"], "{}", next.all());
     let names: Vec<_> = fs::read_dir(tree.path("out/.flotilla"))
         .unwrap()
         .flatten()

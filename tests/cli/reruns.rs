@@ -86,7 +86,7 @@ fn the_exit_code_for_flaky_tests_is_chosen() {
 #[test]
 fn a_failure_runs_again_when_all_others_have_run() {
     let tree = tree(&[("a", 1), ("b", 0), ("c", 0)]);
-    let ran = run(&tree, &[TWICE, "-pverbose", "--explain", "--no-history"]);
+    let ran = run(&tree, &[TWICE, "-pverbose", "--no-history"]);
     let out = ran.stdout();
     let lines: Vec<&str> = out
         .lines()
@@ -100,9 +100,6 @@ fn a_failure_runs_again_when_all_others_have_run() {
         "{}",
         ran.all()
     );
-    let why =
-        "scheduled mjsunit/a (default) locally (attempt 2): rerun after an unexpected outcome\n";
-    assert!(out.contains(why), "{out}");
 }
 
 #[test]
@@ -589,15 +586,8 @@ fn tests_start_in_the_order_of_the_tree_without_sorting() {
     ]);
     tree.status("[[ALWAYS, {'d': [PASS, SLOW]}]]\n");
     let order = |args: &[&str]| {
-        let ran = run(&tree, &[args, &["--explain"]].concat());
-        let name = |line: &str| {
-            Some(
-                line.strip_prefix("scheduled mjsunit/")?
-                    .split(' ')
-                    .next()?
-                    .to_owned(),
-            )
-        };
+        let ran = run(&tree, &[args, &["-pverbose"]].concat());
+        let name = |line: &str| Some(line.strip_prefix("mjsunit/")?.split(' ').next()?.to_owned());
         ran.stdout().lines().filter_map(name).collect::<Vec<_>>()
     };
     assert_eq!(order(&["--no-history"])[0], "d", "the slow one");

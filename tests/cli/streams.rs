@@ -492,7 +492,7 @@ fn streams_that_cannot_be_written_to_change_no_exit_code() {
         "<&- >&- 2>&-",
     ] {
         for style in ["plain", "bar", "verbose", "color", "dots"] {
-            let args = ["--no-network", "-v", "--time", "--explain", "-p", style];
+            let args = ["--no-network", "-v", "--time", "-p", style];
             assert_eq!(shell(redirected, &args), Some(1), "{redirected} {style}");
         }
         assert_eq!(

@@ -83,7 +83,7 @@ fn a_run_on_a_peer_is_replayed_and_no_log_has_what_env_passed_to_it() {
     let (peer, own) = two_with(&["--set", "log.level=trace"]);
     let address = peer.ports().unwrap().work.to_string();
     let tree = Fixture::with(&[("passes", ""), ("tells", "echo \"it is $TOKEN\"; exit 1")]);
-    let shown = ["-pstream", "--explain", "--show-output=failed"];
+    let shown = ["-pstream", "--show-output=failed"];
     let mut run = runner(
         &own,
         &tree.root(),
@@ -122,7 +122,6 @@ fn the_exit_code_of_a_networked_run_is_not_inverted_and_reports_agree() {
             "--local-jobs=0",
             "--variants=default",
             "-pverbose",
-            "--explain",
             "--peer",
             &address,
             "--peer",

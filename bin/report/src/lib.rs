@@ -73,4 +73,3 @@ pub use results::summary::summary_line;
 pub use text::notice::for_stderr;
 pub use text::stream::{Console, Style};
 pub use text::{format, printable, terminal};
-pub use why::trail::Explain;

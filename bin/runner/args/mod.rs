@@ -6,7 +6,6 @@
 pub mod help;
 pub mod inert;
 pub mod modes;
-mod recorded;
 pub mod settings;
 #[cfg(test)]
 mod spelling_tests;

@@ -175,14 +175,10 @@ fn only_their_owner_can_read_logs_and_exports() {
 fn logs_of_older_and_newer_versions_are_read() {
     let tree = Fixture::new();
     tree.copy("tests/cli/runs/logs", "logs");
-    let old = runner(&tree, "runs replay logs/1.0.ndjson -p verbose --explain", 3);
+    let old = runner(&tree, "runs replay logs/1.0.ndjson -p verbose", 3);
     assert_eq!(old.stderr(), "");
     insta::assert_snapshot!("old_log", old.stdout());
-    let new = runner(
-        &tree,
-        "runs replay logs/1.99.ndjson -p verbose --explain",
-        1,
-    );
+    let new = runner(&tree, "runs replay logs/1.99.ndjson -p verbose", 1);
     printed(&new, "logs/1.99.ndjson is from a newer runner");
     insta::assert_snapshot!("new_log", new.stdout());
     tree.file("next", "{\"format\":{\"major\":2,\"minor\":1}}\n");

@@ -97,7 +97,7 @@ fn a_hostile_record_writes_nothing_and_cannot_control_the_terminal() {
     runner(&tree, "runs import log", 0);
     for (words, code) in [
         ("list", 0),
-        ("replay -v --explain --time -p verbose --junitout=xml", 3),
+        ("replay -v --time -p verbose --junitout=xml", 3),
         ("merge 1 log", 2),
     ] {
         let shown = runner(&tree, &format!("runs {words}"), code).all();

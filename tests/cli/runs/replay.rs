@@ -63,7 +63,7 @@ fn is_replayed(tree: Fixture, options: &str, shown: &str, files: &[&str]) -> Ran
 fn a_replay_gives_every_report_of_the_run_without_its_tree() {
     let tree = mixed();
     tree.test("flaky", "[ -e once ] || { touch once; exit 1; }");
-    let shown = "-p verbose -v --explain --time --show-output=all";
+    let shown = "-p verbose -v --time --show-output=all";
     printed(
         &is_replayed(
             tree,

@@ -96,3 +96,12 @@ pub fn without_date(page: &str) -> String {
     let date = regex::Regex::new(r"Date: .*? UTC").unwrap();
     date.replace(page, "Date: [DATE]").into_owned()
 }
+
+/// Returns the `test_placed` events of a log.
+pub fn placements(log: &Path) -> Vec<Value> {
+    let text = std::fs::read_to_string(log).unwrap();
+    let events = text.lines().map(|line| serde_json::from_str(line).unwrap());
+    events
+        .filter(|event: &Value| event["type"] == "test_placed")
+        .collect()
+}

@@ -250,7 +250,6 @@ impl SchedulerCore {
         let place = self.executors.place(id);
         self.outbox.placements.push(Placement {
             test,
-            position: index,
             place,
             attempt,
             why,

@@ -220,7 +220,6 @@ pub fn placement() -> Placement {
     };
     Placement {
         test: CaseId(10),
-        position: 9,
         place: Place::Peer("bob".into()),
         attempt: 1,
         why,

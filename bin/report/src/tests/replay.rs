@@ -65,7 +65,6 @@ fn reports(
     let cases = || Arc::clone(cases);
     let mut reporters: [Box<dyn Reporter>; _] = [
         Box::new(Header::new(console(), false, true)),
-        Box::new(Explain::new(console(), cases())),
         Box::new(Verbose::new(console(), context(), false)),
         Box::new(Plain::new(
             console(),
@@ -370,7 +369,6 @@ fn other_kinds(
     kinds.extend(whys.map(|why| {
         EventKind::Placed(Box::new(Placement {
             test,
-            position: 7,
             place: place(),
             attempt: 2,
             why,

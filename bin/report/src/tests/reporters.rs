@@ -241,7 +241,7 @@ fn why() {
         path: "mjsunit/passes-there".into(),
         variation: None,
     };
-    let [(earlier, _), (mut results, machines)] = ["1", "2"].map(|run| {
+    let [earlier, mut results] = ["1", "2"].map(|run| {
         let mut search = Search(TestSearch::new(&test, run, None, Default::default()));
         play(&mut search, StopReason::Interrupted);
         search.0.finish()
@@ -262,18 +262,9 @@ fn why() {
         test: test.path,
         run,
         results,
-        machines: Some(machines),
         ..TestAnswer::default()
     };
     assert_snapshot!(answer.text() + &serde_json::to_string_pretty(&answer).unwrap());
-}
-
-#[test]
-fn explain() {
-    assert_snapshot!(shown(
-        |console| Explain::new(console, known()),
-        StopReason::Interrupted
-    ));
 }
 
 #[test]

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_messages::{
-    Cases, Event, EventKind, Exit, Outcome, Reason, RunEnd, Shortcut, TestName, TestReport,
+    CaseId, Cases, Event, EventKind, Exit, Outcome, Reason, RunEnd, Shortcut, TestName, TestReport,
     untrusted_text,
 };
 use flotilla_suites::Provenance;
 use serde::Serialize;
 
-use super::trail::{MachineUsage, TimeSpent, TrailStep, Trails};
 use super::{Sheet, machine, time};
 use crate::results::failure::{
     MAX_SUBTESTS, cross_check_note, remaining_subtests, without_uncaught,
@@ -116,8 +115,6 @@ pub struct Finding {
     changed_inputs: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     shortcut: Option<Shortcut>,
-    placements: Vec<TrailStep>,
-    time: Option<TimeSpent>,
     #[serde(flatten)]
     past: TestPast,
 }
@@ -130,7 +127,8 @@ pub struct TestSearch<'a> {
     commit: Option<&'a str>,
     options: Arc<BTreeSet<String>>,
     is_repeated: bool,
-    trails: Trails,
+    /// The tests that were placed and have no verdict.
+    in_flight: BTreeSet<CaseId>,
     found: Vec<Finding>,
 }
 
@@ -148,7 +146,7 @@ impl<'a> TestSearch<'a> {
             commit,
             options: Arc::new(options),
             is_repeated: false,
-            trails: Trails::default(),
+            in_flight: BTreeSet::new(),
             found: Vec::new(),
         }
     }
@@ -156,19 +154,17 @@ impl<'a> TestSearch<'a> {
     /// Handles the next event. `cases` provides the names of tests that were skipped or did not
     /// run.
     pub fn event(&mut self, event: &Event, cases: &dyn Cases) {
-        self.trails.event(event);
         match &event.kind {
             EventKind::RunStarted(header) => {
                 self.is_repeated = header.rounds.is_some_and(|rounds| rounds.count != Some(1));
             }
+            EventKind::Placed(placement) => {
+                self.in_flight.insert(placement.test);
+            }
             EventKind::Finished(report) => {
-                let (placements, time) = self.trails.finish(event, report);
+                self.in_flight.remove(&report.test);
                 if self.test.is(&report.name) {
-                    self.found.push(Finding {
-                        placements,
-                        time,
-                        ..self.finding_of_report(report)
-                    });
+                    self.found.push(self.finding_of_report(report));
                 }
             }
             EventKind::RunFinished(end) => self.end(end, cases),
@@ -176,8 +172,8 @@ impl<'a> TestSearch<'a> {
         }
     }
 
-    /// Returns what was found, unexpected outcomes first, and the run's machines.
-    pub fn finish(mut self) -> (Vec<Finding>, MachineUsage) {
+    /// Returns what was found, unexpected outcomes first.
+    pub fn finish(mut self) -> Vec<Finding> {
         if self.is_repeated {
             self.count_repeats();
         }
@@ -188,7 +184,7 @@ impl<'a> TestSearch<'a> {
                 finding.name.clone(),
             )
         });
-        (self.found, self.trails.machines)
+        self.found
     }
 
     fn count_repeats(&mut self) {
@@ -212,24 +208,15 @@ impl<'a> TestSearch<'a> {
 
     fn end(&mut self, end: &RunEnd, cases: &dyn Cases) {
         // A truncated record does not list the tests that were in flight as not run, so add them.
-        for test in end
-            .not_run
-            .iter()
-            .copied()
-            .chain(self.trails.in_flight())
-            .collect::<BTreeSet<_>>()
-        {
+        self.in_flight.extend(&end.not_run);
+        for test in std::mem::take(&mut self.in_flight) {
             let name = cases.name(test);
             if self.test.is(&name) {
                 let error = end.infra_error(test).map(String::from);
                 let because = error
                     .or_else(|| end.cause.clone())
                     .or_else(|| end.summary.stopped.map(|reason| reason.to_string()));
-                let placements = self.trails.steps(test).to_vec();
-                self.found.push(Finding {
-                    placements,
-                    ..self.finding(&name, NO_RESULT, because)
-                });
+                self.found.push(self.finding(&name, NO_RESULT, because));
             }
         }
         for skipped in cases
@@ -406,7 +393,6 @@ impl Finding {
     pub fn agrees_with(&self, other: &Self) -> bool {
         let details = |finding: &Self| {
             let mut timeless = finding.clone();
-            timeless.time = None;
             for earlier in &mut timeless.past.earlier {
                 earlier.duration = None;
             }
@@ -415,11 +401,6 @@ impl Finding {
             (finding.run_result.verdict, sheet.text)
         };
         details(self) == details(other)
-    }
-
-    /// Whether the test was meant to run, rather than skipped.
-    pub fn was_to_run(&self) -> bool {
-        self.run_result.verdict != SKIPPED
     }
 
     /// Returns `mjsunit/a (default): PASS on bob in 40 ms`.
@@ -471,30 +452,18 @@ impl Finding {
             sheet.rows("changed", self.past.changes());
         }
         sheet.rows("changed", &self.changed_inputs);
-        // The headline already shows where a finished test ran.
-        if self.run_result.verdict == NO_RESULT
-            || !self.placements.iter().all(|step| step.is_obvious)
-        {
-            sheet.rows("where", &self.placements);
-        }
         sheet.rows(
             "differs",
             self.differs_on
                 .iter()
                 .map(|peer| format!("as expected here, but not on {peer}")),
         );
-        sheet.rows("time", self.time);
-        sheet.rows("slow", &self.past.slow);
         sheet.rows("earlier", self.past.overview());
     }
 }
 
 /// The label for a test that both failed and passed in one run.
 pub const FLAKY: &str = "FLAKY";
-/// The slowdown factor at which a test is reported as unusually slow.
-const SLOWDOWN_FACTOR: f64 = 2.0;
-/// Smaller differences, in seconds, are treated as noise.
-const NOISE_SECS: f64 = 0.05;
 
 /// A test's result in one run.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -538,8 +507,6 @@ pub struct TestPast {
     changed: Option<TurningPoint>,
     /// The first run in which the test was flaky.
     flaky: Option<TurningPoint>,
-    /// A description of the slowdown, if the test took much longer than before.
-    pub slow: Option<String>,
 }
 
 impl TestPast {
@@ -570,7 +537,6 @@ impl TestPast {
         Self {
             changed,
             flaky,
-            slow: slow(&earlier, now),
             earlier,
         }
     }
@@ -604,7 +570,7 @@ impl TestPast {
                     last.run
                 )),
             });
-        let usual = median(&self.earlier, &|_| true).map(time);
+        let usual = median(&self.earlier).map(time);
         Some(streaks.collect::<Vec<_>>().join(", ") + &clause("; median ", usual, ""))
     }
 }
@@ -652,37 +618,10 @@ impl TurningPoint {
     }
 }
 
-fn median(runs: &[RunResult], is_included: &dyn Fn(&RunResult) -> bool) -> Option<f64> {
-    let mut times: Vec<f64> = runs
-        .iter()
-        .filter(|run| is_included(run))
-        .filter_map(|run| run.duration)
-        .collect();
+fn median(runs: &[RunResult]) -> Option<f64> {
+    let mut times: Vec<f64> = runs.iter().filter_map(|run| run.duration).collect();
     times.sort_by(f64::total_cmp);
     times.get(times.len().checked_sub(1)? / 2).copied()
-}
-
-/// Describes the slowdown if the test took much longer than in earlier runs. Compares with the same
-/// machine first: if the test was faster there too, the machine is not the explanation.
-fn slow(earlier: &[RunResult], now: &RunResult) -> Option<String> {
-    let took = now.duration?;
-    let place = machine(now.peer.as_ref());
-    [(true, "before"), (false, "on other machines")]
-        .into_iter()
-        .find_map(|(same, than)| {
-            let usual = median(earlier, &|run| {
-                run.verdict == now.verdict && (run.peer == now.peer) == same
-            })?;
-            (usual > 0.0 && took >= SLOWDOWN_FACTOR * usual && took - usual >= NOISE_SECS).then(
-                || {
-                    format!(
-                        "{:.1} times as long on {place} as {than} ({})",
-                        took / usual,
-                        time(usual)
-                    )
-                },
-            )
-        })
 }
 
 #[cfg(test)]
@@ -729,26 +668,5 @@ mod tests {
             "FLAKY since run 2, PASS in run 1: commits c0..c1"
         );
         assert_eq!(changes("FLAKY PASS"), "FLAKY since at least run 1");
-    }
-
-    #[test]
-    fn a_peer_is_not_blamed_for_a_test_that_was_fast_there_before() {
-        let here = |secs| ("PASS", None, secs);
-        let bob = |secs| ("PASS", Some("bob"), secs);
-        let slow = |runs: &[_]| past(runs).slow.unwrap_or_default();
-        assert_eq!(
-            slow(&[here(1.0), bob(3.0), bob(3.0)]),
-            "3.0 times as long on bob as on other machines (1.00 s)"
-        );
-        assert_eq!(
-            slow(&[here(1.0), bob(1.0), bob(3.0)]),
-            "3.0 times as long on bob as before (1.00 s)"
-        );
-        assert_eq!(slow(&[here(0.001), bob(0.02)]), "", "noise");
-        assert_eq!(
-            slow(&[("CRASH", None, 0.1), bob(3.0)]),
-            "",
-            "it did not get as far"
-        );
     }
 }

@@ -1,13 +1,11 @@
-//! The output of `runner why` and `--explain`, which docs/how-to/why.md describes. `--json`
+//! The output of `runner why`, which docs/how-to/why.md describes. `--json`
 //! serialises the types in this module.
 //!
 //! The output is computed by folding over a run's events. [`finding`] collects everything about one
-//! test, and [`trail`] tracks where it was scheduled, where its time went, and what each machine
-//! did. This module combines them with the current state of the tree, and lays out the text on a
+//! test. This module combines that with the current state of the tree, and lays out the text on a
 //! [`Sheet`]. Times are in seconds.
 
 pub mod finding;
-pub mod trail;
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -17,7 +15,6 @@ use finding::Finding;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_suites::{Cause, InstanceProvenance, MatchedRule, Provenance};
 use serde::Serialize;
-use trail::MachineUsage;
 
 use crate::text::format::{clause, date, seconds};
 
@@ -43,15 +40,6 @@ pub struct RunLabel {
     pub incomplete: Option<&'static str>,
 }
 
-/// The answer about machines.
-#[derive(Debug, Serialize)]
-pub struct MachinesAnswer {
-    /// The run.
-    pub run: RunLabel,
-    /// The run's machines.
-    pub machines: MachineUsage,
-}
-
 /// The answer about a test.
 #[derive(Debug, Default, Serialize)]
 pub struct TestAnswer {
@@ -66,12 +54,8 @@ pub struct TestAnswer {
     /// The requested name, including its variant.
     #[serde(skip)]
     pub asked: String,
-    /// Why there are no results, if that is known.
-    pub absent: Option<String>,
     /// Changes of the test's outcome that are only recorded in the history.
     pub history: Vec<String>,
-    /// The run's machines.
-    pub machines: Option<MachineUsage>,
     /// The test's current definition in the tree, for each build.
     pub today: Vec<TreeAnswer>,
 }
@@ -81,10 +65,6 @@ pub struct TestAnswer {
 pub struct TreeAnswer {
     /// The engine, preceded by the architecture and mode where applicable.
     pub build: String,
-    /// The options that were reused from the run.
-    pub options_of_run: Option<String>,
-    /// The run's options that were not reused.
-    pub omitted_options: Option<String>,
     /// The rules, flags and variants.
     #[serde(flatten)]
     pub test: Provenance,
@@ -107,16 +87,6 @@ impl RunLabel {
     }
 }
 
-impl MachinesAnswer {
-    /// Formats the answer as human-readable text.
-    pub fn text(&self) -> String {
-        let mut sheet = Sheet::default();
-        self.run.write(&mut sheet);
-        self.machines.write(&mut sheet);
-        sheet.text
-    }
-}
-
 impl TestAnswer {
     /// Formats the answer as human-readable text.
     pub fn text(&self) -> String {
@@ -127,26 +97,8 @@ impl TestAnswer {
         if let Some(run) = &self.run {
             self.write_run(run, &mut sheet);
         }
-        for TreeAnswer {
-            build,
-            options_of_run,
-            omitted_options,
-            test,
-        } in &self.today
-        {
+        for TreeAnswer { build, test } in &self.today {
             sheet.heading(&format!("{} in the current checkout ({build})", self.test));
-            sheet.rows(
-                "with",
-                options_of_run
-                    .iter()
-                    .map(|options| format!("{options}, as in the run")),
-            );
-            sheet.rows(
-                "without",
-                omitted_options
-                    .iter()
-                    .map(|options| format!("{options}, which the run used")),
-            );
             write_provenance(test, &mut sheet);
         }
         sheet.text
@@ -154,10 +106,10 @@ impl TestAnswer {
 
     fn write_run(&self, run: &RunLabel, sheet: &mut Sheet) {
         run.write(sheet);
+        // The checkout is described with the options given now, which may not be those of the run.
+        sheet.row("command", &run.command);
         if self.results.is_empty() {
             sheet.line(&format!("{}: no result in this run", self.asked));
-            sheet.rows("reason", &self.absent);
-            sheet.row("command", &run.command);
         }
         let named = &self.results[..self.results.len().min(MAX_NAMED)];
         let mut groups = 0;
@@ -190,11 +142,6 @@ impl TestAnswer {
                     run.name
                 ),
             );
-        }
-        if let Some(machines) = &self.machines
-            && self.results.iter().any(Finding::was_to_run)
-        {
-            machines.write_unused(sheet);
         }
     }
 }
@@ -392,7 +339,7 @@ pub fn some_of(names: &[String]) -> String {
 }
 
 /// Groups `(text, name)` pairs by text, in order of first appearance.
-pub fn grouped(pairs: Vec<(String, String)>) -> Vec<(String, Vec<String>)> {
+fn grouped(pairs: Vec<(String, String)>) -> Vec<(String, Vec<String>)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     let mut indices = HashMap::new();
     for (text, name) in pairs {

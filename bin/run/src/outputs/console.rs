@@ -94,12 +94,12 @@ fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
 }
 
 /// Whether to show a progress bar: the terminal must support it, and no other style may be
-/// selected. --explain, --verbose and --no-capture print lines for each test, which would interrupt
+/// selected. --verbose and --no-capture print lines for each test, which would interrupt
 /// the bar.
 fn shows_bar(console: &ConsoleOutput) -> bool {
     let is_wanted = match console.progress {
         Some(style) => style == ProgressStyle::Bar,
-        None => !console.explain && !console.verbose,
+        None => !console.verbose,
     };
     is_wanted && !console.no_capture && can_redraw()
 }

@@ -10,9 +10,9 @@ use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::Encoder;
 use flotilla_report::{
     Commands, Completion, Conformance, Console, Context, DEFAULT_SLOW_TESTS_CUTOFF, Expectations,
-    Explain, Flakiness, Footer, Github, Header, Json, Junit, Keep, KnownFailures, Matrix,
-    MatrixReporter, OldList, ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles,
-    Rerun, Schedule, Scorer, SystemMemory, Tap, Times, WithoutOutput, WptReport,
+    Flakiness, Footer, Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter,
+    OldList, ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Schedule,
+    Scorer, SystemMemory, Tap, Times, WithoutOutput, WptReport,
 };
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, proposed};
@@ -104,12 +104,6 @@ impl<'a> Reporters<'a> {
             self.add(
                 Stage::Live,
                 Header::new(self.console(), console.quiet, is_brief(console)),
-            );
-        }
-        if console.explain {
-            self.add(
-                Stage::Live,
-                Explain::new(self.console(), Arc::clone(&self.cases)),
             );
         }
         if console.verbose {

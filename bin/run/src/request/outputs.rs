@@ -69,10 +69,6 @@ option_group! {
         #[arg(skip)]
         pub no_input_handler: bool [key_only],
 
-        /// Explain scheduling decisions and timing during the run. Use 'runner why' to see them
-        /// afterwards. Changes the default for --progress to plain.
-        #[arg(long)]
-        pub explain: bool,
 
         /// Print the slowest tests at the end.
         #[arg(long)]

@@ -57,9 +57,6 @@ pub struct ReplayArgs {
     /// Print the command of each test that has a result.
     #[arg(short, long, conflicts_with = "follow", help_heading = heading::OUTPUT)]
     verbose: bool,
-    /// Print where each test ran, and why.
-    #[arg(long, help_heading = heading::OUTPUT)]
-    explain: bool,
     /// Print the slowest tests at the end.
     #[arg(long, help_heading = heading::OUTPUT)]
     time: bool,
@@ -237,7 +234,6 @@ impl ReplayArgs {
             show_known: self.show_known,
             quiet: self.quiet,
             color: self.color,
-            explain: self.explain,
             time: self.time,
             verbose: self.verbose,
             ..ConsoleOutput::default()

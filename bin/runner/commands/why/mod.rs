@@ -4,7 +4,6 @@
 mod current_tree;
 mod records;
 
-use std::ffi::OsString;
 use std::io::{self, Write};
 
 use clap::error::ErrorKind;
@@ -13,12 +12,10 @@ use flotilla_messages::ExitCode;
 use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::hint;
 use flotilla_report::Console;
-use flotilla_report::format::{clause, command_line};
 use flotilla_report::printable::{for_stdout, printable_json};
-use flotilla_report::record::{RunReader, RunRef, RunState, os_string};
+use flotilla_report::record::{RunReader, RunRef};
 use flotilla_report::why::finding::AskedTest;
-use flotilla_report::why::trail::MachineUsage;
-use flotilla_report::why::{MachinesAnswer, TEXT_COLUMN, TestAnswer, some_of};
+use flotilla_report::why::{TEXT_COLUMN, TestAnswer, some_of};
 use flotilla_run::request::{Environment, Selection};
 
 use self::current_tree::CurrentTree;
@@ -31,10 +28,6 @@ use crate::runner::resolve::names_as_text;
 /// The options of `runner why`.
 #[derive(Debug, Parser)]
 pub(crate) struct WhyCommand {
-    /// Explain what each machine did in a run, or why it was not used.
-    #[arg(long)]
-    peers: bool,
-
     /// Print a JSON object instead of text.
     #[arg(long)]
     json: bool,
@@ -44,17 +37,16 @@ pub(crate) struct WhyCommand {
 }
 
 /// The options that `--help` shows. A run's other options are accepted, but hidden.
-const VISIBLE: &[&str] = option_ids!(WhyCommand: peers, json, run.tree.root, run.settings.builds.outdir, run.settings.builds.arch,
+const VISIBLE: &[&str] = option_ids!(WhyCommand: json, run.tree.root, run.settings.builds.outdir, run.settings.builds.arch,
     run.settings.builds.mode, run.settings.builds.shell, run.settings.select.variants, run.settings.suites.expectations);
 
 const AFTER_HELP: &str = "\
 TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path. \
-Without TEST, the answer is about the first failure of the last run, or else about its machines.
+Without TEST, the answer is about the first failure of the last run.
 
 RUN is a run number from 'runner runs list', last, last~N or a file [default: the last run with TEST].
 
-Rules, flags and variants are read from the current checkout, using the run's options. \
-You can pass any run option to see what it would change.
+Rules, flags and variants are read from the current checkout, using your settings and any run options that you pass here.
 
 Exit codes:
   0  success, whatever the test's outcome was
@@ -66,28 +58,28 @@ pub fn command() -> Command {
     showing_only(WhyCommand::command(), VISIBLE)
         .name("runner why")
         .bin_name("runner why")
-        .override_usage("runner why [OPTIONS] [TEST [RUN]]\n       runner why [OPTIONS] --peers [RUN]")
+        .override_usage("runner why [OPTIONS] [TEST [RUN]]")
         .about(
-            "Explains why a test was skipped, where it ran, where the time went, and when it started failing",
+            "Explains why a test was skipped, where its flags come from, and when it started failing",
         )
         .after_help(AFTER_HELP)
 }
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let WhyCommand {
-        mut peers,
-        json,
-        mut run,
-    } = from_matches(matches);
+    let WhyCommand { json, mut run } = from_matches(matches);
     let records = Records::new(from_matches(matches), environment);
     let mut words = std::mem::take(&mut run.tests);
-    if words.is_empty() && !peers {
-        words.extend(records::first_failure(records.open(&RunRef::default())?).map(OsString::from));
-        peers = words.is_empty();
+    if words.is_empty() {
+        let Some(failure) = records::first_failure(records.open(&RunRef::default())?) else {
+            return Err(CommandError::NoMatch(
+                "the last run has no failures\nhelp: specify a test".into(),
+            ));
+        };
+        words.push(failure.into());
     }
-    let Some((test, named_run @ ([] | [_]))) = words.split_at_checked(usize::from(!peers)) else {
-        let message = "expected one TEST or --peers, and at most one RUN";
+    let (test, named_run @ ([] | [_])) = words.split_at(1) else {
+        let message = "expected one TEST, and at most one RUN";
         command()
             .error(ErrorKind::WrongNumberOfValues, message)
             .exit()
@@ -97,7 +89,15 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         records,
         run: named_run.first().cloned().map(RunRef::from),
     };
-    inquiry.print(test, json)?;
+    let names = names_as_text("TEST", test)?;
+    let answer = inquiry.about_test(&Selection::selector(&names[0]))?;
+    let text = if json {
+        let text = serde_json::to_string_pretty(&answer).map_err(io::Error::from)?;
+        printable_json(&text) + "\n"
+    } else {
+        Console::monochrome().fitted(TEXT_COLUMN, &for_stdout(&answer.text()))
+    };
+    io::stdout().lock().write_all(text.as_bytes())?;
     Ok(ExitCode::Success)
 }
 
@@ -111,35 +111,8 @@ struct Inquiry<'a> {
 }
 
 impl Inquiry<'_> {
-    fn print(&self, test: &[OsString], as_json: bool) -> Result<(), CommandError> {
-        let (text, json) = match names_as_text("TEST", test)?.first() {
-            Some(test) => self
-                .about_test(&Selection::selector(test))
-                .map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?,
-            None => self
-                .about_machines()
-                .map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?,
-        };
-        let shown = if as_json {
-            printable_json(&json.map_err(io::Error::from)?) + "\n"
-        } else {
-            Console::monochrome().fitted(TEXT_COLUMN, &for_stdout(&text))
-        };
-        Ok(io::stdout().lock().write_all(shown.as_bytes())?)
-    }
-
     fn named_or_last(&self) -> Result<RunReader, CommandError> {
         self.records.open(&self.run.clone().unwrap_or_default())
-    }
-
-    fn about_machines(&self) -> Result<MachinesAnswer, CommandError> {
-        let mut reader = self.named_or_last()?;
-        let mut machines = MachineUsage::default();
-        reader.play(&mut |event| machines.event(event))?;
-        Ok(MachinesAnswer {
-            run: records::label(&reader),
-            machines,
-        })
     }
 
     fn about_test(&self, text: &str) -> Result<TestAnswer, CommandError> {
@@ -149,11 +122,7 @@ impl Inquiry<'_> {
         } else {
             self.named_or_last().ok()
         };
-        // The tree determines which test `text` refers to, but a run determines the options with
-        // which to open the tree. So start with the specified or last run, and reopen the tree if a
-        // different run turns out to be the one to explain.
-        let mut tree =
-            CurrentTree::open(&self.given, self.records.environment, reader.as_ref(), text);
+        let tree = CurrentTree::open(&self.given, self.records.environment, text);
         let test = asked_test(
             text,
             &tree.as_ref().map(CurrentTree::names).unwrap_or_default(),
@@ -174,30 +143,18 @@ impl Inquiry<'_> {
             .max_by_key(|run| (!run.findings.is_empty(), run.number))
             .map(|run| run.number);
         if self.run.is_none() && best != last {
-            if let Some(run) = &reader
-                && let Some(last) = searched.iter().find(|run| Some(run.number) == last)
-            {
-                let cause = clause(
-                    ": ",
-                    cause_of_absence(run, last.state, &test, tree.as_ref().ok()),
-                    "",
-                );
-                answer.notes.push(format!(
-                    "The last run ({}) does not have this test{cause}.",
-                    last.number
-                ));
+            if let Some(last) = last {
+                answer
+                    .notes
+                    .push(format!("The last run ({last}) does not have this test."));
             }
             reader = best
                 .map(|number| self.records.open(&RunRef::Number(number)))
                 .transpose()?;
-            tree = CurrentTree::open(&self.given, self.records.environment, reader.as_ref(), text);
         }
         match reader {
             Some(mut run) => {
                 add_run(&mut answer, &mut run, &test, searched)?;
-                if answer.results.is_empty() {
-                    answer.absent = cause_of_absence(&run, run.state(), &test, tree.as_ref().ok());
-                }
                 // The history stores only the latest change, and only for local runs, so it does
                 // not apply to any other run.
                 if let Ok(store) = &store
@@ -317,84 +274,12 @@ fn add_run(
     test: &AskedTest,
     all: Vec<records::SearchedRun>,
 ) -> Result<(), CommandError> {
-    let (mut results, machines) = records::search(reader, test)?;
+    let mut results = records::search(reader, test)?;
     let earlier = records::earlier(all, reader, &results);
     for finding in &mut results {
         finding.compare_with_earlier(&earlier);
     }
     answer.run = Some(records::label(reader));
     answer.results = results;
-    answer.machines = Some(machines);
     Ok(())
-}
-
-/// Returns why a run has no result for a test, or the possible causes; `None` if there is no
-/// indication. A log does not list unselected tests, so this is inferred from the run's request.
-fn cause_of_absence(
-    run: &RunReader,
-    state: RunState,
-    test: &AskedTest,
-    tree: Option<&CurrentTree>,
-) -> Option<String> {
-    let info = run.info();
-    let builds = run.header().builds;
-    let Some(build) = builds.first() else {
-        return Some("the run ended before any test started".into());
-    };
-    if let Some(variant) = test
-        .variation
-        .as_ref()
-        .and_then(|variation| variation.split(',').next())
-        && !builds
-            .iter()
-            .flat_map(|build| &build.variants)
-            .any(|selected| selected == variant)
-    {
-        return Some(format!(
-            "the run did not select this variant, only {}",
-            build.variants.join(", ")
-        ));
-    }
-    // If no run would include the test, the tree's part of the answer already explains why.
-    let tree = tree.filter(|tree| {
-        tree.answers(test)
-            .iter()
-            .any(|answer| !answer.test.instances.is_empty())
-    })?;
-    // A merged run only keeps the request of its first part, so nothing can be inferred from it.
-    if info.merged > 0 {
-        return None;
-    }
-    let request = &info.request;
-    let selects = |texts: &[String]| tree.selects(texts, os_string(&info.cwd).into(), &test.path);
-    if selects(&request.tests) == Some(false) {
-        return Some("the run selected other tests".into());
-    }
-    for text in request.exclude.chunks(1) {
-        if selects(text) == Some(true) {
-            return Some(format!(
-                "it was excluded by --exclude {}",
-                command_line(text)
-            ));
-        }
-    }
-    let mut possible = Vec::new();
-    if let Some(shard) = &info.shard {
-        possible.push(format!(
-            "it is not in shard {} of {}",
-            shard.number, shard.count
-        ));
-    }
-    if !request.filters.is_empty() {
-        possible.push("--filter did not select it".into());
-    }
-    if request.reruns {
-        possible.push("--rerun-failed did not select it".into());
-    }
-    match state {
-        RunState::Running => possible.push("the run has not reached it yet".into()),
-        RunState::Cut => possible.push("the log ends before the run reached it".into()),
-        RunState::Finished => {}
-    }
-    Some(possible.join(", or ")).filter(|text| !text.is_empty())
 }

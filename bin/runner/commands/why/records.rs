@@ -7,21 +7,20 @@ use flotilla_history::{DatabaseError, HistoryReader, TestHistory};
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::{Cases, EventKind};
+use flotilla_options::args_for_option;
 use flotilla_report::format::{command_line, date};
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
 use flotilla_report::why::RunLabel;
 use flotilla_report::why::finding::{AskedTest, Finding, TestSearch};
-use flotilla_report::why::trail::MachineUsage;
-
-use super::current_tree::deciding_options;
 use flotilla_run::request::IdParts;
 
-/// A recorded run's findings for a test, without the details of where it ran and why.
+/// The recorded options that select variants or locate the build, but do not affect outcomes.
+const NON_OUTCOME_OPTIONS: [&str; 4] = ["variants", "outdir", "arch", "mode"];
+
+/// A recorded run's findings for a test.
 pub struct SearchedRun {
     /// The run's number.
     pub number: u64,
-    /// Whether the run is in progress, finished or cut short.
-    pub state: RunState,
     configuration: String,
     started: SystemTime,
     is_copy: bool,
@@ -42,13 +41,9 @@ pub fn search_all_runs(
         .map_or(test.path.as_str(), |(_, name)| name);
     let read = |number| {
         let mut reader = store.open(&RunRef::Number(number))?.only_lines_with(name);
-        let (findings, _) = search(&mut reader, test)?;
-        let state = store
-            .brief(number)
-            .map_or(reader.state(), |_| RunState::Finished);
+        let findings = search(&mut reader, test)?;
         Ok(SearchedRun {
             number,
-            state,
             configuration: reader.info().configuration.clone(),
             started: reader.started(),
             is_copy: is_copy(&reader),
@@ -145,11 +140,8 @@ pub fn older_changes(
     ))
 }
 
-/// Reads a run to the end, and returns its findings for a test and its information about machines.
-pub fn search(
-    reader: &mut RunReader,
-    test: &AskedTest,
-) -> Result<(Vec<Finding>, MachineUsage), RecordError> {
+/// Reads a run to the end, and returns its findings for a test.
+pub fn search(reader: &mut RunReader, test: &AskedTest) -> Result<Vec<Finding>, RecordError> {
     let run = label(reader);
     let cases = reader.cases();
     let mut search = TestSearch::new(
@@ -160,6 +152,19 @@ pub fn search(
     );
     reader.play(&mut |event| search.event(event, &*cases))?;
     Ok(search.finish())
+}
+
+/// Returns a run's options that can affect an outcome, with their values.
+fn deciding_options(run: &RunReader) -> BTreeSet<String> {
+    let request = &run.info().request;
+    let groups = [&request.subject, &request.selection, &request.invocation];
+    let mut options = BTreeSet::new();
+    for (name, value) in groups.into_iter().flatten() {
+        if !NON_OUTCOME_OPTIONS.contains(&name.as_str()) {
+            options.insert(command_line(args_for_option(name, value, None)));
+        }
+    }
+    options
 }
 
 /// Describes a run. Whether the run is complete is only known once it has been read.

@@ -28,7 +28,7 @@ fn a_wrong_name_gets_a_near_one() {
         ),
         (&["mjsunit/other", "9"], "there is no run 9"),
         (&["mjsunit/other", "latest"], "a run is a number from"),
-        (&["--peers", "1", "1"], "at most one RUN"),
+        (&["mjsunit/other", "1", "1"], "at most one RUN"),
     ] {
         let ran = tree.subcommand(&[&["why"], args].concat());
         assert!(
@@ -66,15 +66,7 @@ fn no_program_runs_that_a_record_names() {
     fs::remove_file(tree.path("planted.ran")).unwrap();
     assert_eq!(tree.subcommand(&["runs", "import", &log]).code(), Some(0));
     for run in ["1", "2", &log] {
-        says(
-            &tree,
-            &["own/x", run],
-            &[
-                "own/x (default): PASS",
-                "with --variants default",
-                "without --command-prefix",
-            ],
-        );
+        says(&tree, &["own/x", run], &["own/x (default): PASS"]);
         assert!(!tree.path("planted.ran").exists(), "{run}");
     }
 }
@@ -84,7 +76,7 @@ fn a_run_that_goes_on_or_was_killed_and_a_damaged_record_are_said_to_be() {
     let tree = Fixture::with(&[("a", "exec sleep 100")]);
     let mut running = tree.start(&["--variants=default"]);
     until("the test is placed", || {
-        says(&tree, &["mjsunit/a"], &[]).contains("where this machine")
+        says(&tree, &["mjsunit/a"], &[]).contains("NO RESULT")
     });
     says(&tree, &["mjsunit/a"], &["(still running)", "NO RESULT"]);
     running.kill().unwrap();

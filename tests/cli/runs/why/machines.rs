@@ -1,4 +1,5 @@
-//! `runner why` explains where a test ran and why a peer was not used. Uses real daemons.
+//! `runner why` explains where a test ran, and the event log why a peer was not used. Uses real
+//! daemons.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -9,7 +10,7 @@ use support::machine::Machine;
 use support::runs::ended;
 use support::{Fixture, until};
 
-use super::{json, says, seconds};
+use super::says;
 
 /// A test that keeps a job slot until the tree has a file `go`. On a peer, where `FIXTURE` is not
 /// set, it never ends.
@@ -46,20 +47,19 @@ impl Pair {
         end(tree, self.start(tree, &["--local-jobs=0"]), code);
     }
 
-    /// Asserts that both answers give this reason for not using the peer.
+    /// Asserts that the log gives this reason for not using the peer.
     fn was_not_used(&self, tree: &Fixture, reason: &str) {
-        for question in ["mjsunit/a", "--peers"] {
-            let text = says(tree, &[question], &[]);
-            let is_it = |line: &str| {
-                line.starts_with(&format!(" not used {}: ", self.name)) && line.contains(reason)
-            };
-            assert!(text.lines().any(is_it), "{text}");
-        }
+        let log = log(tree);
+        let is_it = |line: &str| {
+            line.contains(r#""role":"#) && line.contains(&self.name) && line.contains(reason)
+        };
+        assert!(log.lines().any(is_it), "{log}");
     }
 }
 
 fn start(own: &Machine, tree: &Fixture, args: &[&str]) -> Child {
     let mut command = tree.command(&[&["--variants=default", "--no-sorting"], args].concat());
+    command.arg("--events").arg(tree.path("log"));
     command
         .env("FLOTILLA_HOME", own.path(""))
         .env_remove("LD_LIBRARY_PATH");
@@ -76,11 +76,12 @@ fn end(tree: &Fixture, run: Child, code: i32) {
     ended(run, code);
 }
 
-/// Asks about a run that goes on, until the answer has this part.
-fn until_said(tree: &Fixture, question: &str, part: &str) {
-    until(part, || {
-        tree.subcommand(&["why", question]).stdout().contains(part)
-    });
+fn log(tree: &Fixture) -> String {
+    fs::read_to_string(tree.path("log")).unwrap_or_default()
+}
+
+fn until_logged(tree: &Fixture, part: &str) {
+    until(part, || log(tree).contains(part));
 }
 
 #[test]
@@ -96,34 +97,16 @@ fn ran_here_though_peers_were_there() {
     ]);
     pair.peer.done(&["drain", "on"]);
     let run = pair.start(&tree, &["-j1"]);
-    until_said(&tree, "mjsunit/d", "no peer was ready then");
-    until_said(&tree, "--peers", "it is draining");
+    until_logged(&tree, r#""name":"d""#);
+    until_logged(&tree, "it is draining");
     pair.peer.done(&["drain", "off"]);
-    until_said(&tree, "mjsunit/d", "to check");
+    until_logged(&tree, r#""cause":"check""#);
     end(&tree, run, 0);
     let name = &pair.name;
-    let checked = format!("this machine: to check the result from {name}");
     says(
         &tree,
         &["mjsunit/d"],
-        &[
-            "PASS on this machine",
-            &checked,
-            &format!("but not on {name}"),
-        ],
-    );
-    says(
-        &tree,
-        &["mjsunit/a"],
-        &["PASS on this machine", "no peer was ready then"],
-    );
-    says(&tree, &["--peers"], &["1 of its results were checked"]);
-    says(
-        &tree,
-        &["--peers"],
-        &[&format!(
-            "differs {name}: as expected here, but not there: mjsunit/d"
-        )],
+        &["PASS on this machine", &format!("but not on {name}")],
     );
 }
 
@@ -145,16 +128,7 @@ fn not_used_because_it_is_not_trusted() {
     until("the stranger is seen", || !own.peer(&key).is_null());
     let tree = Fixture::with(&[("a", "")]);
     end(&tree, start(&own, &tree, &["--network"]), 0);
-    for question in ["mjsunit/a", "--peers"] {
-        says(
-            &tree,
-            &[question],
-            &[&format!(
-                "not used bob ({}): not trusted yet: run `peerd pair`",
-                &key[..16]
-            )],
-        );
-    }
+    assert!(log(&tree).contains("not trusted yet: run `peerd pair`"));
 }
 
 #[test]
@@ -210,55 +184,20 @@ fn not_used_because_it_was_busy_for_others_and_lost_for_those() {
     let pair = Pair::new(&["--set", "work.share=serial"]);
     let [other, tree] = [(); 2].map(|()| Fixture::with(&[("a", HELD)]));
     let first = pair.start(&other, &["--local-jobs=0", "--infra-wait=0"]);
-    until_said(&other, "--peers", "it joined");
+    until_logged(&other, r#""role":"joined""#);
     let second = pair.start(&tree, &[]);
-    until_said(&tree, "--peers", "other clients");
+    until_logged(&tree, "other clients");
     end(&tree, second, 0);
     pair.was_not_used(&tree, "it was busy with other clients: 1 ahead of this run");
     pair.peer.send(Signal::KILL);
     end(&other, first, 5);
-    says(&other, &["--peers"], &[&format!("lost {} at ", pair.name)]);
+    pair.was_not_used(&other, r#""role":"out""#);
 }
 
 #[test]
-fn slow_because_it_was_sent() {
+fn ran_on_a_peer() {
     let pair = Pair::new(&[]);
     let tree = Fixture::with(&[("a", "")]);
     pair.run_there(&tree, 0);
-    let text = says(
-        &tree,
-        &["mjsunit/a"],
-        &[&format!("PASS on {}", pair.name), ", sent "],
-    );
-    let peer = &json(&tree, &["--peers"])["machines"]["peers"][&pair.name];
-    assert!(
-        peer["tests"] == 1 && peer["not_used"].is_null() && peer["bytes_sent"].as_u64() > Some(0),
-        "{peer}"
-    );
-    assert_eq!(peer["busy"], seconds(&tree, "mjsunit/a", "run"));
-    let has_waited = Some(seconds(&tree, "mjsunit/a", "listed")) < peer["joined"].as_f64();
-    assert_eq!(text.contains(", inputs sent "), has_waited, "{text}");
-}
-
-#[test]
-fn slow_because_of_the_peer() {
-    let pair = Pair::new(&[]);
-    let tree = Fixture::with(&[(
-        "a",
-        "[ -n \"$FIXTURE\" ] || sleep $(cat test/mjsunit/delay)",
-    )]);
-    super::run(&tree, &[], 0);
-    tree.file(
-        "test/mjsunit/delay",
-        (2.0 * seconds(&tree, "mjsunit/a", "run") + 0.1).to_string(),
-    );
-    pair.run_there(&tree, 0);
-    says(
-        &tree,
-        &["mjsunit/a"],
-        &[&format!(
-            "times as long on {} as on other machines",
-            pair.name
-        )],
-    );
+    says(&tree, &["mjsunit/a"], &[&format!("PASS on {}", pair.name)]);
 }

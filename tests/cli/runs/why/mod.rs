@@ -32,13 +32,6 @@ fn json(tree: &Fixture, args: &[&str]) -> Value {
     serde_json::from_str(&says(tree, &[args, &["--json"]].concat(), &[])).unwrap()
 }
 
-/// Returns a part of the time of a test in the last run, in seconds.
-fn seconds(tree: &Fixture, test: &str, part: &str) -> f64 {
-    json(tree, &[test])["results"][0]["time"][part]
-        .as_f64()
-        .unwrap()
-}
-
 /// Runs the default variant, and asserts the exit code.
 #[track_caller]
 fn run(tree: &Fixture, args: &[&str], code: i32) {

@@ -47,7 +47,7 @@ fn skipped_by_a_variant() {
         "skipped (stress) SKIP by rule 'b' if variant == stress, test/mjsunit/mjsunit.status:2";
     says(
         &tree,
-        &["mjsunit/b"],
+        &["mjsunit/b", "--variants=default,stress"],
         &[
             "b (default): PASS",
             "b (stress): SKIPPED",
@@ -126,7 +126,7 @@ fn left_out_by_a_line_of_the_users_host() {
     let tests = ["built-ins/Array/async", "built-ins/Array/raw"];
     run(&tree, &[&["--host=own.toml"], &tests[..]].concat(), 0);
     let today = ["it has no jobs (host ", "own.toml:3\n"];
-    says(&tree, &["built-ins/Array/async"], &today);
+    says(&tree, &["built-ins/Array/async", "--host=own.toml"], &today);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn expected_to_fail() {
     let today = "rules FAIL by rule 'mjsunit/a', known.toml:2 # bug 9";
     says(
         &tree,
-        &["mjsunit/a"],
+        &["mjsunit/a", "--expectations=known.toml"],
         &[
             "XFAIL on this machine",
             "exited with code 1",
@@ -190,23 +190,12 @@ fn each_flag_has_its_file_and_line() {
 }
 
 #[test]
-fn a_run_without_the_test_says_why() {
+fn a_run_without_the_test_shows_its_command() {
     let tree = tree("[]");
     run(&tree, &["mjsunit/b"], 0);
     says(
         &tree,
         &["mjsunit/a"],
-        &["reason the run selected other tests"],
-    );
-    says(
-        &tree,
-        &["mjsunit/b (stress)"],
-        &["reason the run did not select this variant, only default"],
-    );
-    run(&tree, &["--exclude", "mjsunit/a"], 0);
-    says(
-        &tree,
-        &["mjsunit/a"],
-        &["reason it was excluded by --exclude mjsunit/a"],
+        &["no result in this run", "command runner ", " mjsunit/b"],
     );
 }

@@ -1,6 +1,6 @@
-//! `runner why` explains when a test started failing and what it waited for.
+//! `runner why` explains when a test started failing.
 
-use super::{run, says, seconds};
+use super::{run, says};
 use support::Fixture;
 use support::runs::runner;
 
@@ -19,17 +19,8 @@ fn flaky_since_a_run_and_between_two_commits() {
         run(&tree, &["--rerun-failures-count=1"], code);
     }
     let since = "FLAKY since run 2, PASS in run 1: commits aaaaaaaaaa..bbbbbbbbbb";
-    let text = says(
-        &tree,
-        &["mjsunit/a", "2"],
-        &[
-            since,
-            "attempts FAIL, PASS",
-            "rerun after an unexpected outcome",
-        ],
-    );
-    // Without redaction, the time "run 3 ms" would read as a later run.
-    assert!(!tree.redact(&text).contains("run 3"), "{text}");
+    let text = says(&tree, &["mjsunit/a", "2"], &[since, "attempts FAIL, PASS"]);
+    assert!(!text.contains("run 3"), "{text}");
     run(&tree, &["mjsunit/other"], 0);
     let fails = "FAIL since run 4, PASS in run 3: commits cccccccccc..dddddddddd";
     says(
@@ -46,20 +37,6 @@ fn flaky_since_a_run_and_between_two_commits() {
     assert!(
         !says(&tree, &["mjsunit/a"], &["Run 6 "]).contains("since"),
         "another configuration"
-    );
-}
-
-#[test]
-fn slow_because_it_was_queued() {
-    let tree = Fixture::with(&[("a", "sleep 0.2"), ("b", ""), ("c", "")]);
-    run(&tree, &["-j1", "--no-sorting", "--no-network"], 0);
-    says(&tree, &["mjsunit/c"], &["time listed ", ", queued "]);
-    says(&tree, &["--peers"], &["peers none: --no-network is set"]);
-    let [listed, waiting, queued] =
-        ["listed", "waiting", "queued"].map(|part| seconds(&tree, "mjsunit/c", part));
-    assert!(
-        waiting + queued > 0.0 && listed + waiting + queued >= 0.2,
-        "{listed} {waiting} {queued}"
     );
 }
 

@@ -33,7 +33,6 @@ fn the_longest_come_first_and_are_said_to_be() {
         .find(plain([20, 3000, 40, 900, 0, 10, 11, 12, 13]))
         .placements();
     assert_eq!(tests(&placed), [3000, 900]);
-    assert_eq!((placed[0].position, placed[1].position), (1, 3));
     let Why::Next {
         expected: Some(expected),
     } = placed[0].why

@@ -32,8 +32,6 @@ forms! {
         /// early: `failed_before`, `new`, `edited`, `related` or `long`.
         cause: Word,
     } optional {
-        /// The number of tests listed before this one.
-        position: u32,
         /// The peer that the test is assigned to.
         peer: Option<String>,
         /// For `next` and `share`, the test's estimated duration.
@@ -107,7 +105,6 @@ impl PlacedForm {
     pub fn new(
         Placement {
             test,
-            position,
             place,
             attempt,
             why,
@@ -117,7 +114,6 @@ impl PlacedForm {
         let form = Self {
             key: test.into(),
             test: name.into(),
-            position,
             attempt,
             cause: why.word().into(),
             peer: peer_of(place),
@@ -184,7 +180,6 @@ impl PlacedForm {
         };
         Some(Placement {
             test: self.key.into(),
-            position: self.position,
             place: place_of(self.peer),
             attempt: self.attempt,
             why,
