@@ -65,7 +65,7 @@ pub use case::service::{self, Service};
 pub use case::warm::{self, WarmRun};
 pub use case::{
     Arg, CaseId, Expectation, LeaseId, MarkedFlaky, ProcessSetup, Program, SetupCommand, SmokeTest,
-    SmokeTestKind, Streams, Supplied, TestCase, TestContent,
+    SmokeTestKind, Streams, Supplied, TestCase,
 };
 pub use confinement::Extent;
 pub use cross_check::{CrossCheck, Finding};

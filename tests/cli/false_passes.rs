@@ -399,12 +399,6 @@ fn check_shards(kind: Kind, fates: &[u8], count: usize, narrowing: &[&str]) {
             those(&|fate| fate == 0),
             "{kind:?}"
         );
-        if matches!(kind, Kind::Node) {
-            assert_eq!(
-                with(&["--flaky-from-history", "--flaky-tests=skip"]),
-                those(&|fate| fate != 2)
-            );
-        }
         in_shards.extend(own);
     }
     all.sort();

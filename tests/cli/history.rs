@@ -426,7 +426,7 @@ fn all_configurations_are_listed_unless_one_is_selected() {
 }
 
 #[test]
-fn changed_outcomes_and_flaky_tests_are_listed() {
+fn flaky_tests_are_listed() {
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "exit 0")]);
     let run = |tree: &Fixture| {
         tree.run(&[
@@ -437,19 +437,13 @@ fn changed_outcomes_and_flaky_tests_are_listed() {
         ])
     };
     run(&tree);
-    let none = run_history_command(&tree, &["changed"]);
-    assert!(
-        none.stdout().contains("no changed outcomes"),
-        "{}",
-        none.all()
-    );
+    let none = run_history_command(&tree, &["flaky"]);
+    assert!(none.stdout().contains("no flaky tests"), "{}", none.all());
     tree.test("a", "exit 1");
     // This test fails, and then it passes.
     tree.test("b", "[ -e \"$0.ran\" ] || { : >\"$0.ran\"; exit 1; }");
     let ran = run(&tree);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
-    let changed = run_history_command(&tree, &["changed"]);
-    assert_snapshot!("changed_outcomes", tree.transcript(&changed));
     assert_snapshot!(
         "flaky_tests",
         tree.transcript(&run_history_command(&tree, &["flaky"]))
@@ -468,38 +462,11 @@ fn changed_outcomes_and_flaky_tests_are_listed() {
     assert!(b["last_flaky"].as_str().unwrap().ends_with('Z'), "{b}");
 }
 
-/// Every test that was edited until it failed and then fixed was called flaky.
 #[test]
-fn only_a_test_that_changes_by_itself_is_flaky() {
-    let tree = Fixture::with(&[
-        ("edited", "exit 0"),
-        ("marked", "exit 0"),
-        ("by-itself", "[ ! -e \"$FIXTURE/odd\" ]"),
-    ]);
-    let run = |tree: &Fixture| tree.run(&["-j1", "--variants=default", "--no-network"]);
-    run(&tree);
-    tree.test("edited", "exit 1");
-    tree.test("marked", "exit 1");
-    tree.file("odd", "");
-    run(&tree);
-    // The tests do what they did before, which is expected now.
-    tree.status("[[ALWAYS, {'marked': [FAIL]}]]");
-    run(&tree);
-    let changed = run_history_command(&tree, &["changed"]);
-    assert!(
-        changed
-            .stdout()
-            .contains("mjsunit/marked (default): PASS -> FAIL\n"),
-        "{}",
-        changed.all()
-    );
-    tree.test("edited", "exit 0");
-    run(&tree);
-    let flaky = run_history_command(&tree, &["flaky"]);
-    assert_eq!(told(&flaky), ["by-itself"], "{}", flaky.all());
-    let said = "mjsunit/by-itself (default): outcome changed once with the same test and engine; \
-                4 runs, 3 unexpected\n";
-    assert!(flaky.stdout().contains(said), "{}", flaky.all());
+fn flaky_tests_are_selected_by_variant() {
+    let script = r#"[ -e "$0.ran" ] || { : >"$0.ran"; exit 1; }"#;
+    let tree = Fixture::with(&[("by-itself", script)]);
+    run(&tree, &["--retries=1"]);
     assert_eq!(
         told(&run_history_command(
             &tree,

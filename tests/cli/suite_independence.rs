@@ -211,7 +211,6 @@ const NOT_IN_LISTINGS: [&str; 9] = [
     "warm",
     "warm-check",
     // These need a history, or marks and conditions in the suite's expectations.
-    "flaky-from-history",
     "flaky-tests",
     "build-type",
     "dont-skip-slow-simulator-tests",

@@ -8,14 +8,13 @@ use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use crate::database::{self, Database, DatabaseError, Schema};
-use crate::digests::EngineFiles;
 use crate::known::{LastResult, LastResults};
 use crate::record::{Mean, NewVerdict, Record, UnrunTest};
 
 const SCHEMA: Schema = Schema {
     application: i32::from_be_bytes(*b"FLhs"),
     prerelease_application: Some(i32::from_be_bytes(*b"FLhi")),
-    version: 1,
+    version: 2,
     create: "
         CREATE TABLE configurations (
             id INTEGER PRIMARY KEY,
@@ -44,9 +43,6 @@ const SCHEMA: Schema = Schema {
             flaky INTEGER NOT NULL,        -- runs in which it failed and then passed
             last_flaky INTEGER NOT NULL,   -- as last_change
             flaky_last INTEGER NOT NULL,   -- whether it did in the last run
-            build INTEGER NOT NULL,        -- tells builds of the engine apart
-            unexplained INTEGER NOT NULL,  -- changes with the same build and content
-            content INTEGER NOT NULL,      -- digest of the test's content
             PRIMARY KEY (configuration, test)
         ) STRICT, WITHOUT ROWID;
         CREATE TABLE unrun (               -- tests that a run ended too early for, and that have not run since
@@ -55,10 +51,6 @@ const SCHEMA: Schema = Schema {
             since INTEGER NOT NULL,        -- as results.last_run
             PRIMARY KEY (configuration, test)
         ) STRICT, WITHOUT ROWID;
-        CREATE TABLE engines (
-            stamp INTEGER PRIMARY KEY,     -- of the files' paths, sizes and times
-            digest INTEGER NOT NULL        -- of their content, as results.build
-        ) STRICT;
         CREATE TABLE upkeep (              -- a row for each of the last days with runs
             pruned INTEGER NOT NULL        -- as results.last_run
         ) STRICT;
@@ -69,9 +61,9 @@ const SCHEMA: Schema = Schema {
 /// Selects the row for [`read_record`] by configuration ID and test key.
 const SELECT_RESULT: &str = "SELECT * FROM results WHERE configuration = ?1 AND test = ?2";
 /// The number of columns of `results`.
-const RESULT_COLUMNS: usize = 20;
+const RESULT_COLUMNS: usize = 17;
 const WRITE_RESULT: &str = "INSERT OR REPLACE INTO results VALUES \
-    (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, ?19, ?20)";
+    (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17)";
 /// An SQL condition that matches the rows of the configuration named by the first parameter.
 const IN_CONFIGURATION: &str =
     "configuration = (SELECT c.id FROM configurations AS c WHERE c.name = ?1)";
@@ -86,8 +78,6 @@ const PRUNE_INTERVAL: u64 = 24 * 60 * 60;
 pub(crate) struct HistoryDb {
     database: Database,
     configuration: String,
-    /// Identifies the engine's files by their content; 0 if unknown.
-    build: u64,
 }
 
 impl HistoryDb {
@@ -109,7 +99,6 @@ impl HistoryDb {
         Self {
             database,
             configuration: configuration.to_owned(),
-            build: 0,
         }
     }
 
@@ -117,15 +106,6 @@ impl HistoryDb {
     /// Returns the new path.
     pub fn move_aside(path: &Path) -> Result<Option<PathBuf>, DatabaseError> {
         database::move_aside(path, &SCHEMA)
-    }
-
-    /// Sets the engine that new results are attributed to. Its files are hashed unless their
-    /// timestamps match a known build.
-    pub fn set_engine(&mut self, engine: &EngineFiles) -> Result<(), DatabaseError> {
-        self.build = self
-            .database
-            .with_connection(|connection| engine_digest(connection, engine))?;
-        Ok(())
     }
 
     /// Moves written data from the -wal file into the main file, so that a copy of the main file is
@@ -199,7 +179,7 @@ impl HistoryDb {
                 if any_unrun {
                     delete_unrun.execute([configuration, key])?;
                 }
-                let after = Record::after(before, verdict, now, self.build);
+                let after = Record::after(before, verdict, now);
                 write_result.execute(params![
                     configuration,
                     key,
@@ -218,9 +198,6 @@ impl HistoryDb {
                     after.flaky_runs,
                     after.last_flaky.cast_signed(),
                     after.flaky_last,
-                    after.build.cast_signed(),
-                    after.unexplained,
-                    after.content_digest.cast_signed(),
                 ])?;
             }
             Ok(())
@@ -298,7 +275,6 @@ impl HistoryDb {
                 transaction.execute_batch(
                     "DELETE FROM tests
                      WHERE key NOT IN (SELECT test FROM results) AND key NOT IN (SELECT test FROM unrun);
-                     DELETE FROM engines WHERE digest NOT IN (SELECT build FROM results);
                      DELETE FROM configurations
                      WHERE id NOT IN (SELECT configuration FROM results)
                        AND id NOT IN (SELECT configuration FROM unrun);",
@@ -347,33 +323,6 @@ fn by_key<T>(rows: &[T], id: impl Fn(&T) -> &str) -> Vec<(i64, &T)> {
 fn get_or_insert_configuration(connection: &Connection, name: &str) -> rusqlite::Result<i64> {
     let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
     connection.query_row(sql, [name], |row| row.get(0))
-}
-
-/// Returns the content hash of an engine's files, or 0 if it is unknown.
-fn engine_digest(connection: &Connection, engine: &EngineFiles) -> rusqlite::Result<u64> {
-    if engine.0.is_empty() {
-        return Ok(0);
-    }
-    let stamp = engine.change_stamp().map(u64::cast_signed);
-    let sql = "SELECT digest FROM engines WHERE stamp = ?1";
-    let cached = connection.query_row(sql, [stamp], |row| row.get::<_, i64>(0));
-    if let Some(digest) = cached.optional()? {
-        return Ok(digest.cast_unsigned());
-    }
-    let digest = match engine.digest() {
-        Ok(digest) => digest,
-        Err(error) => {
-            log::info!("cannot tell builds of the engine apart: {error}");
-            return Ok(0);
-        }
-    };
-    if let Some(stamp) = stamp {
-        connection.execute(
-            "INSERT OR REPLACE INTO engines VALUES (?1, ?2)",
-            [stamp, digest.cast_signed()],
-        )?;
-    }
-    Ok(digest)
 }
 
 /// A read-only handle to a history. It never blocks a run and never repairs the file.
@@ -468,7 +417,6 @@ fn read_record(row: &Row<'_>) -> rusqlite::Result<Record> {
         row.get::<_, i64>(column)
             .map(|time| u64::try_from(time).unwrap_or_default())
     };
-    let digest = |column| row.get(column).map(i64::cast_unsigned);
     let previous = match (row.get(6)?, row.get(7)?) {
         (Some(StoredOutcome(outcome)), Some(as_expected)) => Some(Verdict {
             outcome,
@@ -494,9 +442,6 @@ fn read_record(row: &Row<'_>) -> rusqlite::Result<Record> {
         flaky_runs: row.get(14)?,
         last_flaky: time(15)?,
         flaky_last: row.get(16)?,
-        build: digest(17)?,
-        unexplained: row.get(18)?,
-        content_digest: digest(19)?,
     })
 }
 

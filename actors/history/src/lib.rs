@@ -15,7 +15,6 @@
 //! unwritable data is dropped, and a one-line notice reports the problem.
 
 mod database;
-mod digests;
 mod history_db;
 mod known;
 mod record;
@@ -24,7 +23,6 @@ mod tests;
 mod writer;
 
 pub use database::DatabaseError;
-pub use digests::EngineFiles;
 pub use history_db::{HistoryReader, TestHistory};
 pub use known::{KnownResults, LastResult};
 pub use record::{Mean, Record, UnrunTest};

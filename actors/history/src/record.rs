@@ -20,12 +20,10 @@ pub(crate) struct NewVerdict {
     pub millis: Option<u32>,
     /// Whether the test failed earlier in the same run.
     pub flaky: bool,
-    /// Identifies the test's content, as `TestDigests` computes it; 0 if unknown.
-    pub content_digest: u64,
 }
 
 impl NewVerdict {
-    /// Extracts the verdict from a test's report. `content_digest` is filled in later.
+    /// Extracts the verdict from a test's report.
     pub(crate) fn from_report(report: &TestReport, variation: String) -> Self {
         let millis = report
             .output
@@ -42,7 +40,6 @@ impl NewVerdict {
             result,
             millis,
             flaky,
-            content_digest: 0,
         }
     }
 }
@@ -83,30 +80,12 @@ pub struct Record {
     pub last_flaky: u64,
     /// Whether the test failed and then passed in the last run.
     pub flaky_last: bool,
-    /// Identifies the engine's files by their content, as of the last run; 0 if unknown.
-    pub build: u64,
-    /// The number of times that the outcome changed between consecutive runs with the same engine
-    /// and test content.
-    pub unexplained: u32,
-    /// Identifies the test's content, as of the last run; 0 if unknown.
-    pub content_digest: u64,
 }
 
 impl Record {
-    /// Whether the test is flaky: it failed and then passed within one run, or its outcome changed
-    /// between two runs with the same engine, command, expectation and files.
+    /// Whether the test has failed and then passed within one run.
     pub fn is_flaky(&self) -> bool {
-        self.flaky_runs > 0 || self.unexplained > 0
-    }
-
-    /// Returns when the test last showed flaky behaviour. Only meaningful if it is flaky.
-    /// Unexplained changes have no timestamp, so the last change of any kind is used for them.
-    pub fn last_flaky_at(&self) -> u64 {
-        if self.unexplained > 0 {
-            self.last_flaky.max(self.last_change)
-        } else {
-            self.last_flaky
-        }
+        self.flaky_runs > 0
     }
 
     /// Whether the test failed or was flaky in the last run, in which case it is selected when
@@ -115,9 +94,8 @@ impl Record {
         !self.last.as_expected || self.flaky_last
     }
 
-    /// Returns the record updated with one more run at time `now`. `build` identifies the engine,
-    /// or is 0 if unknown.
-    pub(crate) fn after(before: Option<Self>, new: &NewVerdict, now: u64, build: u64) -> Self {
+    /// Returns the record updated with one more run at time `now`.
+    pub(crate) fn after(before: Option<Self>, new: &NewVerdict, now: u64) -> Self {
         let result = new.result;
         let first = Self {
             mean: Mean::default(),
@@ -132,15 +110,9 @@ impl Record {
             flaky_runs: 0,
             last_flaky: 0,
             flaky_last: false,
-            build,
-            unexplained: 0,
-            content_digest: new.content_digest,
         };
         let old = before.unwrap_or(first);
         let changed = before.is_some() && old.last.outcome != result.outcome;
-        let is_same = |old: u64, new: u64| new != 0 && old == new;
-        let unexplained =
-            changed && is_same(old.build, build) && is_same(old.content_digest, new.content_digest);
         Self {
             mean: new.millis.map_or(old.mean, |millis| old.mean.with(millis)),
             last: result,
@@ -162,9 +134,6 @@ impl Record {
             flaky_runs: old.flaky_runs.saturating_add(u32::from(new.flaky)),
             last_flaky: if new.flaky { now } else { old.last_flaky },
             flaky_last: new.flaky,
-            build,
-            unexplained: old.unexplained.saturating_add(u32::from(unexplained)),
-            content_digest: new.content_digest,
         }
     }
 }
@@ -240,23 +209,22 @@ mod tests {
             result,
             millis,
             flaky: false,
-            content_digest: 1,
         }
     }
 
     #[test]
     fn a_test_that_changes_is_known_by_it() {
-        let first = Record::after(None, &noted(Outcome::Pass, Some(10)), 100, 0);
+        let first = Record::after(None, &noted(Outcome::Pass, Some(10)), 100);
         assert_eq!(
             (first.previous, first.changes, first.last_change),
             (None, 0, 0)
         );
-        let same = Record::after(Some(first), &noted(Outcome::Pass, Some(20)), 200, 0);
+        let same = Record::after(Some(first), &noted(Outcome::Pass, Some(20)), 200);
         assert_eq!(
             (same.previous, same.changes, same.runs),
             (Some(first.last), 0, 2)
         );
-        let other = Record::after(Some(same), &noted(Outcome::Crash, None), 300, 0);
+        let other = Record::after(Some(same), &noted(Outcome::Crash, None), 300);
         assert_eq!(other.previous, Some(same.last));
         assert_eq!(
             (other.changes, other.last_change, other.unexpected),
@@ -266,76 +234,32 @@ mod tests {
             other.mean, same.mean,
             "a test without a process took no time"
         );
-        let back = Record::after(Some(other), &noted(Outcome::Pass, None), 400, 0);
+        let back = Record::after(Some(other), &noted(Outcome::Pass, None), 400);
         assert_eq!(
             (other.changed_from, back.changed_from),
             (Some(Outcome::Pass), Some(Outcome::Crash))
         );
-        assert!(
-            !back.is_flaky(),
-            "whether the engine was the same is not known"
-        );
+        assert!(!back.is_flaky(), "it never passed on a retry");
         assert_eq!((back.changes, back.last_change, back.runs), (2, 400, 4));
     }
 
-    /// Editing a test until it failed and then fixing it made it flaky.
     #[test]
-    fn a_test_is_flaky_that_changes_while_nothing_else_does_or_within_one_run() {
-        // The outcome, the engine and the test's content of each run.
-        let contents = |runs: &[(Outcome, u64, u64)]| {
-            let run =
-                |record, (time, &(outcome, build, content_digest)): (u64, &(Outcome, u64, u64))| {
-                    let noted = NewVerdict {
-                        content_digest,
-                        ..noted(outcome, None)
-                    };
-                    Some(Record::after(record, &noted, time, build))
-                };
-            (1..).zip(runs).fold(None, run).unwrap()
-        };
-        let runs = |runs: &[(Outcome, u64)]| {
-            contents(
-                &runs
-                    .iter()
-                    .map(|&(outcome, build)| (outcome, build, 1))
-                    .collect::<Vec<_>>(),
-            )
-        };
-        let pass = Outcome::Pass;
-        let fail = Outcome::Fail;
-        assert!(
-            !contents(&[(pass, 1, 1), (fail, 1, 2), (pass, 1, 1)]).is_flaky(),
-            "the test was edited"
-        );
-        assert!(
-            !contents(&[(pass, 1, 0), (fail, 1, 0)]).is_flaky(),
-            "whether it was edited is not known"
-        );
-        let flaky = runs(&[(pass, 1), (fail, 1), (pass, 1), (pass, 2)]);
-        assert!(flaky.is_flaky() && flaky.last_flaky_at() == 3 && !flaky.failed_last());
-        assert!(
-            !runs(&[(pass, 1), (fail, 2), (pass, 3)]).is_flaky(),
-            "the engine was broken and fixed"
-        );
-        let within = NewVerdict {
+    fn a_test_that_passed_on_a_retry_stays_flaky() {
+        let passed = noted(Outcome::Pass, None);
+        let retried = NewVerdict {
             flaky: true,
-            ..noted(pass, None)
+            ..passed.clone()
         };
-        let within = Record::after(Some(runs(&[(pass, 1)])), &within, 9, 1);
-        assert!(within.is_flaky() && within.failed_last());
-        assert_eq!(
-            (within.flaky_runs, within.last_flaky_at(), within.changes),
-            (1, 9, 0)
-        );
-        // In the same second.
-        let after = Record::after(Some(within), &noted(pass, None), 9, 1);
-        assert!(after.is_flaky() && !after.failed_last());
-        assert!(runs(&[(pass, 1), (fail, 2)]).failed_last());
+        let first = Record::after(None, &retried, 9);
+        assert!(first.is_flaky() && first.failed_last());
+        let second = Record::after(Some(first), &passed, 10);
+        assert!(second.is_flaky() && !second.failed_last());
+        assert_eq!((second.flaky_runs, second.last_flaky), (1, 9));
     }
 
     #[test]
     fn a_new_expectation_does_not_count_as_a_changed_outcome() {
-        let first = Record::after(None, &noted(Outcome::Fail, None), 100, 1);
+        let first = Record::after(None, &noted(Outcome::Fail, None), 100);
         let expected = Verdict {
             outcome: Outcome::Fail,
             as_expected: true,
@@ -347,7 +271,6 @@ mod tests {
                 ..noted(Outcome::Fail, None)
             },
             200,
-            1,
         );
         assert_eq!(
             (same.changes, same.last_change, same.changed_from),
@@ -361,14 +284,13 @@ mod tests {
             let outcome = |passed| if passed { Outcome::Pass } else { Outcome::Fail };
             let mut record = None;
             for (time, &passed) in (0..).zip(&passed) {
-                record = Some(Record::after(record, &noted(outcome(passed), Some(1)), time, 1));
+                record = Some(Record::after(record, &noted(outcome(passed), Some(1)), time));
             }
             let record = record.unwrap();
             prop_assert_eq!(record.runs as usize, passed.len());
             prop_assert_eq!(record.unexpected as usize, passed.iter().filter(|passed| !**passed).count());
             let changes = passed.windows(2).filter(|two| two[0] != two[1]).count();
             prop_assert_eq!(record.changes as usize, changes);
-            prop_assert_eq!(record.unexplained as usize, changes);
         }
     }
 

@@ -64,14 +64,12 @@ fn noted(id: &str, outcome: Outcome, millis: u32) -> NewVerdict {
         result,
         millis: Some(millis),
         flaky: false,
-        content_digest: 0,
     }
 }
 
-/// Starts the thread of a run. This program is the engine.
+/// Starts the thread of a run.
 fn start(path: &Path) -> HistoryWriter {
-    let engine = EngineFiles(vec![std::env::current_exe().unwrap()]);
-    HistoryWriter::start(path.to_owned(), CONFIGURATION.into(), "".into(), engine).unwrap()
+    HistoryWriter::start(path.to_owned(), CONFIGURATION.into()).unwrap()
 }
 
 /// Records `noted` in the history as one run does, from its start to its end. Returns the notices.
@@ -446,7 +444,6 @@ fn a_file_from_before_the_first_release_is_not_read_and_is_moved_aside() {
         assert_eq!(notices, [notice]);
         let record = place.db().record("a").unwrap().unwrap();
         assert_eq!((record.runs, record.previous), (1, None));
-        assert_ne!(record.build, 0);
     }
 }
 

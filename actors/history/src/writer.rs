@@ -8,12 +8,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{
-    Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestContent, TestName, history_key,
+    Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestName, history_key,
 };
-use flotilla_os::{ReadRoot, unix_seconds};
+use flotilla_os::unix_seconds;
 
 use crate::database::DatabaseError;
-use crate::digests::{EngineFiles, TestDigests};
 use crate::history_db::HistoryDb;
 use crate::known::{KnownResults, LastResults};
 use crate::record::{NewVerdict, UnrunTest};
@@ -28,9 +27,6 @@ const EMPTY_RUN_TIMEOUT: Duration = Duration::from_millis(10);
 /// The maximum number of verdicts buffered while the file is locked. Additional ones are dropped.
 const MAX_WAITING: usize = 100_000;
 
-/// A verdict, and its test's content if known.
-type PendingVerdict = (NewVerdict, Option<TestContent>);
-
 /// Lists the tests that a run stopped before reaching. Called on the history thread, since it may
 /// have to discover them first.
 type ListUnrun = Box<dyn FnOnce() -> Vec<UnrunTest> + Send>;
@@ -39,7 +35,7 @@ type ListUnrun = Box<dyn FnOnce() -> Vec<UnrunTest> + Send>;
 type FindUnrun = dyn Fn(&RunEnd) -> Option<ListUnrun>;
 
 enum WriterRequest {
-    Record(Vec<PendingVerdict>),
+    Record(Vec<NewVerdict>),
     /// The run stopped before reaching these tests.
     RecordUnrun(ListUnrun),
     /// The verdicts of the tests with these keys may be wrong.
@@ -61,24 +57,16 @@ pub struct HistoryWriter {
 }
 
 impl HistoryWriter {
-    /// Starts a thread that loads the history of `configuration` from the file `path`. `root` is
-    /// the root of the tests, and `engine` lists the engine's files (empty if unknown).
+    /// Starts a thread that loads the history of `configuration` from the file `path`.
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub fn start(
-        path: PathBuf,
-        configuration: String,
-        root: ReadRoot,
-        engine: EngineFiles,
-    ) -> io::Result<Self> {
+    pub fn start(path: PathBuf, configuration: String) -> io::Result<Self> {
         let known = KnownResults::default();
         let (requests, incoming) = channel();
         let (sender, notices) = channel();
         let for_thread = known.clone();
-        // Construct this here so that it records the start time and the engine's stamp before any
-        // test can change a file.
-        let thread = HistoryThread::new(path, configuration, root, engine);
+        let thread = HistoryThread::new(path, configuration);
         let thread_body = move || thread.run(&for_thread, &incoming, &sender);
         std::thread::Builder::new()
             .name("history".into())
@@ -109,7 +97,6 @@ impl HistoryWriter {
             find_unrun: Box::new(|_| None),
             since: None,
             verdict_count: 0,
-            rewrites_expected: false,
         }
     }
 
@@ -159,14 +146,13 @@ pub struct Recorder {
     requests: Sender<WriterRequest>,
     known: KnownResults,
     has_recorded: Arc<AtomicBool>,
-    batch: Vec<PendingVerdict>,
+    batch: Vec<NewVerdict>,
     /// The keys of the tests whose verdicts came from other machines.
     from_peers: Vec<u64>,
     find_unrun: Box<FindUnrun>,
     /// When the batch's first verdict was recorded, relative to the start of the run.
     since: Option<Duration>,
     verdict_count: u64,
-    rewrites_expected: bool,
 }
 
 impl Recorder {
@@ -176,17 +162,6 @@ impl Recorder {
     pub fn with_unrun(mut self, unrun: impl Fn(&RunEnd) -> Option<ListUnrun> + 'static) -> Self {
         self.find_unrun = Box::new(unrun);
         self
-    }
-
-    /// Sets whether the run rewrites expected-output files. If so, the content of tests that have
-    /// an expected-output file is recorded as unknown, because the history thread may read a newer
-    /// version than the one that the test was judged against.
-    #[must_use]
-    pub fn rewriting_expected(self, rewrites_expected: bool) -> Self {
-        Self {
-            rewrites_expected,
-            ..self
-        }
     }
 
     fn flush(&mut self) {
@@ -216,11 +191,7 @@ impl Reporter for Recorder {
                 if report.place.peer().is_some() {
                     self.from_peers.push(history_key(&verdict.id));
                 }
-                let case = report
-                    .case
-                    .as_ref()
-                    .filter(|case| !(self.rewrites_expected && case.expected_file.is_some()));
-                self.batch.push((verdict, case.map(TestContent::new)));
+                self.batch.push(verdict);
                 let since = *self.since.get_or_insert(event.elapsed);
                 if self.batch.len() >= BATCH_SIZE
                     || (self.verdict_count.is_multiple_of(64)
@@ -263,10 +234,6 @@ impl Reporter for Recorder {
 struct HistoryThread {
     path: PathBuf,
     configuration: String,
-    engine: EngineFiles,
-    /// The engine's stamp when the run started.
-    stamp: u64,
-    digests: TestDigests,
     db: Option<HistoryDb>,
     waiting: Vec<NewVerdict>,
     /// The tests that the run stopped before reaching.
@@ -286,13 +253,10 @@ struct HistoryThread {
 }
 
 impl HistoryThread {
-    fn new(path: PathBuf, configuration: String, root: ReadRoot, engine: EngineFiles) -> Self {
+    fn new(path: PathBuf, configuration: String) -> Self {
         Self {
             path,
             configuration,
-            stamp: engine.stamp(),
-            engine,
-            digests: TestDigests::new(root),
             db: None,
             waiting: Vec::new(),
             unrun: Vec::new(),
@@ -391,16 +355,7 @@ impl HistoryThread {
         }
     }
 
-    fn record(&mut self, batch: Vec<PendingVerdict>) {
-        let digests = &mut self.digests;
-        digests.forget();
-        let batch: Vec<NewVerdict> = batch
-            .into_iter()
-            .map(|(verdict, content)| NewVerdict {
-                content_digest: content.map_or(0, |content| digests.digest(&content)),
-                ..verdict
-            })
-            .collect();
+    fn record(&mut self, batch: Vec<NewVerdict>) {
         if self.given_up {
             return;
         }
@@ -464,12 +419,6 @@ impl HistoryThread {
 
     fn try_write(&mut self) -> Result<(), DatabaseError> {
         let db = get_or_open_db(&mut self.db, &self.path, &self.configuration)?;
-        if self.engine.stamp() != self.stamp {
-            // The engine has changed, so the verdicts may be from either build. Record the build as
-            // unknown.
-            self.engine = EngineFiles::default();
-        }
-        db.set_engine(&self.engine)?;
         db.write(&self.waiting, unix_seconds())?;
         self.waiting.clear();
         Ok(())

@@ -7,19 +7,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_history::{
-    DatabaseError, EngineFiles, HistoryReader, HistoryWriter, KnownResults, UnrunTest,
-};
+use flotilla_history::{DatabaseError, HistoryReader, HistoryWriter, KnownResults, UnrunTest};
 use flotilla_messages::hash::Fnv;
 use flotilla_messages::{Cases, Reporter, RunEnd};
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_report::record::RecordStore;
-use flotilla_store::engine::with_files_beside;
 use flotilla_suites::{Description, Products, Repeats, Tree};
 
-use crate::request::{IdParts, LastRun, Request};
-use crate::tree::engines::program_file;
+use crate::request::{LastRun, Request};
 
 /// How long a finished run waits for its results to be written. Writing is nearly instant on an
 /// idle machine and takes seconds during a build, so this timeout only guards against a hung file
@@ -45,14 +41,8 @@ impl History {
         };
         // The configuration is not logged, because its flags may contain secrets.
         log::info!("the history is {}", path.display());
-        let programs = products.programs();
-        let engine = engine_files(
-            programs
-                .iter()
-                .map(|program| program_file(program, request)),
-        );
         let store = RecordStore::beside(&path);
-        match HistoryWriter::start(path, configuration, request.root(), engine) {
+        match HistoryWriter::start(path, configuration) {
             Ok(writer) => Some(Self {
                 writer,
                 repeats: products.repeats(),
@@ -82,13 +72,9 @@ impl History {
         products: &Arc<Products>,
         cases: &Arc<dyn Cases>,
         keeps_unrun: bool,
-        rewrites_expected: bool,
     ) -> Box<dyn Reporter> {
         let repeats = self.repeats;
-        let recorder = self
-            .writer
-            .recorder(move |name| repeats.shared_name(name))
-            .rewriting_expected(rewrites_expected);
+        let recorder = self.writer.recorder(move |name| repeats.shared_name(name));
         // When tests are repeated, each has probably run at least once, so none is recorded as
         // unrun.
         if !keeps_unrun || repeats.is_several() {
@@ -170,22 +156,6 @@ pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, Dat
     }))
 }
 
-/// Returns the full names of the tests that are flaky in this configuration. Empty if there is no
-/// history yet.
-///
-/// # Errors
-/// Fails if the history cannot be read.
-pub fn flaky_names(path: &Path, configuration: &str) -> Result<Vec<String>, DatabaseError> {
-    let Some(reader) = HistoryReader::open(path)? else {
-        return Ok(Vec::new());
-    };
-    let tests = reader.tests(configuration, |test| test.record.is_flaky())?;
-    Ok(tests
-        .iter()
-        .map(|test| IdParts::new(&test.id).path.to_owned())
-        .collect())
-}
-
 /// Returns the configurations recorded in the history at `path`.
 ///
 /// # Errors
@@ -226,22 +196,6 @@ fn file_path_in_cache(dir: &Path, request: &Request) -> Option<PathBuf> {
     let key = key.finish();
     let cache = request.environment.cache_directory.as_ref()?;
     Some(cache.join(format!("history/{name}-{key:016x}.sqlite")))
-}
-
-/// Returns the files that make up the engines: the programs, plus the libraries and snapshots next
-/// to them. Empty if a program cannot be found. Used to detect whether a different engine could
-/// explain a changed outcome.
-fn engine_files(programs: impl IntoIterator<Item = Option<PathBuf>>) -> EngineFiles {
-    let mut files = Vec::new();
-    for program in programs {
-        let Some(program) = program else {
-            return EngineFiles::default();
-        };
-        files.extend(with_files_beside(&program));
-    }
-    files.sort();
-    files.dedup();
-    EngineFiles(files)
 }
 
 /// Returns the name of a configuration: the architecture and mode (where they apply), the engine,
@@ -343,33 +297,6 @@ mod tests {
         assert_eq!(
             configuration(&[description("qjs")], &stressed),
             "x64.release with qjs asan --gc-stress --jitless"
-        );
-    }
-
-    #[test]
-    fn an_engine_has_its_programs_and_what_they_load_from_beside_them() {
-        let root = tempfile::tempdir().unwrap();
-        for name in [
-            "d8",
-            "results.json",
-            "libv8.so.TOC",
-            "snapshot_blob.bin",
-            "libv8.so",
-            "icudtl.dat",
-        ] {
-            std::fs::write(root.path().join(name), "").unwrap();
-        }
-        let d8 = Some(root.path().join("d8"));
-        let EngineFiles(files) = engine_files([d8.clone()]);
-        let names: Vec<&str> = files
-            .iter()
-            .map(|file| file.file_name().unwrap().to_str().unwrap())
-            .collect();
-        assert_eq!(names, ["d8", "icudtl.dat", "libv8.so", "snapshot_blob.bin"]);
-        assert_eq!(
-            engine_files([d8, None]).0.len(),
-            0,
-            "one of them is not known"
         );
     }
 

@@ -43,7 +43,6 @@ pub(crate) struct HistoryCommand {
 pub(super) enum HistoryView {
     Slowest,
     Flaky,
-    Changed,
 }
 
 /// The options that `--help` shows: those that select a checkout and a configuration. Other run
@@ -58,13 +57,11 @@ pub fn command() -> Command {
     showing_only(HistoryCommand::command(), VISIBLE)
         .name("runner history")
         .bin_name("runner history")
-        .override_usage("runner history [OPTIONS] [slowest|flaky|changed] [TESTS]...")
-        .about("Shows the history of a checkout: durations and outcomes of earlier runs")
+        .override_usage("runner history [OPTIONS] [slowest|flaky] [TESTS]...")
+        .about("Shows the history of a checkout: its slow and flaky tests")
         .after_help(
-            "Without slowest, flaky or changed, all three lists are shown; with --json, the first.\n\n\
-             A test is flaky if it failed and then passed in the same run (--retries), or if \
-             its outcome changed \
-             between two runs of the same engine, files, command and expectation.\n\n\
+            "Without slowest or flaky, both lists are shown; with --json, the first.\n\n\
+             A test is flaky if it failed and then passed in the same run (--retries).\n\n\
              Shows all configurations. To select one, repeat the options of its runs, such as --arch, --mode, --shell, \
              --isolates, --gc-stress or --extra-flags.\n\n\
              Exit codes:\n  \
@@ -199,7 +196,6 @@ fn belongs(view: HistoryView, record: &Record) -> bool {
     match view {
         HistoryView::Slowest => record.mean.millis().is_some(),
         HistoryView::Flaky => record.is_flaky(),
-        HistoryView::Changed => record.changed_from.is_some(),
     }
 }
 
@@ -221,9 +217,7 @@ fn tests_in_view(view: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
                 .millis()
                 .unwrap_or_default()
                 .total_cmp(&a.mean.millis().unwrap_or_default()),
-            HistoryView::Flaky => (b.last_flaky_at(), b.flaky_runs + b.unexplained)
-                .cmp(&(a.last_flaky_at(), a.flaky_runs + a.unexplained)),
-            HistoryView::Changed => b.last_change.cmp(&a.last_change),
+            HistoryView::Flaky => (b.last_flaky, b.flaky_runs).cmp(&(a.last_flaky, a.flaky_runs)),
         }
     });
     kept
@@ -237,7 +231,6 @@ fn as_text(views: &[HistoryView], all: &[(String, Vec<TestHistory>)], limit: usi
             let (title, none) = match view {
                 HistoryView::Slowest => ("slowest", "no durations yet"),
                 HistoryView::Flaky => ("flaky", "no flaky tests"),
-                HistoryView::Changed => ("changed", "no changed outcomes"),
             };
             let kept = tests_in_view(*view, kept);
             if kept.is_empty() {
@@ -302,32 +295,11 @@ fn line(view: HistoryView, test: &TestHistory) -> String {
             )
         }
         HistoryView::Flaky => {
-            let mut reasons = Vec::new();
-            if record.flaky_runs > 0 {
-                reasons.push(format!(
-                    "passed only on a retry {}",
-                    times(record.flaky_runs)
-                ));
-            }
-            if record.unexplained > 0 {
-                reasons.push(format!(
-                    "outcome changed {} with the same test and engine",
-                    times(record.unexplained)
-                ));
-            }
-            let reasons = reasons.join(", ");
+            let retried = times(record.flaky_runs);
             let unexpected_runs = record.unexpected;
             format!(
-                "{}  {name}: {reasons}; {runs}, {unexpected_runs} unexpected",
-                local(record.last_flaky_at())
-            )
-        }
-        HistoryView::Changed => {
-            let from = record.changed_from.map_or("?", Outcome::as_str);
-            format!(
-                "{}  {name}: {from} -> {}{unexpected}",
-                local(record.last_change),
-                record.last.outcome
+                "{}  {name}: passed only on a retry {retried}; {runs}, {unexpected_runs} unexpected",
+                local(record.last_flaky)
             )
         }
     }
@@ -370,7 +342,6 @@ struct Shown<'a> {
     runs: u32,
     unexpected: u32,
     changes: u32,
-    unexplained_changes: u32,
     flaky: bool,
     flaky_runs: u32,
     last_run: Option<String>,
@@ -402,12 +373,11 @@ fn as_json(view: HistoryView, all: &[(String, Vec<TestHistory>)], limit: usize) 
                 runs: record.runs,
                 unexpected: record.unexpected,
                 changes: record.changes,
-                unexplained_changes: record.unexplained,
                 flaky: record.is_flaky(),
                 flaky_runs: record.flaky_runs,
                 last_run: utc(record.last_run),
                 last_change: utc(record.last_change),
-                last_flaky: utc(record.last_flaky_at()),
+                last_flaky: utc(record.last_flaky),
             });
         }
     }

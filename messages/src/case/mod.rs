@@ -1,8 +1,7 @@
 //! Test cases: everything a machine needs to run one test, whichever suite it came from.
 //!
 //! A [`TestCase`] contains no absolute paths, so it is portable between machines: each [`Arg`] is
-//! resolved on the machine that runs the test. [`TestContent`] is the part of a case that
-//! determines its outcome.
+//! resolved on the machine that runs the test.
 
 pub mod service;
 pub mod warm;
@@ -17,7 +16,6 @@ use serde::{Deserialize, Serialize};
 
 use self::service::Service;
 use self::warm::WarmRun;
-use crate::inputs::Digest;
 use crate::judge::Judge;
 use crate::name::TestName;
 use crate::outcome::Outcome;
@@ -610,67 +608,6 @@ pub enum Supplied {
     Directory,
 }
 
-/// What determines a test's outcome: its command, its expectation, and the files that it
-/// references.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TestContent {
-    /// A digest of the arguments, environment, judge and expectation. It excludes the program, the
-    /// files' contents and the run's seed: a test that depends on the seed is considered flaky.
-    pub digest: Digest,
-    /// The files, relative to the root, in a fixed order. Other files that the test reads are not
-    /// known.
-    pub files: Vec<String>,
-}
-
-/// The parts of a case that can change its outcome.
-#[derive(Serialize)]
-struct DigestedFields<'a> {
-    prefix: &'a [String],
-    args: Vec<Arg>,
-    recipe: Option<&'a Recipe>,
-    env: Vec<(&'a String, &'a String)>,
-    unset_env: &'a [String],
-    timeout: Duration,
-    process: Option<&'a ProcessSetup>,
-    judge: &'a Judge,
-    expected: &'a [Outcome],
-}
-
-impl TestContent {
-    /// Computes a case's digest and lists the files that it references.
-    pub fn new(case: &TestCase) -> Self {
-        let seed = case.random_seed.map(|seed| seed.to_string());
-        // The seed changes with every run, which must not make the test look new. It is either a
-        // separate argument or the value after an `=`.
-        let seedless = |arg: &Arg| match (arg, &seed) {
-            (Arg::Text(text), Some(seed)) => match text.strip_suffix(seed.as_str()) {
-                Some(option) if option.is_empty() || option.ends_with('=') => {
-                    Arg::Text(option.to_owned())
-                }
-                _ => arg.clone(),
-            },
-            _ => arg.clone(),
-        };
-        let deciding = DigestedFields {
-            prefix: &case.prefix,
-            args: case.args.iter().map(seedless).collect(),
-            recipe: case.recipe.as_deref(),
-            env: case.env.iter().collect(),
-            unset_env: &case.unset_env,
-            timeout: case.timeout,
-            process: case.process.as_deref(),
-            judge: &case.judge,
-            expected: &case.expectation.outcomes,
-        };
-        // This cannot fail: cases are sent to peers, so they are always serializable as CBOR.
-        let bytes = serde_cbor::to_vec(&deciding).unwrap_or_default();
-        Self {
-            digest: Digest::from_content(&bytes),
-            files: input_files(case).cloned().collect(),
-        }
-    }
-}
-
 /// Returns all files under the root that a case references, including its program and the files of
 /// its setup and service commands.
 pub fn named_files(case: &TestCase) -> impl Iterator<Item = &String> {
@@ -743,35 +680,6 @@ mod tests {
         assert_eq!(normalize(Path::new("/a/b/../../c/./d")), Path::new("/c/d"));
         assert_eq!(normalize(Path::new("/../a")), Path::new("/a"));
         assert_eq!(normalize(Path::new("../a")), Path::new("../a"));
-    }
-
-    fn case(seed: i64) -> TestCase {
-        TestCase {
-            args: vec![
-                Arg::Text(format!("--random-seed={seed}")),
-                Arg::Text(seed.to_string()),
-                Arg::Path("test/a.js".into()),
-            ],
-            expected_file: Some(Arg::Path("test/a.out".into())),
-            random_seed: Some(seed),
-            ..TestCase::for_tests("a")
-        }
-    }
-
-    #[test]
-    fn the_seed_is_no_part_of_the_content_but_flags_and_expectations_are() {
-        let content = TestContent::new(&case(7));
-        assert_eq!(content, TestContent::new(&case(1234)));
-        assert_eq!(content.files, ["test/a.js", "test/a.out"]);
-        let mut other = case(7);
-        other.args.push(Arg::Text("--jitless".into()));
-        assert_ne!(content.digest, TestContent::new(&other).digest);
-        let mut other = case(7);
-        other.expectation.outcomes = vec![Outcome::Fail];
-        assert_ne!(content.digest, TestContent::new(&other).digest);
-        other.expectation = case(7).expectation;
-        other.expectation.reason = Some("a comment".into());
-        assert_eq!(content, TestContent::new(&other));
     }
 
     #[test]

@@ -91,20 +91,6 @@ impl Vocabulary {
 }
 
 impl Outcomes {
-    /// The test is [`Self::FLAKY`] only because of this machine's history. This flag has no
-    /// keyword.
-    pub const FLAKY_IN_HISTORY: Self = Self::from_bits_retain(1 << 31);
-
-    /// Removes the flags that come from history rather than from files.
-    #[must_use]
-    pub fn without_history(self) -> Self {
-        if self.has(Self::FLAKY_IN_HISTORY) {
-            self.difference(Self::FLAKY | Self::FLAKY_IN_HISTORY)
-        } else {
-            self
-        }
-    }
-
     /// Returns the V8 versions that accept `word`, or `None` if it is not limited to specific
     /// versions.
     pub fn supporting_versions(word: &str) -> Option<&'static str> {

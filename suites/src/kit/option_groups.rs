@@ -232,10 +232,6 @@ option_group! {
         #[arg(long, value_name = "MODE")]
         pub flaky_tests: Option<FlakyTests> [selects],
 
-        /// Treat tests that 'runner history' reports as flaky as if they were marked FLAKY. Changes
-        /// the default for --flaky-tests to keep_retrying.
-        #[arg(long)]
-        pub flaky_from_history: bool,
 
         /// Skip tests whose absolute path contains one of these strings, separated by commas.
         #[arg(long, value_name = "LIST")]
@@ -279,8 +275,6 @@ impl NodeOptions {
     pub(crate) fn on_flaky(&self) -> FlakyTests {
         match self.flaky_tests {
             Some(mode) => mode,
-            // Without a mode, the mark would change nothing.
-            None if self.flaky_from_history => FlakyTests::KeepRetrying,
             None => FlakyTests::Run,
         }
     }

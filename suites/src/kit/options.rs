@@ -236,8 +236,6 @@ pub fn split_option(option: &'static str, value: &str) -> Result<Vec<String>, Op
 /// The context that Node's suites need about a run, in addition to their options.
 #[derive(Clone, Debug, Default)]
 pub struct NodeContext {
-    /// The full names of tests that are treated as marked FLAKY (`--flaky-from-history`).
-    pub known_flaky: Vec<String>,
     /// Where tests create their temporary directories, or `None` for the system default.
     pub temp_dir: Option<PathBuf>,
     /// Whether tests are labelled with their modules (`--conformance`).

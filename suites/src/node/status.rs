@@ -193,13 +193,8 @@ pub struct RuleTarget<'a> {
 }
 
 impl RuleTarget<'_> {
-    /// Returns the suite's expectations, and warnings about unknown outcomes. `known_flaky`
-    /// contains full test names.
-    pub fn status(
-        self,
-        rules: &[ActiveRule<'_>],
-        known_flaky: &[String],
-    ) -> (StatusFile, Vec<String>) {
+    /// Returns the suite's expectations, and warnings about unknown outcomes.
+    pub fn status(self, rules: &[ActiveRule<'_>]) -> (StatusFile, Vec<String>) {
         let mut status = StatusFile::resolved(self.file);
         let mut warnings = Vec::new();
         for ActiveRule {
@@ -260,17 +255,6 @@ impl RuleTarget<'_> {
                 &names,
             );
         }
-        let flaky = known_flaky
-            .iter()
-            .filter_map(|name| name.strip_prefix(self.name)?.strip_prefix('/'));
-        let flaky: Vec<&str> = flaky
-            .filter(|name| !status.outcomes(name).has(Outcomes::FLAKY))
-            .collect();
-        let outcomes = Outcomes::FLAKY | Outcomes::FLAKY_IN_HISTORY;
-        status.add(
-            SourceRule::new("--flaky-from-history", "", 0, outcomes),
-            &flaky,
-        );
         (status, warnings)
     }
 }

@@ -127,10 +127,7 @@ impl NodeTree {
             tests: &tests,
             allow_file_names: config.class == SuiteClass::Message,
         };
-        let (status, outcome_warnings) = target.status(
-            &checkout.rules()?,
-            &self.run.options.node_context.known_flaky,
-        );
+        let (status, outcome_warnings) = target.status(&checkout.rules()?);
         warnings.extend(outcome_warnings);
         let suite = NodeSuite {
             name: (*name).into(),

@@ -9,7 +9,6 @@ use flotilla_messages::{CaseId, Cases};
 use super::instance::{HistoryUse, Instance};
 use super::test::Test;
 use super::tree::Tree;
-use crate::expectations::Outcomes;
 use crate::kit::options::{Shard, Sharding};
 
 impl Instance<'_> {
@@ -45,8 +44,7 @@ impl<'a> Test<'a> {
     ///
     /// The history is ignored, because each CI shard has a different one and all shards must divide
     /// the same list.
-    fn instances_to_shard(mut self) -> Option<Vec<Instance<'a>>> {
-        self.outcomes = self.outcomes.without_history();
+    fn instances_to_shard(self) -> Option<Vec<Instance<'a>>> {
         if self.is_fully_skipped() {
             return None;
         }
@@ -60,13 +58,6 @@ impl<'a> Test<'a> {
         let Some(shard) = self.tree.run.options.shard else {
             return true;
         };
-        // Other shards have a different history and do not know that this test is skipped, so the
-        // shard that would have run it reports it.
-        if self.outcomes.has(Outcomes::FLAKY_IN_HISTORY)
-            && let Some(first) = self.instances_to_shard().unwrap_or_default().first()
-        {
-            return first.is_in_shard();
-        }
         shard.has_position(self.index.into())
     }
 }

@@ -193,11 +193,8 @@ impl<'a> Test<'a> {
         let status = &self.suite.status;
         let outcomes = match (key.variant, upstream) {
             (Some(variant), Some(upstream)) => {
-                // The upstream runner has no access to the history, so add the marks that come from
-                // it.
-                let from_history = self.outcomes.difference(self.outcomes.without_history());
                 let part = Some((variant, key.strict));
-                status.layered(self.subject(), upstream.outcomes() | from_history, part)
+                status.layered(self.subject(), upstream.outcomes(), part)
             }
             (Some(variant), None) => {
                 status.outcomes_of(self.subject(), self.outcomes, variant, key.strict)

@@ -96,17 +96,6 @@ fn the_mark_flaky_counts_only_in_the_modes_that_ask_for_it() {
 }
 
 #[test]
-fn the_history_marks_tests_as_flaky_on_request() {
-    let tree = Fixture::node(&[("parallel/test-a.js", SHAKY)]);
-    says(&tree.run(&["--flaky-from-history"]), 1, &[]);
-    says(&tree.run(&["--rerun-failures-count=1"]), 0, &["1 flaky"]);
-    tree.file("runs", "");
-    says(&tree.run(&["--flaky-from-history"]), 0, &["1 flaky"]);
-    tree.file("runs", "");
-    says(&tree.run(&[]), 1, &[]);
-}
-
-#[test]
 fn conformance_is_by_module() {
     let tree = Fixture::node(&[
         ("parallel/test-fs-a.js", ""),

@@ -1,5 +1,6 @@
 //! Recorded runs: a tree to record, and the commands that read the records.
 
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;

@@ -102,9 +102,6 @@ pub enum PlanError {
     /// The change given with `--changes` cannot be read.
     #[error(transparent)]
     Change(#[from] ChangeError),
-    /// Flaky tests were requested from the history, but it is disabled.
-    #[error("--flaky-from-history needs the history, which --no-history turns off")]
-    NoFlakyHistory,
     /// Failed tests were requested from the history, but it is disabled.
     #[error("--rerun-failed and failed(last) need the history, and --no-history is set")]
     NoHistory,
@@ -200,7 +197,6 @@ impl PlanError {
             | Self::NoConformance
             | Self::Baseline(_)
             | Self::Change(_)
-            | Self::NoFlakyHistory
             | Self::NoHistory
             | Self::NoRuns { .. }
             | Self::NoRecords

@@ -354,7 +354,6 @@ fn with_selection(
         .as_ref()
         .map(LastRun::names)
         .unwrap_or_default();
-    options.node_context.known_flaky.clone_from(&snapshot.flaky);
     options
 }
 

@@ -147,7 +147,6 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         node_context: NodeContext {
             by_module: !request.outputs.reports.conformance.is_empty(),
             temp_dir: invocation.temp_dir.clone(),
-            known_flaky: Vec::new(),
         },
         test262: invocation.test262.clone(),
         warm: warming(request),

@@ -56,9 +56,6 @@ pub(super) fn take_snapshot_in(
             None => last_run(setup, request)?,
         });
     }
-    if request.invocation.node.flaky_from_history {
-        snapshot.flaky = flaky_names(setup, request)?;
-    }
     Ok(Arc::new(snapshot))
 }
 
@@ -131,18 +128,4 @@ fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> 
 fn recorded_run(run: &RunRef, setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
     let history_file = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
     rerun::tests_to_rerun(RecordStore::beside(&history_file).open(run)?)
-}
-
-fn flaky_names(setup: &TreeSetup, request: &Request) -> Result<Vec<String>, PlanError> {
-    if request.policy.no_history {
-        return Err(PlanError::NoFlakyHistory);
-    }
-    let descriptions = setup.describe()?;
-    let Some(path) = history::file_path(&descriptions, request) else {
-        return Ok(Vec::new());
-    };
-    Ok(history::flaky_names(
-        &path,
-        &history::configuration(&descriptions, request),
-    )?)
 }

@@ -20,8 +20,6 @@ pub struct SelectionSnapshot {
     pub facts: Arc<FilterFacts>,
     /// The tests for `--rerun-failed`.
     pub rerun: Option<LastRun>,
-    /// The full names of the tests for `--flaky-from-history`.
-    pub flaky: Vec<String>,
 }
 
 /// The tests that `--rerun-failed` runs, by their stable ids.

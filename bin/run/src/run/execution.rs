@@ -197,12 +197,7 @@ impl Execution<'_> {
             && request.outputs.history
         {
             let keeps_unrun = request.policy.cut_off != CutOff::Repetition;
-            listeners.push(history.recorder(
-                &plan.products,
-                cases,
-                keeps_unrun,
-                request.outputs.updates_expected,
-            ));
+            listeners.push(history.recorder(&plan.products, cases, keeps_unrun));
         }
         listeners.extend(network.progress(&plan.root));
         listeners

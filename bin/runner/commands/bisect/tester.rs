@@ -45,7 +45,6 @@ impl<'a> Tester<'a> {
         let mut selection = request.selection;
         selection.options.run_skipped = true;
         let mut invocation = request.invocation;
-        invocation.node.flaky_from_history = false;
         invocation.node.flaky_tests = Some(FlakyTests::Run);
         let policy = Policy {
             expects_passes: true,
