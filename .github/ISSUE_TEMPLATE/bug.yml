@@ -17,7 +17,7 @@ body:
     attributes:
       label: The run
       description: >
-        `runner runs export last run.zip` writes the last run to a file, which lets us replay it. Drag that file here.
+        `runner runs replay --events run.log` writes the last run to a file, which lets us replay it. Drag that file here.
         It contains your paths, the commands of the tests and their output, so do not attach it if these are confidential.
   - type: textarea
     attributes:

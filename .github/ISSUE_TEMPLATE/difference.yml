@@ -27,5 +27,5 @@ body:
     attributes:
       label: The run
       description: >
-        If a verdict differs, `runner runs export last run.zip` writes the last run to a file. Drag that file here.
+        If a verdict differs, `runner runs replay --events run.log` writes the last run to a file. Drag that file here.
         It contains your paths, the commands of the tests and their output, so do not attach it if these are confidential.

@@ -268,9 +268,8 @@ fn a_file_that_runner_names_is_not_written_through_a_link() {
     let tree = scripts("", "exit 1");
     user.run(&tree, &[]);
     for (words, name) in [
-        (&["runs", "report"][..], "run-1.html"),
-        (&["runs", "export"], "run-1.zip"),
-        (&["runs", "trace"], "run-1.trace.json"),
+        (&["runs", "replay", "--html=r.html"][..], "r.html"),
+        (&["runs", "replay", "--events=log"], "log"),
         (&["runs", "replay", "--logfile=r.tap"], "r.tap"),
         (&["--junit=r.xml"], "r.xml"),
     ] {

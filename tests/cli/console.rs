@@ -186,7 +186,7 @@ fn a_checkout_outside_the_root_has_its_lines_and_its_page() {
     let [outside, here] = [checkout(&tests), Fixture::empty()];
     let option = format!("--test262={}", outside.root().display());
     let ran = in_pipe(&here, &[&option]);
-    says(&ran, 1, &["map.set(-0", "runs report --open --root "]);
+    says(&ran, 1, &["map.set(-0", "runs replay --open --root "]);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn a_crash_among_many_failures_gets_a_block_and_all_do_on_request() {
     );
     let all = in_pipe(&tree, &["--show-output=failed"]).stdout();
     assert_eq!(all.matches("Command: ").count(), 31, "{all}");
-    says(&in_pipe(&tree, &[]), 1, &["runner runs report --open"]);
+    says(&in_pipe(&tree, &[]), 1, &["runner runs replay --open"]);
 }
 
 #[test]

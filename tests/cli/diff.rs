@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use support::runs::{printed, runner};
 use support::{Fixture, Ran, runner_path};
 
 fn diff(args: &[&Path], more: &[&str]) -> Ran {
@@ -23,14 +24,14 @@ fn two_runs_of_a_tree_are_compared() {
         ("better", "exit 1"),
         ("gone", "exit 0"),
     ]);
-    let old = tree.path("old.json");
-    let new = tree.path("new.json");
+    let old = tree.path("old.ndjson");
+    let new = tree.path("new.ndjson");
     let run = |file: &Path| {
         tree.run(&[
             "-j2",
             "--variants=default",
             "--no-network",
-            "--json-test-results",
+            "--events",
             file.to_str().unwrap(),
         ])
     };
@@ -93,18 +94,18 @@ fn a_change_of_expectations_is_neither_a_failure_nor_a_pass() {
             "-j2",
             "--no-network",
             "--no-history",
-            "--json-test-results",
+            "--events",
             tree.path(file).to_str().unwrap(),
         ])
     };
-    run("old.json", "[]");
+    run("old.ndjson", "[]");
     tree.test("breaks", "exit 1");
     run(
-        "new.json",
+        "new.ndjson",
         "[[ALWAYS, {'fails': [FAIL], 'passes': [FAIL], 'breaks': [FAIL], 'later': [SKIP]}]]",
     );
-    let old = tree.path("old.json");
-    let new = tree.path("new.json");
+    let old = tree.path("old.ndjson");
+    let new = tree.path("new.ndjson");
     let ran = diff(&[&old, &new], &[]);
     let expected = "\
 1 newly failing:
@@ -123,7 +124,7 @@ fn a_change_of_expectations_is_neither_a_failure_nor_a_pass() {
         ran.all()
     );
     tree.test("breaks", "exit 0");
-    run("new.json", "[[ALWAYS, {'fails': [FAIL]}]]");
+    run("new.ndjson", "[[ALWAYS, {'fails': [FAIL]}]]");
     for files in [[&old, &new], [&new, &old]] {
         let ran = diff(&[files[0], files[1]], &[]);
         assert_eq!(
@@ -135,89 +136,19 @@ fn a_change_of_expectations_is_neither_a_failure_nor_a_pass() {
     }
 }
 
-/// The files that V8's own runners write: 9.2 an object, earlier versions a list.
-#[test]
-fn v8s_own_files_are_compared_and_their_gaps_noted() {
-    let tree = Fixture::new();
-    let record = |name: &str, result: &str| {
-        format!(
-            r#"{{"name": "mjsunit/{name}", "flags": ["a"], "command": "d8 a", "run": 1, "exit_code": 1, "expected": ["PASS"],
-                "duration": 0.1, "random_seed": 1, "target_name": "d8", "variant": "default", "variant_flags": [],
-                "framework_name": "standard_runner", "result": "{result}", "stdout": "", "stderr": ""}}"#
-        )
-    };
-    let tail = r#""slowest_tests": [], "duration_mean": 0.5, "test_total": 10"#;
-    let old = format!(
-        "[{{\"arch\": \"x64\", \"mode\": \"release\", \"results\": [{}], {tail}}}]",
-        record("a", "FAIL")
-    );
-    let new = format!("{{\"results\": [{}], {tail}}}", record("b", "TIMEOUT"));
-    tree.file("old.json", old);
-    tree.file("new.json", new);
-    let ran = diff(&[&tree.path("old.json"), &tree.path("new.json")], &[]);
-    let expected = "\
-1 newly failing:
-  mjsunit/b (default): TIMEOUT (was as expected or not run)
-1 no longer unexpected:
-  mjsunit/a (default): as expected or not run (was FAIL)
-Note: the older file does not distinguish tests that ran as expected from tests that did not run.
-Note: the newer file does not distinguish tests that ran as expected from tests that did not run.
-";
-    assert_eq!(
-        (ran.code(), ran.stdout().as_str()),
-        (Some(1), expected),
-        "{}",
-        ran.all()
-    );
-}
-
 #[test]
 fn unusable_files_are_reported_with_the_reason() {
-    let tree = Fixture::new();
-    tree.file("good.json", "{\"results\": [], \"verdicts\": {}}");
-    tree.file("bad.json", "no json");
-    tree.file("shape.json", "{\"results\": {\"a\": 1}}");
-
-    tree.file(
-        "verdicts.json",
-        "{\"results\": [], \"verdicts\": {\"GOOD\": {}}}",
-    );
-    let good = tree.path("good.json");
-    for (name, said) in [
-        ("missing.json", "cannot read "),
+    let tree = Fixture::with(&[("a", "")]);
+    runner(&tree, "--events log --json-report report.json", 0);
+    for (words, message) in [
+        ("diff missing log", "no such run or file: 'missing'"),
         (
-            "bad.json",
-            "it contains no test results: expected ident at line 1 column 2",
+            "diff log report.json",
+            "report.json: line 1: it is not an event log",
         ),
-        (
-            "shape.json",
-            "invalid type: map, expected a sequence at line 1 column 12",
-        ),
-        ("verdicts.json", "unknown verdict 'GOOD' at line 1 column "),
+        ("diff", "there is no run last~1"),
     ] {
-        for files in [[&tree.path(name), &good], [&good, &tree.path(name)]] {
-            let ran = diff(&[files[0], files[1]], &[]);
-            assert_eq!(
-                (ran.code(), ran.stdout().as_str()),
-                (Some(2), ""),
-                "{}",
-                ran.all()
-            );
-            assert!(
-                ran.stderr().contains(said) && ran.stderr().contains(name),
-                "{}",
-                ran.all()
-            );
-        }
+        printed(&runner(&tree, words, 2), message);
     }
-    assert_eq!(
-        diff(&[&good], &[]).code(),
-        Some(2),
-        "one file is no difference"
-    );
-    let same = diff(&[&good, &good], &[]);
-    assert_eq!(
-        (same.code(), same.stdout().as_str()),
-        (Some(0), "No differences.\n")
-    );
+    assert_eq!(runner(&tree, "diff log", 0).stdout(), "No differences.\n");
 }

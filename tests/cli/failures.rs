@@ -294,16 +294,10 @@ fn a_job_summary_that_cannot_be_written_is_a_lost_report() {
 
 #[test]
 fn no_list_breaks_a_name_into_lines_or_lets_it_control_the_terminal() {
-    let tree = Fixture::with(&[("a\n\x1b[2J", "exit 0")]);
-    let results = tree.path("r.json");
-    let none = "{\"results\": [], \"verdicts\": {}}";
-    tree.file("none.json", none);
-    let verbose = tree.run(&[
-        "-p",
-        "verbose",
-        "--json-test-results",
-        results.to_str().unwrap(),
-    ]);
+    let tree = Fixture::with(&[("other", "exit 0")]);
+    tree.run(&[]);
+    tree.test("a\n\x1b[2J", "exit 0");
+    let verbose = tree.run(&["-p", "verbose"]);
     assert!(
         verbose
             .stdout()
@@ -312,12 +306,7 @@ fn no_list_breaks_a_name_into_lines_or_lets_it_control_the_terminal() {
         verbose.all()
     );
     let quoted = "\"mjsunit/a\\n\\u{1b}[2J\"";
-    let diff = Command::new(support::runner_path())
-        .arg("diff")
-        .arg(tree.path("none.json"))
-        .arg(&results)
-        .output();
-    let diff = Ran(diff.unwrap());
+    let diff = tree.subcommand(&["diff"]);
     assert_eq!(
         diff.stdout(),
         format!("1 new:\n  {quoted} (default)\n"),

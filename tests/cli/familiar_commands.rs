@@ -113,9 +113,6 @@ fn subcommands_without_arguments_do_the_obvious_thing() {
         ("why", "mjsunit/array-join (default): FAIL"),
         ("why sort", "--variants default, as in the run"),
         ("diff", "ailing"),
-        ("runs report", "wrote run-2.html"),
-        ("runs trace 1", "wrote run-1.trace.json"),
-        ("runs export", "wrote run-2.zip"),
     ] {
         says(
             &tree.subcommand(&Vec::from_iter(words.split(' '))),

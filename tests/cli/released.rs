@@ -31,10 +31,12 @@ fn an_event_log_is_replayed() {
     for version in versions() {
         let tree = Fixture::new();
         let log = repository(&format!("{version}/events.ndjson"));
-        let imported = tree.subcommand(&["runs", "import", log.to_str().unwrap()]);
-        says(&imported, 0, &[]);
         let shown = ["greet/hello", "1 failed, 1 known failure, 1 skipped"];
-        says(&tree.subcommand(&["runs", "replay"]), 1, &shown);
+        says(
+            &tree.subcommand(&["runs", "replay", log.to_str().unwrap()]),
+            1,
+            &shown,
+        );
     }
 }
 

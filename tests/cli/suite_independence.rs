@@ -203,7 +203,7 @@ fn typed(key: &str) -> Vec<String> {
 }
 
 /// The options whose effect does not show in every listing. Each has tests of its own.
-const NOT_IN_LISTINGS: [&str; 9] = [
+const NOT_IN_LISTINGS: &[&str] = &[
     // These change how tests run.
     "abort-on-timeout",
     "isolate-network",

@@ -28,13 +28,13 @@ fn a_new_failure_in_a_file_with_known_ones_is_named_in_all_reports() {
     says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
     assert_eq!(text(&tree, "known.txt"), "s/a :: \"old\" FAIL\n");
     let counts = "3 subtests: 1 passed, 1 known failure, 1 skipped";
-    says(&tree.subcommand(&["--json-report=before"]), 0, &[counts]);
+    says(&tree.subcommand(&["--events=before"]), 0, &[counts]);
 
     tree.file(
         "test/s/a.sh",
         printing("1..3\nnot ok old\nnot ok new\nok other\n"),
     );
-    let ran = tree.subcommand(&["--junit=junit.xml", "--json-report=after"]);
+    let ran = tree.subcommand(&["--junit=junit.xml", "--events=after"]);
     says(&ran, 1, &["FAIL \"new\""]);
     assert!(text(&tree, "junit.xml").contains("&quot;new&quot; is FAIL"));
     says(

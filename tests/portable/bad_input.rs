@@ -203,13 +203,13 @@ fn a_report_that_another_program_has_locked_is_an_error_before_any_test_runs() {
     assert!(!tree.path("ran").exists());
 }
 
-/// Imports the log of a run in which `mjsunit/deep/crashes` had the order `crash`, and checks what
+/// Reads the log of a run in which `mjsunit/deep/crashes` had the order `crash`, and checks what
 /// can be done with it.
 #[track_caller]
 fn assert_record_is_understood(system: &str, shown: &[&str]) {
     let log = repository(&format!("tests/portable/logs/{system}.ndjson"));
     let tree = Tree::v8(&[("deep/crashes", ""), ("passes", "")]);
-    tree.run(&["runs", "import", log.to_str().unwrap()])
+    tree.run(&["runs", "merge", log.to_str().unwrap()])
         .says(0, &[]);
     tree.run(&["runs", "replay", "--junit=r.xml"])
         .says(1, &["1 passed, 1 failed (1 crashed)"])

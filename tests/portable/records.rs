@@ -42,13 +42,13 @@ fn a_replay_prints_what_the_run_has_printed() {
 }
 
 #[test]
-fn shards_are_exported_and_merged() {
+fn shards_are_merged() {
     let tree = tree();
-    for (shard, file) in [("--shard=1/2", "1.zip"), ("--shard=2/2", "2.zip")] {
-        tree.run(&[shard]);
-        tree.run(&["runs", "export", file]).says(0, &[]);
+    for (shard, file) in [("--shard=1/2", "1.ndjson"), ("--shard=2/2", "2.ndjson")] {
+        tree.run(&[shard, "--events", file]);
     }
-    tree.run(&["runs", "merge", "1.zip", "2.zip"]).says(0, &[]);
+    tree.run(&["runs", "merge", "1.ndjson", "2.ndjson"])
+        .says(0, &[]);
     tree.run(&["runs", "replay"])
         .says(1, &["2 tests: 1 passed, 1 failed"]);
 }

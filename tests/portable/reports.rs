@@ -57,13 +57,10 @@ fn tap_has_the_names_of_nodes_runner() {
 }
 
 #[test]
-fn the_page_and_the_trace_have_each_test() {
+fn the_page_has_the_result() {
     let tree = tree();
     tree.run(&["--html=r.html"]).says(1, &[]);
     has(&tree.text("r.html"), &["</html>", "1 failed"]);
-    tree.run(&["runs", "trace", "trace.json"]).says(0, &[]);
-    let trace = tree.json("trace.json").to_string();
-    has(&trace, &["mjsunit/passes", "mjsunit/deep/fails"]);
 }
 
 #[test]
@@ -96,9 +93,9 @@ fn conformance_is_by_area() {
 #[test]
 fn diff_names_the_tests_that_have_changed() {
     let tree = tree();
-    tree.run(&["--json-report=old.json"]).says(1, &[]);
+    tree.run(&["--events=old.ndjson"]).says(1, &[]);
     tree.file("test/mjsunit/passes.js", "exit 1");
-    tree.run(&["--json-report=new.json"]).says(1, &[]);
-    tree.run(&["diff", "old.json", "new.json"])
+    tree.run(&["--events=new.ndjson"]).says(1, &[]);
+    tree.run(&["diff", "old.ndjson", "new.ndjson"])
         .says(1, &["ewly failing", "mjsunit/passes"]);
 }

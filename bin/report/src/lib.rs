@@ -18,7 +18,7 @@
 //! - `files` contains [`Json`], [`Junit`] and the other machine-readable reports. They obtain their
 //!   files from [`ReportFiles`], which validates them before the run and tracks whether all were
 //!   written.
-//! - [`why`], [`diff`], [`page_of`] and [`trace_of`] analyse a finished run.
+//! - [`why`], [`diff`] and [`page_of`] analyse a finished run.
 //!
 //! Test output is untrusted: it passes through [`printable`] before it reaches a terminal.
 
@@ -55,7 +55,7 @@ pub use console::times::Times;
 pub use files::conformance::{Conformance, Scorer};
 pub use files::expectations::{Expectations, OldList};
 pub use files::github::{Github, GithubStep};
-pub use files::json::{Json, JsonCounts, TestNames};
+pub use files::json::{Json, JsonCounts};
 pub use files::junit::Junit;
 pub use files::keep::Keep;
 pub use files::regenerate::Regenerate;
@@ -63,7 +63,7 @@ pub use files::tap::Tap;
 pub use files::v8_logs::{Completion, Flakiness, Schedule, SystemMemory};
 pub use files::wptreport::WptReport;
 pub use files::{Delivery, ReportError, ReportFile, ReportFiles, is_protected};
-pub use html::from_record::{page_of, run_title, trace_of};
+pub use html::from_record::{page_of, run_title};
 pub use record::Rerun;
 pub use results::choices::{ProgressStyle, ShowOutput};
 pub use results::compiled::FailedFiles;

@@ -1,68 +1,77 @@
-//! `runner diff OLD.json NEW.json`: shows how test results changed between two runs.
+//! `runner diff`: shows how test results changed between two runs.
 
-use std::path::{Path, PathBuf};
+use std::io;
 
 use clap::{ArgMatches, Parser};
 use flotilla_messages::ExitCode;
-use flotilla_report::diff::{Results, ResultsError};
-use flotilla_run::request::{Environment, looks_like_run};
+use flotilla_report::Console;
+use flotilla_report::diff::{Difference, Results};
+use flotilla_report::printable::printable_json;
+use flotilla_report::record::RunRef;
+use flotilla_run::request::Environment;
 
 use super::error::CommandError;
-use super::runs::{compare_last, print_difference};
+use super::output::print;
+use super::runs::{INCOMPLETE, RecordLocationArgs, Records};
 use crate::runner::args::from_matches;
 
-/// Compares the results of two runs: files written by --json-report, or by any version of V8's
-/// upstream runner.
+const AFTER_HELP: &str = "\
+A run is a number from 'runner runs list', last, last~N, or an event log.
+Actual outcomes are compared, so a changed expectation alone is not a failure.
+
+Exit codes:
+  0  no newly failing tests
+  1  a test that passed before, or a new test that should pass, now fails
+  2  a run cannot be read, or an option is invalid
+  3  no new failures, but a run is incomplete or the runs have different tests";
+
+/// Compare the results of two runs.
 #[derive(Debug, Parser)]
-#[command(
-    name = "runner diff",
-    bin_name = "runner diff",
-    max_term_width = 80,
-    after_help = "Tests are compared by their actual outcomes: XFAIL is a known failure, XPASS an unexpected pass. A new or \
-                  changed expectation alone is not a failure.\n\n\
-                  Files from V8's upstream runner list only failed tests. The output notes where data is missing.\n\n\
-                  Exit codes:\n  \
-                  0  no newly failing tests\n  \
-                  1  a test that passed before, or a new test that should pass, now fails\n  \
-                  2  a file cannot be read, or an option is invalid\n  \
-                  3  no new failures, but a run is incomplete or the runs have different tests"
-)]
+#[command(name = "runner diff", bin_name = "runner diff", max_term_width = 80, after_help = AFTER_HELP)]
 pub(crate) struct Diff {
-    /// Results of the earlier run [default: compare the last two recorded runs, like 'runner runs
-    /// diff'].
-    #[arg(requires = "new")]
-    old: Option<PathBuf>,
-
-    /// Results of the later run.
-    new: Option<PathBuf>,
-
+    /// The earlier run.
+    #[arg(default_value = "last~1")]
+    old: RunRef,
+    /// The later run.
+    #[arg(default_value_t)]
+    new: RunRef,
     /// Print a JSON object instead of text.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    location: RecordLocationArgs,
 }
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let diff: Diff = from_matches(matches);
-    let (Some(old), Some(new)) = (&diff.old, &diff.new) else {
-        return compare_last(diff.json, environment);
+    let args: Diff = from_matches(matches);
+    let records = Records::new(args.location, environment);
+    let old = results(&records, &args.old)?;
+    let new = results(&records, &args.new)?;
+    let difference = Difference::between(&old, &new);
+    let text = if args.json {
+        printable_json(&difference.json())
+    } else {
+        Console::monochrome().fitted(4, &difference.text())
     };
-    compare(old, new, diff.json).or_else(|error| {
-        notice!("runner: {error}");
-        if [old, new]
-            .iter()
-            .any(|path| looks_like_run(path.as_os_str()))
-        {
-            notice!("runner: to compare recorded runs, use 'runner runs diff'");
-        }
-        Ok(ExitCode::Usage)
-    })
+    // A closed pipe must not hide the exit code.
+    if let Err(error) = print(&text)
+        && error.kind() != io::ErrorKind::BrokenPipe
+    {
+        return Err(error.into());
+    }
+    if !difference.newly_failing.is_empty() {
+        Ok(ExitCode::Failed)
+    } else if difference.is_partial {
+        Ok(INCOMPLETE)
+    } else {
+        Ok(ExitCode::Success)
+    }
 }
 
-fn compare(old: &Path, new: &Path, json: bool) -> Result<ExitCode, ResultsError> {
-    Ok(print_difference(
-        &Results::read(old)?,
-        &Results::read(new)?,
-        json,
-    ))
+fn results(records: &Records, run: &RunRef) -> Result<Results, CommandError> {
+    let mut reader = records.open(run)?;
+    let results = Results::from_run(&mut reader)?;
+    reader.check_ended()?;
+    Ok(results)
 }

@@ -42,8 +42,6 @@ pub enum CommandError {
     Record(#[from] RecordError),
     #[error(transparent)]
     Report(#[from] ReportError),
-    #[error("{0} is already a file: only recorded runs can be exported")]
-    NotRecorded(String),
     #[error(
         "a run of several configurations has no single score\nhelp: replay the run of one configuration, or merge only its shards"
     )]
@@ -123,7 +121,6 @@ impl CommandError {
             | Self::Create(..) => ExitCode::Broken,
             Self::Record(_)
             | Self::Executors(_)
-            | Self::NotRecorded(_)
             | Self::NoTree
             | Self::NoHistory(_)
             | Self::Configuration { .. }

@@ -9,8 +9,8 @@ use flotilla_messages::System;
 use flotilla_options::Values;
 use flotilla_report::{GithubStep, ProgressStyle};
 use flotilla_run::request::{
-    BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, LiveOptions,
-    Machines, Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
+    BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines,
+    Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
 use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
@@ -431,10 +431,7 @@ impl ResolveInputs<'_> {
                 is_projects_list: self.writes_projects_list(),
                 ..settings.reports.clone()
             },
-            live: LiveOptions {
-                html: self.html_report_path(),
-                ..settings.live.clone()
-            },
+            live: settings.live.clone(),
             opens_html: control.open,
             updates_expected: args.special.updates_expected(),
             fails_despite_update: args.special.regenerate_expected_files,
@@ -471,22 +468,6 @@ impl ResolveInputs<'_> {
             .join(plain_list.unwrap_or(KNOWN_FAILURES.as_ref()));
         let here = self.environment.here.as_deref().unwrap_or(Path::new(""));
         Some(list.strip_prefix(here).unwrap_or(&list).to_owned())
-    }
-
-    /// Returns the path of the HTML report. With only `--open`, it is in the user's cache
-    /// directory.
-    fn html_report_path(&self) -> Option<PathBuf> {
-        let named = &self.settings.live.html;
-        if named.is_some() || !self.args.control.open {
-            return named.clone();
-        }
-        Some(
-            self.environment
-                .cache_directory
-                .clone()
-                .unwrap_or_default()
-                .join("report.html"),
-        )
     }
 }
 

@@ -1,4 +1,4 @@
-//! Platform-specific file operations: identity, change detection, ownership, names and disk space.
+//! Platform-specific file operations: change detection, ownership, names and disk space.
 
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]

@@ -9,7 +9,6 @@ use std::os::unix::fs::{
     DirBuilderExt, FileExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt,
 };
 use std::path::Path;
-use std::time::UNIX_EPOCH;
 
 use rustix::fs::{AtFlags, CWD, FileType, FlockOperation, Mode, OFlags};
 use rustix::io::retry_on_intr;
@@ -110,23 +109,6 @@ pub(super) fn file_system_kind(path: &Path) -> Option<u32> {
         reason = "the type of the field differs between systems"
     )]
     Some(kind as u32)
-}
-
-/// Returns an identity for a file that no copy shares and that cannot be forged.
-///
-/// # Errors
-/// An I/O error.
-pub fn identity(file: &File) -> io::Result<[u64; 2]> {
-    let file = file.metadata()?;
-    // Inode numbers are quickly reused, so include the creation time.
-    let created_at = file
-        .created()
-        .ok()
-        .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    Ok([
-        file.ino(),
-        created_at.unwrap_or_default().as_micros() as u64,
-    ])
 }
 
 /// Whether both metadata describe the same file, regardless of its path.

@@ -100,16 +100,6 @@ pub(super) fn file_system_kind(_: &Path) -> Option<u32> {
     None
 }
 
-/// Returns an identity for a file that no copy shares and that cannot be forged.
-///
-/// # Errors
-/// An I/O error.
-pub fn identity(file: &File) -> io::Result<[u64; 2]> {
-    // An NTFS file ID already counts how many times its slot has been reused, so the creation time
-    // is not needed.
-    Ok([cap_std::fs::Metadata::from_file(file)?.ino(), 0])
-}
-
 /// Whether both metadata describe the same file, judging by size and modification time.
 pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
     FileStamp::from(one) == FileStamp::from(other)

@@ -4,7 +4,6 @@
 //! `.ci/full` uses this module's name to distinguish these tests from other ignored tests.
 
 mod cluster;
-mod perfetto;
 mod report;
 
 use crate::browser::Browser;

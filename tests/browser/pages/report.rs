@@ -8,12 +8,13 @@ use serde_json::{Value, json};
 
 use crate::browser::Browser;
 use support::machine::Machine;
-use support::runs::runner;
+use support::runs::command;
 use support::{Fixture, test262};
 
 /// Writes a report and opens it. Returns the time from then until the page is painted.
 fn open_report(browser: &mut Browser, tree: &Fixture, args: &str) -> Duration {
-    runner(tree, &format!("runs report --html report.html {args}"), 0);
+    let words = format!("runs replay --quiet --html report.html {args}");
+    command(tree, &words).output().unwrap();
     let start = Instant::now();
     browser.open_file(&tree.path("report.html"));
     painted(browser);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use flotilla_report::record::{RecordStore, RunRef};
+use flotilla_report::record::RecordStore;
 
 use support::runs::{command, ended, listed, mixed, printed, runner, text};
 use support::{Fixture, json};
@@ -21,10 +21,6 @@ fn runs_are_recorded_unless_that_is_turned_off_and_old_ones_go() {
     }
     runner(&tree, "mjsunit/passes", 0);
     assert_eq!(store.numbers().unwrap(), Vec::from_iter(2..=21));
-    assert_eq!(
-        [0, 1].map(|back| store.open(&RunRef::Last(back)).unwrap().is_own()),
-        [true, false]
-    );
     let mut from_outside = command(&tree, "runs replay 1 --root");
     printed(
         &ended(
@@ -43,15 +39,10 @@ fn runs_are_recorded_unless_that_is_turned_off_and_old_ones_go() {
 fn the_list_says_when_what_where_and_how() {
     let tree = Fixture::new();
     let log = include_str!("logs/1.0.ndjson");
-    tree.file("whole", log);
-    tree.file(
-        "cut",
-        log.split_inclusive('\n').take(12).collect::<String>(),
-    );
+    let cut: String = log.split_inclusive('\n').take(12).collect();
+    tree.file("out/.flotilla/history.runs/1.ndjson.zst", log);
+    tree.file("out/.flotilla/history.runs/2.ndjson.zst", cut);
     tree.file("other", log.replace("mjsunit", "webkit"));
-    for words in ["runs import whole", "runs import cut"] {
-        runner(&tree, words, 0);
-    }
     printed(
         &runner(&tree, "runs merge 1 other", 3),
         "which is incomplete: 24 not run (interrupted)",
@@ -90,22 +81,21 @@ fn until_fail_keeps_its_last_round_and_logs_all() {
 #[test]
 fn runs_are_compared_as_their_results_are_and_their_failures_run_again() {
     let tree = mixed();
-    runner(&tree, "--no-variants --json-test-results=1.json", 1);
+    runner(&tree, "--no-variants --events=1.ndjson", 1);
     tree.test("fails", "");
     tree.test("passes", "exit 1");
     tree.status("[[ALWAYS, {'known': [SKIP]}]]\n");
-    runner(&tree, "--no-variants --json-test-results=2.json", 1);
+    runner(&tree, "--no-variants --events=2.ndjson", 1);
     for (of_runs, of_files) in [
-        ("runs diff", "diff 1.json 2.json"),
-        ("runs diff 2 1 --json", "diff 2.json 1.json --json"),
+        ("diff", "diff 1.ndjson 2.ndjson"),
+        ("diff 2 1 --json", "diff 2.ndjson 1.ndjson --json"),
     ] {
         assert_eq!(
             runner(&tree, of_runs, 1).stdout(),
             runner(&tree, of_files, 1).stdout()
         );
     }
-    runner(&tree, "runs export 1 first.zip", 0);
-    for run in ["1", "last~1", "first.zip"] {
+    for run in ["1", "last~1", "1.ndjson"] {
         let tests = runner(
             &tree,
             &format!("--no-variants --list --rerun-failed {run} mjsunit"),
@@ -153,8 +143,8 @@ fn merged_shards_are_the_whole_run() {
         assert_eq!(merged[field], whole[field]);
     }
     assert_eq!(
-        runner(&tree, "runs diff 1 4", 0).stdout(),
-        runner(&tree, "runs diff 1 1", 0).stdout()
+        runner(&tree, "diff 1 4", 0).stdout(),
+        runner(&tree, "diff 1 1", 0).stdout()
     );
 }
 

@@ -95,7 +95,6 @@ fn end(tree: Fixture, change: impl FnOnce(&Fixture), options: &str, exit_code: i
     };
     let words = format!("-j1 --no-sorting -t 300 {scores} {REPORTS}");
     runner(&tree, &words, 0);
-    fs::copy(tree.path("r.json"), tree.path("green.json")).unwrap();
     fs::copy(tree.path("r.ndjson"), tree.path("green.ndjson")).unwrap();
 
     change(&tree);
@@ -251,7 +250,11 @@ impl Ended {
     }
 
     fn page_of_log(&self) -> Seen {
-        runner(&self.tree, "runs report r.ndjson --html r.html", 0);
+        runner(
+            &self.tree,
+            "runs replay r.ndjson --html r.html",
+            self.exit_code,
+        );
         self.page("r.html")
     }
 
@@ -272,7 +275,8 @@ impl Ended {
     }
 
     /// Compares with the green run.
-    fn diff(&self, words: &str) -> Seen {
+    fn diff(&self) -> Seen {
+        let words = "diff green.ndjson r.ndjson";
         let ran = Ran(command(&self.tree, words).output().unwrap());
         let has_gaps = ran.stdout().contains("the newer run is incomplete");
         assert!(!has_gaps || ran.code() != Some(0), "{}", ran.all());
@@ -332,10 +336,9 @@ impl Ended {
             ("GitHub's summary", self.summary()),
             ("conformance", self.conformance()),
             ("page", self.page("live.html")),
-            ("runs report", self.page_of_log()),
+            ("replayed page", self.page_of_log()),
             ("runs list", self.list()),
-            ("diff", self.diff("diff green.json r.json")),
-            ("runs diff", self.diff("runs diff green.ndjson r.ndjson")),
+            ("diff", self.diff()),
             ("runs merge", self.merge()),
         ];
         for style in [
@@ -597,22 +600,15 @@ fn runs_of_other_selections_are_neither_merged_nor_compared_in_silence() {
         ("2", "-r 1,2"),
         ("less", "-r 1,2 --exclude parallel/test-d"),
     ] {
-        runner(
-            &tree,
-            &format!("--events {file}.ndjson --json-test-results {file}.json {options}"),
-            0,
-        );
+        runner(&tree, &format!("--events {file}.ndjson {options}"), 0);
     }
     printed(
         &runner(&tree, "runs merge 1.ndjson less.ndjson", 2),
         "the test selections differ",
     );
     runner(&tree, "runs merge 1.ndjson 2.ndjson", 0);
-    printed(
-        &runner(&tree, "runs diff all.ndjson last", 0),
-        "No differences.",
-    );
-    for words in ["diff all.json 1.json", "runs diff all.ndjson 1.ndjson"] {
+    printed(&runner(&tree, "diff all.ndjson last", 0), "No differences.");
+    for words in ["diff 1 2", "diff all.ndjson 1.ndjson"] {
         printed(
             &runner(&tree, words, 3),
             "2 ran only in the older one, and 0 only in the newer one",
@@ -621,9 +617,9 @@ fn runs_of_other_selections_are_neither_merged_nor_compared_in_silence() {
 
     // A test that is deleted is a difference like any other.
     fs::remove_file(tree.path("test/parallel/test-d.js")).unwrap();
-    runner(&tree, "--json-test-results later.json", 0);
+    runner(&tree, "--events later.ndjson", 0);
     printed(
-        &runner(&tree, "diff all.json later.json", 0),
+        &runner(&tree, "diff all.ndjson later.ndjson", 0),
         "1 no longer run",
     );
 }

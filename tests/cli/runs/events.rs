@@ -147,19 +147,19 @@ fn settings_reach_no_test_and_headers_are_in_no_log() {
 }
 
 #[test]
-fn only_their_owner_can_read_logs_and_exports() {
+fn only_their_owner_can_read_logs() {
     use std::os::unix::fs::PermissionsExt;
 
     let tree = Fixture::with(&[("a", "exit 0")]);
-    for file in ["old.log", "old.zip"] {
+    for file in ["old.log", "old.copy"] {
         tree.file(file, "");
         std::fs::set_permissions(tree.path(file), PermissionsExt::from_mode(0o644)).unwrap();
     }
     for (words, file) in [
         ("--events", "new.log"),
         ("--events", "old.log"),
-        ("runs export", "new.zip"),
-        ("runs export", "old.zip"),
+        ("runs replay --events", "new.copy"),
+        ("runs replay --events", "old.copy"),
     ] {
         runner(&tree, &format!("{words} {file}"), 0);
         assert_eq!(

@@ -16,12 +16,6 @@ const STORE: &str = "out/.flotilla/history.runs";
 fn what_is_no_log_is_refused_with_the_place() {
     let tree = mixed();
     runner(&tree, "mjsunit/passes", 0);
-    runner(&tree, "runs export 1 run.zip", 0);
-    let zip = fs::read(tree.path("run.zip")).unwrap();
-    let mut slipping = zip.clone();
-    for at in (0..zip.len()).filter(|at| zip[*at..].starts_with(b"events.")) {
-        slipping[at..at + 3].copy_from_slice(b"../");
-    }
     for (bytes, fault) in [
         (&b""[..], "line 1: it is not an event log"),
         (b"{\"results\": []}\n", "line 1: it is not an event log"),
@@ -38,18 +32,10 @@ fn what_is_no_log_is_refused_with_the_place() {
             .as_bytes(),
             "line 1: it has more than 500000 values",
         ),
-        (
-            &zip[..zip.len() / 2],
-            "the zip file is truncated or damaged",
-        ),
-        (
-            &slipping,
-            "this zip file was not written by 'runner runs export'",
-        ),
     ] {
         tree.file("bad", bytes);
         printed(
-            &runner(&tree, "runs import bad", 2),
+            &runner(&tree, "runs replay bad", 2),
             &format!("cannot read bad: {fault}"),
         );
     }
@@ -94,7 +80,7 @@ fn a_hostile_record_writes_nothing_and_cannot_control_the_terminal() {
     }
     assert!(log.contains("evil"));
     tree.file("log", log);
-    runner(&tree, "runs import log", 0);
+    runner(&tree, "runs merge log", 3);
     for (words, code) in [
         ("list", 0),
         ("replay -v --time -p verbose --junitout=xml", 3),
@@ -265,18 +251,8 @@ fn every_command_refuses_a_record_that_is_too_costly_for_its_size() {
         let record = zstd::encode_all((log + &line("run_finished", &[])).as_bytes(), 3).unwrap();
         assert!(record.len() < 20_000, "{name}: {}", record.len());
         tree.file(name, record);
-        for words in [
-            "replay F",
-            "import F",
-            "merge empty F",
-            "report F --html=html",
-            "trace F trace",
-            "diff empty F",
-        ] {
-            printed(
-                &runner(&tree, &format!("runs {}", words.replace('F', name)), 2),
-                REFUSAL,
-            );
+        for words in ["runs replay F", "runs merge empty F", "diff empty F"] {
+            printed(&runner(&tree, &words.replace('F', name), 2), REFUSAL);
         }
     }
     assert_eq!(listed(&tree).len(), 0);
@@ -301,39 +277,25 @@ fn the_plain_log_of_a_test_with_many_reruns_is_read() {
         "--no-variants --rerun-failures-count=20 --events=log",
         1,
     );
-    runner(&tree, "runs import log", 0);
+    runner(&tree, "runs replay log", 1);
 }
 
 #[test]
-fn a_real_run_that_compresses_as_well_can_be_exported_imported_and_merged() {
+fn a_real_run_that_compresses_as_well_can_be_shared_and_merged() {
     // Long lines, because an unoptimized build takes seconds to search 250,000 short ones.
     let script = "yes $(printf %01000d 0) | head -c 500000; exit 1";
     let tree = Fixture::with(&[("a", script), ("b", script), ("c", script), ("d", script)]);
     let flags = format!("--no-variants --extra-flags=--{}", "x".repeat(100_000));
     runner(&tree, &format!("{flags} mjsunit/a mjsunit/b"), 1);
     runner(&tree, &format!("{flags} mjsunit/c mjsunit/d"), 1);
-    let record = "out/.flotilla/history.runs/1.ndjson.zst";
-    printed(
-        &runner(&tree, &format!("runs replay {record}"), 1),
-        "2 failed",
-    );
-    runner(&tree, "runs export 1 1.zip", 0);
-    runner(&tree, "runs export 2 2.zip", 0);
+    runner(&tree, "runs replay 1 --events log", 1);
+    runner(&tree, "runs merge log 2", 0);
+    printed(&runner(&tree, "runs replay", 1), "4 failed");
 
-    let other = Fixture::new();
-    for (from, to) in [(record, "copy"), ("1.zip", "1.zip"), ("2.zip", "2.zip")] {
-        other.file(to, fs::read(tree.path(from)).unwrap());
-    }
-    runner(&other, "runs import 1.zip", 0);
-    runner(&other, "runs merge 1 2.zip", 0);
-    printed(&runner(&other, "runs replay 2", 1), "4 failed");
-
-    // A plain copy has no padding. The advice of the refusal works.
-    printed(&runner(&other, "runs import copy", 2), REFUSAL);
-    other.file(
-        "log",
-        zstd::decode_all(&fs::read(other.path("copy")).unwrap()[..]).unwrap(),
-    );
-    runner(&other, "runs import log", 0);
-    printed(&runner(&other, "runs replay 3", 1), "2 failed");
+    // A record that is given as a file is not exempt from the limits, but the advice works.
+    let record = fs::read(tree.path(STORE).join("1.ndjson.zst")).unwrap();
+    tree.file("copy", &record);
+    printed(&runner(&tree, "runs replay copy", 2), REFUSAL);
+    tree.file("copy", zstd::decode_all(&record[..]).unwrap());
+    printed(&runner(&tree, "runs replay copy", 1), "2 failed");
 }

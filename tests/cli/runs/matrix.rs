@@ -49,7 +49,7 @@ fn configurations_with_shards_become_one_table_that_says_where_each_test_fails()
         &runner(&tree, "runs merge 5 1", 2),
         "run 5 is already a matrix",
     );
-    runner(&tree, "runs report --html=page.html", 0);
+    runner(&tree, "runs replay --html=page.html", 1);
     let page = std::fs::read_to_string(tree.path("page.html")).unwrap();
     assert!(page.contains("1 test fails only on macos, windows"));
 }

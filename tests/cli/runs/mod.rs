@@ -4,7 +4,7 @@ mod commands;
 mod conclusions;
 mod events;
 mod faults;
+mod html;
 mod matrix;
-mod pictures;
 mod replay;
 mod why;

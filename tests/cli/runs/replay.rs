@@ -1,9 +1,8 @@
 //! `runner runs replay`.
 
-use std::fs::{self, File};
-use std::process::Child;
+use std::fs::{self};
 
-use support::runs::{command, ended, held, listed, mixed, printed, runner, text};
+use support::runs::{ended, held, listed, mixed, printed, runner, text};
 use support::{Fixture, Ran, test262, until};
 
 const FILES: [&str; 6] = [
@@ -36,17 +35,17 @@ fn is_replayed(tree: Fixture, options: &str, shown: &str, files: &[&str]) -> Ran
     }
     runner(
         &tree,
-        &format!("runs export last {}", elsewhere.path("run.zip").display()),
-        0,
+        &format!("runs replay --events {}", elsewhere.path("log").display()),
+        code,
     );
     let root = tree.root();
     drop(tree);
 
-    printed(
-        &runner(&elsewhere, "runs import run.zip", 0),
-        "Imported as run 1.",
+    let replayed = runner(
+        &elsewhere,
+        &format!("runs replay log {shown} {reports}"),
+        code,
     );
-    let replayed = runner(&elsewhere, &format!("runs replay {shown} {reports}"), code);
     assert_eq!(replayed.stdout(), live.stdout());
     for (name, live) in files.iter().zip(written) {
         assert!(!live.is_empty(), "{name}");
@@ -110,63 +109,48 @@ fn test262_is_replayed_with_its_scores_and_the_files_of_its_failures() {
     );
 }
 
-/// Starts to follow the last run, and waits until its failure is shown.
-fn follower(tree: &Fixture) -> Child {
-    let mut follow = command(
-        tree,
-        "runs replay --follow -p stream --junitout=followed.xml",
-    );
-    let child = follow
-        .stdout(File::create(tree.path("followed")).unwrap())
-        .spawn()
-        .unwrap();
-    until("the failure is shown", || {
-        text(tree, "followed").contains("FAIL: mjsunit/a")
-    });
-    child
-}
-
 #[test]
-fn a_run_that_goes_on_is_followed_and_never_taken_for_a_whole_one() {
+fn a_run_that_goes_on_is_never_taken_for_a_whole_one() {
     let (tree, run) = held("-p stream --events=log.ndjson");
     assert_eq!(listed(&tree)[0]["status"], "running");
     for words in [
         "runs replay --junitout=no",
-        "runs export 1 no",
-        "runs diff 1 1",
+        "runs replay --html=no",
+        "runs replay --events=no",
+        "diff 1 1",
         "runs merge 1 1",
         "--rerun-failed 1",
     ] {
         printed(&runner(&tree, words, 2), "run 1 is still running");
     }
     printed(
-        &runner(&tree, "runs import log.ndjson", 2),
+        &runner(&tree, "runs replay log.ndjson", 2),
         "log.ndjson is still running",
     );
     assert!(!tree.path("no").exists());
-    let follower = follower(&tree);
     tree.file("go", "");
-    ended(follower, 1);
-    assert_eq!(text(&tree, "followed"), ended(run, 1).stdout());
+    ended(run, 1);
 }
 
 #[test]
-fn following_ends_when_the_run_is_killed() {
+fn a_killed_run_is_incomplete() {
     let (tree, mut run) = held("");
     until("both tests are placed", || {
         runner(&tree, "why mjsunit/b", 0)
             .stdout()
             .contains("NO RESULT")
     });
-    let follower = follower(&tree);
+    until("the failure is recorded", || {
+        listed(&tree)[0]["counts"]["failed"] == 1
+    });
     assert_eq!(listed(&tree)[0]["status"], "running");
     run.kill().unwrap();
     run.wait().unwrap();
     printed(
-        &ended(follower, 5),
+        &runner(&tree, "runs replay --junit=r.xml", 5),
         "run 1 was killed, or its log is truncated",
     );
-    assert!(text(&tree, "followed.xml").contains("it was killed"));
+    assert!(text(&tree, "r.xml").contains("it was killed"));
     assert_eq!(listed(&tree)[0]["status"], "incomplete");
     printed(
         &runner(&tree, "runs merge 1 1", 2),

@@ -354,7 +354,7 @@ fn every_report_names_the_subtest() {
         "url/a.any.js",
         &HALF.replace('2', "1").replace("bad", "needle"),
     )]);
-    tree.subcommand(&["--json-report", "before.json"]);
+    tree.subcommand(&["--events", "before.ndjson"]);
     tree.file("wpt/url/a.any.js", HALF.replace("bad", "needle"));
     let files = ["r.xml", "r.tap", "r.json", "r.ndjson", "page.html"];
     let options = [
@@ -370,7 +370,7 @@ fn every_report_names_the_subtest() {
         assert!(text(&tree, file).contains("needle"), "{file}");
     }
     says(
-        &tree.subcommand(&["diff", "before.json", "r.json"]),
+        &tree.subcommand(&["diff", "before.ndjson"]),
         1,
         &[r#"wpt/url/a.any :: "needle""#],
     );

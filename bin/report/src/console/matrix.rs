@@ -241,7 +241,7 @@ impl Matrix {
         }
         if let more @ 1.. = groups.len().saturating_sub(MAX_GROUPS) {
             lines.push(format!(
-                "... and {more} more groups; `runner runs report` shows all"
+                "... and {more} more groups; `runner runs replay --open` shows all"
             ));
         }
         lines.push(String::new());

@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::text::format::{and_more, sentence};
 use crate::text::printable::on_one_line;
 
-pub use results::{NamedTest, RecordedResult, Results, ResultsError};
+pub use results::{NamedTest, RecordedResult, Results};
 
 /// A test whose result differs between the two runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -40,8 +40,6 @@ pub struct Difference {
     pub expected_now: Vec<ChangedTest>,
     /// Tests with an unchanged outcome that was expected and is now unexpected.
     pub not_expected_any_more: Vec<ChangedTest>,
-    /// Tests that failed unexpectedly, and for which the newer file records no outcome.
-    pub not_unexpected_any_more: Vec<ChangedTest>,
     /// Tests that failed and still fail, as expected or not.
     pub still_failing: Vec<ChangedTest>,
     /// Tests that failed and then passed, within the later run.
@@ -55,7 +53,7 @@ pub struct Difference {
     /// Whether some tests could not be compared, because a run is incomplete or the runs selected
     /// different tests.
     pub is_partial: bool,
-    /// Notes on why the comparison is partial, and on what the files do not record.
+    /// Notes on why the comparison is partial.
     pub notes: Vec<String>,
 }
 
@@ -94,16 +92,13 @@ impl Difference {
     /// different tests. Tests that were merely added to or removed from the tree are an ordinary
     /// difference.
     fn note_selections(&mut self, old: &Results, new: &Results) {
-        let (Some(before), Some(now)) = (&old.selection, &new.selection) else {
-            return;
-        };
         let only_old = old.ran().filter(|test| !new.has_run(test)).count();
         let only_new = new.ran().filter(|test| !old.has_run(test)).count();
-        if before == now || only_old + only_new == 0 {
+        if old.selection == new.selection || only_old + only_new == 0 {
             return;
         }
         self.is_partial = true;
-        let [before, now] = [before, now].map(|text| untrusted_text(text, SHORT));
+        let [before, now] = [old, new].map(|run| untrusted_text(&run.selection, SHORT));
         self.notes.push(format!(
             "the runs selected different tests ('{before}', then '{now}'): {only_old} ran only in the older one, and \
              {only_new} only in the newer one"
@@ -112,7 +107,6 @@ impl Difference {
 
     fn add(&mut self, test: &NamedTest, before: RecordedResult, now: RecordedResult) {
         let had_verdict = matches!(before, RecordedResult::Verdict(_));
-        let is_new = matches!(before, RecordedResult::NotRun | RecordedResult::Skipped(_));
         let list = match (&before, &now) {
             (RecordedResult::Verdict(before), RecordedResult::Verdict(now)) => {
                 match (before.is_failure(), now.is_failure()) {
@@ -124,18 +118,12 @@ impl Difference {
                     (false, false) => return,
                 }
             }
-            // The test did not run before, or V8's file does not list it.
+            // The test did not run before.
             (_, RecordedResult::Verdict(now)) if now.is_failure() && !now.as_expected => {
                 &mut self.newly_failing
             }
-            (
-                RecordedResult::Verdict(Verdict {
-                    as_expected: false, ..
-                }),
-                RecordedResult::Unlisted,
-            ) => &mut self.not_unexpected_any_more,
             (_, RecordedResult::Skipped(_)) if had_verdict => &mut self.skipped_now,
-            (_, RecordedResult::Verdict(_)) if is_new => {
+            (_, RecordedResult::Verdict(_)) => {
                 self.new_tests.push(test.clone());
                 return;
             }
@@ -171,20 +159,15 @@ fn describe(seen: &RecordedResult) -> String {
             as_expected: true,
         }) => "PASS".into(),
         RecordedResult::Verdict(verdict) => verdict.as_str().into(),
-
-        RecordedResult::Unlisted => "as expected or not run".into(),
         RecordedResult::Skipped(rule) => format!("skipped: {rule}"),
         RecordedResult::NotRun => "not run".into(),
     }
 }
 
-/// Notes on what is unknown because of a file's format, and on incomplete runs.
+/// Notes on incomplete runs.
 fn notes(old: &Results, new: &Results) -> Vec<String> {
     let mut notes = Vec::new();
     for (which, results) in [("older", old), ("newer", new)] {
-        if results.omits_expected {
-            notes.push(format!("the {which} file does not distinguish tests that ran as expected from tests that did not run"));
-        }
         if let Some(gaps) = &results.incomplete_because {
             notes.push(format!("the {which} run is incomplete: {gaps}"));
         }
@@ -223,13 +206,6 @@ impl Difference {
             &mut lines,
             "now expected",
             self.expected_now.iter().map(changed),
-            MAX_NAMED,
-        );
-        let no_longer_unexpected = self.not_unexpected_any_more.iter().map(changed);
-        section(
-            &mut lines,
-            "no longer unexpected",
-            no_longer_unexpected,
             MAX_NAMED,
         );
         section(&mut lines, "flaky", self.flaky.iter(), usize::MAX);
@@ -326,41 +302,17 @@ mod tests {
 
     /// Returns results in which each of these tests has a verdict: `a PASS`, `b XFAIL`.
     fn results(tests: &[&str]) -> Results {
-        parsed(&our_file(tests))
-    }
-
-    /// Like [`results`], but from a file of V8's runner, which lists only unexpected results.
-    fn results_of_v8(tests: &[&str]) -> Results {
-        parsed(&serde_json::json!({"results": our_file(tests)["results"]}))
-    }
-
-    fn parsed(file: &serde_json::Value) -> Results {
-        Results::parse(file.to_string().as_bytes()).unwrap()
-    }
-
-    fn our_file(tests: &[&str]) -> serde_json::Value {
-        let mut lists = std::collections::BTreeMap::<&str, Vec<&str>>::new();
-        let mut unexpected = Vec::new();
+        let mut results = Results::default();
         for test in tests {
             let (name, word) = test.split_once(' ').unwrap();
-            lists.entry(word).or_default().push(name);
-            let verdict = Verdict::named(word).unwrap();
-            if !verdict.as_expected {
-                let expected = if verdict.is_failure() { "PASS" } else { "FAIL" };
-                unexpected.push(
-                    serde_json::json!({"name": format!("s/{name}"), "variant": "v",
-                    "result": verdict.outcome.as_str(), "expected": [expected]}),
-                );
-            }
+            let test = NamedTest {
+                name: format!("s/{name}"),
+                variant: "v".into(),
+                subtest: String::new(),
+            };
+            results.verdicts.insert(test, Verdict::named(word).unwrap());
         }
-        let mut file = serde_json::json!({"results": unexpected});
-        let names = |(word, names)| (word, serde_json::json!({"v": {"s": names}}));
-        file["verdicts"] = lists
-            .into_iter()
-            .map(names)
-            .map(|(word, names)| (word.to_owned(), names))
-            .collect();
-        file
+        results
     }
 
     /// Returns a list as `name: before, now`.
@@ -414,30 +366,6 @@ mod tests {
             ["s/b: FAIL, CRASH", "s/c: XFAIL, XFAIL"]
         );
         assert_eq!(difference.count_still_failing_as_expected(), 1);
-    }
-
-    #[test]
-    fn gaps_in_the_files_of_v8_are_not_guessed() {
-        let old = ["a FAIL", "b PASS", "c FAIL", "d XFAIL"];
-        let new = ["a XFAIL", "b FAIL", "c FAIL", "d XFAIL"];
-        let difference = Difference::between(&results_of_v8(&old), &results(&new));
-        let before = "as expected or not run";
-        assert_eq!(
-            shown(&difference.newly_failing),
-            [format!("s/b: {before}, FAIL")]
-        );
-        assert_eq!(shown(&difference.expected_now), ["s/a: FAIL, XFAIL"]);
-        assert_eq!(
-            (difference.still_failing.len(), difference.notes.len()),
-            (1, 1)
-        );
-        let difference = Difference::between(&results(&old), &results_of_v8(&new));
-        assert_eq!(shown(&difference.newly_failing), ["s/b: PASS, FAIL"]);
-        assert_eq!(
-            shown(&difference.not_unexpected_any_more),
-            [format!("s/a: FAIL, {before}")]
-        );
-        assert!(difference.newly_passing.is_empty() && difference.not_run_any_more.is_empty());
     }
 
     proptest! {

@@ -12,7 +12,7 @@ use flotilla_messages::{
     Captured, Cases, Conclusion, Event, EventKind, Finding, Output, Reporter, RunEnd, Skip,
     SkippedTest, Summary, TestCase, TestName, TestReport, shell_words,
 };
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::ReportFile;
 use crate::results::context::Context;
@@ -82,7 +82,7 @@ struct Document<'a> {
     test_total: u64,
     // V8 does not have the fields below; its readers ignore them.
     conclusion: Conclusion,
-    /// The test selection, for `runner diff`.
+    /// The test selection.
     selection: String,
     counts: JsonCounts,
     /// Why the run ended early; `None` if it did not.
@@ -558,12 +558,12 @@ fn command(case: &TestCase, context: &Context) -> String {
 /// Test names, grouped by variation ([`TestName::variation`]) and then by directory, so that shared
 /// prefixes are written only once. 100,000 tests (80,000 from test262, 20,000 from mjsunit) take
 /// 3.1 MB, compared to 8.2 MB with full names.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TestNames(BTreeMap<String, BTreeMap<String, Vec<String>>>);
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+struct TestNames(BTreeMap<String, BTreeMap<String, Vec<String>>>);
 
 impl TestNames {
     /// Adds a test.
-    pub fn add(&mut self, name: &TestName) {
+    fn add(&mut self, name: &TestName) {
         let path = name.path();
         let (directory, last) = path.rsplit_once('/').unwrap_or(("", &path));
         let variation = self.0.entry(name.variation()).or_default();
@@ -571,20 +571,6 @@ impl TestNames {
             .entry(directory.to_owned())
             .or_default()
             .push(last.to_owned());
-    }
-
-    /// Returns the variation and the full name of each test, in no particular order.
-    pub fn tests(&self) -> impl Iterator<Item = (&str, String)> {
-        let mut tests = Vec::new();
-        for (variation, directories) in &self.0 {
-            for (directory, names) in directories {
-                let slash = if directory.is_empty() { "" } else { "/" };
-                for last in names {
-                    tests.push((variation.as_str(), format!("{directory}{slash}{last}")));
-                }
-            }
-        }
-        tests.into_iter()
     }
 }
 
@@ -606,7 +592,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_added_is_written_compactly_and_read_again() {
+    fn what_was_added_is_written_compactly() {
         let mut names = TestNames::default();
         for one in [
             name("a", "default", None),
@@ -619,17 +605,5 @@ mod tests {
         let text = serde_json::to_string(&names).unwrap();
         let expected = r#"{"default":{"s":["a"],"s/d/e":["b"]},"default, strict":{"s":["a"]},"stress":{"s":["a"]}}"#;
         assert_eq!(text, expected);
-        let read: TestNames = serde_json::from_str(&text).unwrap();
-        let all: Vec<(&str, String)> = read.tests().collect();
-        let expected = [
-            ("default", "s/a"),
-            ("default", "s/d/e/b"),
-            ("default, strict", "s/a"),
-            ("stress", "s/a"),
-        ];
-        assert_eq!(
-            all,
-            expected.map(|(variation, path)| (variation, path.to_owned()))
-        );
     }
 }

@@ -1,4 +1,4 @@
-//! Builds the HTML report and the trace of a run from its log. The log is untrusted and is only
+//! Builds the HTML report of a run from its log. The log is untrusted and is only
 //! displayed.
 
 use std::collections::{BTreeMap, HashMap};
@@ -10,7 +10,7 @@ use super::{AboutRun, HtmlReport, PageChanges};
 use crate::console::matrix::Matrix;
 use crate::diff::{ChangedTest, Difference, NamedTest, RecordedResult, Results};
 use crate::files::conformance::Scorer;
-use crate::html::timeline::{Timeline, trace};
+use crate::html::timeline::Timeline;
 use crate::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
 use crate::results::context::Context;
 use crate::text::format::{clause, command_line, time};
@@ -39,7 +39,6 @@ pub fn page_of(
             matrix.note(event);
         }
     })?;
-    warn_if_unfinished(&reader);
     let changes = match against {
         Some(earlier) => Some(changes(earlier, &results)?),
         None => store
@@ -57,7 +56,7 @@ pub fn page_of(
             .map(|store| failing_since(store, &reader, &results))
             .unwrap_or_default(),
         facts: facts(&reader),
-        state: reader.state(),
+        is_cut: reader.state() != RunState::Finished,
         changes,
         matrix,
     };
@@ -65,17 +64,6 @@ pub fn page_of(
     Ok(report
         .into_html(&*reader.cases(), about)
         .unwrap_or_default())
-}
-
-/// Returns the timeline of a run for Perfetto.
-///
-/// # Errors
-/// Fails if the log is corrupt.
-pub fn trace_of(mut reader: RunReader) -> Result<String, RecordError> {
-    let mut timeline = timeline(&reader);
-    reader.play(&mut |event| timeline.event(event))?;
-    warn_if_unfinished(&reader);
-    Ok(trace(&timeline.tracks()))
 }
 
 /// Returns the name of a run with its start: `run 12 of 2026-12-25 10:36:02 UTC`.
@@ -89,18 +77,6 @@ fn timeline(reader: &RunReader) -> Timeline {
         0 | 1 => Timeline::new(info.machine.clone(), Some(info.jobs)),
         parts => Timeline::new(format!("the runners of {parts} shards"), None),
     }
-}
-
-fn warn_if_unfinished(reader: &RunReader) {
-    let what = match reader.state() {
-        RunState::Finished => return,
-        RunState::Running => "is still running",
-        RunState::Cut => "was killed, or its log is truncated",
-    };
-    notice!(
-        "runner: warning: {} {what}: showing what was recorded",
-        reader.name()
-    );
 }
 
 fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {

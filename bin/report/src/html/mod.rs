@@ -27,7 +27,6 @@ use crate::console::matrix::{Cell, Matrix};
 use crate::diff::ChangedTest;
 use crate::files::conformance::{Score, Scorer, Scores, directories, features};
 use crate::html::timeline::{Span, Timeline, Track, TrackMark};
-use crate::record::RunState;
 use crate::results::context::Context;
 use crate::results::failure;
 use crate::results::summary::summary_line;
@@ -53,8 +52,8 @@ pub struct AboutRun {
     pub failing_since: HashMap<(String, String), String>,
     /// Names and values for the page's footer.
     pub facts: Vec<(&'static str, String)>,
-    /// The run's state. Unless the run has finished, its last event is synthesised.
-    pub state: RunState,
+    /// Whether the log lacks its final line.
+    pub is_cut: bool,
     /// The differences from an earlier run.
     pub changes: Option<PageChanges>,
     /// The verdicts by configuration, if the run has several.
@@ -142,10 +141,7 @@ impl HtmlReport {
         data["machines"] = tracks.iter().map(|track| rows.machine(track)).collect();
         data["tests"] = json!(rows.tests);
         data["texts"] = rows.texts.into();
-        Some(document(
-            &data,
-            (about.state == RunState::Finished).then_some(&end),
-        ))
+        Some(document(&data, (!about.is_cut).then_some(&end)))
     }
 
     /// Charges a list message to the budget and returns it. Returns an empty string if it is new
@@ -298,10 +294,8 @@ fn add_tests_without_verdict(
 /// Returns the run's headline: a tone class from `base.css`, and a short message. A failing run
 /// always has the tone `bad`.
 fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
-    match about.state {
-        RunState::Running => return ("warn", "The run was still in progress".into()),
-        RunState::Cut => return ("bad", "The run was killed, or its log is truncated".into()),
-        RunState::Finished => {}
+    if about.is_cut {
+        return ("bad", "The run was killed, or its log is truncated".into());
     }
     let conclusion = end.conclusion();
     let counts = &end.summary.counts;
@@ -328,7 +322,7 @@ fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
 
 /// Returns a warning if the report is missing tests.
 fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
-    if about.state != RunState::Finished {
+    if about.is_cut {
         return Some("This report shows only the recorded part of the run.".into());
     }
     let reason = end.conclusion().incomplete_because()?;
@@ -463,7 +457,7 @@ pub(crate) fn shown(text: &str) -> String {
 }
 
 /// Returns whole microseconds, capped at the largest integer that JavaScript represents exactly.
-pub(crate) fn micros(time: Duration) -> u64 {
+fn micros(time: Duration) -> u64 {
     time.as_micros().min(1 << 53) as u64
 }
 

@@ -1,4 +1,4 @@
-//! Tests of the HTML report and the trace, using runs with fixed times.
+//! Tests of the HTML report, using runs with fixed times.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,8 +9,7 @@ use flotilla_messages::{
 use insta::assert_snapshot;
 
 use super::{AboutRun, HtmlReport};
-use crate::html::timeline::{Timeline, Track, trace};
-use crate::record::RunState;
+use crate::html::timeline::{Timeline, Track};
 use crate::results::context::Context;
 use crate::tests::reporters::Known;
 use crate::tests::{self, finished, peer, placement, report};
@@ -20,25 +19,17 @@ fn timeline() -> Timeline {
 }
 
 #[test]
-fn the_trace_of_a_run() {
-    let mut timeline = timeline();
-    tests::play(&mut timeline, StopReason::Interrupted);
-    assert_snapshot!(trace(&timeline.tracks()));
-}
-
-#[test]
 fn the_data_of_a_page() {
     let mut report = HtmlReport::new(Context::for_tests(), timeline(), None);
     tests::play(&mut report, StopReason::Interrupted);
     let title = "run 1".into();
-    let state = RunState::Finished;
     let about = AboutRun {
         matrix: None,
         title,
         project: String::new(),
         failing_since: [].into(),
         facts: Vec::new(),
-        state,
+        is_cut: false,
         changes: None,
     };
     let file = report.into_html(&Known, about).unwrap();

@@ -1,5 +1,5 @@
 //! When and where each attempt ran, and what happened to each machine. The HTML report draws this
-//! timeline, and [`trace`] exports it for Perfetto.
+//! timeline.
 //!
 //! Events do not identify slots, and they arrive late. A peer's events come in batches, so a start
 //! and its end may appear simultaneous. However, their order is preserved and durations are exact.
@@ -14,9 +14,7 @@ use flotilla_messages::{
     Verdict,
 };
 use serde::Serialize;
-use serde_json::{Value, json};
 
-use crate::html::{micros, shown};
 use crate::results::summary::stop_announcement;
 use crate::text::format::bytes;
 
@@ -390,73 +388,6 @@ fn fit_start_times(mut slot: Vec<SeenSpan>) -> Vec<Span> {
         span
     };
     slot.into_iter().map(after_another).collect()
-}
-
-/// Returns the trace: a JSON object with one event on each line.
-pub fn trace(tracks: &[Track]) -> String {
-    let mut lines = Vec::new();
-    // Perfetto assumes Linux conventions: thread IDs are globally unique, and a process has the ID
-    // of its first thread.
-    let mut pid = 1;
-    for track in tracks {
-        let mut add = |thread: usize, mut event: Value| {
-            event["pid"] = pid.into();
-            event["tid"] = (pid + thread).into();
-            lines.push(event.to_string());
-        };
-        add(0, metadata_event("process_name", &track.name));
-        add(0, metadata_event("thread_name", "events"));
-        for mark in &track.marks {
-            add(0, mark_event(mark));
-        }
-        // Viewers sort threads by name, so pad the slot numbers with zeros.
-        let digits = track.slots.len().to_string().len();
-        for (slot, spans) in (1..).zip(&track.slots) {
-            add(
-                slot,
-                metadata_event("thread_name", &format!("slot {slot:0digits$}")),
-            );
-            for span in spans {
-                add(slot, span_event(span));
-            }
-        }
-        pid += 1 + track.slots.len();
-    }
-    format!(
-        "{{\"displayTimeUnit\":\"ms\",\"traceEvents\":[\n{}\n]}}\n",
-        lines.join(",\n")
-    )
-}
-
-fn metadata_event(what: &str, name: &str) -> Value {
-    json!({"ph": "M", "name": what, "args": {"name": shown(name)}})
-}
-
-fn mark_event(mark: &TrackMark) -> Value {
-    let name = shown(&mark.text);
-    let start = micros(mark.start);
-    match mark.kind {
-        MarkKind::Transfer => {
-            json!({"ph": "X", "cat": mark.kind, "name": name, "ts": start, "dur": micros(mark.end) - start})
-        }
-        _ => json!({"ph": "i", "s": "t", "cat": mark.kind, "name": name, "ts": start}),
-    }
-}
-
-fn span_event(span: &Span) -> Value {
-    let category = match span.verdict {
-        Some(verdict) if verdict.as_expected => "expected",
-        Some(_) => "unexpected",
-        None => "uncounted",
-    };
-    let args = span.verdict.map_or(json!({}), |verdict| {
-        let queued = micros(span.times.queued);
-        let transfer = micros(span.times.transfer);
-        json!({"verdict": verdict.as_str(), "queued_us": queued, "transfer_us": transfer})
-    });
-    let name = shown(&span.name.to_string());
-    let start = micros(span.start);
-    json!({"ph": "X", "cat": category, "name": name, "ts": start, "dur": micros(span.end()) - start, "args": args})
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 //!
 //! A few compressed kilobytes can expand to gigabytes. The compression ratio cannot distinguish
 //! such a bomb from a real record whose tests all print the same output. Instead, each log has a
-//! *cost*, and its file must be large enough for that cost. The runner pads the records that it
-//! exports to the required size.
+//! *cost*, and its file must be large enough for that cost. The records in the user's own store are
+//! exempt.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -16,7 +16,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use super::RecordError;
 use super::form::test::ResultForm;
 use super::form::{EventLine, LineBody, MAX_LINE_BYTES, TestKey};
-use super::store::{GrowingFile, SKIPPABLE_MAGIC, ZIP_MAGIC, ZSTD_MAGIC, record_in};
+use super::store::{GrowingFile, ZSTD_MAGIC};
 
 /// The cost of a long line is rechecked after every chunk of this many bytes.
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -32,7 +32,7 @@ pub struct LogLines {
     /// The line's number, from 1.
     number: u64,
     /// The cost of the lines so far.
-    pub cost: LogCost,
+    cost: LogCost,
     /// The file size that limits the cost. `None` for plain logs, which use the length of their
     /// lines.
     size: Option<u64>,
@@ -62,7 +62,7 @@ impl LogLines {
         }
     }
 
-    /// Reads a record, a zip file that contains a record, or an uncompressed log. `is_trusted`
+    /// Reads a record or an uncompressed log. `is_trusted`
     /// lifts the limit on the log's cost.
     pub fn from_file(path: &Path, mut file: File, is_trusted: bool) -> io::Result<Self> {
         let size = if is_trusted {
@@ -72,13 +72,12 @@ impl LogLines {
         };
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
-        let whole = |file| Box::new(io::Cursor::new(start.clone()).chain(GrowingFile(file)));
-        let packed: Box<dyn Read> = match start.first_chunk() {
-            Some(&ZIP_MAGIC) => Box::new(record_in(file)?),
-            Some(&(SKIPPABLE_MAGIC | ZSTD_MAGIC)) => whole(file),
-            _ => return Ok(Self::new(path, whole(file))),
-        };
-        let mut decoder = zstd::Decoder::new(packed)?;
+        let is_compressed = start == ZSTD_MAGIC;
+        let whole = io::Cursor::new(start).chain(GrowingFile(file));
+        if !is_compressed {
+            return Ok(Self::new(path, Box::new(whole)));
+        }
+        let mut decoder = zstd::Decoder::new(whole)?;
         decoder.window_log_max(WINDOW_LOG)?;
         Ok(Self {
             size: Some(size),
@@ -163,10 +162,10 @@ const ORDINARY_LINE_WEIGHT: u64 = 1024;
 
 /// The accumulated cost of a log's lines. One unit is a byte that reports have to retain or print.
 #[derive(Debug, Default)]
-pub struct LogCost {
+struct LogCost {
     total: u64,
     /// The length of the lines in bytes.
-    pub length: u64,
+    length: u64,
     /// The weight of the arguments in the first line of the log. Reports repeat them in every command.
     command_weight: u64,
     /// The weight of the heaviest path that reports substitute into a command argument.
@@ -183,13 +182,13 @@ struct Mentions {
 
 impl LogCost {
     /// Adds the cost of a line's text. Call this before parsing, which is itself expensive.
-    pub fn add_text(&mut self, line: &[u8]) {
+    fn add_text(&mut self, line: &[u8]) {
         self.length += line.len() as u64;
         self.charge(line_cost(line));
     }
 
     /// Adds the cost of data from other lines that reports repeat when they show this one.
-    pub fn add_repeats(&mut self, line: &[u8], body: &LineBody) {
+    fn add_repeats(&mut self, line: &[u8], body: &LineBody) {
         match body {
             LineBody::RunStarted(start) => {
                 let words = start.run.again_argv.iter().chain(&start.run.builtin_argv);
@@ -215,7 +214,7 @@ impl LogCost {
     }
 
     /// Returns the minimum size in bytes of a file with these lines.
-    pub fn min_file_size(&self) -> u64 {
+    fn min_file_size(&self) -> u64 {
         let size = |amount: u64, (free, per_byte): (u64, u64)| {
             amount.saturating_sub(free).div_ceil(per_byte)
         };

@@ -1,4 +1,4 @@
-//! Imports and merges logs into new records. Every line is parsed and reserialised, so that a store
+//! Merges logs into a new record. Every line is parsed and reserialised, so that a store
 //! only contains valid lines.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -9,31 +9,9 @@ use flotilla_messages::{RunStats, TestName};
 use super::RecordError;
 use super::form::run::{BuildForm, EndForm, RunInfo, StartForm};
 use super::form::{CountsForm, EventLine, LineBody, TestForm, TestKey, unix_micros};
-use super::lines::LogCost;
 use super::reader::{RunReader, RunState};
 use super::store::RecordStore;
 use crate::text::format::clause;
-
-/// Adds a copy of a log to a store, and returns its number there.
-///
-/// # Errors
-/// Fails if the log is corrupt or still being written, or if the store cannot be written.
-pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, RecordError> {
-    write_record(store, &mut || {
-        let mut line = reader.next_line()?;
-        if line.is_none() {
-            reader.check_ended()?;
-        }
-        if let Some(EventLine {
-            body: LineBody::RunStarted(start),
-            ..
-        }) = &mut line
-        {
-            start.run.imported = true;
-        }
-        Ok(line)
-    })
-}
 
 /// Adds one run with the tests of all parts to a store, as if they had started together. Returns
 /// its number.
@@ -117,7 +95,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         start.run.matrix = matrix;
     }
     merger.parts = parts;
-    let merged = write_record(store, &mut || merger.next_line());
+    let merged = write_record(store, &mut merger);
     // If a part is still running or was killed, report that instead of the mismatch. Finding out
     // requires reading each log to its end.
     let unfinished_error = |part: &mut RunReader| {
@@ -164,23 +142,17 @@ fn labels(parts: &[RunReader]) -> Vec<String> {
 }
 
 /// Writes all lines to a new record, and removes the record on failure.
-fn write_record(
-    store: &RecordStore,
-    next: &mut dyn FnMut() -> Result<Option<EventLine>, RecordError>,
-) -> Result<u64, RecordError> {
-    let mut file = store.create(false)?;
+fn write_record(store: &RecordStore, merger: &mut Merger) -> Result<u64, RecordError> {
+    let mut file = store.create()?;
     let number = file.number;
     let write = || {
         let mut bytes = Vec::new();
-        let mut cost = LogCost::default();
-        while let Some(line) = next()? {
+        while let Some(line) = merger.next_line()? {
             bytes.clear();
             line.write(&mut bytes);
-            cost.add_text(&bytes);
-            cost.add_repeats(&bytes, &line.body);
             file.write(&bytes)?;
         }
-        file.finish(&bytes, cost.min_file_size())
+        file.finish(&bytes)
     };
     write().inspect_err(|_| store.remove(number))?;
     store.prune(number);

@@ -4,7 +4,7 @@
 //! During a run, a [`LogWriter`] uses an [`Encoder`] to turn each event into a line with
 //! [`Secrets`] redacted, and writes it to the `--events` file and to a record in the tree's
 //! [`RecordStore`]. Later, a [`RunReader`] turns the lines back into the same events for any
-//! reporter. [`merge`], [`import`] and [`export`] move runs between stores.
+//! reporter. [`merge`] combines several logs into one record.
 
 mod form;
 mod lines;
@@ -20,11 +20,11 @@ use std::path::{Path, PathBuf};
 
 pub use form::run::{OptionValues, RequestForm, RerunForm, RunBrief, RunInfo, ShardForm, Versions};
 pub use form::{os_string, text_of};
-pub use merge::{import, merge};
+pub use merge::merge;
 pub use reader::{RecordedCases, RunReader, RunState};
 pub use rerun::Rerun;
 pub use secrets::Secrets;
-pub use store::{RecordFile, RecordStore, RunRef, export};
+pub use store::{RecordFile, RecordStore, RunRef};
 pub use writer::{Encoder, LogTail, LogWriter};
 
 #[cfg(feature = "schemas")]
@@ -40,7 +40,7 @@ pub enum RecordError {
     #[error("there is no run {0}\nhelp: 'runner runs list' shows the recorded runs")]
     NoSuchRun(String),
     /// This argument is neither a recorded run nor a file.
-    #[error("no such run or file: '{}'\nhelp: a run is a number from 'runner runs list', last, last~N, an export or an event log", .0.display())]
+    #[error("no such run or file: '{}'\nhelp: a run is a number from 'runner runs list', last, last~N, or an event log", .0.display())]
     NoSuchFile(PathBuf),
     /// This file or directory cannot be read.
     #[error("cannot read {}: {}", .0.display(), .1)]
@@ -49,13 +49,13 @@ pub enum RecordError {
     #[error("cannot read {}: line {}: {}", .0.display(), .1, .2)]
     Invalid(PathBuf, u64, String),
     /// Reading this file would take too much memory or time relative to its size.
-    #[error("cannot read {}: it expands too much for its size; if you trust it, decompress it with zstd and import that", .0.display())]
+    #[error("cannot read {}: it expands too much for its size; if you trust it, decompress it with zstd first", .0.display())]
     TooCostly(PathBuf),
     /// This file or directory cannot be written.
     #[error("cannot write {}: {}", .0.display(), .1)]
     Write(PathBuf, io::Error),
     /// The named run has not finished.
-    #[error("{0} is still running: 'runner runs replay --follow' waits for it to finish")]
+    #[error("{0} is still running")]
     Running(String),
     /// The named run includes verdicts from a machine that returned wrong results.
     #[error("the results of {0} are not valid: one of its machines gave wrong results")]

@@ -20,7 +20,6 @@ use super::form::{
     unix_micros,
 };
 use super::lines::{LogLines, NextLine};
-use super::store::is_original;
 
 /// The state of a recorded run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,8 +32,7 @@ pub enum RunState {
     Finished,
 }
 
-/// An iterator over the events of a log. If the run is still in progress, more events may follow
-/// `None`.
+/// An iterator over the events of a log.
 pub struct RunReader {
     lines: LogLines,
     start: StartForm,
@@ -44,7 +42,6 @@ pub struct RunReader {
     /// The final line, if it has not been written to the log yet.
     pending_end: Option<Vec<u8>>,
     number: Option<u64>,
-    is_own: bool,
     state: RunState,
     /// Only lines that contain this string are parsed.
     line_filter: String,
@@ -61,7 +58,7 @@ pub struct RunReader {
 }
 
 impl RunReader {
-    /// Opens a record, an exported one, or an event log.
+    /// Opens a record or an event log.
     ///
     /// # Errors
     /// Fails if the file cannot be read, or is not a log of a supported version.
@@ -90,16 +87,14 @@ impl RunReader {
         file: File,
         number: Option<u64>,
     ) -> Result<Self, RecordError> {
-        let is_original = is_original(&file);
         let is_running = is_being_written(&file);
-        let mut lines =
-            LogLines::from_file(path, file, is_original).map_err(RecordError::reading(path))?;
+        let mut lines = LogLines::from_file(path, file, number.is_some())
+            .map_err(RecordError::reading(path))?;
         if lines.advance()? != NextLine::Read && is_running {
             return Err(RecordError::Running(name(number, path)));
         }
         Ok(Self {
             number,
-            is_own: is_original && number.is_some(),
             ..Self::at_first(lines)?
         })
     }
@@ -124,7 +119,6 @@ impl RunReader {
             first,
             pending_end: None,
             number: None,
-            is_own: false,
             state: RunState::Running,
             line_filter: String::new(),
             cases: Arc::default(),
@@ -184,22 +178,9 @@ impl RunReader {
         name(self.number, &self.lines.path)
     }
 
-    /// Whether this user's runner wrote the record at this location. The contents of any other
-    /// record must only be displayed, never acted on. Even if this returns true, tests may have
-    /// modified the record.
-    pub fn is_own(&self) -> bool {
-        self.is_own
-    }
-
     /// Whether the log may contain data that this version does not recognise.
     pub fn is_newer(&self) -> bool {
         self.start.format.minor > MINOR_VERSION
-    }
-
-    /// The smallest file size, in bytes, at which the lines read so far pass the decompression-bomb
-    /// limits (see `LogCost`).
-    pub fn min_file_size(&self) -> u64 {
-        self.lines.cost.min_file_size()
     }
 
     /// The run's state, according to the lines read so far.
@@ -252,12 +233,6 @@ impl RunReader {
         Ok(())
     }
 
-    /// The status at time `at` of a run that is in progress.
-    pub fn status(&self, at: SystemTime) -> RunStatus {
-        let instant = self.latest.instant + at.duration_since(self.latest.at).unwrap_or_default();
-        self.progress.status(Moment { instant, at })
-    }
-
     /// Passes all available events to `consumer`. The last one is always the end of the run, which
     /// is [synthesised](Self::synthesise_missing_end) if the log has none.
     ///
@@ -291,6 +266,18 @@ impl RunReader {
             time_us: unix_micros(at),
             elapsed_ns: nanos(elapsed),
         })
+    }
+
+    /// Returns the uncompressed log, as `--events` writes it.
+    ///
+    /// # Errors
+    /// Fails if the log is corrupt.
+    pub fn into_log(mut self) -> Result<Vec<u8>, RecordError> {
+        let mut log = Vec::new();
+        while let Some(line) = self.next_line()? {
+            line.write(&mut log);
+        }
+        Ok(log)
     }
 
     /// Returns the next line of a known type.

@@ -1,26 +1,20 @@
 //! The store of a tree's records: a directory with one file per run. There is no shared index.
 //!
-//! A record is the zstd-compressed log between two skippable frames. The first frame holds the
-//! file's identity, which a copy does not share. The last one repeats the final line, so that
-//! listing runs does not require reading whole logs. The writer holds a lock, which distinguishes a
-//! run in progress from one that was killed.
-//!
-//! An exported record is wrapped in a zip file. Nothing is ever extracted, so the names in an
-//! untrusted archive are harmless.
+//! A record is the zstd-compressed log, followed by a skippable frame that repeats the final line,
+//! so that listing runs does not require reading whole logs. The writer holds a lock, which
+//! distinguishes a run in progress from one that was killed.
 
 use std::ffi::OsString;
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use flotilla_os::files::{
-    BUILD_HISTORY_DIR, FileStamp, check_not_planted, create_private_dirs, identity,
-    is_being_written, mark_as_being_written, private_options, read_exact_at,
+    BUILD_HISTORY_DIR, check_not_planted, create_private_dirs, is_being_written,
+    mark_as_being_written, private_options, read_exact_at,
 };
 use flotilla_os::machine::max_file_size;
-use rawzip::time::UtcDateTime;
-use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveWriter};
 use zstd::stream::raw::CParameter;
 
 use super::RecordError;
@@ -74,7 +68,7 @@ impl fmt::Display for RunRef {
     }
 }
 
-/// The records of a tree. Runs are numbered in the order in which they were started or added.
+/// The records of a tree. Runs are numbered in the order in which they were started or merged.
 #[derive(Clone, Debug)]
 pub struct RecordStore {
     dir: PathBuf,
@@ -182,12 +176,11 @@ impl RecordStore {
         Some(end.brief(CountsForm::sum(&[line.counts]).counts))
     }
 
-    /// Creates the record for the next run, readable only by its owner. `is_own` is false for
-    /// imported and merged runs.
+    /// Creates the record for the next run, readable only by its owner.
     ///
     /// # Errors
     /// Fails if the directory cannot be written, or was planted in a build directory.
-    pub fn create(&self, is_own: bool) -> Result<RecordFile, RecordError> {
+    pub fn create(&self) -> Result<RecordFile, RecordError> {
         let mut number = self.numbers()?.last().copied().unwrap_or(0);
         let mut create = || {
             self.dir.parent().map_or(Ok(()), flotilla_os::create_dirs)?;
@@ -201,7 +194,7 @@ impl RecordStore {
                     // Another run just took this number.
                     Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                     file => {
-                        return RecordFile::new(number, path, file?, is_own)
+                        return RecordFile::new(number, path, file?)
                             .inspect_err(|_| self.remove(number));
                     }
                 }
@@ -252,7 +245,7 @@ impl RecordStore {
 /// The maximum total size of a store in bytes, and therefore of a single record.
 pub const MAX_BYTES: u64 = 200_000_000;
 /// The first bytes of a frame that decoders skip (RFC 8878, 3.1.2).
-pub const SKIPPABLE_MAGIC: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
+const SKIPPABLE_MAGIC: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
 /// The first bytes of a compressed frame.
 pub const ZSTD_MAGIC: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
 
@@ -265,8 +258,8 @@ pub struct RecordFile {
 }
 
 impl RecordFile {
-    /// Starts a record in an empty file. `is_own` is whether this process is executing the run.
-    pub(crate) fn new(number: u64, path: PathBuf, file: File, is_own: bool) -> io::Result<Self> {
+    /// Starts a record in an empty file.
+    pub(crate) fn new(number: u64, path: PathBuf, file: File) -> io::Result<Self> {
         // Locking is best-effort. On a file system without locks, a run in progress looks as if it
         // was killed.
         while let Err(error) = mark_as_being_written(&file) {
@@ -277,17 +270,11 @@ impl RecordFile {
             // The file is new, so only a reader can hold the lock, and only briefly. Retry.
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
-        let identity_frame = if is_own {
-            identity_frame(&file)?
-        } else {
-            Vec::new()
-        };
 
-        let mut file = LimitedFile {
+        let file = LimitedFile {
             file,
             room: max_file_size().min(MAX_BYTES),
         };
-        file.write_all(&identity_frame)?;
         let mut encoder = zstd::Encoder::new(file, 1)?;
         encoder.include_checksum(true)?;
         // Neighbouring lines are similar, so a larger window or table would only waste memory.
@@ -312,14 +299,13 @@ impl RecordFile {
             .map_err(RecordError::writing(&self.path))
     }
 
-    /// Finishes the record, repeating its `last` line in a trailer and padding it to at least
-    /// `min_file_size` bytes.
-    pub(crate) fn finish(self, last: &[u8], min_file_size: u64) -> Result<(), RecordError> {
+    /// Finishes the record, repeating its `last` line in a trailer.
+    pub(crate) fn finish(self, last: &[u8]) -> Result<(), RecordError> {
         let trailer = skippable(&[last, &(last.len() as u32).to_le_bytes()].concat());
-        let written = self.encoder.finish().and_then(|mut file| {
-            file.write_all(&padding(&file.file, min_file_size)?)?;
-            file.write_all(&trailer)
-        });
+        let written = self
+            .encoder
+            .finish()
+            .and_then(|mut file| file.write_all(&trailer));
         written.map_err(RecordError::writing(&self.path))
     }
 }
@@ -352,34 +338,6 @@ fn skippable(content: &[u8]) -> Vec<u8> {
     .concat()
 }
 
-/// Returns a frame that pads a record to `min_file_size`, or nothing if it is already large enough.
-fn padding(record: &File, min_file_size: u64) -> io::Result<Vec<u8>> {
-    match min_file_size
-        .min(MAX_BYTES)
-        .saturating_sub(record.metadata()?.len())
-    {
-        0 => Ok(Vec::new()),
-        missing => Ok(skippable(&vec![0; missing as usize])),
-    }
-}
-
-/// Returns a record's first frame: the file's identity, which a checkout or an archive cannot
-/// forge.
-fn identity_frame(file: &File) -> io::Result<Vec<u8>> {
-    Ok(skippable(
-        identity(file)?.map(u64::to_le_bytes).as_flattened(),
-    ))
-}
-
-/// Whether this is the original file that a runner wrote during its run, rather than a copy.
-pub fn is_original(file: &File) -> bool {
-    let Ok(wanted) = identity_frame(file) else {
-        return false;
-    };
-    let mut found = vec![0; wanted.len()];
-    read_exact_at(file, &mut found, 0).is_ok() && found == wanted
-}
-
 /// Returns the last line of a finished record.
 fn last_line(file: &File) -> Option<Vec<u8>> {
     let end = file.metadata().ok()?.len().checked_sub(4)?;
@@ -408,68 +366,6 @@ impl Read for GrowingFile {
     }
 }
 
-/// The first bytes of a zip file.
-pub const ZIP_MAGIC: [u8; 4] = *b"PK\x03\x04";
-/// The name of the record in the zip file.
-const ENTRY: &str = "events.ndjson.zst";
-
-/// Returns a zip file containing the record, padded to at least `min_file_size` bytes.
-///
-/// # Errors
-/// The record cannot be read.
-pub fn export(mut record: File, min_file_size: u64) -> io::Result<Vec<u8>> {
-    let mut pack = || -> Result<Vec<u8>, rawzip::Error> {
-        let mut archive = ZipArchiveWriter::new(Vec::new());
-        let modified = UtcDateTime::from_unix(
-            FileStamp::from(&record.metadata()?)
-                .modified
-                .div_euclid(1_000_000_000),
-        );
-        let (mut entry, config) = archive
-            .new_file(ENTRY)
-            .last_modified(modified)
-            .unix_permissions(0o100_600)
-            .start()?;
-        let mut writer = config.wrap(&mut entry);
-        // The padding comes first, because the record of a killed run ends within a frame.
-        writer.write_all(&padding(&record, min_file_size)?)?;
-        io::copy(&mut record, &mut writer)?;
-        let (_, descriptor) = writer.finish()?;
-        entry.finish(descriptor)?;
-        archive.finish()
-    };
-    pack().map_err(io::Error::other)
-}
-
-/// Returns a reader for the record inside a zip file. The zip checksum is not verified, since zstd
-/// has its own.
-pub fn record_in(mut file: File) -> io::Result<io::Take<File>> {
-    let find = || -> Result<Option<(u64, u64)>, rawzip::Error> {
-        let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
-        let archive = ZipArchive::from_file(file.try_clone()?, &mut buffer)?;
-        let mut entries = archive.entries(&mut buffer);
-        while let Some(entry) = entries.next_entry()? {
-            if entry.file_path().as_bytes() == ENTRY.as_bytes()
-                && entry.compression_method() == CompressionMethod::STORE
-            {
-                return Ok(Some(
-                    archive
-                        .get_entry(entry.wayfinder())?
-                        .compressed_data_range(),
-                ));
-            }
-        }
-        Ok(None)
-    };
-    let found = find().map_err(|error| {
-        io::Error::other(format!("the zip file is truncated or damaged: {error}"))
-    })?;
-    let (start, end) = found
-        .ok_or_else(|| io::Error::other("this zip file was not written by 'runner runs export'"))?;
-    file.seek(SeekFrom::Start(start))?;
-    Ok(file.take(end.saturating_sub(start)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -478,7 +374,7 @@ mod tests {
     fn the_last_20_runs_stay_and_those_that_go_on() {
         let dir = tempfile::tempdir().unwrap();
         let store = RecordStore::beside(&dir.path().join("history.sqlite"));
-        let _running = store.create(true).unwrap();
+        let _running = store.create().unwrap();
         (2..=25).for_each(|number| fs::write(store.path(number), "").unwrap());
         store.prune(3);
         assert_eq!(
@@ -504,7 +400,7 @@ mod tests {
             for _ in 0..8 {
                 scope.spawn(|| {
                     for _ in 0..10 {
-                        store.create(true).unwrap();
+                        store.create().unwrap();
                     }
                 });
             }

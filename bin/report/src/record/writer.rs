@@ -150,7 +150,7 @@ impl LogTail {
         };
         record.write(&line)?;
         // `finish` repeats the last line in a trailer.
-        record.finish(&line, 0)
+        record.finish(&line)
     }
 }
 

@@ -13,7 +13,7 @@ mod reporters;
 pub(crate) use self::console::is_brief;
 pub use self::console::{keys, shown};
 pub use self::finish::{Finished, interrupted};
-pub use self::page::{check_output_name, open_in_browser};
+pub use self::page::{Page, check_output_name};
 pub(crate) use self::recording::{EventsFile, Recording, run_info};
 pub use self::relay::Stage;
 pub use self::reporters::Reporters;

@@ -1,67 +1,56 @@
 //! `--html` and `--open`: the HTML report of a run.
 //!
-//! The page is rendered from the run's record, exactly as `runner runs report` does it. This lets
-//! it compare the run with earlier ones, and means that there is only one code path for rendering a
-//! page.
+//! The page is rendered from the run's event log, in a run as in a replay. This lets it compare
+//! the run with earlier ones.
 
 use std::ffi::OsString;
 use std::path::Path;
 
 use flotilla_os::process::starting_detached;
-use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef};
-use flotilla_report::{ReportError, ReportFile, ReportFiles, page_of};
-use tempfile::TempDir;
+use flotilla_report::record::{RecordError, RunReader, RunRef};
+use flotilla_report::{ReportError, ReportFile, ReportFiles};
 
-use crate::request::{Environment, Request};
+use crate::request::{Environment, Outputs};
 
-/// The page of a run that is in progress.
-pub(super) struct Page {
+/// An HTML report that is yet to be written.
+pub struct Page {
     file: ReportFile,
     /// The environment in which to open a browser, if `--open` was given.
     browser_environment: Option<Environment>,
-    /// A temporary directory for the record of a run that would otherwise not be recorded.
-    pub(super) temp_store_dir: Option<TempDir>,
 }
 
 impl Page {
-    /// Registers `path` as one of the run's reports. Unless `is_recorded`, creates a temporary
-    /// directory for the record.
+    /// Adds the page to `files`, if `outputs` ask for one. With only `--open`, it is written to the
+    /// user's cache directory.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub(super) fn new(
-        path: &Path,
-        request: &Request,
+    pub fn reserve(
+        outputs: &Outputs,
+        environment: &Environment,
         files: &mut ReportFiles,
-        is_recorded: bool,
-    ) -> Result<Self, ReportError> {
-        check_output_name(path)?;
-        let failed = |source| ReportError::new(path, source);
-        // The cache directory, which holds the default file for `--open`, may not exist yet.
-        if let Some(cache) = &request.environment.cache_directory
-            && path.parent() == Some(cache)
-        {
-            flotilla_os::create_dirs(cache).map_err(failed)?;
-        }
-        Ok(Self {
-            file: files.reserve_file(path)?,
-            browser_environment: request
-                .outputs
-                .opens_html
-                .then(|| request.environment.clone()),
-            temp_store_dir: if is_recorded {
-                None
-            } else {
-                Some(tempfile::tempdir().map_err(failed)?)
-            },
-        })
+    ) -> Result<Option<Self>, ReportError> {
+        let path = match &outputs.live.html {
+            Some(path) => path.clone(),
+            None if outputs.opens_html => {
+                let cache = environment.cache_directory.clone().unwrap_or(".".into());
+                flotilla_os::create_dirs(&cache)
+                    .map_err(|source| ReportError::new(&cache, source))?;
+                cache.join("report.html")
+            }
+            None => return Ok(None),
+        };
+        check_output_name(&path)?;
+        Ok(Some(Self {
+            file: files.reserve_file(&path)?,
+            browser_environment: outputs.opens_html.then(|| environment.clone()),
+        }))
     }
 
-    /// Renders the page from record `number`, which is complete except for `last_line`.
-    pub(super) fn write(&self, store: &RecordStore, number: u64, last_line: Vec<u8>) {
-        let reader = store.open(&RunRef::Number(number));
-        match reader.and_then(|reader| page_of(reader.ending_with(last_line), None, Some(store))) {
-            Ok(page) => self.file.write_or_warn(page.as_bytes()),
+    /// Writes the page, or reports why it could not be rendered.
+    pub fn write(&self, html: Result<String, RecordError>) {
+        match html {
+            Ok(html) => self.file.write_or_warn(html.as_bytes()),
             Err(error) => self.file.give_up(&error),
         }
     }
@@ -72,7 +61,7 @@ impl Page {
     }
 
     /// Opens the page in a browser, if that was requested and the page was written.
-    pub(super) fn show(&self) {
+    pub fn show(&self) {
         if let Some(environment) = &self.browser_environment
             && !self.file.is_lost()
         {
@@ -94,7 +83,7 @@ pub fn check_output_name(path: &Path) -> Result<(), ReportError> {
     } else if path.is_file()
         && matches!(RunReader::open(path), Ok(_) | Err(RecordError::Running(_)))
     {
-        "it is a run's event log or export; choose another file, or remove it first"
+        "it is a run's event log; choose another file, or remove it first"
     } else {
         return Ok(());
     };
@@ -102,7 +91,7 @@ pub fn check_output_name(path: &Path) -> Result<(), ReportError> {
 }
 
 /// Opens a file in the user's browser. Best-effort: a missing browser does not fail the run.
-pub fn open_in_browser(path: &Path, environment: &Environment) {
+fn open_in_browser(path: &Path, environment: &Environment) {
     let opened = match environment.text("BROWSER") {
         Some(browser) => starting_detached(|| open::with_detached(path, browser)),
         None => starting_detached(|| open::that_detached(path)),

@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::{Event, EventKind, Reporter, StopReason};
 use flotilla_os::stdio::{names_stream, take_stdout};
 use flotilla_report::record::{
-    Encoder, LogTail, LogWriter, RecordStore, RunInfo, RunReader, text_of,
+    Encoder, LogTail, LogWriter, RecordStore, RunInfo, RunReader, RunRef, text_of,
 };
-use flotilla_report::{ReportError, ReportFiles};
+use flotilla_report::{ReportError, ReportFiles, page_of};
 use flotilla_suites::has_suite;
+use tempfile::TempDir;
 
 use super::page::Page;
 use crate::request::{Outputs, Request};
@@ -81,6 +82,8 @@ pub struct Recording {
     /// The `--events` path, and its open file until the log writer takes it.
     events: Option<(PathBuf, Option<Box<dyn Write + Send>>)>,
     page: Option<Page>,
+    /// Holds the record that the page is rendered from, if the run is not otherwise recorded.
+    temp_store_dir: Option<TempDir>,
     /// Where to store the record.
     store: Option<RecordStore>,
     /// The number of the record, once the log has started.
@@ -112,14 +115,18 @@ impl Recording {
             store,
             ..Self::default()
         };
-        if let Some(path) = &paths.html {
-            match Page::new(path, request, files, recording.store.is_some()) {
-                Ok(page) => recording.page = Some(page),
-                Err(error) => errors.push(error),
+        match Page::reserve(&request.outputs, &request.environment, files) {
+            Ok(page) => recording.page = page,
+            Err(error) => errors.push(error),
+        }
+        if recording.page.is_some() && recording.store.is_none() {
+            match tempfile::tempdir() {
+                Ok(dir) => recording.temp_store_dir = Some(dir),
+                Err(source) => errors.push(ReportError::new(&std::env::temp_dir(), source)),
             }
         }
-        if let Some(dir) = recording.temp_store_dir() {
-            recording.store = Some(RecordStore::beside(&dir.join("history")));
+        if let Some(dir) = &recording.temp_store_dir {
+            recording.store = Some(RecordStore::beside(&dir.path().join("history")));
         }
         if let Some(path) = &paths.events {
             match events_file.open(path, request, files) {
@@ -128,10 +135,6 @@ impl Recording {
             }
         }
         recording
-    }
-
-    fn temp_store_dir(&self) -> Option<&Path> {
-        Some(self.page.as_ref()?.temp_store_dir.as_ref()?.path())
     }
 
     /// Starts the log and returns the reporter that feeds it, or `None` if it has no destination.
@@ -144,7 +147,7 @@ impl Recording {
     ) -> Option<Box<dyn Reporter>> {
         let mut record = None;
         if let Some(store) = &self.store {
-            match store.create(true) {
+            match store.create() {
                 Ok(file) => record = Some(file),
                 Err(error) => {
                     self.record_problem = Some(format!("this run is not recorded: {error}"));
@@ -235,7 +238,10 @@ impl Recording {
         };
         match (&self.store, self.number, &self.tail) {
             (Some(store), Some(number), Some(tail)) if tail.record_error().is_none() => {
-                page.write(store, number, tail.last_line(end));
+                let render = |reader: RunReader| {
+                    page_of(reader.ending_with(tail.last_line(end)), None, Some(store))
+                };
+                page.write(store.open(&RunRef::Number(number)).and_then(render));
             }
             _ => page.give_up(),
         }
@@ -264,7 +270,7 @@ impl Recording {
         if let Some(page) = &self.page {
             page.show();
         }
-        let is_kept = self.temp_store_dir().is_none();
+        let is_kept = self.temp_store_dir.is_none();
         let number = if is_kept { self.number } else { None };
         (number, self.record_problem)
     }

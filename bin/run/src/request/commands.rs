@@ -108,7 +108,7 @@ impl Request {
     fn page_command(&self) -> String {
         let here = self.environment.here.as_deref();
         let mut args = vec![self.typed_program()];
-        args.extend(["runs", "report", "--open"].map(OsString::from));
+        args.extend(["runs", "replay", "--open"].map(OsString::from));
         // If the directory is only recognised as a tree because of these options, the suggested
         // command needs `--root` to find it.
         let suites = self.given_among(&["test262", "wpt", "gtest"], here);

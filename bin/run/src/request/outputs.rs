@@ -15,7 +15,7 @@ pub struct Outputs {
     pub console: Option<ConsoleOutput>,
     /// The reports.
     pub reports: ReportOptions,
-    /// The outputs that only a live run can produce.
+    /// The outputs that depend on the event log or on the tree.
     pub live: LiveOptions,
     /// Whether the HTML report is opened in a browser.
     pub opens_html: bool,
@@ -167,7 +167,8 @@ option_group! {
 }
 
 option_group! {
-    /// The outputs that a replay cannot produce. Paths are as the user specified them.
+    /// The outputs that depend on the event log or on the tree. Paths are as the user specified
+    /// them.
     #[command(next_help_heading = heading::REPORTS)]
     pub struct LiveOptions {
         /// Write an HTML report to this file. It is self-contained and works offline.

@@ -1,17 +1,12 @@
 //! `runner runs`: commands for a checkout's recorded runs.
 
-mod html;
 mod records;
 mod replay;
 
-use std::io;
-use std::path::{Path, PathBuf};
-
 use chrono::{DateTime, SecondsFormat, Utc};
-use clap::{ArgMatches, Args, Command, CommandFactory, Parser, Subcommand};
+use clap::{ArgMatches, Command, CommandFactory, Parser, Subcommand};
 use flotilla_messages::untrusted::{NAME, SHORT};
 use flotilla_messages::{ExitCode, shell_words, untrusted_text};
-use flotilla_report::diff::{Difference, Results};
 use flotilla_report::printable::{on_one_line, printable_json};
 use flotilla_report::record::{
     self, RecordError, RecordStore, RunBrief, RunInfo, RunRef, RunState, os_string,
@@ -20,8 +15,6 @@ use flotilla_report::{Console, JsonCounts, Matrix, format, summary_line};
 use flotilla_run::request::Environment;
 use serde_json::{Value, json};
 
-use self::html::{ReportArgs, TraceArgs, report, trace};
-use self::records::write_file;
 pub use self::records::{RecordLocationArgs, Records};
 use self::replay::{ReplayArgs, replay};
 use super::error::CommandError;
@@ -30,24 +23,23 @@ use crate::runner::args::from_matches;
 
 /// The exit code when a comparison or a merged run is missing tests: the same as for an interrupted
 /// run.
-const INCOMPLETE: ExitCode = ExitCode::Interrupted;
+pub const INCOMPLETE: ExitCode = ExitCode::Interrupted;
 
 const AFTER_HELP: &str = "\
 RUN can be
   12              a run number from 'runner runs list'
   last, last~1    the latest run, the one before it
-  FILE            an exported run, or an event log
+  FILE            an event log, as written by --events
 
 Exit codes:
   0  success; replay exits with the run's code
-  1  diff: there are newly failing tests
   2  no such run, a log that cannot be read, or an invalid option
-  3  diff, merge: a run is incomplete; diff: the runs selected different tests
+  3  merge: a run is incomplete
   5  something could not be written";
 
 #[derive(Debug, Parser)]
 #[command(name = "runner runs", bin_name = "runner runs", max_term_width = 80, after_help = AFTER_HELP)]
-#[command(about = "List, replay, compare and exchange recorded runs")]
+#[command(about = "List, replay and merge recorded runs")]
 struct RunsCli {
     #[command(subcommand)]
     command: Option<RunsCommand>,
@@ -65,27 +57,6 @@ enum RunsCommand {
     },
     /// Show a run again, or write its reports
     Replay(Box<ReplayArgs>),
-    /// Write an HTML report of a run's failures, timeline, slowest tests and changes
-    Report(ReportArgs),
-    /// Write the timeline of a run for Perfetto
-    Trace(TraceArgs),
-    /// Compare the results of two runs, like `runner diff`
-    Diff(DiffArgs),
-    /// Write a run to a zip file
-    Export {
-        /// A run number, `last` or `last~N`.
-        #[arg(default_value_t)]
-        run: RunRef,
-        /// The file to write [default: run-N.zip].
-        #[arg(value_name = "FILE.zip")]
-        file: Option<PathBuf>,
-    },
-    /// Import a run from a file
-    Import {
-        /// An exported run, or an event log.
-        #[arg(value_name = "FILE")]
-        log: PathBuf,
-    },
     /// Merge shards, or the runs of a matrix of configurations, into one recorded run
     Merge {
         /// Runs of the same commit. Runs with the same --label are treated as shards of one
@@ -93,19 +64,6 @@ enum RunsCommand {
         #[arg(value_name = "RUN", required = true)]
         runs: Vec<RunRef>,
     },
-}
-
-#[derive(Debug, Args)]
-struct DiffArgs {
-    /// The earlier run.
-    #[arg(default_value = "last~1")]
-    old: RunRef,
-    /// The later run.
-    #[arg(default_value_t)]
-    new: RunRef,
-    /// Print a JSON object instead of text.
-    #[arg(long)]
-    json: bool,
 }
 
 /// Returns the command line of `runner runs`.
@@ -122,90 +80,8 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     match command.unwrap_or(RunsCommand::List { json: false }) {
         RunsCommand::List { json } => list(&records, json),
         RunsCommand::Replay(args) => replay(&records, &args),
-        RunsCommand::Report(args) => report(&records, &args),
-        RunsCommand::Trace(args) => trace(&records, &args),
-        RunsCommand::Diff(args) => compare(&records, &args),
-        RunsCommand::Export { run, file } => export(&records, &run, file.as_deref()),
-        RunsCommand::Import { log } => import(&records, log),
         RunsCommand::Merge { runs } => merge(&records, &runs),
     }
-}
-
-fn compare(records: &Records, args: &DiffArgs) -> Result<ExitCode, CommandError> {
-    let results = |run| -> Result<Results, CommandError> {
-        let mut reader = records.open(run)?;
-        let results = Results::from_run(&mut reader)?;
-        reader.check_ended()?;
-        Ok(results)
-    };
-    Ok(print_difference(
-        &results(&args.old)?,
-        &results(&args.new)?,
-        args.json,
-    ))
-}
-
-/// Compares the last two recorded runs of the current checkout.
-pub fn compare_last(json: bool, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let args = DiffArgs {
-        old: RunRef::Last(1),
-        new: RunRef::default(),
-        json,
-    };
-    compare(
-        &Records::new(RecordLocationArgs::default(), environment),
-        &args,
-    )
-}
-
-/// Prints the difference between two runs, as text or as JSON. Returns the exit code.
-pub fn print_difference(old: &Results, new: &Results, json: bool) -> ExitCode {
-    let difference = Difference::between(old, new);
-    let text = if json {
-        printable_json(&difference.json())
-    } else {
-        Console::monochrome().fitted(4, &difference.text())
-    };
-    // A closed pipe is not an error; anything else is, such as a full disk.
-    if let Err(error) = print(&text)
-        && error.kind() != io::ErrorKind::BrokenPipe
-    {
-        notice!("runner: cannot write the differences: {error}");
-        return ExitCode::Broken;
-    }
-    if !difference.newly_failing.is_empty() {
-        return ExitCode::Failed;
-    }
-    if difference.is_partial {
-        INCOMPLETE
-    } else {
-        ExitCode::Success
-    }
-}
-
-fn export(records: &Records, run: &RunRef, file: Option<&Path>) -> Result<ExitCode, CommandError> {
-    let (mut reader, path) = records.open_with_output(run, file, "zip")?;
-    let number = reader
-        .number()
-        .ok_or_else(|| CommandError::NotRecorded(reader.name()))?;
-    reader.play(&mut |_| ())?;
-    reader.check_ended()?;
-    let store = records.store()?;
-    let zip = record::export(store.file(number)?, reader.min_file_size())
-        .map_err(|error| RecordError::Read(store.path(number), error))?;
-    write_file(records, &path, |file| file.write_private(&zip))
-}
-
-fn import(records: &Records, log: PathBuf) -> Result<ExitCode, CommandError> {
-    let mut reader = records.open(&RunRef::File(log))?;
-    let number = record::import(&records.store()?, &mut reader)?;
-    let cut = if reader.state() == RunState::Cut {
-        " It was killed, or its log is truncated."
-    } else {
-        ""
-    };
-    Console::monochrome().line(&format!("Imported as run {number}.{cut}"));
-    Ok(ExitCode::Success)
 }
 
 fn merge(records: &Records, runs: &[RunRef]) -> Result<ExitCode, CommandError> {
@@ -243,7 +119,7 @@ pub fn list(records: &Records, json: bool) -> Result<ExitCode, CommandError> {
     let runs: Vec<ListedRun> = store.numbers()?.into_iter().flat_map(read).collect();
     if records.lacks_tree() {
         notice!(
-            "runner: not in a checkout, so only imported runs are listed\nhelp: specify a checkout with --root"
+            "runner: not in a checkout, so only merged runs are listed\nhelp: specify a checkout with --root"
         );
     }
     if json {
@@ -311,16 +187,15 @@ impl ListedRun {
             peers => format!(" and {} peers", peers.len()),
         };
         let machine = untrusted_text(&info.machine, NAME);
-        let origin = match (info.merged, info.imported) {
-            (0, false) => format!("on {machine}{peers}"),
-            (0, true) => format!("imported, on {machine}{peers}"),
+        let origin = match info.merged {
+            0 => format!("on {machine}{peers}"),
             _ if !info.matrix.is_empty() => {
                 format!(
                     "merged from {} configurations (first on {machine})",
                     info.matrix.len()
                 )
             }
-            (parts, _) => format!("merged from {parts} shards (first on {machine})"),
+            parts => format!("merged from {parts} shards (first on {machine})"),
         };
         let words = info.argv.iter().skip(1).map(|word| os_string(word));
         let command = untrusted_text(

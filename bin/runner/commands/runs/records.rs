@@ -1,15 +1,12 @@
-//! Locates a checkout's recorded runs, and writes files derived from them.
+//! Locates a checkout's recorded runs.
 
 use std::cell::OnceCell;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use flotilla_messages::ExitCode;
 use flotilla_options::heading;
-use flotilla_os::{PathExt, ReadRoot};
+use flotilla_os::ReadRoot;
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef};
-use flotilla_report::{ReportError, ReportFile, ReportFiles, format};
 use flotilla_run::PlanError;
-use flotilla_run::outputs::{check_output_name, interrupted};
 use flotilla_run::plan::TreeSetup;
 use flotilla_run::request::{Builds, Environment};
 
@@ -75,7 +72,7 @@ impl<'a> Records<'a> {
                     self.environment
                         .cache_directory
                         .as_ref()
-                        .map(|dir| dir.join("imported")),
+                        .map(|dir| dir.join("merged")),
                     false,
                 ),
                 Err(refusal) => return Err(refusal.into()),
@@ -93,28 +90,9 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// Whether looking up the store found no checkout, so that only imported runs are available.
+    /// Whether looking up the store found no checkout, so that only merged runs are available.
     pub fn lacks_tree(&self) -> bool {
         matches!(self.found.get(), Some((_, false)))
-    }
-
-    /// Opens the run given by the arguments `[RUN] [FILE]`, and returns it with the output path. A
-    /// single argument that is not a recorded run is treated as the file.
-    ///
-    /// # Errors
-    /// As for [`Self::open`].
-    pub fn open_with_output(
-        &self,
-        run: &RunRef,
-        file: Option<&Path>,
-        extension: &str,
-    ) -> Result<(RunReader, PathBuf), CommandError> {
-        if let (RunRef::File(path), None) = (run, file) {
-            return Ok((self.open(&RunRef::default())?, path.clone()));
-        }
-        let reader = self.open(run)?;
-        let path = output_path(file, &reader, extension)?;
-        Ok((reader, path))
     }
 
     /// Opens a run. Opening a file does not require a checkout.
@@ -139,47 +117,4 @@ impl<'a> Records<'a> {
         }
         Ok(reader)
     }
-}
-
-/// Returns the path that the user `named`, or else a default in the current directory, such as
-/// `run-12.html`.
-///
-/// # Errors
-/// Fails if the default path is a symlink, even outside a checkout, since the user did not ask for
-/// its target.
-pub fn output_path(
-    named: Option<&Path>,
-    run: &RunReader,
-    extension: &str,
-) -> Result<PathBuf, CommandError> {
-    if let Some(named) = named {
-        return Ok(named.to_owned());
-    }
-    let path = PathBuf::from(format!(
-        "run{}.{extension}",
-        format::clause("-", run.number(), "")
-    ));
-    let here = ReadRoot::new(Path::new(".").real_path()?);
-    let checked = here.destination(&path).check();
-    checked.map_err(|source| ReportError::new(&path, source))?;
-    Ok(path)
-}
-
-/// Writes a file atomically, like the reports of a run. Returns the exit code.
-pub fn write_file(
-    records: &Records,
-    path: &Path,
-    write: impl FnOnce(&ReportFile) -> Result<(), ReportError>,
-) -> Result<ExitCode, CommandError> {
-    check_output_name(path)?;
-    let mut files = ReportFiles::for_tree(&records.root());
-    let file = files.reserve_file(path)?;
-    write(&file)?;
-    file.announce();
-    let is_delivered = actix_rt::System::new().block_on(files.finish(interrupted()));
-    Ok(if is_delivered {
-        ExitCode::Success
-    } else {
-        ExitCode::Broken
-    })
 }

@@ -6,19 +6,20 @@
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use flotilla_history::KnownResults;
 use flotilla_messages::{Cases, EventKind, ExitCode, Rounds};
 use flotilla_options::heading;
 use flotilla_report::printable::on_one_line;
-use flotilla_report::record::{RecordError, RunReader, RunRef, RunState};
+use flotilla_report::record::{RecordError, RunReader, RunRef};
 use flotilla_report::terminal::Color;
-use flotilla_report::{Context, Matrix, ProgressStyle, ReportFiles, Scorer, ShowOutput, run_title};
+use flotilla_report::{
+    Context, Matrix, ProgressStyle, ReportFiles, Scorer, ShowOutput, page_of, run_title,
+};
 use flotilla_run::PlanError;
-use flotilla_run::outputs::{Reporters, check_output_name, shown};
-use flotilla_run::request::{ConsoleOutput, Environment, Outputs, ReportOptions};
+use flotilla_run::outputs::{Page, Reporters, check_output_name, shown};
+use flotilla_run::request::{ConsoleOutput, Environment, LiveOptions, Outputs, ReportOptions};
 use flotilla_run::tree::omitted;
 use flotilla_suites::Repeats;
 
@@ -26,19 +27,14 @@ use super::records::Records;
 use crate::runner::commands::error::CommandError;
 use crate::runner::resolve::github_step;
 
-/// How often to poll the log of a run that is still in progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("page").multiple(true))]
 pub struct ReplayArgs {
-    /// A run number, `last`, `last~N`, or the path to an exported run or event log.
+    /// A run number, `last`, `last~N`, or the path to an event log.
     #[arg(default_value_t)]
     run: RunRef,
-    /// If the run is in progress, follow it until it finishes.
-    #[arg(short, long)]
-    follow: bool,
 
-    /// How to show progress [default: plain; with --follow, bar on a terminal].
+    /// How to show progress [default: plain].
     #[arg(short, long, value_name = "STYLE", help_heading = heading::OUTPUT)]
     progress: Option<ProgressStyle>,
     /// Which tests' output to show. Output of passing tests is recorded only if the run showed it
@@ -55,7 +51,7 @@ pub struct ReplayArgs {
     #[arg(long, value_name = "auto|always|never", help_heading = heading::OUTPUT)]
     color: Option<Color>,
     /// Print the command of each test that has a result.
-    #[arg(short, long, conflicts_with = "follow", help_heading = heading::OUTPUT)]
+    #[arg(short, long,  help_heading = heading::OUTPUT)]
     verbose: bool,
     /// Print the slowest tests at the end.
     #[arg(long, help_heading = heading::OUTPUT)]
@@ -63,6 +59,21 @@ pub struct ReplayArgs {
 
     #[command(flatten)]
     reports: ReportOptions,
+    /// Write an HTML report to this file.
+    #[arg(long, value_name = "FILE", group = "page", help_heading = heading::REPORTS)]
+    html: Option<PathBuf>,
+    /// Open the HTML report in a browser.
+    #[arg(long, group = "page", help_heading = heading::REPORTS)]
+    open: bool,
+    /// Show the changes since this run in the HTML report.
+    ///
+    /// By default, that is the previous run with the same command line or, failing that, the same
+    /// configuration.
+    #[arg(long, value_name = "RUN", requires = "page", help_heading = heading::REPORTS)]
+    against: Option<RunRef>,
+    /// Write the run's event log to this file.
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+    events: Option<PathBuf>,
     /// Write the tests that did not pass to FILE as a new list, for use with --expectations.
     #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
     write_expectations: Option<PathBuf>,
@@ -75,21 +86,20 @@ pub struct ReplayArgs {
 pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandError> {
     args.output_files()
         .try_for_each(|file| check_output_name(file))?;
-    let mut reader = loop {
-        match records.open(&args.run) {
-            // The first line of the log is not written yet.
-            Err(CommandError::Record(RecordError::Running(_))) if args.follow => {
-                std::thread::sleep(POLL_INTERVAL);
-            }
-            reader => break reader?,
-        }
-    };
+    let mut reader = records.open(&args.run)?;
+    let against = args
+        .against
+        .as_ref()
+        .map(|run| records.open(run))
+        .transpose()?;
+    // Some outputs read the log a second time. By then, `last` may refer to a newer run.
+    let run = reader.number().map_or(args.run.clone(), RunRef::Number);
     // Show which run this is, since `last` may be older than the user thinks.
     if reader.number().is_some() {
         notice!("runner: replaying {}", run_title(&reader));
     }
     if args.verbose {
-        preload_cases(records, &args.run, &reader)?;
+        preload_cases(records.open(&run)?, &reader)?;
     }
     let repeats = repeats(reader.header().rounds);
     let (shows, reported) = shown(&args.console(), repeats, args.write_expectations.is_some());
@@ -104,25 +114,19 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
         context.cause_lists_dir = records.environment.cause_lists_dir();
     }
     let outputs = args.outputs(&context, records.environment);
-    let reporters = reporters(
-        &outputs,
-        &context,
-        &reader,
-        repeats,
-        ReportFiles::for_tree(&records.root()),
-    )?;
+    let mut files = ReportFiles::for_tree(&records.root());
+    let page = Page::reserve(&outputs, records.environment, &mut files)?;
+    let log_file = args
+        .events
+        .as_ref()
+        .map(|path| files.reserve_file(path))
+        .transpose()?;
+    let reporters = reporters(&outputs, &context, &reader, repeats, files)?;
 
     let mut relay = reporters.relay();
     let mut last = None;
-    loop {
-        for event in reader.by_ref() {
-            relay.event(last.insert(event?));
-        }
-        if !args.follow || reader.state() != RunState::Running {
-            break;
-        }
-        relay.tick(&reader.status(SystemTime::now()));
-        std::thread::sleep(POLL_INTERVAL);
+    for event in reader.by_ref() {
+        relay.event(last.insert(event?));
     }
     reader.check_ended()?;
     if let Some(end) = reader.synthesise_missing_end() {
@@ -133,6 +137,15 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
         );
     }
     omitted::print_not_understood(reader.not_understood());
+
+    if let Some(file) = log_file {
+        file.write_private(&records.open(&run)?.into_log()?)?;
+    }
+    if let Some(page) = &page {
+        // A log opened from a file has no previous runs, and needs no checkout.
+        let store = reader.number().map(|_| records.store()).transpose()?;
+        page.write(page_of(records.open(&run)?, against, store.as_ref()));
+    }
 
     // A newer runner may have applied rules that this one lacks, so the recorded exit code is a
     // lower bound.
@@ -146,6 +159,9 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
         for omission in &finished.end.omissions[recorded_omission_count..] {
             code = code.max(omission.exit_code);
         }
+    }
+    if let Some(page) = page {
+        page.show();
     }
     if let Some(cause) = reader.cause() {
         notice!("runner: {}", on_one_line(cause));
@@ -191,8 +207,8 @@ fn reporters<'a>(
 
 /// Pre-reads the log, because a command is printed when its test starts but is only logged when the
 /// test finishes.
-fn preload_cases(records: &Records, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
-    for event in records.open(&reader.number().map_or_else(|| run.clone(), RunRef::Number))? {
+fn preload_cases(log: RunReader, reader: &RunReader) -> Result<(), RecordError> {
+    for event in log {
         if let EventKind::Finished(report) | EventKind::Rerun(report) = event?.kind
             && let Some(case) = report.case
         {
@@ -210,6 +226,7 @@ impl ReplayArgs {
             &reports.junit,
             &reports.logfile,
             &self.write_expectations,
+            &self.events,
             &reports.ci_test_completion,
             &reports.flakiness_results,
             &reports.wptreport,
@@ -222,14 +239,12 @@ impl ReplayArgs {
 
     fn console(&self) -> ConsoleOutput {
         let default = if self.quiet {
-            Some(ProgressStyle::None)
-        } else if self.follow {
-            None
+            ProgressStyle::None
         } else {
-            Some(ProgressStyle::Plain)
+            ProgressStyle::Plain
         };
         ConsoleOutput {
-            progress: self.progress.or(default),
+            progress: self.progress.or(Some(default)),
             show_output: self.show_output,
             show_known: self.show_known,
             quiet: self.quiet,
@@ -248,6 +263,11 @@ impl ReplayArgs {
                 write_expectations: self.write_expectations.clone(),
                 ..self.reports.clone()
             },
+            live: LiveOptions {
+                html: self.html.clone(),
+                ..LiveOptions::default()
+            },
+            opens_html: self.open,
             github: github_step(environment, self.no_github, self.progress, &context.root),
             ..Outputs::default()
         }

@@ -158,7 +158,8 @@ impl Inquiry<'_> {
                 // The history stores only the latest change, and only for local runs, so it does
                 // not apply to any other run.
                 if let Ok(store) = &store
-                    && run.is_own()
+                    && run.number().is_some()
+                    && run.info().merged == 0
                     && run.number() == best
                 {
                     match records::older_changes(

@@ -56,18 +56,18 @@ pub fn search_all_runs(
         .into_iter()
         .filter_map(|number| read(number).map_err(&mut note).ok())
         .collect();
-    // Sort by time rather than number, since an imported run gets a new number however old it is.
+    // Sort by time rather than number, since a merged run gets a new number however old it is.
     all.sort_by_key(|mention| mention.started);
     all
 }
 
 fn is_copy(run: &RunReader) -> bool {
-    run.info().imported || run.info().merged > 0
+    run.info().merged > 0
 }
 
 /// Returns the findings from runs of the same configuration that precede `run`, whose own findings
-/// are `results`. A run opened from a file has no predecessors. Findings duplicated by imported or
-/// merged runs are counted once.
+/// are `results`. A run opened from a file has no predecessors. Findings duplicated by merged runs
+/// are counted once.
 pub fn earlier(
     mut all: Vec<SearchedRun>,
     run: &RunReader,

@@ -64,7 +64,7 @@ fn no_program_runs_that_a_record_names() {
         0,
     );
     fs::remove_file(tree.path("planted.ran")).unwrap();
-    assert_eq!(tree.subcommand(&["runs", "import", &log]).code(), Some(0));
+    assert_eq!(tree.subcommand(&["runs", "merge", &log]).code(), Some(0));
     for run in ["1", "2", &log] {
         says(&tree, &["own/x", run], &["own/x (default): PASS"]);
         assert!(!tree.path("planted.ran").exists(), "{run}");

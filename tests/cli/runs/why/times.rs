@@ -81,12 +81,12 @@ fn commits_are_not_blamed_for_what_has_another_explanation() {
 }
 
 #[test]
-fn imported_and_merged_results_count_once() {
+fn merged_results_count_once() {
     let tree = Fixture::with(&[("a", ""), ("b", "")]);
     for words in [
         "mjsunit/a --events log",
         "mjsunit/b",
-        "runs import log",
+        "runs merge log",
         "runs merge 1 2",
         "mjsunit",
     ] {

@@ -117,8 +117,6 @@ forms! {
         by_subtest: bool,
         /// The versions that the conformance score applies to.
         versions: Versions,
-        /// Whether this record was created by `runner runs import`.
-        imported: bool,
         /// If the record was created by `runner runs merge`, the number of merged runs. The other
         /// fields describe the first one.
         merged: usize,
