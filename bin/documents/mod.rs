@@ -115,7 +115,6 @@ fn schema<T: schemars::JsonSchema>(title: &str) -> String {
                     .remove(&option.key());
             }
         }
-        schema["$defs"].as_object_mut().unwrap().remove("Framework");
     }
     schema["title"] = title.into();
     // A profile has the same keys, except `profile`.

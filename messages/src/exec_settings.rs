@@ -16,8 +16,6 @@ pub struct ExecSettings {
     pub output_cap: usize,
     /// Whether to keep the output of tests with an expected outcome.
     pub keep_passing_output: bool,
-    /// Whether to record how much memory tests use ([`Output::memory`](crate::Output::memory)).
-    pub memory: bool,
     /// Whether the run updates expected files. A missing expected file is then treated as empty.
     pub writes_expected: bool,
     /// The maximum number of HEAVY tests that run concurrently on each machine. 0 is treated as 1.
@@ -45,7 +43,6 @@ impl ExecSettings {
         Self {
             output_cap: self.output_cap.min(Self::MAX_GUEST_OUTPUT_CAP),
             keep_passing_output: self.keep_passing_output,
-            memory: self.memory,
             // Expected files are written only from the results of the client's own machine.
             writes_expected: false,
             max_heavy: self.max_heavy,
@@ -62,7 +59,6 @@ impl Default for ExecSettings {
         Self {
             output_cap: Self::DEFAULT_OUTPUT_CAP,
             keep_passing_output: false,
-            memory: false,
             writes_expected: false,
             max_heavy: 1,
             smoke_tests: Vec::new(),
@@ -81,7 +77,7 @@ mod tests {
         let asked = ExecSettings {
             output_cap: usize::MAX,
             writes_expected: true,
-            memory: true,
+            keep_passing_output: true,
             ..ExecSettings::default()
         };
         let granted = ExecSettings {

@@ -90,7 +90,7 @@ pub use listing::{
 };
 pub use name::TestName;
 pub use outcome::{Outcome, Verdict};
-pub use output::{Captured, Exit, LeftBehind, Memory, Output};
+pub use output::{Captured, Exit, LeftBehind, Output};
 pub use pairing::{Label, MachineName};
 pub use place::Place;
 pub use progress::{Moment, Progress};

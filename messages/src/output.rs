@@ -243,8 +243,6 @@ pub struct Output {
     pub stderr: Captured,
     /// The time from just before the spawn until the leader exited.
     pub duration: Duration,
-    /// The leader's peak memory use.
-    pub memory: Memory,
     /// The test's processes that were still running when the leader exited, and were then killed.
     /// Not recorded after a timeout. At most [`MAX_LEFT_BEHIND`] are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -283,26 +281,6 @@ pub struct LeftBehind {
 impl fmt::Display for LeftBehind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (pid {})", self.name, self.pid)
-    }
-}
-
-/// A process's peak memory use in bytes; 0 where it was not measured.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Memory {
-    /// Resident memory (Linux: VmHWM).
-    pub max_rss: u64,
-    /// Address space (Linux: VmPeak).
-    pub max_vms: u64,
-}
-
-impl Memory {
-    /// The field-wise maximum.
-    #[must_use]
-    pub fn max(self, other: Self) -> Self {
-        Self {
-            max_rss: self.max_rss.max(other.max_rss),
-            max_vms: self.max_vms.max(other.max_vms),
-        }
     }
 }
 

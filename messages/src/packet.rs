@@ -377,7 +377,7 @@ mod tests {
             }),
             env: vec![("LANG".into(), "en_US.UTF-8".into())],
             exec: ExecSettings {
-                memory: true,
+                keep_passing_output: true,
                 ..ExecSettings::default()
             },
             tests: 5374,

@@ -148,19 +148,14 @@ impl Destination {
         draft.replace()
     }
 
-    /// Opens or creates the file for writing, appending if `append` is set and truncating
-    /// otherwise.
+    /// Creates or truncates the file, and opens it for writing.
     ///
     /// # Errors
     /// As for [`Self::open_parent`], or the destination is not a regular file.
-    pub fn open_log(&self, append: bool, access: &Access) -> io::Result<File> {
+    pub fn open_log(&self, access: &Access) -> io::Result<File> {
         let (dir, name) = self.open_parent()?;
         let mut options = cap_std::fs::OpenOptions::new();
-        options
-            .write(true)
-            .create(true)
-            .append(append)
-            .truncate(!append);
+        options.write(true).create(true).truncate(true);
         if matches!(access, Access::Private) {
             files::set_mode(&mut options, files::PRIVATE_MODE);
         }
@@ -214,7 +209,7 @@ mod tests {
     /// Tries every kind of access without the check, and asserts that none has reached the outside.
     fn assert_harmless(destination: &Destination, top: &Path) {
         assert!(!matches!(destination.read(), Ok(Some(_))));
-        assert!(destination.open_log(true, &Access::Usual).is_err());
+        assert!(destination.open_log(&Access::Usual).is_err());
         assert!(destination.create_directory().is_err());
         let _ = destination.replace(b"theirs", Access::Usual);
         let _ = destination.remove();

@@ -53,7 +53,7 @@ pub use kit::error::{
     EngineError, HostError, OpenError, ProbeError, ReadError, UpstreamRunnerError,
 };
 pub use kit::option_groups::{
-    BuildFlags, Filter, FlakyTests, Framework, NodeOptions, OnMissing, SelectOptions, SuiteOptions,
+    BuildFlags, Filter, FlakyTests, NodeOptions, OnMissing, SelectOptions, SuiteOptions,
     Test262Options, V8Options,
 };
 pub use kit::options::{

@@ -131,7 +131,7 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
     let victim = home.path().join(".bashrc");
     fs::write(&victim, "mine").unwrap();
     symlink(home.path(), tree.path("dir")).unwrap();
-    symlink(&victim, tree.path("test_schedule.log")).unwrap();
+    symlink(&victim, tree.path("link.xml")).unwrap();
     let upwards = format!("../{}/.bashrc", home.path().file_name().unwrap().display());
     let absolute = victim.to_str().unwrap();
     // V8's names for the keys are no way around the rule. The error has the usual name.
@@ -139,7 +139,7 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
         ("junit", absolute, "junit"),
         ("junit", &upwards, "junit"),
         ("json-test-results", "dir/.bashrc", "json-report"),
-        ("junitout", "test_schedule.log", "junit"),
+        ("junitout", "link.xml", "junit"),
     ] {
         for file in [
             format!("{key} = '{path}'\n[profile.ci]"),
@@ -153,13 +153,8 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
             );
         }
     }
-    // V8's logs are written beside the results.
     tree.file("runner.toml", "json-test-results = 'results.json'");
-    says(
-        &inside(&tree, &[]),
-        0,
-        &["test_schedule.log is not written"],
-    );
+    says(&inside(&tree, &[]), 0, &[]);
     assert!(tree.path("results.json").is_file());
     assert_eq!(fs::read_to_string(victim).unwrap(), "mine");
 }

@@ -404,3 +404,34 @@ fn subcommands_are_first_words_only() {
         says(&tree.subcommand(&[word, "--no-such-option"]), 2, &[&usage]);
     }
 }
+
+#[test]
+fn the_logs_of_v8s_bots_are_ignored_with_a_warning() {
+    let tree = Fixture::with(&[("a", "")]);
+    for option in [
+        "--ci-test-completion",
+        "--flakiness-results",
+        "--log-test-schedule",
+        "--log-system-memory",
+    ] {
+        let warning = format!("warning: {option} has no effect");
+        says(&tree.subcommand(&[option, "log"]), 0, &[&warning]);
+        assert!(!tree.path("log").exists());
+    }
+}
+
+#[test]
+fn unsupported_options_that_would_change_the_run_are_rejected() {
+    let tree = marking();
+    for (option, message) in [
+        (
+            "--ignition",
+            "--ignition is not supported: use --variants=ignition",
+        ),
+        ("--device=1", "--device is not supported"),
+        ("--framework=num_fuzzer", "invalid value 'num_fuzzer'"),
+        ("--stress-gc=1", "unexpected argument"),
+    ] {
+        refused(&tree, &[option], 2, &[message]);
+    }
+}

@@ -72,7 +72,6 @@ fn no_report_overwrites_a_file_of_a_suite() {
         "--logfile",
         "--html",
         "--write-expectations",
-        "--ci-test-completion",
     ] {
         let [of_file, of_suite] = match option {
             "--write-expectations" => ["which selects tests"; 2],

@@ -156,49 +156,17 @@ fn a_long_difference_is_shown_in_part() {
 }
 
 #[test]
-#[cfg_attr(
-    feature = "portable",
-    ignore = "the portable backend measures no memory"
-)]
-fn json_has_memory_shard_and_marks_of_each_run() {
-    let tree = Fixture::with(&[
-        (
-            "large",
-            "exec perl -e '$x = \"x\" x (48 << 20); $| = 1; print 1; select(undef, undef, undef, 0.3); exit 1'",
-        ),
-        ("small", "sleep 0.1"),
-    ]);
-    tree.status("[[ALWAYS, {'small': [PASS, HEAVY]}]]\n");
-    let (ran, value) = results(&tree, &[]);
-    assert_eq!(ran.code(), Some(1), "{}", ran.all());
+fn json_has_the_shard_and_the_marks_of_each_run() {
+    let tree = Fixture::with(&[("a", "exit 1")]);
+    tree.status("[[ALWAYS, {'a': [PASS, HEAVY]}]]\n");
+    let (_, value) = results(&tree, &["--framework=standard_runner"]);
     let record = &value["results"][0];
-    let bytes = |record: &Value, key: &str| record[key].as_u64().unwrap();
-    assert!(bytes(record, "max_rss") >= 48 << 20, "{record}");
-    assert!(
-        bytes(record, "max_vms") >= bytes(record, "max_rss"),
-        "{record}"
-    );
-    assert_eq!(
-        (&record["shard_id"], &record["shard_count"]),
-        (&json!(0), &json!(1))
-    );
+    assert_eq!(record["shard_id"], 0);
+    assert_eq!(record["shard_count"], 1);
+    assert_eq!(record["framework_name"], "standard_runner");
     assert_eq!(record["error_details"], Value::Null);
-    for (list, marked) in [
-        ("max_rss_tests", true),
-        ("max_vms_tests", true),
-        ("slowest_tests", true),
-    ] {
-        let records = value[list].as_array().unwrap();
-        assert_eq!(records.len(), 2, "{list}");
-        let heavy: Vec<bool> = records
-            .iter()
-            .map(|record| {
-                assert_eq!(record["marked_slow"], false);
-                record["marked_heavy"].as_bool().unwrap()
-            })
-            .collect();
-        assert_eq!(heavy, [false, marked], "{list}: the large one first");
-    }
+    assert_eq!(value["slowest_tests"][0]["marked_slow"], false);
+    assert_eq!(value["slowest_tests"][0]["marked_heavy"], true);
 }
 
 #[test]
@@ -221,100 +189,11 @@ fn json_says_which_shard_it_is_of() {
     }
 }
 
-#[test]
-fn the_framework_is_named_in_the_results() {
-    let tree = Fixture::with(&[("a", "exit 1")]);
-    for (option, name) in [
-        ("--framework=default", "standard_runner"),
-        ("--framework=standard_runner", "standard_runner"),
-        ("--framework=num_fuzzer", "num_fuzzer"),
-    ] {
-        let (_, value) = results(&tree, &[option]);
-        assert_eq!(value["results"][0]["framework_name"], name, "{option}");
-    }
-    assert_eq!(tree.run(&["--framework=other"]).code(), Some(2));
-}
-
-/// Returns true if a number of seconds since 1970 is within the last five minutes.
-fn is_now(seconds: &str) -> bool {
-    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
-    seconds
-        .parse::<f64>()
-        .is_ok_and(|seconds| (now - 300.0..=now).contains(&seconds))
-}
-
-#[test]
-fn the_schedule_has_a_line_for_each_run() {
-    let tree = Fixture::with(&[
-        ("fine", "exit 0"),
-        ("crash", "kill -SEGV $$"),
-        (
-            "flaky",
-            "n=$(cat \"$0.count\" 2>/dev/null || echo 0); echo 1 >\"$0.count\"; sleep 0.1; exit $((1 - n))",
-        ),
-    ]);
-    let log = tree.path("schedule.log");
-    tree.file("schedule.log", "from before\n");
-    let ran = tree.run(&[
-        "--no-network",
-        "--rerun-failures-count=1",
-        "--log-test-schedule",
-        log.to_str().unwrap(),
-    ]);
-    let text = std::fs::read_to_string(&log).unwrap();
-    let mut lines = Vec::new();
-    for line in text.lines() {
-        let (said, times) = line.split_once(" (").unwrap_or_else(|| panic!("{line}"));
-        let (start, end) = times.strip_suffix(')').unwrap().split_once(':').unwrap();
-        assert!(is_now(start) && is_now(end) && start <= end, "{line}");
-        let (start, end): (f64, f64) = (start.parse().unwrap(), end.parse().unwrap());
-        assert!(!said.contains("flaky") || end - start >= 0.1, "{line}");
-        lines.push(said);
-    }
-    lines.sort_unstable();
-    let wanted = [
-        "mjsunit/crash default: CRASH",
-        "mjsunit/crash default: CRASH",
-        "mjsunit/fine default: PASS",
-        "mjsunit/flaky default: FAIL",
-        "mjsunit/flaky default: PASS",
-    ];
-    assert_eq!(lines, wanted, "{}", ran.all());
-    let nowhere = tree.run(&["--log-test-schedule=/no/such/file"]);
-    assert_eq!(nowhere.code(), Some(5), "{}", nowhere.all());
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn the_memory_log_tells_how_much_is_in_use_during_the_run() {
-    let tree = Fixture::with(&[("a", "sleep 0.5")]);
-    let log = tree.path("memory.log");
-    tree.run(&["--no-network", "--log-system-memory", log.to_str().unwrap()]);
-    let text = std::fs::read_to_string(&log).unwrap();
-    let (time, looks) = text.lines().next().unwrap().split_once(" - ").unwrap();
-    assert_eq!(time.len(), "2026-11-30 18:07:00.123456".len(), "{text}");
-    let looks: Vec<f64> = looks
-        .split(", ")
-        .map(|look| look.strip_suffix('%').unwrap().parse().unwrap())
-        .collect();
-    assert!(
-        looks.len() >= 2 && looks.iter().all(|used| (0.0..=100.0).contains(used)),
-        "{text}"
-    );
-}
-
-#[test]
-fn an_old_tree_has_no_logs_beside_its_results() {
-    let tree = Fixture::with(&[("a", "exit 0")]);
-    results(&tree, &[]);
-    assert!(!tree.path("test_schedule.log").exists() && !tree.path("memory_stats.log").exists());
-}
-
 const FLAKY: &str =
     "n=$(cat \"$0.count\" 2>/dev/null || echo 0); echo 1 >\"$0.count\"; exit $((1 - n))";
 
 #[test]
-fn a_tree_of_today_ends_tests_by_sigterm_and_counts_flaky_ones_and_has_logs() {
+fn a_tree_of_today_ends_tests_by_sigterm_and_counts_flaky_ones() {
     let late = "trap 'echo got TERM; exit 0' TERM; echo started; while :; do sleep 0.01; done";
     let tree = Fixture::with_version((12, 0), &[("late", late), ("flaky", FLAKY)]);
     let (ran, value) = results(&tree, &["-t1", "--rerun-failures-count=1", "mjsunit/flaky"]);
@@ -327,9 +206,6 @@ fn a_tree_of_today_ends_tests_by_sigterm_and_counts_flaky_ones_and_has_logs() {
         ran.all()
     );
     assert_eq!(value["test_total"], 2);
-    for log in ["test_schedule.log", "memory_stats.log"] {
-        assert!(tree.path(log).is_file(), "{log}");
-    }
     std::fs::remove_file(tree.path("test/mjsunit/flaky.js.count")).unwrap();
     let ran = tree.run(&[
         "--rerun-failures-count=1",

@@ -189,65 +189,6 @@ fn junit_is_as_surefires() {
 }
 
 #[test]
-fn flakiness_results_and_completion_have_each_test_once() {
-    let tree = tree(&[("a", 0), ("b", 1), ("c", 9)]);
-    let flakiness = tree.path("f.json");
-    let completion = tree.path("done.txt");
-    fs::write(&completion, "from before\n").unwrap();
-    let args = [
-        "--flakiness-results",
-        flakiness.to_str().unwrap(),
-        "--ci-test-completion",
-        completion.to_str().unwrap(),
-    ];
-    run(&tree, &[&args[..], &[TWICE]].concat());
-    let results = json(&flakiness);
-    let b = &results["tests"]["mjsunit/b default"];
-    assert_eq!(
-        (b["actual"].as_str(), b["expected"].as_str()),
-        (Some("FAIL PASS"), Some("PASS")),
-        "{results:#}"
-    );
-    assert_eq!(
-        (b["times"].as_array().unwrap().len(), &b["is_flaky"]),
-        (2, &Value::Bool(true))
-    );
-    assert_eq!(
-        results["tests"]["mjsunit/c default"]["actual"],
-        "FAIL FAIL FAIL"
-    );
-    assert_eq!(
-        results["num_failures_by_type"].to_string(),
-        r#"{"CRASH":0,"FAIL":1,"PASS":2,"TIMEOUT":0}"#
-    );
-    assert_eq!(
-        (&results["version"], &results["interrupted"]),
-        (&Value::from(3), &Value::Bool(false))
-    );
-    let done = fs::read_to_string(&completion).unwrap();
-    let mut lines: Vec<&str> = done.lines().collect();
-    assert_eq!(lines.remove(0), "from before");
-    lines.sort_unstable();
-    assert_eq!(
-        lines,
-        [
-            "mjsunit/a default: pass",
-            "mjsunit/b default: FAIL PASS",
-            "mjsunit/c default: FAIL FAIL FAIL"
-        ]
-    );
-    let nowhere = run(&tree, &["--ci-test-completion=/no/such/directory/file"]);
-    assert_eq!(nowhere.code(), Some(5), "{}", nowhere.all());
-    assert!(
-        nowhere
-            .stderr()
-            .contains("cannot write /no/such/directory/file: "),
-        "{}",
-        nowhere.all()
-    );
-}
-
-#[test]
 fn more_failures_than_the_limit_are_not_run_again() {
     let tree = tree(&[("a", 1), ("b", 1), ("c", 1), ("d", 0)]);
     let ran = run(&tree, &[TWICE, "--rerun-failures-max=2"]);

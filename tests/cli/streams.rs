@@ -427,7 +427,7 @@ fn two_reports_cannot_go_to_one_file() {
     for second in [
         option("junitout", "out/../r"),
         option("junitout", "link/r"),
-        option("log-test-schedule", "r"),
+        option("logfile", "r"),
     ] {
         let ran = tree.run(&["--no-network", &option("json-test-results", "r"), &second]);
         assert_eq!(ran.code(), Some(2), "{}", ran.all());
@@ -444,12 +444,7 @@ fn two_reports_cannot_go_to_one_file() {
 #[test]
 fn a_report_that_cannot_be_written_changes_the_exit_code() {
     let tree = Fixture::with(&[("a", "rm -r \"$FIXTURE/reports\"")]);
-    for option in [
-        "json-test-results",
-        "junitout",
-        "flakiness-results",
-        "write-expectations",
-    ] {
+    for option in ["json-test-results", "junitout", "write-expectations"] {
         fs::create_dir(tree.path("reports")).unwrap();
         let report = tree.path("reports/r");
         let ran = tree.run(&["--no-network", &format!("--{option}={}", report.display())]);
@@ -462,7 +457,7 @@ fn a_report_that_cannot_be_written_changes_the_exit_code() {
             ran.all()
         );
     }
-    let ran = tree.run(&["--no-network", "--ci-test-completion=/dev/full"]);
+    let ran = tree.run(&["--no-network", "--logfile=/dev/full"]);
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
 }
 
@@ -590,16 +585,13 @@ fn no_pipe_keeps_a_run_from_ending() {
         .write(true)
         .open(&unread)
         .unwrap();
-    let runs = [
-        ("--ci-test-completion", &unopened, 5),
-        ("--junitout", &unread, 5),
-    ]
-    .map(|(option, pipe, code)| {
-        (
-            tree.start(&["--no-network", "--show-output=none", option, pipe]),
-            code,
-        )
-    });
+    let runs =
+        [("--logfile", &unopened, 5), ("--junitout", &unread, 5)].map(|(option, pipe, code)| {
+            (
+                tree.start(&["--no-network", "--show-output=none", option, pipe]),
+                code,
+            )
+        });
     for (child, code) in runs {
         let ran = support::Ran(child.wait_with_output().unwrap());
         assert!(

@@ -189,7 +189,6 @@ fn a_condition_of_v8_is_an_error_in_a_plain_project() {
 /// Returns an option with a value that is not its default.
 fn typed(key: &str) -> Vec<String> {
     let value = match key {
-        "framework" => "=num_fuzzer",
         "sancov-dir" => "=/",
         "flaky-tests" => "=skip",
         "skip-tests" => "=test-a",

@@ -90,13 +90,9 @@ async fn told(root: &Path, home: PathBuf, args: Vec<OsString>) -> (Told, BTreeMa
     }
     let results = json(&results);
     let record = |failure: &Value| {
-        // Memory is measured for the test that lives long enough.
-        let measured =
-            failure["name"] == "mjsunit/hang" && failure["max_rss"].as_u64().unwrap() > 0;
-        let fields = FIELDS
+        FIELDS
             .map(|field| format!("{field}: {}", failure[field]))
-            .join("\n");
-        format!("{fields}\nmeasured: {measured}")
+            .join("\n")
     };
     let mut records: Vec<String> = results["results"]
         .as_array()

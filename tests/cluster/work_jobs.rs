@@ -121,10 +121,6 @@ async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test(
         (judgement.outcome, output.exit, difference),
         (Outcome::Timeout, Exit::Code(0), &None)
     );
-    assert!(
-        output.memory.max_rss > 0 && output.memory.max_vms > 0,
-        "{output:?}"
-    );
     assert_eq!(
         output.started, None,
         "its clock is no business of the client's"

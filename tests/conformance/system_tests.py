@@ -49,9 +49,6 @@ class Scenario:
     # one.
     plain: bool = False
     build: bool = True
-    schedule: bool = False
-    # V8's test runs another program, which a fake clock ends. So only the exit code that the test asserts is compared.
-    asserted: bool = False
     # Keys of a run that differ on purpose; docs/reference/v8.md gives the reasons.
     differs: tuple = ()
 
@@ -73,9 +70,9 @@ SCENARIOS = [
     Scenario("the latest build of out.gn", ["--gn"], root="testroot5", outdir="out.gn", exit=2, plain=True),
     Scenario("a configuration that is no JSON", root="testroot4", exit=5, plain=True),
     Scenario("a failing test is run three times", [*VERBOSE, *DEFAULT, "--rerun-failures-count=2", "--random-seed=123"],
-             ["strawberries"], exit=1, ran=3, schedule=True),
+             ["strawberries"], exit=1, ran=3),
     Scenario("a flaky test", [*VERBOSE, *DEFAULT, "--rerun-failures-count=2", "--random-seed=123"], ["*"],
-             root="testroot2", exit=1, ran=2, schedule=True),
+             root="testroot2", exit=1, ran=2),
     Scenario("every kind of build at once", [*VERBOSE, *DEFAULT], ["bananas"], config={**SANITIZED, **IA32}, exit=0),
     Scenario("all tests, one job", [*VERBOSE, *DEFAULT, "-j1"], ["*"], ran=7),
     Scenario("a test skipped in a variant", [*VERBOSE, "--variants=nooptimization"], ["strawberries"], exit=2, ran=0),
@@ -92,9 +89,6 @@ SCENARIOS = [
     Scenario("two seeds", [*VERBOSE, *DEFAULT, "--random-seed-stress-count=2"], ["bananas"], exit=0, ran=2),
     Scenario("one seed twice", [*VERBOSE, *DEFAULT, "--random-seed-stress-count=2", "--random-seed=123"], ["strawberries"],
              exit=1, ran=2),
-    Scenario("the number fuzzer's flavour, twice",
-             [*VERBOSE, *DEFAULT, "--framework=num_fuzzer", "--random-seed-stress-count=2"], ["bananas", "apples"],
-             root="testroot7", exit=1, ran=4),
     Scenario("tests without variants", [*VERBOSE, *BOTH], ["bananas", "raspberries"], config={"asan": True}, exit=0, ran=2),
     Scenario("progress as dots", ["--progress=dots", "--no-sorting", "-j1"], ["cherries", "bananas"], exit=1, ran=2),
     Scenario("progress in black and white", ["--progress=mono"], ["cherries", "bananas"], exit=1, ran=2),
@@ -104,20 +98,13 @@ SCENARIOS = [
              ["mangoes", "strawberries", "blackberries", "raspberries"], exit=1, ran=3),
     Scenario("heavy tests on a bot", [*DEFAULT, "--swarming"], ["*"], root="testroot6", exit=1),
     Scenario("the runner's own flags", [*VERBOSE, *DEFAULT, "--random-seed=42", "-v"], ["bananas"], exit=0),
-    Scenario("the number fuzzer's rare test is not skipped",
-             [*VERBOSE, *DEFAULT, "--framework=num_fuzzer", "--allocation-offset=1", "--skip-rare-tests-prob=0.0"], ["*"],
-             root="testroot8", exit=1, asserted=True),
-    # The previous scenario with V8's other runner.
-    Scenario("what the number fuzzer runs seldom runs always here", [*VERBOSE, *DEFAULT, "--framework=num_fuzzer"], ["*"],
-             root="testroot8"),
 ]
 
 NOT_CARRIED = [
     ("testRDB", 1, "uploads to ResultDB, a service of V8's bots; V8's runner has no option for it"),
     ("testWithFakeContext", 1, "replaces the class that starts processes, and checks the order of its own output"),
     ("testSharded", 1, "is switched off by V8 itself"),
-    ("testNumFuzzer", 22, "num_fuzzer.py is another program; of it only the options and the exit code are carried over, "
-     "once each, not the made up flags and their number"),
+    ("testNumFuzzer", 22, "num_fuzzer.py is another program"),
     ("testRandomSkip_Excludes", 1, "chance, and a program of its own"),
     ("testStatusFilePresubmit", 1, "checks a status file by V8's presubmit"),
 ]
@@ -145,17 +132,6 @@ import pathlib, runpy, sys
 sys.argv[1:] = [pathlib.Path(word).stem if word.endswith('.js') else word for word in sys.argv[1:]]
 runpy.run_path(str(pathlib.Path(__file__).parent / 'd8_mocked.py'), run_name='__main__')
 """
-
-
-def fuzzers(tree):
-    """One scenario for each kind of flag that the number fuzzer generates, in versions that have --framework."""
-    if not (tree / "tools" / "testrunner" / "testdata" / "testroot7").is_dir():
-        return
-    text = (tree / "tools" / "testrunner" / "num_fuzzer.py").read_text()
-    for option in re.findall(r'"(--(?:stress|allocation)-[\w-]+)"', text):
-        yield Scenario(f"the number fuzzer with {option}", [*VERBOSE, *DEFAULT, "--framework=num_fuzzer", f"{option}=1",
-                                                           "--fuzzer-random-seed=12345", "--total-timeout-sec=60"],
-                       ["bananas"], exit=0, asserted=True)
 
 
 class Testdata:
@@ -199,7 +175,7 @@ class Testdata:
                    and all(isinstance(item, ast.Constant) for item in node.value.elts)]
         new = root / "test" / SUITE
         new.mkdir()
-        for name in [*names, SUITE, f"{SUITE}_numfuzz"]:
+        for name in [*names, SUITE]:
             (new / f"{name}.js").write_text("")
         shutil.copy(self.tree / "test" / SUITE / "testcfg.py", new)
         [status] = old.glob("*.status")
@@ -212,7 +188,6 @@ class Testdata:
 class Seen:
     exit: int
     report: dict
-    schedule: list
     output: str
 
     def ran(self):
@@ -248,24 +223,19 @@ def run(command, root, scenario):
     done = subprocess.run([*command, *words], cwd=root, stdin=subprocess.DEVNULL, capture_output=True, text=True,
                           errors="replace", timeout=300)
     text = report.read_text().replace(f"{root.resolve()}/", "").replace(f"{root}/", "") if report.exists() else "null"
-    log = root / "test_schedule.log"
-    lines = re.sub(r" \(.*\)$", "", log.read_text(), flags=re.MULTILINE).splitlines() if log.exists() else None
-    return Seen(done.returncode, json.loads(text), sorted(lines) if lines is not None else None, done.stdout + done.stderr)
+    return Seen(done.returncode, json.loads(text), done.stdout + done.stderr)
 
 
 def differences(scenario, v8, ours):
     """The differences, as text."""
     seed = any(option.startswith("--random-seed=") for option in scenario.options)
     pairs = [("exit code", v8.exit, ours.exit)]
-    if not scenario.asserted:
-        pairs += [("tests ran", v8.ran(), ours.ran()),
-                  ("runs", v8.runs(seed), ours.runs(seed)), ("unexpected", v8.unexpected(seed), ours.unexpected(seed))]
-        for _, a, b in pairs[-2:]:
-            for record in [*(a or []), *(b or [])]:
-                for key in scenario.differs:
-                    del record[key]
-    if scenario.schedule:
-        pairs.append(("schedule", v8.schedule, ours.schedule))
+    pairs += [("tests ran", v8.ran(), ours.ran()),
+              ("runs", v8.runs(seed), ours.runs(seed)), ("unexpected", v8.unexpected(seed), ours.unexpected(seed))]
+    for _, a, b in pairs[-2:]:
+        for record in [*(a or []), *(b or [])]:
+            for key in scenario.differs:
+                del record[key]
     for what, a, b in pairs:
         if a == b:
             continue
@@ -297,7 +267,7 @@ def main():
     testdata = Testdata(options.tree.resolve())
     work = options.keep or pathlib.Path(tempfile.mkdtemp(prefix="flotilla-system-"))
     work.mkdir(exist_ok=True)
-    there = [scenario for scenario in [*SCENARIOS, *fuzzers(testdata.tree)]
+    there = [scenario for scenario in SCENARIOS
              if not scenario.build or (testdata.data / scenario.root).is_dir()]
     chosen = [scenario for scenario in there
               if not options.scenarios or any(word in scenario.name for word in options.scenarios)]
@@ -308,10 +278,7 @@ def main():
             roots = [work / f"{number:02}-{side}" for side in ("v8", "runner")]
             for root in roots:
                 testdata.lay_out(scenario, root)
-            if scenario.asserted:
-                v8 = Seen(scenario.exit, None, None, "")
-            else:
-                v8 = run([testdata.python, "-c", DRIVER, testdata.tree / "tools", roots[0]], roots[0], scenario)
+            v8 = run([testdata.python, "-c", DRIVER, testdata.tree / "tools", roots[0]], roots[0], scenario)
             ours = run([trees.runner(), "--root", roots[1], "--no-config", "--no-history", "--no-network"], roots[1],
                        scenario)
             found = list(differences(scenario, v8, ours))

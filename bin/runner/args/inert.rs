@@ -1,10 +1,12 @@
-//! Options of V8's and Node's runners that have no effect here. They are accepted so that existing
-//! commands and bots keep working, and each prints a note about what to use instead.
+//! Options of V8's and Node's runners that this runner does not implement.
+//!
+//! Most are accepted with a warning, so that existing commands keep working. Those that would
+//! change which tests run, or where, are rejected. None is shown in the help.
 
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use flotilla_options::heading;
 
-/// An option that has no effect.
+/// An option that is not implemented.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct InertOption {
     /// All spellings, separated by spaces. Messages use the first.
@@ -13,13 +15,9 @@ struct InertOption {
     value_name: &'static str,
     /// What to do instead; empty if there is no advice.
     advice: &'static str,
+    /// Whether ignoring the option would run something other than what was requested.
+    is_rejected: bool,
 }
-
-/// The advice for all options of V8's `run-num-fuzzer.py`. They share one note and are hidden from
-/// the help.
-const FUZZER_ADVICE: &str = "--framework=num_fuzzer runs only what V8's number fuzzer runs first";
-/// The only option that is rejected: ignoring it would silently run fewer tests than requested.
-const SUITE_OPTION: &str = "--suite";
 
 const fn inert(
     spellings: &'static str,
@@ -30,14 +28,26 @@ const fn inert(
         spellings,
         value_name,
         advice,
+        is_rejected: false,
+    }
+}
+
+const fn rejected(
+    spellings: &'static str,
+    value_name: &'static str,
+    advice: &'static str,
+) -> InertOption {
+    InertOption {
+        is_rejected: true,
+        ..inert(spellings, value_name, advice)
     }
 }
 
 #[rustfmt::skip]
-const OPTIONS: [InertOption; 36] = [
+const OPTIONS: &[InertOption] = &[
     // V8's run-tests.py.
-    inert("--ignition", "", "use --variants=ignition"),
-    inert("--ignition-turbofan", "", "use --variants=ignition_turbofan"),
+    rejected("--ignition", "", "use --variants=ignition"),
+    rejected("--ignition-turbofan", "", "use --variants=ignition_turbofan"),
     inert("--enable-inspector", "", "the inspector suite runs if its binary has been built"),
     inert("--no-presubmit --nopresubmit", "", "this runner has no presubmit checks"),
     inert("--swarming", "", "-v prints each command"),
@@ -45,29 +55,13 @@ const OPTIONS: [InertOption; 36] = [
     inert("--no-infra-staging", "", "there is only one runner"),
     inert("--mastername", "NAME", ""),
     inert("--buildername", "NAME", ""),
-    inert("--device -d", "ID", "tests run on this machine and its peers"),
-    // V8's run-num-fuzzer.py.
-    inert("--tests-count", "N", FUZZER_ADVICE),
-    inert("--fuzzer-random-seed", "N", FUZZER_ADVICE),
-    inert("--allocation-offset", "N", FUZZER_ADVICE),
-    inert("--scavenge-chaos", "N", FUZZER_ADVICE),
-    inert("--stress-bytecode-budget", "N", FUZZER_ADVICE),
-    inert("--stress-marking", "N", FUZZER_ADVICE),
-    inert("--stress-scavenge", "N", FUZZER_ADVICE),
-    inert("--stress-compaction", "N", FUZZER_ADVICE),
-    inert("--stress-gc", "N", FUZZER_ADVICE),
-    inert("--stress-stack-size", "N", FUZZER_ADVICE),
-    inert("--stress-delay-tasks", "N", FUZZER_ADVICE),
-    inert("--stress-thread-pool-size", "N", FUZZER_ADVICE),
-    inert("--stress-deopt", "N", FUZZER_ADVICE),
-    inert("--stress-deopt-min", "N", FUZZER_ADVICE),
-    inert("--stress-interrupt-budget", "N", FUZZER_ADVICE),
-    inert("--combine-tests", "", FUZZER_ADVICE),
-    inert("--combine-max", "N", FUZZER_ADVICE),
-    inert("--combine-min", "N", FUZZER_ADVICE),
-    inert("--skip-rare-tests-prob", "P", FUZZER_ADVICE),
+    rejected("--device -d", "ID", "tests run on this machine and its peers"),
+    inert("--ci-test-completion", "FILE", "--logfile writes a line for each result"),
+    inert("--flakiness-results", "FILE", "--json-report lists flaky tests"),
+    inert("--log-test-schedule", "FILE", "--events logs when each test runs"),
+    inert("--log-system-memory", "FILE", ""),
     // Node's tools/test.py.
-    inert("--suite -s", "DIR", "link the directory into test/, or pass its parent to --test-root"),
+    rejected("--suite -s", "DIR", "link the directory into test/, or pass its parent to --test-root"),
     inert("--measure-flakiness", "N", "use --retries=N, or rerun with --rerun-failed --stress=N"),
     inert("-J", "", "all processors are used unless -j is given"),
     inert("--error-reporter", "", "it is enabled if the upstream runner supports it"),
@@ -91,15 +85,9 @@ impl InertOption {
     }
 
     fn arg(&self) -> Arg {
-        let effect = if self.name() == SUITE_OPTION {
-            "Not supported"
-        } else {
-            "No effect"
-        };
         let mut arg = Arg::new(self.name())
-            .help(self.with_advice(effect))
             .help_heading(heading::COMPATIBILITY)
-            .hide(self.advice == FUZZER_ADVICE);
+            .hide(true);
         for spelling in self.spellings.split(' ') {
             arg = match spelling.strip_prefix("--") {
                 Some(long) if spelling == self.name() => arg.long(long),
@@ -116,7 +104,7 @@ impl InertOption {
     }
 }
 
-/// The no-op options that were passed.
+/// The unimplemented options that were passed.
 #[derive(Clone, Debug, Default)]
 pub struct InertArgs(Vec<InertOption>);
 
@@ -125,22 +113,15 @@ impl InertArgs {
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for option in &self.0 {
-            let note = match option.advice {
-                FUZZER_ADVICE => {
-                    option.with_advice("the options of V8's number fuzzer have no effect")
-                }
-                _ => option.with_advice(&format!("{} has no effect", option.name())),
-            };
-            notes.push(note);
+            notes.push(option.with_advice(&format!("warning: {} has no effect", option.name())));
         }
-        notes.dedup();
         notes
     }
 
     /// Returns the error message if the command line must be rejected.
     pub fn refusal(&self) -> Option<String> {
-        let suite = self.0.iter().find(|option| option.name() == SUITE_OPTION)?;
-        Some(suite.with_advice(&format!("{SUITE_OPTION} is not supported")))
+        let option = self.0.iter().find(|option| option.is_rejected)?;
+        Some(option.with_advice(&format!("{} is not supported", option.name())))
     }
 }
 

@@ -153,11 +153,15 @@ options! {
         #[arg(long, conflicts_with_all = ["variants", "no_variants", "exhaustive_variants", "quickcheck"], help_heading = heading::COMPATIBILITY)]
         pub stress_only: bool,
 
-        /// The options of V8's and Node's runners that have no effect.
+        /// The name of V8's runner. Its number fuzzer is not supported.
+        #[arg(long, hide = true, value_parser = ["default", "standard_runner"])]
+        pub framework: Option<String>,
+
+        /// The options of V8's and Node's runners that are not implemented.
         #[command(flatten)]
         pub inert: InertArgs [none],
 
-        /// Print all options, including those that have no effect.
+        /// Print all options.
         #[arg(long, action = ArgAction::HelpLong, help_heading = heading::OUTPUT)]
         pub help_all: Option<bool>,
     }

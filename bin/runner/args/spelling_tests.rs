@@ -1,7 +1,7 @@
 //! Tests that every option of V8's runners is accepted, in each of its spellings.
 //!
 //! Collected from `tools/run-tests.py` of V8 3.14 to 6 in all its versions, and from
-//! `base_runner.py`, `standard_runner.py` and `num_fuzzer.py` of V8 7.0, 8.4, 9.2, of 2023, and of
+//! `base_runner.py` and `standard_runner.py` of V8 7.0, 8.4, 9.2, of 2023, and of
 //! each version from 9.3 to 13.8.
 
 use clap::{CommandFactory, Parser};
@@ -9,13 +9,12 @@ use clap::{CommandFactory, Parser};
 use super::Args;
 
 /// The versions that have an option: one character for each of V8 3.14, 5.4, 7.0, 8.4, 9.2 and
-/// 2023; `b`: between 3.14 and 5.4 or 5.4 and 7.0 only; `f`: the number fuzzer; `n`: since 9.3 and
+/// 2023; `b`: between 3.14 and 5.4 or 5.4 and 7.0 only; `n`: since 9.3 and
 /// still in 13.8.
 type Since = &'static str;
 
 /// The spellings of each option, a value (empty: it takes none), and the versions that have it.
 const OPTIONS: &[(&[&str], &str, Since)] = &[
-    (&["--allocation-offset"], "3", "f"),
     (&["--arch"], "x64", "357892"),
     (&["--arch"], "ia32,x64,arm", "35"),
     (&["--arch"], "native", "35"),
@@ -26,9 +25,6 @@ const OPTIONS: &[(&[&str], &str, Since)] = &[
     (&["--cat"], "", "357892"),
     (&["--cfi-vptr"], "", "57892"),
     (&["--ci-test-completion"], "ci.log", "892"),
-    (&["--combine-max"], "10", "f"),
-    (&["--combine-min"], "2", "f"),
-    (&["--combine-tests"], "", "f"),
     (&["--command-prefix"], "nice -n 5", "357892"),
     (&["--dcheck-always-on"], "", "5"),
     (&["-d", "--device"], "0123456789", "892"),
@@ -42,9 +38,7 @@ const OPTIONS: &[(&[&str], &str, Since)] = &[
     (&["--flakiness-results"], "flaky.json", "7892"),
     (&["--flaky-tests"], "dontcare", "b"),
     (&["--framework"], "default", "n"),
-    (&["--framework"], "num_fuzzer", "n"),
     (&["--framework"], "standard_runner", "n"),
-    (&["--fuzzer-random-seed"], "17", "f"),
     (&["--gc-stress"], "", "57892"),
     (&["--gcov-coverage"], "", "5"),
     (&["--gn"], "", "7892"),
@@ -97,23 +91,11 @@ const OPTIONS: &[(&[&str], &str, Since)] = &[
     (&["--shard-run"], "2", "357892"),
     (&["--shell"], "out/d8", "35"),
     (&["--shell-dir"], "out", "357892"),
-    (&["--skip-rare-tests-prob"], "0.75", "f"),
     (&["--slow-tests"], "run", "57892"),
     (&["--slow-tests-cutoff"], "20", "892"),
-    (&["--stress-compaction"], "3", "f"),
-    (&["--stress-delay-tasks"], "3", "f"),
-    (&["--stress-deopt"], "3", "f"),
-    (&["--stress-deopt-min"], "10", "f"),
-    (&["--stress-gc"], "3", "f"),
-    (&["--stress-interrupt-budget"], "3", "f"),
-    (&["--stress-marking"], "3", "f"),
     (&["--stress-only"], "", "3"),
-    (&["--stress-scavenge"], "3", "f"),
-    (&["--stress-stack-size"], "3", "f"),
-    (&["--stress-thread-pool-size"], "3", "f"),
     (&["--swarming"], "", "57892"),
     (&["--test-root"], "test", "7892"),
-    (&["--tests-count"], "5", "f"),
     (&["--time"], "", "357892"),
     (&["-t", "--timeout"], "120", "357892"),
     (&["--total-timeout-sec"], "600", "7892"),

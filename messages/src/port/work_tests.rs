@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::wire::{from_cbor, to_cbor};
-use crate::{Captured, Exit, Expectation, Memory, Program};
+use crate::{Captured, Exit, Expectation, Program};
 
 /// One message of each kind, and one news item of each kind.
 fn messages() -> Vec<WorkMessage> {
@@ -57,10 +57,6 @@ fn messages() -> Vec<WorkMessage> {
             tail: 0,
         },
         duration: Duration::from_millis(1234),
-        memory: Memory {
-            max_rss: 4096,
-            max_vms: 1 << 33,
-        },
         ..Output::default()
     };
     let judgement = Judgement {

@@ -189,7 +189,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        Arg, Captured, CaseId, EventKind, Exit, Expectation, Judge, Memory, Outcome, Output, Place,
+        Arg, Captured, CaseId, EventKind, Exit, Expectation, Judge, Outcome, Output, Place,
         Program, SetupCommand, TestCase, TestName, TestReport,
     };
 
@@ -284,10 +284,6 @@ mod tests {
                 tail: 0,
             },
             duration: Duration::from_micros(1234),
-            memory: Memory {
-                max_rss: 40 << 20,
-                max_vms: 5 << 30,
-            },
             ..Output::default()
         };
         let event = EventKind::Finished(Box::new(TestReport {

@@ -44,13 +44,6 @@ pub struct Ended {
 }
 
 impl Worker {
-    /// Sets whether to measure the memory use of processes.
-    #[must_use]
-    pub fn measuring(mut self, wanted: bool) -> Self {
-        self.measures_memory = wanted;
-        self
-    }
-
     /// Hides process output from the [viewer](StopSwitch::viewed_by). Used for processes that are
     /// not test attempts.
     #[must_use]

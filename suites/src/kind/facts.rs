@@ -304,8 +304,6 @@ bitflags::bitflags! {
         const FLAKY_FAILS = 1 << 2;
         /// Reaching the total timeout ends the run normally, and is not a failure.
         const TOTAL_TIMEOUT_PASSES = 1 << 3;
-        /// Schedule and memory logs are written next to the JSON results.
-        const WRITES_LOGS = 1 << 4;
     }
 }
 

@@ -127,9 +127,6 @@ option_group! {
         #[arg(long)]
         pub random_gc_stress: bool [history],
 
-        /// V8 runner to emulate.
-        #[arg(long, value_name = "NAME", default_value = "standard_runner")]
-        pub framework: Framework [command_line_only history],
 
         /// Write V8's sanitizer coverage data to this existing directory. Requires a build with
         /// sanitizer coverage.
@@ -404,31 +401,6 @@ pub enum OnMissing {
     Fail,
     /// Only print a warning.
     Skip,
-}
-
-/// V8's runners, which differ in their flags and expectations (V8 13.3 `base_runner.py`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
-#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-#[value(rename_all = "snake_case")]
-pub enum Framework {
-    /// `run-tests.py`
-    #[default]
-    #[value(alias = "default")]
-    StandardRunner,
-    /// `run-num-fuzzer.py`, with its default flags but not its randomly generated ones. Passes and
-    /// timeouts are always accepted, regardless of expectations.
-    NumFuzzer,
-}
-
-impl Framework {
-    /// Returns V8's name for the runner, as used in reports.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::StandardRunner => "standard_runner",
-            Self::NumFuzzer => "num_fuzzer",
-        }
-    }
 }
 
 /// What to do with tests marked FLAKY.

@@ -10,7 +10,7 @@ use super::narrow::Exclusion;
 use super::test::Test;
 use crate::expectations::{AppliedRule, Outcomes, TestSettings};
 use crate::kind::{CaseContext, Strictness, TestError, TestFlags, UpstreamTest, Variant};
-use crate::kit::option_groups::{Filter, Framework};
+use crate::kit::option_groups::Filter;
 use crate::syntax::filter::TestProperty;
 
 /// Distinguishes an instance from the other instances of its test. Packed into the low 16 bits of a
@@ -217,9 +217,6 @@ impl<'a> Instance<'a> {
     /// Returns the id that is the same in all runs (V8's `procid`).
     pub fn stable_id(self) -> String {
         let mut id = self.id_up_to_variant();
-        if self.is_fuzzed() {
-            id.push_str(".no-timeout-no_timeout");
-        }
         if let Some(product) = &self.test.tree.product {
             id.push('@');
             id.push_str(product);
@@ -398,9 +395,8 @@ impl<'a> Instance<'a> {
     fn expects(self, outcome: Outcome) -> bool {
         let stated = self.outcomes.expected(self.key.strict).contains(&outcome);
         // Contradictory flags replace the stated outcomes with FAIL. That cannot change the answer
-        // if `outcome` is FAIL and is stated, or if it is another outcome and is not stated. The
-        // number fuzzer adds more outcomes.
-        if stated == (outcome == Outcome::Fail) && !self.is_fuzzed() {
+        // if `outcome` is FAIL and is stated, or if it is another outcome and is not stated.
+        if stated == (outcome == Outcome::Fail) {
             return stated;
         }
         self.case()
@@ -421,12 +417,6 @@ impl<'a> Instance<'a> {
                     prepared.runs_in_predictable_build(&self.context(&expects))
                 })
                 .unwrap_or(true)
-    }
-
-    /// Whether the number fuzzer's expectations apply. They apply to all instances that run (V8
-    /// 13.3 `standard_runner.py`: `_create_expectation_proc`).
-    fn is_fuzzed(self) -> bool {
-        self.test.tree.run.options.v8.framework == Framework::NumFuzzer && self.runs()
     }
 
     /// Whether the instance runs, as opposed to being only listed.
@@ -519,14 +509,6 @@ impl<'a> Instance<'a> {
                     "The upstream runner expects this, for example because of contradictory flags."
                         .into(),
                 );
-            }
-        }
-        // The number fuzzer tolerates timeouts and passes (V8 13.3 `testproc/expectation.py`).
-        if self.is_fuzzed() {
-            for tolerated in [Outcome::Timeout, Outcome::Pass] {
-                if !outcomes.contains(&tolerated) {
-                    outcomes.push(tolerated);
-                }
             }
         }
         let status = &suite.status.base;

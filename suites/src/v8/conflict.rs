@@ -249,7 +249,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kit::option_groups::Framework;
     use crate::v8::dialect::{NEWEST_NUMBERED_DIALECT, V9_2};
 
     fn tables() -> Tables {
@@ -259,12 +258,7 @@ mod tests {
                 .map(|(k, v)| ((*k).into(), v.iter().map(|f| (*f).into()).collect()))
                 .collect()
         };
-        let mut tables = Tables::read(
-            &std::path::Path::new("/nonexistent").into(),
-            &V9_2,
-            Framework::StandardRunner,
-        )
-        .unwrap();
+        let mut tables = Tables::read(&std::path::Path::new("/nonexistent").into(), &V9_2).unwrap();
         tables.variants = vec![
             Variant {
                 name: "stress".into(),

@@ -15,7 +15,8 @@ use super::runner_source;
 use super::runner_source::StatusVocabulary;
 use super::table_file::{LISTS, STRINGS, Shape, TableFile, VARIANTS};
 use super::tables::{
-    BASE_RUNNER, BUILD_CONFIG, STANDARD_RUNNER, TableProblems, Tables, VARIANTS_FILE, in_order,
+    BASE_RUNNER, BUILD_CONFIG, FRAMEWORK, STANDARD_RUNNER, TableProblems, Tables, VARIANTS_FILE,
+    in_order,
 };
 use crate::files::python::PythonScript;
 use crate::kind::{Mode, Variant};
@@ -63,7 +64,7 @@ pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
             &LISTS,
         ),
         per_extra_flag: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG", &LISTS),
-        runner_flags: reader.runner_flags(options.v8.framework.as_str()),
+        runner_flags: reader.runner_flags(),
         // Since V8 11.1, the flags of debug builds are computed by code, so use the dialect's.
         debug_flags: owned(dialect.debug_flags),
         slow_archs: reader.or_empty(BUILD_CONFIG, "SLOW_ARCHS", &STRINGS),
@@ -231,15 +232,15 @@ impl TableReader {
         Some(order.iter().filter_map(find).collect())
     }
 
-    /// Returns the flags that the runner of this name passes to all tests.
-    fn runner_flags(&mut self, framework: &str) -> Vec<String> {
+    /// Returns the flags that the runner passes to all tests.
+    fn runner_flags(&mut self) -> Vec<String> {
         let Some(all) = self.approximate(BASE_RUNNER, "DEFAULT_FLAGS", &LISTS) else {
             return Vec::new();
         };
-        let entry = all.into_iter().find(|(name, _)| name == framework);
+        let entry = all.into_iter().find(|(name, _)| name == FRAMEWORK);
         if entry.is_none() {
             self.problems
-                .add(format!("{BASE_RUNNER}: DEFAULT_FLAGS has no '{framework}'"));
+                .add(format!("{BASE_RUNNER}: DEFAULT_FLAGS has no '{FRAMEWORK}'"));
         }
         entry.map(|(_, flags)| flags).unwrap_or_default()
     }

@@ -11,7 +11,6 @@ use super::runner_source::StatusVocabulary;
 use super::table_file::{CLASSIC_VARIANTS, Shape, TableFile, VARIANTS};
 use crate::kind::{Lists, Variant, Variants};
 use crate::kit::error::OpenError;
-use crate::kit::option_groups::Framework;
 use crate::kit::{owned, owned_pairs};
 use crate::syntax::python::ModuleValue;
 
@@ -108,11 +107,7 @@ impl Tables {
     ///
     /// # Errors
     /// A file of the tree that exists but cannot be read, or a table of an unexpected shape.
-    pub fn read(
-        root: &ReadRoot,
-        dialect: &Dialect,
-        framework: Framework,
-    ) -> Result<Self, OpenError> {
+    pub fn read(root: &ReadRoot, dialect: &Dialect) -> Result<Self, OpenError> {
         if dialect.layout == Layout::PerMode {
             return Self::read_classic(root, dialect);
         }
@@ -158,7 +153,7 @@ impl Tables {
                 standard.strings("RANDOM_GC_STRESS_FLAGS")?,
                 RANDOM_GC_STRESS_FLAGS,
             ),
-            runner_flags: runner_flags(&standard, &base, dialect, framework)?,
+            runner_flags: runner_flags(&standard, &base, dialect)?,
             debug_flags: or(base.strings("DEBUG_FLAGS")?, dialect.debug_flags),
             release_flags: or(base.strings("RELEASE_FLAGS")?, dialect.release_flags),
             slow_archs: match base.strings("SLOW_ARCHS")? {
@@ -284,23 +279,19 @@ pub fn skipped_features(suite_root: &ReadRoot) -> Result<Vec<String>, OpenError>
         .unwrap_or_default())
 }
 
+/// The key of `run-tests.py` in `DEFAULT_FLAGS`.
+pub const FRAMEWORK: &str = "standard_runner";
+
 /// Returns the flags that the runner adds to every test: `EXTRA_DEFAULT_FLAGS` until V8 13.2, and
-/// the framework's flags from then on. A runner with neither table adds no flags.
+/// `DEFAULT_FLAGS` from then on. A runner with neither table adds no flags.
 fn runner_flags(
     standard: &TableFile,
     base: &TableFile,
     dialect: &Dialect,
-    framework: Framework,
 ) -> Result<Vec<String>, OpenError> {
     let by_framework = base.lists("DEFAULT_FLAGS")?.unwrap_or_default();
-    if let Some((_, flags)) = by_framework
-        .into_iter()
-        .find(|(of, _)| of == framework.as_str())
-    {
+    if let Some((_, flags)) = by_framework.into_iter().find(|(of, _)| of == FRAMEWORK) {
         return Ok(flags);
-    }
-    if framework == Framework::NumFuzzer {
-        return Ok(owned(dialect.number_fuzzer_flags));
     }
     Ok(match standard.strings("EXTRA_DEFAULT_FLAGS")? {
         Some(flags) => flags,
@@ -363,7 +354,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let tables = Tables::read(&root.path().into(), &V9_2, Framework::StandardRunner);
+        let tables = Tables::read(&root.path().into(), &V9_2);
         (root, tables)
     }
 
@@ -473,26 +464,18 @@ mod tests {
     }
 
     #[test]
-    fn the_runners_flags_depend_on_the_framework() {
-        let flags = |files: &[(&str, &str)], framework| {
+    fn the_runners_flags_come_from_either_table() {
+        let flags = |files: &[(&str, &str)]| {
             let (root, _) = tree(files);
-            Tables::read(&root.path().into(), &V9_2, framework)
+            Tables::read(&root.path().into(), &V9_2)
                 .unwrap()
                 .runner_flags
         };
         let both = "DEFAULT_FLAGS = {'standard_runner': ['--s'], 'num_fuzzer': ['--f']}\n";
-        assert_eq!(
-            flags(&[(BASE_RUNNER, both)], Framework::StandardRunner),
-            ["--s"]
-        );
-        assert_eq!(flags(&[(BASE_RUNNER, both)], Framework::NumFuzzer), ["--f"]);
+        assert_eq!(flags(&[(BASE_RUNNER, both)]), ["--s"]);
         let before = [(STANDARD_RUNNER, "EXTRA_DEFAULT_FLAGS = ['--e']\n")];
-        assert_eq!(flags(&before, Framework::StandardRunner), ["--e"]);
-        assert_eq!(
-            flags(&before, Framework::NumFuzzer),
-            V9_2.number_fuzzer_flags
-        );
-        assert!(flags(&[(STANDARD_RUNNER, "A = 1\n")], Framework::StandardRunner).is_empty());
+        assert_eq!(flags(&before), ["--e"]);
+        assert!(flags(&[(STANDARD_RUNNER, "A = 1\n")]).is_empty());
     }
 
     #[test]

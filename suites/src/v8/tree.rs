@@ -70,7 +70,7 @@ impl V8Tree {
         let tables = if detected.newer && has_v8_runner {
             newer_tables::read(&options, dialect, build.mode)
         } else {
-            Tables::read(root, dialect, options.v8.framework)?
+            Tables::read(root, dialect)?
         };
 
         let mut groups = tables.groups.clone().unwrap_or_default();
@@ -226,7 +226,6 @@ fn rules(detected: &Detected, build: &V8Build, has_v8_runner: bool) -> TreeRules
     let is_v8 = has_v8_runner || detected.version.is_some() || build.config.is_some();
     let mut conventions = Conventions::empty();
     conventions.set(Conventions::PASSES_SEED, dialect.passes_seed);
-    conventions.set(Conventions::WRITES_LOGS, dialect.writes_logs);
     conventions.set(Conventions::FLAKY_FAILS, is_v8 && dialect.flaky_fails);
     conventions.set(
         Conventions::NEW_SEED_EACH_RUN | Conventions::TOTAL_TIMEOUT_PASSES,

@@ -10,7 +10,6 @@ use crate::files::known::KnownCode;
 use crate::files::python::{PythonScript, option};
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{RunFacts, RunnerQuery};
-use crate::kit::option_groups::Framework;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/run-tests.py what it would run",
@@ -229,10 +228,6 @@ fn options(run: &RunFacts) -> Vec<OsString> {
         (
             options.v8.dont_skip_slow_simulator_tests,
             "--dont-skip-slow-simulator-tests",
-        ),
-        (
-            options.v8.framework == Framework::NumFuzzer,
-            "--framework=num_fuzzer",
         ),
     ];
     args.extend(

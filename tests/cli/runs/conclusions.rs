@@ -14,7 +14,7 @@ const HANGS: &str = "exec tail -f /dev/null";
 /// A test that fails only the first time.
 const FLAKY: &str = "[ -e once ] || { : >once; exit 1; }";
 /// The options that write all reports.
-const REPORTS: &str = "--junitout r.xml --logfile r.tap --json-test-results r.json --flakiness-results f.json \
+const REPORTS: &str = "--junitout r.xml --logfile r.tap --json-test-results r.json \
                        --events r.ndjson --html live.html";
 
 /// What a reader learns of a run.
@@ -170,16 +170,6 @@ impl Ended {
         Seen::of_conclusion(conclusion)
     }
 
-    fn flakiness(&self) -> Seen {
-        let results = json(&self.tree.path("f.json"));
-        let has_failures = results["tests"]
-            .as_object()
-            .unwrap()
-            .values()
-            .any(|test| test["is_unexpected"] == true);
-        Seen::of(has_failures, results["interrupted"] == true)
-    }
-
     fn events(&self) -> Seen {
         let last = lines(&text(&self.tree, "r.ndjson")).pop().unwrap();
         assert_eq!(last["exit_code"], self.exit_code);
@@ -330,7 +320,6 @@ impl Ended {
             ("JUnit", self.junit()),
             ("TAP", self.tap()),
             ("JSON", self.json()),
-            ("flakiness results", self.flakiness()),
             ("events", self.events()),
             ("annotations", self.annotations()),
             ("GitHub's summary", self.summary()),
@@ -501,7 +490,6 @@ fn nothing_to_rerun() {
         ended.junit(),
         ended.tap(),
         ended.json(),
-        ended.flakiness(),
         ended.events(),
         ended.annotations(),
         ended.page("live.html"),
@@ -518,7 +506,7 @@ fn a_report_on_a_full_disk() {
 
 #[test]
 fn a_log_on_a_full_disk() {
-    end_with("", "--ci-test-completion /dev/full", 5).is_seen_as(Seen::Incomplete);
+    end_with("", "--wptreport /dev/full", 5).is_seen_as(Seen::Incomplete);
 }
 
 #[test]
@@ -554,7 +542,6 @@ fn the_time_of_until_fail_ends_in_a_later_round() {
         ended.junit(),
         ended.tap(),
         ended.json(),
-        ended.flakiness(),
         ended.events(),
         ended.page("live.html"),
     ];

@@ -5,14 +5,7 @@ use std::fs::{self};
 use support::runs::{ended, held, listed, mixed, printed, runner, text};
 use support::{Fixture, Ran, test262, until};
 
-const FILES: [&str; 6] = [
-    "junitout",
-    "json-test-results",
-    "flakiness-results",
-    "log-test-schedule",
-    "ci-test-completion",
-    "write-expectations",
-];
+const FILES: [&str; 3] = ["junitout", "json-test-results", "write-expectations"];
 
 /// Runs tests with `options` and `shown`, and replays them with `shown`, when their tree is gone.
 #[track_caller]

@@ -198,7 +198,6 @@ impl Client {
                 ("LD_PRELOAD".into(), "/x.so".into()),
             ],
             exec: ExecSettings {
-                memory: true,
                 ..ExecSettings::default()
             },
             tests: 1,

@@ -161,7 +161,7 @@ impl ProcessRunner {
         let resources = match self.resources.take() {
             Some(resources) => resources,
             None => SlotResources {
-                worker: Worker::new()?.measuring(setup.exec.memory),
+                worker: Worker::new()?,
                 scratch_dir: ScratchDir::new(&setup.scratch, self.slot),
                 regexes: RegexCache::default(),
                 warm_warning: None,

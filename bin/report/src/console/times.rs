@@ -4,7 +4,7 @@ use flotilla_messages::untrusted::with_bytes_shown;
 use flotilla_messages::{Event, EventKind, Reporter, TestReport};
 
 use crate::results::context::Context;
-use crate::results::slowest::Top;
+use crate::results::slowest::Slowest;
 use crate::text::format;
 use crate::text::stream::Console;
 
@@ -13,7 +13,7 @@ pub struct Times {
     console: Console,
     context: Context,
     /// The text for each of the slowest runs.
-    slowest: Top<String>,
+    slowest: Slowest<String>,
 }
 
 /// Formats `   12.3 s  mjsunit/a (default)`, and the command below it.
@@ -37,7 +37,7 @@ impl Times {
         Self {
             console,
             context,
-            slowest: Top::slowest(cutoff, entry),
+            slowest: Slowest::new(cutoff, entry),
         }
     }
 }

@@ -1,6 +1,5 @@
-//! `--json-report`: V8 13.8's results format, an object with the failed, slowest and most
-//! memory-hungry runs (testproc/util.py: `base_test_record`; testproc/indicators.py:
-//! `JsonTestProgressIndicator`).
+//! `--json-report`: V8 13.8's results format, an object with the failed and the slowest runs
+//! (testproc/util.py: `base_test_record`; testproc/indicators.py: `JsonTestProgressIndicator`).
 //!
 //! The output remains compatible with tools written for older V8 versions. Additional fields record
 //! what V8 omits.
@@ -16,12 +15,8 @@ use serde::Serialize;
 
 use super::ReportFile;
 use crate::results::context::Context;
-use crate::results::slowest::{Top, memory};
+use crate::results::slowest::Slowest;
 use crate::text::format::clause;
-
-/// The number of runs that are kept for each measure of memory use (V8 13.8 indicators.py:
-/// TRACK_N_HEAVY_TESTS).
-const MAX_MEMORY_RECORDS: usize = 20;
 
 /// A reporter that collects and writes the results.
 pub struct Json {
@@ -31,9 +26,7 @@ pub struct Json {
     /// All attempts of the tests that were flaky or had an unexpected result.
     results: Vec<Record>,
     uncounted: Vec<Record>,
-    largest_rss: Top<Record>,
-    largest_vms: Top<Record>,
-    slowest: Top<Record>,
+    slowest: Slowest<Record>,
     verdicts: BTreeMap<&'static str, TestNames>,
     /// The tests that skipped themselves, by reason.
     skips: BTreeMap<Skip, TestNames>,
@@ -75,8 +68,6 @@ impl SubtestVerdicts {
 #[derive(Serialize)]
 struct Document<'a> {
     results: &'a [Record],
-    max_rss_tests: Vec<&'a Record>,
-    max_vms_tests: Vec<&'a Record>,
     slowest_tests: Vec<&'a Record>,
     duration_mean: Option<f64>,
     test_total: u64,
@@ -233,9 +224,7 @@ impl Json {
             results: Vec::new(),
             uncounted: Vec::new(),
             subtests: Vec::new(),
-            largest_rss: Top::largest_rss(MAX_MEMORY_RECORDS, Record::top),
-            largest_vms: Top::largest_vms(MAX_MEMORY_RECORDS, Record::top),
-            slowest: Top::slowest(cutoff, Record::top),
+            slowest: Slowest::new(cutoff, Record::top),
             verdicts: BTreeMap::new(),
             skips: BTreeMap::new(),
             leaks: Vec::new(),
@@ -262,8 +251,6 @@ impl Json {
         let cause = clause(": ", end.cause.as_ref(), "");
         let document = Document {
             results: &self.results,
-            max_rss_tests: self.largest_rss.records(),
-            max_vms_tests: self.largest_vms.records(),
             slowest_tests: self.slowest.records(),
             duration_mean: (self.attempt_count > 0)
                 .then(|| self.total_seconds / self.attempt_count as f64),
@@ -327,13 +314,7 @@ impl Reporter for Json {
                         .iter()
                         .map(|attempt| Record::failure(attempt, &self.context, attempt)),
                 );
-                for top in [
-                    &mut self.largest_rss,
-                    &mut self.largest_vms,
-                    &mut self.slowest,
-                ] {
-                    top.note(report, &self.context);
-                }
+                self.slowest.note(report, &self.context);
                 for attempt in report.attempts() {
                     self.total_seconds += attempt.duration().as_secs_f64();
                     self.attempt_count += 1;
@@ -374,11 +355,6 @@ pub struct Record {
     pub exit_code: Option<i64>,
     /// How long the process ran, in seconds.
     pub duration: f64,
-    /// Maximum resident memory that was observed for the process, in bytes; 0 if it was not
-    /// observed.
-    pub max_rss: u64,
-    /// Maximum address space that was observed for the process, in bytes; 0 if it was not observed.
-    pub max_vms: u64,
     /// The command, to be pasted into a shell in the root of the tree.
     pub command: String,
     /// The outcome, with XPASS for an unexpected pass and XFAIL for a known failure. V8 does not
@@ -407,7 +383,7 @@ pub struct Record {
     pub detail: Detail,
 }
 
-/// The fields of a failed run, or of one of the slowest or largest runs.
+/// The fields of a failed run, or of one of the slowest runs.
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 pub enum Detail {
@@ -493,14 +469,13 @@ impl Record {
             .map(|word| word.to_string_lossy().into_owned())
             .collect();
         let first_flag_index = case.map_or(0, |case| argv.len() - case.args.len());
-        let memory = memory(report);
         let (shard_id, shard_count) = context.shard;
         Self {
             expected: case
                 .map(|case| case.expectation.outcome_names())
                 .unwrap_or_default(),
             flags: words[first_flag_index..].to_vec(),
-            framework_name: context.framework,
+            framework_name: "standard_runner",
             name: report.name.path(),
             random_seed: case.and_then(|case| case.random_seed),
             run: report.attempt,
@@ -522,8 +497,6 @@ impl Record {
                 .as_ref()
                 .map(|output| output.exit.returncode()),
             duration: report.duration().as_secs_f64(),
-            max_rss: memory.max_rss,
-            max_vms: memory.max_vms,
             command: case.map(|case| command(case, context)).unwrap_or_default(),
             verdict: report.verdict().as_str(),
             peer: report.place.peer().map(str::to_owned),

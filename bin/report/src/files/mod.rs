@@ -17,7 +17,6 @@ mod merging;
 pub mod regenerate;
 mod subtest_lines;
 pub mod tap;
-pub mod v8_logs;
 pub mod wptreport;
 
 use std::fmt;
@@ -138,13 +137,12 @@ impl ReportFiles {
         self.root.destination(path).path().to_owned()
     }
 
-    /// Reserves and opens the file for a report that is written during the run. Truncates the file
-    /// unless `append` is set.
+    /// Reserves and opens the file for a report that is written during the run. Truncates the file.
     ///
     /// # Errors
     /// As for [`Self::reserve_file`].
-    pub fn open_log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
-        let file = self.open_log_file(path, append, &Access::Usual)?;
+    pub fn open_log(&mut self, path: &Path) -> Result<ReportLog, ReportError> {
+        let file = self.open_log_file(path, &Access::Usual)?;
         Ok(self.report_log(path, file))
     }
 
@@ -157,19 +155,14 @@ impl ReportFiles {
         }
     }
 
-    fn open_log_file(
-        &mut self,
-        path: &Path,
-        append: bool,
-        access: &Access,
-    ) -> Result<File, ReportError> {
+    fn open_log_file(&mut self, path: &Path, access: &Access) -> Result<File, ReportError> {
         self.check_not_user_file(path)?;
         let destination = self.reserve(path)?;
         let open = || match (standard_stream(path)?, special_kind(path, &destination)) {
             (Some(stream), _) => Ok(stream),
             (None, Some(kind)) if is_pipe(kind) => open_pipe(path),
             (None, Some(_)) => open_device(path),
-            (None, None) => destination.open_log(append, access),
+            (None, None) => destination.open_log(access),
         };
         open().map_err(|source| ReportError::new(path, source))
     }
@@ -191,7 +184,7 @@ impl ReportFiles {
                 file
             }
             None => {
-                let file = opened.insert(self.open_log_file(path, false, &Access::Private)?);
+                let file = opened.insert(self.open_log_file(path, &Access::Private)?);
                 if file.metadata().is_ok_and(|meta| meta.is_file()) {
                     if let Err(error) = mark_as_being_written(file) {
                         log::debug!("cannot lock {}: {error}", path.display());
@@ -316,34 +309,6 @@ impl ReportLog {
             }
         }
         Err(no_reader())
-    }
-}
-
-/// A reporter's log file. The first error is reported, and nothing is written after it.
-pub(crate) struct LineLog {
-    file: Option<Box<dyn Write>>,
-    /// The option that specified the file.
-    option: &'static str,
-}
-
-impl LineLog {
-    pub(crate) fn new(file: impl Write + 'static, option: &'static str) -> Self {
-        Self {
-            file: Some(Box::new(file)),
-            option,
-        }
-    }
-
-    pub(crate) fn write(&mut self, text: &str) {
-        if let Some(file) = &mut self.file
-            && let Err(error) = file.write_all(text.as_bytes())
-        {
-            self.file = None;
-            notice!(
-                "runner: cannot write the {} file: {error}; the run continues",
-                self.option
-            );
-        }
     }
 }
 
@@ -510,7 +475,7 @@ impl ReportFile {
                 .is_err_and(|error| is_held_in_place(&error))
         {
             // If this fails, writing the report will fail too, and report the error.
-            let _ = destination.open_log(false, &Access::Usual);
+            let _ = destination.open_log(&Access::Usual);
         }
     }
 
@@ -595,7 +560,7 @@ mod tests {
         fs::create_dir(path("sub")).unwrap();
         std::os::unix::fs::symlink("a", path("link")).unwrap();
         let mut files = ReportFiles::default();
-        files.open_log(&path("a"), true).unwrap();
+        files.open_log(&path("a")).unwrap();
         for same in ["a", "./a", "sub/../a", "link"] {
             let error = files.reserve_file(&path(same)).unwrap_err().to_string();
             assert!(

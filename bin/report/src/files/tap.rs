@@ -6,7 +6,6 @@ use std::io::Write;
 
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, TestReport};
 
-use crate::files::LineLog;
 use crate::text::format::clause;
 use crate::text::printable::{on_one_line, printable};
 use crate::text::stream::Console;
@@ -32,9 +31,15 @@ impl Tap {
 
     /// Creates a reporter that writes to a file, until the first error.
     pub fn to_file(file: impl Write + 'static) -> Self {
-        let mut log = LineLog::new(file, "--logfile");
+        // Only the first error is reported, and nothing is written after it.
+        let mut log = Some(file);
         Self::over(Box::new(move |text| {
-            log.write(&printable(text.as_bytes(), false));
+            if let Some(file) = &mut log
+                && let Err(error) = file.write_all(printable(text.as_bytes(), false).as_bytes())
+            {
+                log = None;
+                notice!("runner: cannot write the --logfile file: {error}; the run continues");
+            }
         }))
     }
 

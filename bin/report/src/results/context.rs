@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 
 use flotilla_messages::{ProcessSetup, System, TestCase, TestName, TestReport, shell_words};
 use flotilla_os::ReadRoot;
-use flotilla_suites::Framework;
 
 use crate::record::{RunInfo, RunReader, ShardForm, Versions, os_string, text_of};
 use crate::results::compiled::{FailedFiles, kept_path};
@@ -84,9 +83,6 @@ pub struct Context {
     pub selection: String,
     /// The shard that the run executes, from 0, and the number of shards.
     pub shard: (u32, u32),
-    /// The name of the V8 framework that the run follows (`--framework`), such as
-    /// `standard_runner`.
-    pub framework: &'static str,
     /// The name of the project, if it defines its own suites.
     pub project: Option<String>,
     /// The versions of the engine and the suite, for the scores.
@@ -125,7 +121,6 @@ impl Context {
             selection: self.selection.clone(),
             project: self.project.clone(),
             versions: self.versions.clone(),
-            framework: self.framework.into(),
             ..info
         }
     }
@@ -138,7 +133,6 @@ impl Context {
             .header()
             .rounds
             .is_some_and(|rounds| rounds.count != Some(1));
-        let frameworks = [Framework::StandardRunner, Framework::NumFuzzer].map(Framework::as_str);
         Self {
             root: ReadRoot::new(os_string(&info.root)),
             builtin: words(&info.builtin_argv),
@@ -158,10 +152,6 @@ impl Context {
             shard: info.shard.as_ref().map_or((0, 1), |shard| {
                 (shard.number.saturating_sub(1), shard.count)
             }),
-            framework: frameworks
-                .into_iter()
-                .find(|name| *name == info.framework)
-                .unwrap_or_default(),
         }
     }
 
@@ -173,7 +163,6 @@ impl Context {
             again: vec!["runner".into()],
             test_command: "runner".into(),
             shard: (0, 1),
-            framework: "standard_runner",
             ..Self::default()
         }
     }

@@ -1,55 +1,35 @@
-//! Tracks the top runs by some measure: the slowest for `--time`, and also the most memory-hungry
-//! for the JSON report.
+//! Tracks the slowest runs, for `--time` and the JSON report.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use flotilla_messages::{Memory, TestReport};
+use flotilla_messages::TestReport;
 
 use crate::results::context::Context;
 
 /// Number of runs that are kept without `--slow-tests-cutoff`, as in V8.
 pub const DEFAULT_SLOW_TESTS_CUTOFF: usize = 100;
 
-/// The value by which runs are compared.
-type Key = fn(&TestReport) -> u64;
 /// Makes the record of a run.
 type Make<T> = fn(&TestReport, &Context) -> T;
 
-/// Records of the runs with the largest values.
+/// Records of the slowest runs.
 #[derive(Debug)]
-pub struct Top<T> {
+pub struct Slowest<T> {
     size: usize,
-    key: Key,
     make: Make<T>,
-    /// The records, keyed by value and sequence number. The number breaks ties in favour of earlier
-    /// runs.
-    kept: BTreeMap<(u64, Reverse<u64>), T>,
+    /// The records, keyed by duration and sequence number. The number breaks ties in favour of
+    /// earlier runs.
+    kept: BTreeMap<(Duration, Reverse<u64>), T>,
     next: u64,
 }
 
-impl<T> Top<T> {
+impl<T> Slowest<T> {
     /// Keeps the `size` slowest runs.
-    pub fn slowest(size: usize, make: Make<T>) -> Self {
-        let nanos =
-            |report: &TestReport| u64::try_from(report.duration().as_nanos()).unwrap_or(u64::MAX);
-        Self::new(size, nanos, make)
-    }
-
-    /// Keeps the `size` runs that used the most resident memory.
-    pub fn largest_rss(size: usize, make: Make<T>) -> Self {
-        Self::new(size, |report| memory(report).max_rss, make)
-    }
-
-    /// Keeps the `size` runs that used the most address space.
-    pub fn largest_vms(size: usize, make: Make<T>) -> Self {
-        Self::new(size, |report| memory(report).max_vms, make)
-    }
-
-    fn new(size: usize, key: Key, make: Make<T>) -> Self {
+    pub fn new(size: usize, make: Make<T>) -> Self {
         Self {
             size,
-            key,
             make,
             kept: BTreeMap::new(),
             next: 0,
@@ -64,42 +44,32 @@ impl<T> Top<T> {
     }
 
     fn note_run(&mut self, report: &TestReport, context: &Context) {
-        let measured = (self.key)(report);
+        let duration = report.duration();
         let full = self.kept.len() >= self.size;
         if full
             && self
                 .kept
                 .first_key_value()
-                .is_none_or(|((least, _), _)| *least >= measured)
+                .is_none_or(|((least, _), _)| *least >= duration)
         {
             return;
         }
         self.kept
-            .insert((measured, Reverse(self.next)), (self.make)(report, context));
+            .insert((duration, Reverse(self.next)), (self.make)(report, context));
         self.next += 1;
         if self.kept.len() > self.size {
             self.kept.pop_first();
         }
     }
 
-    /// Returns the runs that were kept, the largest first.
+    /// Returns the runs that were kept, the slowest first.
     pub fn records(&self) -> Vec<&T> {
         self.kept.values().rev().collect()
     }
 }
 
-/// Returns the memory that an attempt used, or zeros if it did not run.
-pub fn memory(report: &TestReport) -> Memory {
-    report
-        .output
-        .as_ref()
-        .map(|output| output.memory)
-        .unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use flotilla_messages::{CaseId, Outcome, Output, TestName};
 
@@ -121,18 +91,13 @@ mod tests {
             as_expected: true,
             output: Some(Output {
                 duration: Duration::from_millis(millis),
-                // The quicker the run, the larger its memory.
-                memory: Memory {
-                    max_rss: 1000 - millis,
-                    max_vms: millis % 10,
-                },
                 ..Output::default()
             }),
             ..TestReport::for_tests("t")
         }
     }
 
-    fn names(top: &Top<Record>) -> Vec<&str> {
+    fn names(top: &Slowest<Record>) -> Vec<&str> {
         top.records()
             .iter()
             .map(|record| record.name.as_str())
@@ -142,29 +107,15 @@ mod tests {
     #[test]
     fn the_slowest_are_kept_slowest_first() {
         let context = Context::for_tests();
-        let mut slowest = Top::slowest(100, Record::top);
+        let mut slowest = Slowest::new(100, Record::top);
         for i in 0..300 {
             slowest.note(&report(i * 7 % 300), &context);
         }
         let names = names(&slowest);
         assert_eq!((names.len(), names[0], names[99]), (100, "s/299", "s/200"));
-        let mut none = Top::slowest(0, Record::top);
+        let mut none = Slowest::new(0, Record::top);
         none.note(&report(1), &context);
         assert_eq!(none.records().len(), 0);
-    }
-
-    #[test]
-    fn the_largest_are_kept_by_either_measure_and_earlier_ones_first() {
-        let context = Context::for_tests();
-        let mut largest_rss = Top::largest_rss(2, Record::top);
-        let mut largest_vms = Top::largest_vms(3, Record::top);
-        for millis in [5, 25, 9, 1, 15] {
-            largest_rss.note(&report(millis), &context);
-            largest_vms.note(&report(millis), &context);
-        }
-        assert_eq!(names(&largest_rss), ["s/1", "s/5"]);
-        assert_eq!(names(&largest_vms), ["s/9", "s/5", "s/25"]);
-        assert_eq!(largest_vms.records()[0].max_vms, 9);
     }
 
     #[test]
@@ -174,7 +125,7 @@ mod tests {
             as_expected: false,
             ..report(70)
         }];
-        let mut slowest = Top::slowest(10, Record::top);
+        let mut slowest = Slowest::new(10, Record::top);
         slowest.note(&flaky, &Context::for_tests());
         let durations: Vec<f64> = slowest
             .records()

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
     Arg, BuildHeader, Captured, CaseId, CrossCheck, EventKind, Exit, Finding, Forecast, LeftBehind,
-    Memory, Moment, Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress,
-    Reporter, Rounds, RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times, Why,
+    Moment, Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress, Reporter,
+    Rounds, RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times, Why,
 };
 
 /// The run's start: 2023-11-14 22:13:20 UTC.
@@ -283,10 +283,6 @@ pub fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestRepor
         exit,
         timed_out: outcome == Outcome::Timeout,
         duration: Duration::from_millis(millis),
-        memory: Memory {
-            max_rss: 40 << 20,
-            max_vms: 1 << 30,
-        },
         started: Some(SystemTime::UNIX_EPOCH + START),
         ..Output::default()
     };

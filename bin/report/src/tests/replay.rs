@@ -7,9 +7,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
     Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Event, EventKind, Exit, Expectation,
-    InfraError, LeftBehind, Memory, Moment, Outcome, Output, Part, PeerRole, PeerUpdate, Place,
-    Placement, Program, Progress, Recipe, Reporter, RunEnd, RunningTest, StopReason, Summary,
-    TestCase, TestName, TestReport, Times, Why,
+    InfraError, LeftBehind, Moment, Outcome, Output, Part, PeerRole, PeerUpdate, Place, Placement,
+    Program, Progress, Recipe, Reporter, RunEnd, RunningTest, StopReason, Summary, TestCase,
+    TestName, TestReport, Times, Why,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option::{of as maybe, weighted};
@@ -59,7 +59,7 @@ fn reports(
     let screen = Screen::default();
     let dir = tempfile::tempdir().unwrap();
     let mut files = ReportFiles::default();
-    let paths = ["junit", "json", "flakiness", "schedule"].map(|name| dir.path().join(name));
+    let paths = ["junit", "json"].map(|name| dir.path().join(name));
     let console = || screen.console(true);
     let context = || context.clone();
     let cases = || Arc::clone(cases);
@@ -91,8 +91,6 @@ fn reports(
             cases(),
             5,
         )),
-        Box::new(Flakiness::new(files.reserve_file(&paths[2]).unwrap())),
-        Box::new(Schedule::new(files.open_log(&paths[3], false).unwrap())),
     ];
     events.for_each(|event| {
         reporters
@@ -235,14 +233,13 @@ prop_compose! {
 prop_compose! {
     fn output()(
         exit in prop_oneof![(0..3).prop_map(Exit::Code), (1..12).prop_map(Exit::Signal)],
-        (timed_out, max_rss, max_vms) in any::<(bool, u64, u64)>(),
+        timed_out in any::<bool>(),
         stdout in captured(), stderr in captured(), duration in duration(),
         left in weighted(0.2, text()), started in maybe(duration()),
     ) -> Output {
         let left_behind = Vec::from_iter(left.map(|name| LeftBehind { name, pid: 7 }));
-        let memory = Memory { max_rss, max_vms };
         let started = started.map(|since| SystemTime::UNIX_EPOCH + since);
-        Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, ..Output::default() }
+        Output { exit, timed_out, stdout, stderr, duration, left_behind, started, ..Output::default() }
     }
 }
 

@@ -70,10 +70,6 @@ fn file(path: &Path) -> ReportFile {
     ReportFile::check(path).unwrap()
 }
 
-fn log(path: &Path) -> ReportLog {
-    ReportFiles::default().open_log(path, false).unwrap()
-}
-
 /// A source of cases that knows every test of the run.
 pub struct Known;
 
@@ -319,12 +315,6 @@ fn json() {
 }
 
 #[test]
-fn flakiness() {
-    let text = written("r.json", |path| Flakiness::new(file(path)));
-    assert_snapshot!(text.replace(",\"", ",\n\""));
-}
-
-#[test]
 fn expectations() {
     assert_snapshot!(written("r.txt", |path| Expectations::new(
         file(path),
@@ -335,14 +325,4 @@ fn expectations() {
         Box::new(|_| Default::default()),
         known()
     )));
-}
-
-#[test]
-fn completion() {
-    assert_snapshot!(written("r.txt", |path| Completion::new(log(path))));
-}
-
-#[test]
-fn schedule() {
-    assert_snapshot!(written("r.log", |path| Schedule::new(log(path))));
 }

@@ -9,10 +9,10 @@ use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::Encoder;
 use flotilla_report::{
-    Commands, Completion, Conformance, Console, Context, DEFAULT_SLOW_TESTS_CUTOFF, Expectations,
-    Flakiness, Footer, Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter,
-    OldList, ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Schedule,
-    Scorer, SystemMemory, Tap, Times, WithoutOutput, WptReport,
+    Commands, Conformance, Console, Context, DEFAULT_SLOW_TESTS_CUTOFF, Expectations, Footer,
+    Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter, OldList,
+    ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Scorer, Tap, Times,
+    WithoutOutput, WptReport,
 };
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, proposed};
@@ -215,20 +215,11 @@ impl<'a> Reporters<'a> {
                 ),
             );
         }
-        if let Some(file) = self.file(paths.flakiness_results.as_ref()) {
-            self.add(Stage::Document, Flakiness::new(file));
-        }
         if let Some(file) = self.file(paths.wptreport.as_ref()) {
             self.add(Stage::Document, WptReport::new(file));
         }
-        if let Some(path) = &paths.ci_test_completion {
-            let log = self.files.open_log(path, true);
-            if let Some(log) = self.ok_or_note_error(log) {
-                self.add(Stage::Live, Completion::new(log));
-            }
-        }
         if let Some(path) = &paths.logfile {
-            let log = self.files.open_log(path, false);
+            let log = self.files.open_log(path);
             if let Some(log) = self.ok_or_note_error(log) {
                 self.add(Stage::Log, Tap::to_file(log));
             }
@@ -327,38 +318,6 @@ impl<'a> Reporters<'a> {
         Ok(expectations)
     }
 
-    /// Adds the logs that V8's upstream runner has written since 12.0. Logs requested by options
-    /// are always added; with `by_default`, the rest are written next to the JSON results.
-    pub fn add_logs(&mut self, by_default: bool) {
-        let added = self.try_add_logs(by_default);
-        self.ok_or_note_error(added);
-    }
-
-    fn try_add_logs(&mut self, by_default: bool) -> Result<(), ReportError> {
-        let paths = &self.outputs.reports;
-        let mut schedule = paths.log_test_schedule.clone();
-        let mut memory = self.outputs.live.log_system_memory.clone();
-        if by_default && let Some(results) = &paths.json_report {
-            schedule = schedule.or_else(|| log_beside(results, "test_schedule.log"));
-            // V8's runner likewise omits this log if it cannot measure memory (without psutil).
-            if SystemMemory::is_supported() {
-                memory = memory.or_else(|| log_beside(results, "memory_stats.log"));
-            }
-        }
-        if let Some(path) = schedule {
-            let log = self.files.open_log(&path, false)?;
-            self.add(Stage::Live, Schedule::new(log));
-        }
-        if let Some(path) = memory {
-            let started = SystemMemory::start(self.files.open_log(&path, false)?);
-            self.add(
-                Stage::Live,
-                started.map_err(|source| ReportError::new(&path, source))?,
-            );
-        }
-        Ok(())
-    }
-
     /// Starts the event log. Must be added after the reporters that write the files of failed
     /// tests, because the log refers to those files.
     pub(crate) fn add_recording(
@@ -409,27 +368,6 @@ impl<'a> Reporters<'a> {
     }
 }
 
-/// Returns the path for a log next to the JSON results, or `None` if it must not be written there.
-fn log_beside(results: &Path, name: &str) -> Option<PathBuf> {
-    let log = results.with_file_name(name);
-    // The user did not specify this path, so a symlink there may have been planted by the checkout.
-    if log.is_symlink() {
-        notice!(
-            "runner: warning: {} is not written: it is a symbolic link",
-            log.display()
-        );
-        return None;
-    }
-    // No log is written next to a special file such as /dev/stdout, or next to the only writable
-    // file in a directory.
-    let is_special = results.metadata().is_ok_and(|meta| !meta.is_file());
-    let is_writable = ReadRoot::default()
-        .destination(&log)
-        .check_writable()
-        .is_ok();
-    (!is_special && is_writable).then_some(log)
-}
-
 /// Returns the features that the test262 checkout lists as proposals.
 pub fn proposed_features(root: &ReadRoot, subject: &Subject) -> Vec<String> {
     // Without this file, all unknown features are treated as newer features.
@@ -468,7 +406,6 @@ pub fn discard_old(request: &Request) {
         .filter(|path| check_output_name(path).is_ok());
     let results = [
         &paths.json_report,
-        &paths.flakiness_results,
         &paths.wptreport,
         &paths.logfile,
         &paths.junit,
@@ -520,44 +457,4 @@ fn expectations_index(
         }
     }
     Ok(None)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::request::ReportOptions;
-    use flotilla_report::record::RecordedCases;
-
-    /// Returns the number of logs that a run with these JSON results writes.
-    fn logs(results: &Path, by_default: bool) -> usize {
-        let outputs = Outputs {
-            reports: ReportOptions {
-                json_report: Some(results.to_owned()),
-                ..ReportOptions::default()
-            },
-            ..Outputs::default()
-        };
-        let context = Context::new("".into());
-        let mut reporters = Reporters::new(
-            &outputs,
-            &context,
-            Arc::new(RecordedCases::default()),
-            ReportFiles::for_tree(&"".into()),
-        );
-        reporters.add_logs(by_default);
-        assert!(reporters.errors.is_empty());
-        reporters.files.paths().count()
-    }
-
-    #[test]
-    fn logs_stand_beside_the_results_where_the_tree_has_them() {
-        let dir = tempfile::tempdir().unwrap();
-        let results = dir.path().join("r.json");
-        assert_eq!(logs(&results, false), 0);
-        let all = 1 + usize::from(SystemMemory::is_supported());
-        assert_eq!(logs(&results, true), all);
-        assert!(dir.path().join("test_schedule.log").is_file());
-        assert_eq!(dir.path().join("memory_stats.log").is_file(), all == 2);
-        assert_eq!(logs(Path::new("/dev/null"), true), 0, "not in /dev");
-    }
 }

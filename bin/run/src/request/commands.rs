@@ -310,13 +310,7 @@ mod tests {
     #[test]
     fn each_option_of_the_invocation_is_in_the_command_for_a_rerun() {
         for key in keys::<Invocation>() {
-            let values = [
-                json!(true),
-                json!(1),
-                json!(["a"]),
-                json!("skip"),
-                json!("num_fuzzer"),
-            ];
+            let values = [json!(true), json!(1), json!(["a"]), json!("skip")];
             let invocation = values
                 .into_iter()
                 .find_map(|value| serde_json::from_value(json!({ &key: value })).ok());

@@ -127,27 +127,13 @@ option_group! {
         #[arg(long, value_name = "N")]
         pub slow_tests_cutoff: Option<usize>,
 
-        /// Append a line for each result to this file.
-        #[arg(long, value_name = "FILE")]
-        #[serde(with = "OnePath")]
-        pub ci_test_completion: Option<PathBuf> [command_line_only],
 
-        /// Write the outcome of every attempt to this file in Chromium's JSON Test Results Format
-        /// (version 3).
-        #[arg(long, value_name = "FILE")]
-        #[serde(with = "OnePath")]
-        pub flakiness_results: Option<PathBuf> [command_line_only],
 
         /// Write Web Platform Tests results to this file in the JSON format used by wpt.fyi.
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub wptreport: Option<PathBuf> [command_line_only],
 
-        /// Write the start and end time of every attempt to this file [default: test_schedule.log
-        /// next to the --json-report file, if the upstream runner writes one].
-        #[arg(long, value_name = "FILE")]
-        #[serde(with = "OnePath")]
-        pub log_test_schedule: Option<PathBuf> [command_line_only],
 
         /// Write a conformance report to this file. It counts passing tests by directory, feature
         /// and edition, or by module for Node.js. The extension selects the format: .html for a
@@ -187,11 +173,6 @@ option_group! {
         #[arg(long, value_name = "LABEL")]
         pub label: Option<String>,
 
-        /// Write the system's memory usage to this file every two seconds [default:
-        /// memory_stats.log next to the --json-report file, if the upstream runner writes one].
-        #[arg(long, value_name = "FILE")]
-        #[serde(with = "OnePath")]
-        pub log_system_memory: Option<PathBuf> [command_line_only],
 
         /// Save the source that the engine runs for each test to this directory, with the harness
         /// prepended.

@@ -235,7 +235,6 @@ impl Execution<'_> {
             keep_passing_output: reporter_context.shows.passed
                 || reporter_context.shows.known
                 || outputs.updates_expected,
-            memory: outputs.reports.json_report.is_some(),
             writes_expected: outputs.updates_expected,
             max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),
             smoke_tests: self.plan.products.smoke_tests(),

@@ -9,9 +9,7 @@ use std::sync::Arc;
 use flotilla_messages::{Cases, Event, EventKind, Reporter, TestReport};
 use flotilla_report::record::{Encoder, RunInfo};
 use flotilla_report::{Context, FailedFiles, ProgressStyle, ReportError, Rerun, Scorer};
-use flotilla_suites::{
-    Conventions, Layout, Products, Scoring, Shard, Tree, Warming, has_suite, is_test262,
-};
+use flotilla_suites::{Layout, Products, Scoring, Shard, Tree, Warming, has_suite, is_test262};
 
 use super::context::RunContext;
 use super::versions::versions;
@@ -114,7 +112,6 @@ pub(super) fn report_context(
         },
         selection: selection.describe(&plan.selectors, &request.invocation),
         shard: selection.shard.map_or((0, 1), Shard::id_and_count),
-        framework: request.invocation.v8.framework.as_str(),
         project,
         versions: versions(request, plan),
     }
@@ -186,7 +183,6 @@ impl<'a> Reporting<'a> {
         // Register the list first, so that no log can claim its file and truncate it.
         reporters.add_expectations(Some((products, &request.subject)));
         reporters.add_reports();
-        reporters.add_logs(products.follows(Conventions::WRITES_LOGS));
 
         let history = if outputs.record {
             plan.for_run.history.as_ref()

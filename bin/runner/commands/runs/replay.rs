@@ -198,7 +198,6 @@ fn reporters<'a>(
     reporters.add_summary(reader.info().rerun.clone());
     reporters.add_expectations(None);
     reporters.add_reports();
-    reporters.add_logs(false);
     if let Some(error) = reporters.errors.drain(..).next() {
         return Err(error.into());
     }
@@ -227,10 +226,7 @@ impl ReplayArgs {
             &reports.logfile,
             &self.write_expectations,
             &self.events,
-            &reports.ci_test_completion,
-            &reports.flakiness_results,
             &reports.wptreport,
-            &reports.log_test_schedule,
         ]
         .into_iter()
         .flatten()

@@ -21,8 +21,6 @@ pub(super) use crate::linux::trash::remove_tree;
 
 /// Whether the built-in shell can be a [fork server](super::ForkServer).
 pub const HAS_FORK_SERVER: bool = true;
-/// Whether the memory use of a process can be read while it runs.
-pub(super) const HAS_METER: bool = true;
 
 /// The reaper's name for `ps` and `killall`. It differs from the runner's name: otherwise `killall`
 /// would kill both.

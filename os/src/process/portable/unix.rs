@@ -12,9 +12,6 @@ use rustix::process::Pid;
 use crate::process::system::end_watch::EndWatch;
 use crate::process::{Hang, HungProcess, HungThread, RunId};
 
-/// Whether the memory use of a process can be read while it runs.
-pub(crate) const HAS_METER: bool = false;
-
 /// Returns `None`: a thread has to wait for each process.
 pub(crate) fn end_watch() -> Option<Box<dyn EndWatch>> {
     None

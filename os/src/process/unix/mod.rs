@@ -10,7 +10,6 @@
 
 pub(super) mod end_watch;
 mod forks;
-mod memory;
 pub(super) mod pause;
 mod persistent;
 pub(super) mod preparation;

@@ -358,61 +358,6 @@ fn the_cap_cuts_each_stream_and_counts_it_whole() {
 }
 
 #[test]
-#[cfg_attr(
-    feature = "portable",
-    ignore = "the portable backend measures no memory"
-)]
-fn the_memory_of_a_process_is_measured_while_it_runs() {
-    for worker in workers() {
-        let mut worker = worker.measuring(true);
-        // The process has grown by the time it prints, and lives until it has been measured once
-        // more.
-        let script = "exec perl -e '$x = \"x\" x (64 << 20); $| = 1; print 1; select(undef, undef, undef, 0.3)'";
-        let output = run_script(
-            &mut worker,
-            script,
-            Limits {
-                timeout: LONG,
-                grace: None,
-                abort: false,
-                cap: CAP,
-            },
-        )
-        .output;
-        let memory = output.memory;
-        assert!(
-            memory.max_rss >= 64 << 20 && memory.max_rss < 1 << 30,
-            "{memory:?}"
-        );
-        assert!(memory.max_vms >= memory.max_rss, "{memory:?}");
-        assert!(
-            output
-                .started
-                .is_some_and(|started| started.elapsed().unwrap() >= output.duration)
-        );
-    }
-}
-
-#[test]
-#[cfg_attr(
-    feature = "portable",
-    ignore = "the portable backend measures no memory"
-)]
-fn a_process_is_looked_at_before_its_deadline_kills_it() {
-    for worker in workers() {
-        let mut worker = worker.measuring(true);
-        let limits = Limits {
-            timeout: Duration::from_millis(1),
-            grace: None,
-            abort: false,
-            cap: CAP,
-        };
-        let output = run_script(&mut worker, "exec sleep 60", limits).output;
-        assert!(output.timed_out && output.memory.max_rss > 0, "{output:?}");
-    }
-}
-
-#[test]
 fn a_process_that_closes_its_outputs_is_waited_for() {
     for ended in whole("exec >&- 2>&-; i=0; while [ $i -lt 2000 ]; do i=$((i+1)); done; exit 3") {
         assert_eq!(ended.output.exit, Exit::Code(3));

@@ -17,11 +17,9 @@ use signal_hook::low_level::signal_name;
 
 use super::end_watch::{EndWatch, best_watch};
 use super::forks::ForkEnd;
-use super::memory::Meter;
 use super::pause::{self, ProcessClock, SuspensionWatch};
 use super::persistent::PersistentProcess;
 use super::spawn::{Spawner, Starter, reap};
-use crate::process::backend::HAS_METER;
 use crate::process::output::{LongOutputSink, OutputSource, PipeRead, Stream};
 use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
@@ -39,8 +37,6 @@ pub struct Worker {
     /// The watch for process exits. Taken while a process runs, and recreated if supervising that
     /// process failed.
     watch: Option<Box<dyn EndWatch>>,
-    /// Whether to measure the memory use of processes.
-    pub(crate) measures_memory: bool,
     /// Whether process output is published live.
     pub(crate) is_viewed: bool,
     null: File,
@@ -61,7 +57,6 @@ impl Worker {
     pub(super) fn with(watch: Box<dyn EndWatch>) -> io::Result<Self> {
         Ok(Self {
             watch: Some(watch),
-            measures_memory: false,
             is_viewed: true,
             null: File::open("/dev/null")?,
             buffer: vec![0; BUFFER_SIZE].into_boxed_slice(),
@@ -205,7 +200,6 @@ impl Worker {
         };
         watch.arm(child).map_err(SuperviseError::Follow)?;
 
-        let mut meter = Meter::new(child, begun, self.measures_memory && HAS_METER);
         let mut suspension = SuspensionWatch::new(begun);
         let live = self.is_viewed.then_some(&switch.output);
         let mut streams = [
@@ -226,14 +220,13 @@ impl Worker {
             let mut now = clock.now();
 
             // The wait returns when the process exits or prints, when the switch is raised, or when
-            // one of four timers is due: the phase, the memory meter, the suspension check, or the
+            // one of three timers is due: the phase, the suspension check, or the
             // next read of the output files.
             let end = watch.descriptor().map_err(SuperviseError::Follow)?;
             let is_running = matches!(phase, Phase::Running { .. });
             let suspension_check = is_running.then(|| suspension.time_to_next_check(now));
             let timers = [
                 phase.time_to_deadline(now),
-                meter.time_to_next_reading(now),
                 suspension_check,
                 file_poll_interval,
             ];
@@ -251,8 +244,6 @@ impl Worker {
                     // The process has survived even SIGKILL. The caller reaps it later.
                     break;
                 }
-                let printed = ready.streams.contains(&true);
-                meter.read_if_due(clock.now(), printed, &mut self.buffer);
                 if suspension_check == Some(Duration::ZERO)
                     && let Some((orphans, _)) = orphans
                 {
@@ -270,7 +261,6 @@ impl Worker {
                     && phase.time_to_deadline(now) == Some(Duration::ZERO);
                 if times_out {
                     timed_out = true;
-                    meter.read(now, &mut self.buffer);
                     if let Some(inspector) = inspector {
                         inspector.inspect(&Hang(child.as_raw_pid().cast_unsigned()));
                         inspection_time = clock.now().saturating_duration_since(now);
@@ -344,7 +334,6 @@ impl Worker {
             Exit::Signal(SIGKILL)
         };
         let [stdout, stderr] = streams.map(Stream::finish);
-        let memory = meter.seen();
         let started = Some(started);
         let output = Output {
             exit,
@@ -352,7 +341,6 @@ impl Worker {
             stdout,
             stderr,
             duration,
-            memory,
             left_behind,
             started,
             ..Output::default()

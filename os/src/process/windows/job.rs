@@ -8,8 +8,8 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use std::{io, ptr};
 
+use flotilla_messages::LeftBehind;
 use flotilla_messages::output::MAX_LEFT_BEHIND;
-use flotilla_messages::{LeftBehind, Memory};
 use windows_sys::Win32::Foundation::{HANDLE, NTSTATUS, WAIT_TIMEOUT};
 use windows_sys::Win32::System::Diagnostics::Debug::{
     SEM_FAILCRITICALERRORS, SEM_NOGPFAULTERRORBOX, SEM_NOOPENFILEERRORBOX, SetErrorMode,
@@ -21,7 +21,6 @@ use windows_sys::Win32::System::JobObjects::{
     JobObjectBasicProcessIdList, JobObjectExtendedLimitInformation, QueryInformationJobObject,
     SetInformationJobObject, TerminateJobObject,
 };
-use windows_sys::Win32::System::ProcessStatus::{K32GetProcessMemoryInfo, PROCESS_MEMORY_COUNTERS};
 use windows_sys::Win32::System::Threading::{
     CREATE_NEW_PROCESS_GROUP, CREATE_SUSPENDED, GetCurrentProcess, INFINITE, OpenProcess,
     PROCESS_QUERY_LIMITED_INFORMATION, PROCESS_SYNCHRONIZE, QueryFullProcessImageNameW,
@@ -128,19 +127,6 @@ impl Job {
         // SAFETY: The handle is open.
         if unsafe { TerminateJobObject(self.handle.as_raw_handle(), KILLED_EXIT_CODE) } == 0 {
             log::debug!("cannot end a job: {}", io::Error::last_os_error());
-        }
-    }
-
-    /// Returns the leader's peak memory use, which Windows retains after the leader exits.
-    pub(super) fn memory(&self) -> Memory {
-        let mut counters = PROCESS_MEMORY_COUNTERS::default();
-        let size = size_of_val(&counters) as u32;
-        // SAFETY: The handle is open, and the call writes at most `size` bytes. If it fails, they
-        // stay zero.
-        unsafe { K32GetProcessMemoryInfo(self.leader.as_raw_handle(), &raw mut counters, size) };
-        Memory {
-            max_rss: counters.PeakWorkingSetSize as u64,
-            max_vms: counters.PeakPagefileUsage as u64,
         }
     }
 }

@@ -28,8 +28,6 @@ enum ThreadEvent {
 
 /// Runs processes one at a time.
 pub struct Worker {
-    /// Whether to measure the memory use of processes.
-    pub(crate) measures_memory: bool,
     /// Whether process output is published live.
     pub(crate) is_viewed: bool,
     buffer: Box<[u8]>,
@@ -43,7 +41,6 @@ impl Worker {
     pub fn new() -> io::Result<Self> {
         forbid_dialogs();
         Ok(Self {
-            measures_memory: false,
             is_viewed: true,
             buffer: vec![0; BUFFER_SIZE].into_boxed_slice(),
         })
@@ -159,7 +156,7 @@ impl Worker {
             stream.read_file(&mut self.buffer);
             stream.finish()
         });
-        let mut output = Output {
+        let output = Output {
             exit: Exit::Code(code.unwrap_or(KILLED_EXIT_CODE.cast_signed())),
             timed_out,
             stdout,
@@ -169,9 +166,6 @@ impl Worker {
             left_behind,
             ..Output::default()
         };
-        if self.measures_memory {
-            output.memory = job.memory();
-        }
         Ok(Ended {
             output,
             stopped,

@@ -510,7 +510,6 @@ const V11_8: Dialect = Dialect {
 const V12_0: Dialect = Dialect {
     name: "V8 12.0",
     flaky_fails: true,
-    writes_logs: true,
     ..V11_8
 };
 

@@ -24,8 +24,6 @@ pub struct Dialect {
     pub release_flags: &'static [&'static str],
     /// Flags that the runner adds after the mode's.
     pub runner_flags: &'static [&'static str],
-    /// Flags that the runner adds when the number fuzzer runs the tests.
-    pub number_fuzzer_flags: &'static [&'static str],
     /// The flags of `--gc-stress`.
     pub gc_stress_flags: &'static [&'static str],
     /// Extra flags of builds with AddressSanitizer.
@@ -135,9 +133,6 @@ pub struct Dialect {
     /// Whether a flaky test, which fails and then passes on a rerun, fails the run (V8 12.0
     /// testproc/progress.py), unless `--flaky` overrides this.
     pub flaky_fails: bool,
-    /// Whether `test_schedule.log` and `memory_stats.log` are written beside `--json-report` (V8
-    /// 12.0 base_runner.py).
-    pub writes_logs: bool,
 }
 
 /// The tests that predictable builds run, and how they are judged.

@@ -79,9 +79,6 @@ pub struct SuiteRules {
     pub before: &'static [&'static str],
     /// Files that are loaded after the test, relative to the suite's directory.
     pub after: &'static [&'static str],
-    /// A file that is loaded after [`Self::before`] when the number fuzzer runs the tests, relative
-    /// to the suite's directory.
-    pub number_fuzzer_file: Option<&'static str>,
     /// Whether `// NO HARNESS` and `--no-harness` omit [`Self::before`].
     pub harness_optional: bool,
     /// Whether the source's `// Files:` come before [`Self::before`] rather than after.

@@ -24,7 +24,6 @@ pub(super) const SUITE: SuiteRules = SuiteRules {
     excluded_suffixes: &[],
     before: &[],
     after: &[],
-    number_fuzzer_file: None,
     harness_optional: false,
     files_first: true,
     directives: NO_DIRECTIVES,
@@ -63,7 +62,6 @@ pub(super) const MJSUNIT: SuiteRules = SuiteRules {
     name: "mjsunit",
     excluded_files: &["mjsunit.js", "mjsunit_numfuzz.js"],
     before: &["mjsunit.js"],
-    number_fuzzer_file: Some("mjsunit_numfuzz.js"),
     harness_optional: true,
     directives: Directives {
         files: true,
@@ -494,12 +492,6 @@ pub const V9_2: Dialect = Dialect {
     debug_flags_by_property: &[],
     release_flags: &["--nohard-abort"],
     runner_flags: &["--testing-d8-test-runner"],
-    number_fuzzer_flags: &[
-        "--fuzzing",
-        "--exit-on-contradictory-flags",
-        "--testing-d8-test-runner",
-        "--no-fail",
-    ],
     gc_stress_flags: &[
         "--gc-interval=500",
         "--stress-compaction",
@@ -657,5 +649,4 @@ pub const V9_2: Dialect = Dialect {
         ("import-assertions", "--harmony-import-assertions"),
     ],
     flaky_fails: false,
-    writes_logs: false,
 };

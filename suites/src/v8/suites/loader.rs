@@ -17,7 +17,6 @@ use crate::kind::{
     VariantChoice,
 };
 use crate::kit::error::OpenError;
-use crate::kit::option_groups::Framework;
 use crate::kit::options::Shell;
 use crate::kit::owned;
 use crate::kit::place::ArgDir;
@@ -209,12 +208,6 @@ impl SuiteOpener<'_> {
                 opening.forced_variant,
             ),
             before: args(rules.before),
-            number_fuzzer_file: match run.options.v8.framework {
-                Framework::NumFuzzer => rules
-                    .number_fuzzer_file
-                    .map(|file| dir.arg_normalized(root, file)),
-                Framework::StandardRunner => None,
-            },
             after: args(rules.after),
             program,
             flag_tables: FlagTables::default(),

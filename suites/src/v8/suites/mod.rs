@@ -65,8 +65,6 @@ pub struct V8Suite {
     pub variants: VariantChoice,
     /// The files before each test on its command line.
     pub before: Vec<Arg>,
-    /// The file that follows [`Self::before`] when the number fuzzer runs the tests.
-    pub number_fuzzer_file: Option<Arg>,
     /// The files after each test on its command line.
     pub after: Vec<Arg>,
     /// wasm-js and wasm-spec-tests: tables that map parts of test names to flags.

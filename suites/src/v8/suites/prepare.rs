@@ -93,9 +93,6 @@ fn plain(
     if !(without_harness || rules.harness_optional && found.no_harness) {
         args.extend_from_slice(&suite.before);
     }
-    if !without_harness {
-        args.extend(suite.number_fuzzer_file.clone());
-    }
     args.append(&mut directive_args);
     let by_name = suite.flag_tables.flags(name).unwrap_or(&suite.source_flags);
     let source_flags = by_name.iter().cloned().chain(found.flags).collect();

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use flotilla_judge::{Judging, RegexCache};
-use flotilla_messages::{Judgement, Memory, Outcome, Output, TestCase};
+use flotilla_messages::{Judgement, Outcome, Output, TestCase};
 use flotilla_os::process::preparation::PrepareStep;
 use flotilla_os::process::{Ended, FORK_SERVER, Launch, Limits, LongOutputSink, ProcessError};
 
@@ -143,7 +143,6 @@ pub(super) fn until_judged<E>(
 ) -> Result<Ran, E> {
     let mut judging = Judging::new(&case.judge, expected);
     let mut spent = Duration::ZERO;
-    let mut memory = Memory::default();
     let mut started = None;
     loop {
         let limits = Limits {
@@ -170,8 +169,6 @@ pub(super) fn until_judged<E>(
         }
         spent += output.duration;
         output.duration = spent;
-        memory = memory.max(output.memory);
-        output.memory = memory;
         started = started.or(output.started);
         output.started = started;
         let suspended = suspended.map(|why| Judgement {

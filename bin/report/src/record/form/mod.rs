@@ -69,7 +69,7 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub type Word = Cow<'static, str>;
 
 /// The fields that only hold values defined by the format, never external data.
-pub const FIXED_VALUE_FIELDS: [&str; 9] = [
+pub const FIXED_VALUE_FIELDS: [&str; 8] = [
     "type",
     "format",
     "conclusion",
@@ -78,7 +78,6 @@ pub const FIXED_VALUE_FIELDS: [&str; 9] = [
     "outcomes",
     "cause",
     "role",
-    "framework",
 ];
 
 /// The fields used to match tests and runs across logs. `configuration` is redacted when it is

@@ -92,8 +92,6 @@ forms! {
         project: Option<String>,
         /// The shard that the run executes.
         shard: Option<ShardForm>,
-        /// The V8 runner whose behaviour the run follows: `standard_runner` or `num_fuzzer`.
-        framework: String,
         /// The arguments that start the built-in shell.
         builtin_argv: Vec<String>,
         /// The arguments that rerun a test when followed by its name.

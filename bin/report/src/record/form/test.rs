@@ -5,9 +5,9 @@ use std::time::Duration;
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
 use flotilla_messages::{
     Arg, Captured, ChangedInputs, Comparison, CrossCheck, Diagnosis, Exit, Expectation, Finding,
-    Labels, LeftBehind, MarkedFlaky, Memory, Output, Part, PeerRole, PeerUpdate, Placement,
-    Priority, ProcessSetup, Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest,
-    SubtestStatus, Subtests, TestCase, TestName, TestReport, Times, Why,
+    Labels, LeftBehind, MarkedFlaky, Output, Part, PeerRole, PeerUpdate, Placement, Priority,
+    ProcessSetup, Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus,
+    Subtests, TestCase, TestName, TestReport, Times, Why,
 };
 
 use super::{
@@ -335,10 +335,6 @@ forms! {
         stdout: StreamForm,
         /// The standard error, under the same conditions as `stdout`.
         stderr: StreamForm,
-        /// The peak resident memory. Only measured for `--json-report`.
-        max_rss_bytes: u64,
-        /// The peak address space. Only measured for `--json-report`.
-        max_vms_bytes: u64,
         /// The processes that the test leaked.
         left_behind: Vec<LeftBehindForm>,
         /// Whether the result came from an action cache, and was produced by an earlier run.
@@ -539,7 +535,6 @@ impl From<Output> for ProcessForm {
             stdout,
             stderr,
             duration,
-            memory,
             left_behind,
             started,
             cached,
@@ -567,8 +562,6 @@ impl From<Output> for ProcessForm {
             started_us: started.map(unix_micros),
             stdout: stdout.into(),
             stderr: stderr.into(),
-            max_rss_bytes: memory.max_rss,
-            max_vms_bytes: memory.max_vms,
             left_behind: each(left_behind),
             cached,
             warm,
@@ -598,10 +591,6 @@ impl From<ProcessForm> for Output {
             stdout: form.stdout.into(),
             stderr: form.stderr.into(),
             duration: Duration::from_nanos(form.duration_ns),
-            memory: Memory {
-                max_rss: form.max_rss_bytes,
-                max_vms: form.max_vms_bytes,
-            },
             left_behind: each(form.left_behind),
             cached: form.cached,
             warm: form.warm,
