@@ -1,11 +1,12 @@
-//! Version strings, shell completions and man pages, shared by both programs.
+//! Version strings, short help, shell completions and man pages, shared by both programs.
 
 use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Command};
+use clap::builder::StyledStr;
+use clap::{Arg, Args, Command};
 use clap_complete::Shell;
 use clap_complete::env::{self, CompleteEnv, EnvCompleter, Shells};
 use clap_mangen::roff::{Roff, roman};
@@ -43,6 +44,43 @@ pub fn version() -> String {
         ),
         None => format!("{} (protocol {protocol})", env!("CARGO_PKG_VERSION")),
     }
+}
+
+/// Makes `-h` show only the first sentence of each description and the first paragraph of the
+/// footer, so that it fits a screen. `--help` shows everything.
+pub fn with_short_help(mut command: Command) -> Command {
+    if let Some(about) = command.get_long_about().or(command.get_about()).cloned() {
+        command = command
+            .about(text_before(&about, &SENTENCE_ENDS))
+            .long_about(about);
+    }
+    if let Some(footer) = command.get_after_help().cloned() {
+        command = command
+            .after_help(text_before(&footer, &["\n\n"]))
+            .after_long_help(footer);
+    }
+    command.mut_args(shorten).mut_subcommands(with_short_help)
+}
+
+/// What can follow the first sentence of a description.
+const SENTENCE_ENDS: [&str; 3] = [". ", ".\n", " [default"];
+
+fn shorten(arg: Arg) -> Arg {
+    match arg.get_long_help().or(arg.get_help()).cloned() {
+        Some(help) => arg.help(text_before(&help, &SENTENCE_ENDS)).long_help(help),
+        None => arg,
+    }
+}
+
+/// Returns `text` up to the first occurrence of any of `ends`.
+fn text_before(text: &StyledStr, ends: &[&str]) -> String {
+    let mut text = text.to_string();
+    for end in ends {
+        if let Some(length) = text.find(end) {
+            text.truncate(length);
+        }
+    }
+    text
 }
 
 /// The environment variable that the script from [`print_completions`] sets to request candidates.

@@ -14,9 +14,7 @@ use crate::peerd::config::{self, Set};
     name = "peerd",
     version = manual::version(),
     max_term_width = 80,
-    after_help = "To pair machines, run on each of them:\n  \
-                  peerd start\n  \
-                  peerd pair\n\n\
+    after_help = "To pair machines, run `peerd start` and `peerd pair` on each of them.\n\n\
                   Settings are read from peerd.toml in the home directory; `peerd start` creates it, with comments.\n\
                   Exit codes: 0 success, 1 failure, 2 bad option or unknown command."
 )]
@@ -34,19 +32,19 @@ pub struct PeerdCli {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create the home directory and this machine's identity if they do not exist.
+    /// Create the home directory and this machine's identity. Existing ones are kept.
     Setup,
     /// Start the daemon in the background and wait until it is ready. On a new machine, also create
     /// the identity. If the daemon is already running, do nothing and exit with code 0.
-    #[command(after_help = config::help())]
+    #[command(after_long_help = config::help())]
     Start(ServeArgs),
     /// Run the daemon in the foreground.
-    #[command(after_help = config::help())]
+    #[command(after_long_help = config::help())]
     Run(RunArgs),
-    /// Let running tests finish, stop the daemon and wait for it to exit.
+    /// Let running tests finish, and stop the daemon. Waits for it to exit.
     Stop(StopArgs),
-    /// Let running tests finish and restart the daemon, or start it if it is not running.
-    #[command(after_help = config::help())]
+    /// Let running tests finish, and restart the daemon. Starts it if it is not running.
+    #[command(after_long_help = config::help())]
     Restart(RestartArgs),
     /// Stop or resume accepting tests from other machines. Running tests are allowed to finish.
     Drain {
@@ -94,10 +92,10 @@ pub enum Command {
         #[arg(value_name = "NAME|FINGERPRINT")]
         key: String,
     },
-    /// Show everything known about other machines, such as who trusts whom through which keys. Also
-    /// works without the daemon.
+    /// Show everything known about other machines. That includes who trusts whom through which
+    /// keys. Also works without the daemon.
     Peers(PeersArgs),
-    /// Show the status of the daemon and its peers, and how to fix any unusable peers.
+    /// Show the status of the daemon and its peers. Explains how to fix any unusable peers.
     Status(StatusArgs),
     /// Watch the cluster in a browser. Enables the page if necessary, then prints and opens a
     /// one-time login URL.

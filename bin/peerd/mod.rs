@@ -24,7 +24,7 @@ pub(crate) mod web;
 use std::ffi::OsString;
 use std::io;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 use cli::{Command, DrainState, PeerdCli, ServeArgs};
 use error::{CommandError, ServeError};
 use flotilla_messages::ExitCode;
@@ -42,7 +42,13 @@ use crate::{helper_process, manual};
 pub fn main(args: Vec<OsString>) -> std::process::ExitCode {
     set_inherited_cloexec();
     manual::complete_and_exit_if_requested(PeerdCli::command);
-    helper_process::run(&args).unwrap_or_else(|| u8::from(run(PeerdCli::parse())).into())
+    helper_process::run(&args).unwrap_or_else(|| u8::from(run(parse())).into())
+}
+
+/// Parses the command line. Exits after printing help or a usage error.
+fn parse() -> PeerdCli {
+    let matches = manual::with_short_help(PeerdCli::command()).get_matches();
+    PeerdCli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 /// The initial `peerd.toml`, with every setting commented out.

@@ -92,7 +92,12 @@ fn parse(name: &str, words: &[OsString]) -> Result<ArgMatches, clap::Error> {
         line.push("--list".into());
     }
     line.extend(args::join_optional_values(words.iter().cloned()));
-    commands::command(name).try_get_matches_from(line)
+    let mut command = commands::command(name);
+    // A run has hand-written help.
+    if name != "run" {
+        command = manual::with_short_help(args::help::hide_rare_options(command));
+    }
+    command.try_get_matches_from(line)
 }
 
 /// Starts logging. Warns about an invalid level and ignores it.

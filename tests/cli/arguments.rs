@@ -1,6 +1,8 @@
 //! Command-line validation: invalid input produces a clear error with its location, and no tests
 //! run.
 
+use std::process::Command;
+
 use insta::assert_snapshot;
 use support::{BUILD_CONFIG, Fixture, Ran, runner_path, says};
 
@@ -91,7 +93,7 @@ fn an_arch_that_does_not_match_the_build_is_refused() {
 #[test]
 fn a_directory_without_a_tree_is_refused() {
     let empty = tempfile::tempdir().unwrap();
-    let output = std::process::Command::new(runner_path())
+    let output = Command::new(runner_path())
         .current_dir(empty.path())
         .output()
         .unwrap();
@@ -102,7 +104,7 @@ fn a_directory_without_a_tree_is_refused() {
 #[test]
 fn the_root_is_found_above_the_current_directory() {
     let tree = marking();
-    let output = std::process::Command::new(runner_path())
+    let output = Command::new(runner_path())
         .args(["--no-config", "--list"])
         .current_dir(tree.path("test/mjsunit"))
         .output()
@@ -268,7 +270,7 @@ fn expectations_and_unused_rules_are_printed_on_request() {
 fn the_configuration_file_gives_defaults_and_is_checked() {
     let tree = marking();
     let run = |args: &[&str]| {
-        let mut command = std::process::Command::new(runner_path());
+        let mut command = Command::new(runner_path());
         command
             .arg("--root")
             .arg(tree.root())
@@ -329,7 +331,7 @@ fn a_variable_of_the_environment_comes_between_the_file_and_the_options() {
     let tree = marking();
     tree.file("runner.toml", "variants = \"jitless\"\n");
     let run = |name: &str, value: &str, args: &[&str]| {
-        let mut command = std::process::Command::new(runner_path());
+        let mut command = Command::new(runner_path());
         command
             .arg("--root")
             .arg(tree.root())
@@ -434,4 +436,37 @@ fn unsupported_options_that_would_change_the_run_are_rejected() {
     ] {
         refused(&tree, &[option], 2, &[message]);
     }
+}
+
+/// Adds the commands whose `-h` exceeds 30 rows to `too_long`: this one, and its subcommands.
+fn find_long_help(program: &str, words: &[&str], too_long: &mut Vec<String>) {
+    let output = Command::new(program)
+        .args(words)
+        .arg("-h")
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{words:?}: {output:?}");
+    let help = String::from_utf8(output.stdout).unwrap();
+    let after_heading = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    for line in after_heading.take_while(|line| !line.is_empty()) {
+        let name = line[2..].split(' ').next().unwrap();
+        if !matches!(name, "" | "help") {
+            find_long_help(program, &[words, &[name]].concat(), too_long);
+        }
+    }
+    if help.lines().count() > 30 {
+        too_long.push(help);
+    }
+}
+
+#[test]
+fn the_short_help_of_every_subcommand_fits_30_rows() {
+    let error = marking().subcommand(&["--subcommand=none"]).stderr();
+    let (_, names) = error.split_once("subcommands:").unwrap();
+    let mut too_long = Vec::new();
+    for name in names.split_whitespace().filter(|name| *name != "help") {
+        find_long_help(runner_path(), &[name], &mut too_long);
+    }
+    find_long_help(support::peerd_path(), &[], &mut too_long);
+    assert!(too_long.is_empty(), "{}", too_long.join("\n"));
 }

@@ -195,7 +195,6 @@ fn typed(key: &str) -> Vec<String> {
         "node-args" | "build-type" => "=fips",
         "special-command" => "=nice@",
         "features" => "=+Temporal",
-        "warm-check" => return vec!["--warm".into(), "--warm-check=5".into()],
         _ => "",
     };
     vec![format!("--{key}{value}")]
@@ -208,7 +207,6 @@ const NOT_IN_LISTINGS: &[&str] = &[
     "isolate-network",
     "no-warm",
     "warm",
-    "warm-check",
     // These need a history, or marks and conditions in the suite's expectations.
     "flaky-tests",
     "build-type",

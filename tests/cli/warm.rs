@@ -13,6 +13,8 @@ use support::{Fixture, Ran, json, says, until};
 use crate::fork_server::{ONE_BY_ONE, after, distinct, with};
 
 const ON_SHELL_HOST: [&str; 4] = ["--shell", "./engine", "--host", "host.toml"];
+const CHECK_NONE: &str = "FLOTILLA_RUNNER__WARM_CHECK=0";
+const CHECK_ALL: &str = "FLOTILLA_RUNNER__WARM_CHECK=100";
 
 /// An engine whose tests are shell scripts. `$WARM` is set in a warm one. Its files have the path
 /// of the test, and then the mark, which it needs only to pass the smoke tests.
@@ -75,7 +77,7 @@ fn an_unexpected_warm_result_runs_again_cold() {
         &tree,
         &[
             "--warm=100",
-            "--warm-check=0",
+            CHECK_NONE,
             "--timeout=2",
             "--json-test-results=results",
         ],
@@ -131,20 +133,15 @@ fn a_failure_that_passes_cold_is_flaky_and_keeps_its_output() {
     says(
         &run(&[]),
         0,
-        &[
-            "FLAKY",
-            "Oops in",
-            "--always-cold",
-            "flaky: FAIL, then PASS",
-        ],
+        &["FLAKY", "Oops in", "always-cold", "flaky: FAIL, then PASS"],
     );
     for file in ["r.xml", "events"] {
         assert!(text(&tree, file).contains("Oops in"), "{file}");
     }
     says(&run(&["--flaky=fail"]), 1, &["1 flaky"]);
     for args in [
-        ["--always-cold", "own/t0"],
-        ["--always-cold", "test262/own"],
+        ["FLOTILLA_RUNNER__ALWAYS_COLD=own/t0", "-q"],
+        ["FLOTILLA_RUNNER__ALWAYS_COLD=test262/own", "-q"],
         ["--stress", "2"],
         ["--no-warm", "-q"],
     ] {
@@ -195,7 +192,7 @@ fn a_crash_that_no_cold_run_explains_fails_the_run_and_lists_the_last_tests() {
         tree.path("test/own/victim.js"),
     )
     .unwrap();
-    let ran = run_warm(&tree, &["--warm", "--warm-check=0", "--events=events"]);
+    let ran = run_warm(&tree, &["--warm", CHECK_NONE, "--events=events"]);
     let words = [
         "30 passed",
         "SIGSEGV",
@@ -219,7 +216,7 @@ fn crashes_that_cold_runs_explain_do_not_end_warm_running() {
     let mut tests = ["kill -SEGV ${WARM:-$PPID}"; 9];
     tests[0] = "true";
     tests[8] = "true";
-    let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
+    let ran = run_warm(&with(&tests), &["--warm=100", CHECK_NONE]);
     says(&ran, 1, &["2 passed, 7 failed (7 crashed); 2 warm"]);
 }
 
@@ -232,9 +229,9 @@ fn a_warm_pass_does_not_erase_a_known_failure() {
     };
     assert_eq!(run(&[]).code(), Some(1));
     // The test has failed last time, so it runs cold, unless the history has no say in the order.
-    assert_eq!(run(&["--warm=10", "--warm-check=0"]).code(), Some(1));
+    assert_eq!(run(&["--warm=10", CHECK_NONE]).code(), Some(1));
     assert_eq!(
-        run(&["--warm=10", "--warm-check=0", "--order=listed"]).code(),
+        run(&["--warm=10", CHECK_NONE, "--order=listed"]).code(),
         Some(0)
     );
     for option in [
@@ -242,7 +239,7 @@ fn a_warm_pass_does_not_erase_a_known_failure() {
         "--conformance=table.md",
         "--write-expectations=list.txt",
     ] {
-        let ran = run(&[option, "--warm=10", "--warm-check=0"]);
+        let ran = run(&[option, "--warm=10", CHECK_NONE]);
         assert!(ran.stdout().contains("1 failed"), "{}", ran.all());
         assert!(
             ran.stderr().contains("--warm has no effect with"),
@@ -254,17 +251,14 @@ fn a_warm_pass_does_not_erase_a_known_failure() {
 
 #[test]
 fn an_engine_is_replaced_after_its_number_of_tests() {
-    let ran = run_warm(
-        &with(&["echo engine=$WARM"; 5]),
-        &["--warm=2", "--warm-check=0"],
-    );
+    let ran = run_warm(&with(&["echo engine=$WARM"; 5]), &["--warm=2", CHECK_NONE]);
     assert_eq!(distinct(after(&ran, "engine=")), 3, "{}", ran.all());
 }
 
 #[test]
 fn one_difference_ends_warm_running() {
     let tree = with(&["true", "[ -n \"$WARM\" ]", "[ -z $WARM ] || touch ran-warm"]);
-    let ran = run_warm(&tree, &["--warm=100", "--warm-check=100"]);
+    let ran = run_warm(&tree, &["--warm=100", CHECK_ALL]);
     assert_eq!(
         after(&ran, " default: "),
         ["pass", "PASS FAIL", "pass"],
@@ -300,13 +294,13 @@ fn a_known_failure_counts_if_the_warm_engine_names_its_error() {
     ]);
     tree.file("known.txt", "test262/own/ FAIL\n");
     let known = ["--warm=10", "--expectations=known.txt"];
-    let ran = run_warm(&tree, &[&known[..], &["--warm-check=0"]].concat());
+    let ran = run_warm(&tree, &[&known[..], &[CHECK_NONE]].concat());
     let is_warm = after(&ran, " default: ").into_iter();
     let is_warm: Vec<bool> = is_warm.map(|line| line.ends_with("; warm")).collect();
     assert_eq!(is_warm, [true, false, false, true], "{}", ran.all());
     says(&ran, 1, &["CRASH"]);
 
-    let ran = run_warm(&tree, &[&known[..], &["--warm-check=100"]].concat());
+    let ran = run_warm(&tree, &[&known[..], &[CHECK_ALL]].concat());
     says(
         &ran,
         5,
@@ -330,7 +324,7 @@ fn verdicts_are_published_warm_only_with_a_new_runtime_for_each_test() {
         ("--conformance=table.md", 1),
         ("--write-expectations=list.txt", 0),
     ] {
-        let ran = run_warm(&tree, &[option, "--warm=10", "--warm-check=0"]);
+        let ran = run_warm(&tree, &[option, "--warm=10", CHECK_NONE]);
         says(&ran, code, &["2 passed, 1 failed; 1 warm"]);
     }
 }
@@ -344,7 +338,7 @@ fn an_engine_that_breaks_the_protocol_gives_no_verdict_to_another_test() {
     ] {
         let tree = with(&["true", "exit 1", "true"]);
         edit_host(&tree, ANSWER, answer);
-        let ran = run_warm(&tree, &["--warm=10", "--warm-check=0"]);
+        let ran = run_warm(&tree, &["--warm=10", CHECK_NONE]);
         says(
             &ran,
             5,
@@ -363,7 +357,7 @@ fn an_engine_that_answers_before_a_test_has_ended_gets_no_further_test() {
     let late = "  [ -z \"$last\" ] || echo Test262:End; last=1\n  : ";
     edit_host(&tree, "  WARM=$$ ", late);
     edit_host(&tree, " && echo Test262:End\n  echo Flo", "\n  echo Flo");
-    let ran = run_warm(&tree, &["--warm=10", "--warm-check=0"]);
+    let ran = run_warm(&tree, &["--warm=10", CHECK_NONE]);
     assert_eq!(
         after(&ran, " default: "),
         ["FAIL PASS", "FAIL"],
@@ -416,7 +410,7 @@ fn check_real_engine(shell: &Path, warm_tests: &[&str]) {
     verdicts(&tree, shell, &["--write-expectations", &list]);
     let known = &format!("--expectations={list}");
     let (cold, _) = verdicts(&tree, shell, &[known]);
-    let (warm, is_warm) = verdicts(&tree, shell, &[known, "--warm=10", "--warm-check=0"]);
+    let (warm, is_warm) = verdicts(&tree, shell, &[known, "--warm=10", CHECK_NONE]);
     assert_eq!(cold, warm);
     for name in warm_tests {
         let start = format!("test262/{name} ");
@@ -526,11 +520,7 @@ fn an_engine_that_does_not_end_well_leaves_its_verdicts_unproved() {
     ] {
         let tree = with(&["true"]);
         edit_host(&tree, "done'''", &format!("done; {end}'''"));
-        says(
-            &run_warm(&tree, &["--warm=10", "--warm-check=0"]),
-            5,
-            &[words],
-        );
+        says(&run_warm(&tree, &["--warm=10", CHECK_NONE]), 5, &[words]);
     }
 }
 
@@ -548,7 +538,7 @@ fn a_long_output_hides_no_failure() {
     for stream in [1, 2] {
         let flood = format!("yes | head -c 300000 >&{stream}");
         let tree = with(&[&flood, &format!("{flood}; [ -z $WARM ]")]);
-        let ran = run_warm(&tree, &["--warm", "--warm-check=0", "--flaky=fail"]);
+        let ran = run_warm(&tree, &["--warm", CHECK_NONE, "--flaky=fail"]);
         assert_eq!(after(&ran, " default: "), ["pass; warm", "FAIL PASS"]);
         says(&ran, 1, &["1 flaky"]);
     }
@@ -562,7 +552,7 @@ fn a_negative_test_that_fails_warm_without_an_error_is_flaky() {
         "test/own/t0.js",
         "/*---\nflags: [noStrict]\nnegative: {phase: runtime, type: Oops}\n---*/\n[ $WARM ] || echo Oops; exit 1",
     );
-    let ran = run_warm(&tree, &["--warm", "--warm-check=0", "--flaky=fail"]);
+    let ran = run_warm(&tree, &["--warm", CHECK_NONE, "--flaky=fail"]);
     assert_eq!(after(&ran, " default: "), ["FAIL PASS"], "{}", ran.all());
 }
 

@@ -52,6 +52,34 @@ pub fn showing_only(command: Command, ids: &[&str]) -> Command {
     })
 }
 
+/// The shared options that a subcommand's `-h` shows, if its `--help` does.
+const COMMON: &[&str] = &[
+    "root",
+    "shell",
+    "filter",
+    "json",
+    "show_known",
+    "junit",
+    "json_report",
+    "html",
+    "open",
+    "against",
+    "events",
+    "peer",
+    "ssh",
+    "slurm",
+    "remote",
+];
+
+/// Leaves the less common of the options that subcommands share to `--help`.
+pub fn hide_rare_options(command: Command) -> Command {
+    command.mut_subcommands(hide_rare_options).mut_args(|arg| {
+        let is_own = matches!(arg.get_help_heading(), None | Some(heading::BISECTION));
+        let is_shown = is_own || COMMON.contains(&arg.get_id().as_str());
+        arg.hide_short_help(!is_shown)
+    })
+}
+
 /// Options that users may expect but this runner lacks (space-separated), each with the alternative
 /// to use.
 const TIPS: [(&str, &str); 13] = [
@@ -124,7 +152,8 @@ fn is_for_layout(option: &str, layout: Layout) -> bool {
     match arg.and_then(Arg::get_help_heading) {
         Some(heading::V8 | heading::V8_BUILD) => layout == Layout::V8,
         Some(heading::NODE) => layout == Layout::Node,
-        Some(heading::COMPATIBILITY) => layout != Layout::Plain,
+        // Hidden options are the spellings of other runners.
+        _ if arg.is_some_and(Arg::is_hide_set) => layout != Layout::Plain,
         _ => true,
     }
 }

@@ -4,7 +4,6 @@
 //! change which tests run, or where, are rejected. None is shown in the help.
 
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
-use flotilla_options::heading;
 
 /// An option that is not implemented.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -85,9 +84,7 @@ impl InertOption {
     }
 
     fn arg(&self) -> Arg {
-        let mut arg = Arg::new(self.name())
-            .help_heading(heading::COMPATIBILITY)
-            .hide(true);
+        let mut arg = Arg::new(self.name()).hide(true);
         for spelling in self.spellings.split(' ') {
             arg = match spelling.strip_prefix("--") {
                 Some(long) if spelling == self.name() => arg.long(long),

@@ -14,7 +14,7 @@ pub mod tree;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{ArgAction, ArgMatches, FromArgMatches, Parser, ValueEnum};
+use clap::{ArgAction, ArgGroup, ArgMatches, FromArgMatches, Parser, ValueEnum};
 use flotilla_options::{heading, options};
 use flotilla_run::request::{ExecutorOptions, looks_like_run};
 use flotilla_suites::Shard;
@@ -57,7 +57,10 @@ options! {
         args_override_self = true,
         // Accept unambiguous prefixes, like Python's optparse, which V8 uses.
         infer_long_args = true,
-        after_help = AFTER_HELP
+        after_help = AFTER_HELP,
+        // The options in each group exclude one another.
+        group = ArgGroup::new("variant_choice").args(["variants", "quickcheck", "no_variants", "exhaustive_variants", "no_stress", "stress_only"]),
+        group = ArgGroup::new("order_choice").args(["order", "shuffle", "no_sorting"])
     )]
     pub struct Args {
         /// Tests to select: suites, tests, globs, groups or paths.
@@ -85,25 +88,17 @@ options! {
         #[command(flatten)]
         pub control: Control [group],
 
-        /// Run the Nth of M shards, numbered from 1 (for example, 2/3).
+        /// Run the Nth of M shards, numbered from 1 (for example, 2/3). The GTEST_TOTAL_SHARDS and
+        /// GTEST_SHARD_INDEX (zero-based) environment variables override this option.
         #[arg(long, value_name = "N/M", value_parser = shard, conflicts_with_all = ["shard_count", "node_shard"], help_heading = heading::SELECTION)]
         pub shard: Option<Shard>,
-
-        /// Split the tests into N shards; --shard-run selects the one to run.
-        #[arg(long, value_name = "N", requires = "shard_run", help_heading = heading::SELECTION)]
-        pub shard_count: Option<u32>,
-
-        /// Run the Nth shard, numbered from 1. The GTEST_TOTAL_SHARDS and GTEST_SHARD_INDEX
-        /// (zero-based) environment variables override both options.
-        #[arg(long, value_name = "N", requires = "shard_count", help_heading = heading::SELECTION)]
-        pub shard_run: Option<u32>,
 
         /// List tests instead of running them. Some suites run a command to discover their tests.
         #[arg(long, help_heading = heading::LISTING)]
         pub list: bool,
 
         /// Output format for the test list. Implies --list.
-        #[arg(long, value_name = "FORMAT", help_heading = heading::LISTING)]
+        #[arg(long, hide = true, value_name = "FORMAT", help_heading = heading::LISTING)]
         pub list_format: Option<ListFormat>,
 
         /// Print each test's source code instead of running it.
@@ -120,7 +115,7 @@ options! {
 
         /// Run only the stress and default variants, and skip slow tests and those marked as
         /// pass-or-fail.
-        #[arg(long, conflicts_with = "variants", help_heading = heading::V8)]
+        #[arg(long, help_heading = heading::V8)]
         pub quickcheck: bool,
 
         /// Start tests in random order. Pass SEED to reproduce an earlier order [default: a new
@@ -132,26 +127,47 @@ options! {
         #[command(flatten)]
         pub special: Special [group],
 
-        /// Run the Nth of M shards, numbered from 0.
-        #[arg(short = 'r', long = "run", value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count", help_heading = heading::NODE)]
+        // V8's and Node's spellings of other options. The book lists them; the help does not.
+
+        /// The M of --shard.
+        #[arg(long, hide = true, value_name = "M", requires = "shard_run")]
+        pub shard_count: Option<u32>,
+
+        /// The N of --shard.
+        #[arg(long, hide = true, value_name = "N", requires = "shard_count")]
+        pub shard_run: Option<u32>,
+
+        /// Same as --shard, but numbered from 0.
+        #[arg(short = 'r', long = "run", hide = true, value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count")]
         pub node_shard: Option<Shard>,
 
-        /// Print how to fetch missing test data, and then run the tests.
-        #[arg(long, help_heading = heading::COMPATIBILITY)]
-        pub download_data: bool,
+        /// Same as --variants=default.
+        #[arg(long, hide = true, alias = "novariants")]
+        pub no_variants: bool,
 
-        /// Same as --download-data, but run no tests.
-        #[arg(long, help_heading = heading::COMPATIBILITY)]
-        pub download_data_only: bool,
+        /// Same as --variants=exhaustive.
+        #[arg(long, hide = true)]
+        pub exhaustive_variants: bool,
 
         /// Same as --variants=default,nocrankshaft.
-        #[arg(long, alias = "nostress", help_heading = heading::COMPATIBILITY,
-              conflicts_with_all = ["stress_only", "variants", "no_variants", "exhaustive_variants", "quickcheck"])]
+        #[arg(long, hide = true, alias = "nostress")]
         pub no_stress: bool,
 
         /// Same as --variants=stress.
-        #[arg(long, conflicts_with_all = ["variants", "no_variants", "exhaustive_variants", "quickcheck"], help_heading = heading::COMPATIBILITY)]
+        #[arg(long, hide = true)]
         pub stress_only: bool,
+
+        /// Same as --order=listed.
+        #[arg(long, hide = true, alias = "nosorting")]
+        pub no_sorting: bool,
+
+        /// Print how to fetch missing test data, and then run the tests.
+        #[arg(long, hide = true)]
+        pub download_data: bool,
+
+        /// Same as --download-data, but run no tests.
+        #[arg(long, hide = true)]
+        pub download_data_only: bool,
 
         /// The name of V8's runner. Its number fuzzer is not supported.
         #[arg(long, hide = true, value_parser = ["default", "standard_runner"])]

@@ -25,7 +25,7 @@ options! {
         #[arg(short, long)]
         pub update: bool,
         /// Like --update, but exit with code 1 if a file has changed, as V8's runner does.
-        #[arg(long)]
+        #[arg(long, hide = true)]
         pub regenerate_expected_files: bool,
 
         /// Run a single test in a debugger, such as 'gdb --args'. The value is prepended to the
@@ -79,7 +79,6 @@ options! {
         /// the user's cache directory.
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "debugger", "until_fail"], help_heading = heading::REPORTS)]
         pub open: bool,
-
     }
 }
 

@@ -191,9 +191,8 @@ fn an_unknown_option_is_refused_with_the_nearest() {
 }
 
 #[test]
-fn help_has_every_option_under_a_task_and_the_old_ones_last() {
+fn help_has_every_option_under_a_task() {
     let command = Args::command();
-    let mut headings: Vec<&str> = Vec::new();
     for arg in command
         .get_arguments()
         .filter(|arg| !arg.is_positional() && !arg.is_hide_set())
@@ -202,17 +201,7 @@ fn help_has_every_option_under_a_task_and_the_old_ones_last() {
         if matches!(name, "help" | "version") {
             continue;
         }
-        let heading = arg
-            .get_help_heading()
-            .unwrap_or_else(|| panic!("{name} has no heading"));
+        assert!(arg.get_help_heading().is_some(), "{name} has no heading");
         assert!(arg.get_help().is_some(), "{name} is not explained");
-        if !headings.contains(&heading) {
-            headings.push(heading);
-        }
     }
-    assert_eq!(
-        headings.last(),
-        Some(&flotilla_options::heading::COMPATIBILITY),
-        "{headings:?}"
-    );
 }

@@ -20,11 +20,11 @@ pub fn main(first: &Request) -> ExitCode {
         console.line(&format!("Round {rounds}:"));
         let record = run(&request, &context);
         let code = record.conclusion().exit_code;
-        let time_left = first
+        let time_spent = begun.elapsed();
+        let is_time_up = first
             .policy
-            .total_timeout
-            .map(|limit| limit.saturating_sub(begun.elapsed()));
-        let is_time_up = time_left == Some(Duration::ZERO);
+            .total_timeout()
+            .is_some_and(|limit| time_spent >= limit);
         if record.error.is_some() && !is_time_up {
             // The error has already been printed, and explains why there are no more rounds.
             return code;
@@ -37,17 +37,17 @@ pub fn main(first: &Request) -> ExitCode {
             ));
             return code;
         }
-        request = next_round(first, &record, time_left);
+        request = next_round(first, &record, time_spent);
     }
 }
 
 /// Returns the request for the round that follows a passing round.
-fn next_round(first: &Request, passed: &RunRecord, time_left: Option<Duration>) -> Request {
+fn next_round(first: &Request, passed: &RunRecord, time_spent: Duration) -> Request {
     let mut next = first.clone();
     // Reuse the selection snapshot: the history now shows these tests as passing, so
     // `--rerun-failed` would no longer select them.
     next.selection.snapshot.clone_from(&passed.snapshot);
-    next.policy.total_timeout = time_left;
+    next.policy.time_spent = time_spent;
     next.policy.cut_off = CutOff::Repetition;
     // Replace the previous record, or passing rounds would soon evict all other runs.
     next.outputs.replaced_record = passed.number;

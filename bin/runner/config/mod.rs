@@ -509,24 +509,6 @@ mod tests {
 
     #[test]
     fn options_that_exclude_one_another_replace_what_lower_layers_say() {
-        let variants = |file: &str, words: &[_]| settings(file, &[], words).chosen_variants();
-        let text = |text: &str| Some(text.to_owned());
-        assert_eq!(
-            variants("exhaustive-variants = true\n", &["--variants=stress"]),
-            text("stress")
-        );
-        assert_eq!(
-            variants("exhaustive-variants = true\n", &["--no-variants"]),
-            text("default")
-        );
-        assert_eq!(
-            variants("variants = \"stress\"\n", &["--exhaustive-variants"]),
-            text("exhaustive")
-        );
-        assert_eq!(
-            variants("variants = \"stress\"\nno-variants = false\n", &[]),
-            text("stress")
-        );
         let network = |file: &str, words: &[_]| {
             let settings = settings(file, &[], words);
             (settings.machines.network, settings.machines.no_network)
@@ -589,7 +571,6 @@ mod tests {
 
     #[test]
     fn contradictions_and_zero_deadlines_are_refused() {
-        assert!(loaded("no-variants = true\nvariants = \"stress\"\n", &[], &[]).is_err());
         assert!(loaded("timeout = 0\n", &[], &[]).is_err());
         let error = loaded("", &[("FLOTILLA_RUNNER__TIMEOUT", "0")], &[]).unwrap_err();
         assert!(
@@ -677,12 +658,7 @@ mod tests {
             .filter(|key| !table.contains_key(key))
             .collect();
         assert_eq!(missing, [""; 0]);
-        let is_allowed = |line: &&str| {
-            let left_out = ["no-variants", "exhaustive-variants"];
-            !left_out.iter().any(|key| line.starts_with(key))
-        };
-        let allowed: Vec<&str> = uncommented.lines().filter(is_allowed).collect();
-        let settings = settings(&allowed.join("\n"), &[], &["--profile=ci"]);
+        let settings = settings(&uncommented, &[], &["--profile=ci"]);
         assert_eq!(
             (settings.console.progress, settings.invocation.timeout),
             (Some(ProgressStyle::Ci), Some(60))

@@ -58,9 +58,6 @@ pub fn names_as_text(
 fn conflict(given: &ResolveInputs<'_>, request: &Request) -> Option<&'static str> {
     let ResolveInputs { args, mode, .. } = *given;
     let outputs = &request.outputs;
-    if args.shuffle.is_some() && (args.settings.no_sorting || args.settings.order.is_some()) {
-        return Some("--shuffle cannot be used with --order or --no-sorting");
-    }
     if *mode == Mode::Watch
         && let Some(list) = &args.test_list
         && list.metadata().is_ok_and(|found| !found.is_file())

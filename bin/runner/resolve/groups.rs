@@ -3,7 +3,6 @@
 use std::ffi::OsString;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use flotilla_messages::System;
 use flotilla_options::Values;
@@ -12,19 +11,18 @@ use flotilla_run::request::{
     BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines,
     Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
-use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
 use flotilla_suites::{Filter, Layout, NodeOptions, Repeats, SelectOptions, Shard, V8Options};
 
 use super::error::ResolveError;
 use super::locate::Located;
 use super::mode::Mode;
-use crate::runner::args::settings::{self, ChangingInputs, Confirm, Flaky, Settings};
+use crate::runner::args::settings::Settings;
 use crate::runner::args::{Args, SUBCOMMANDS};
 
 /// The upstream runner's timeout for `runner verify`. It is long because that runner lists only
 /// about a thousand tests per second.
-const VERIFY_TIMEOUT: Duration = Duration::from_secs(3600);
+const VERIFY_TIMEOUT_SECONDS: u32 = 3600;
 
 /// Everything that a request is built from.
 #[derive(Clone, Copy)]
@@ -132,8 +130,12 @@ impl ResolveInputs<'_> {
             Some("default,nocrankshaft".into())
         } else if args.quickcheck && layout == Layout::V8 {
             Some("stress,default".into())
+        } else if args.no_variants {
+            Some("default".into())
+        } else if args.exhaustive_variants {
+            Some("exhaustive".into())
         } else {
-            self.settings.chosen_variants()
+            self.settings.select.variants.clone()
         }
     }
 
@@ -222,51 +224,30 @@ impl ResolveInputs<'_> {
             path,
             tolerates_failures: control.baseline_ok,
         });
-        let check_policy = match settings.confirm_failures {
-            // Only this machine has the baseline, so every failure on a peer must be rerun here.
-            _ if baseline.is_some() => CheckPolicy::Local,
-            Some(Confirm::Off) => CheckPolicy::Off,
-            _ if self.runs_tests_again() => CheckPolicy::EnvironmentOnly,
-            None | Some(Confirm::On) => CheckPolicy::On,
-        };
-        let default_list_timeout = (*mode == Mode::Verify).then_some(VERIFY_TIMEOUT);
-        Policy {
+        let mut policy = Policy {
             repeats: self.repeats(),
-            retries: settings.retries,
-            rerun_failures_max: settings.rerun_failures_max,
             hunts_flaky_tests: self.runs_tests_again(),
-            expects_passes: false,
-            flaky_fails: settings.flaky.map(|flaky| flaky == Flaky::Fail),
             max_fail: self.max_fail(),
-            order: match (args.shuffle, settings.order) {
-                (Some(seed), _) => Order::Shuffled(seed),
-                _ if settings.no_sorting => Order::Listed,
-                (None, None | Some(settings::Order::Likely)) => Order::Likely,
-                (None, Some(settings::Order::Longest)) => Order::Longest,
-                (None, Some(settings::Order::Listed)) => Order::Listed,
-            },
+            shuffle: args.shuffle,
             changes: control.changes.clone(),
-            // 0 means no limit, as in V8.
-            total_timeout: settings
-                .total_timeout_sec
-                .filter(|limit| *limit > 0)
-                .map(seconds),
+            baseline,
+            ..settings.policy.clone()
+        };
+        if args.no_sorting {
+            policy.order = Some(Order::Listed);
+        }
+        match mode {
             // The total timeout is the normal way for --until-fail to finish, but only once every
             // test has run.
-            cut_off: if *mode == Mode::UntilFail {
-                CutOff::Fails
-            } else {
-                CutOff::AsInTree
-            },
-            list_timeout: settings.list_timeout.map(seconds).or(default_list_timeout),
-            baseline,
-            check_policy,
-            // With --watch, a changed engine starts a new run instead.
-            allows_engine_changes: settings.changing_inputs == Some(ChangingInputs::Allow)
-                && *mode != Mode::Watch,
-            stacks: settings.stacks,
-            no_history: settings.no_history,
+            Mode::UntilFail => policy.cut_off = CutOff::Fails,
+            // A changed engine starts a new run instead.
+            Mode::Watch => policy.changing_inputs = None,
+            Mode::Verify => {
+                policy.list_timeout.get_or_insert(VERIFY_TIMEOUT_SECONDS);
+            }
+            _ => {}
         }
+        policy
     }
 
     /// Returns how many times each test runs. A given seed is used for all runs (V8 13.8
@@ -300,8 +281,8 @@ impl ResolveInputs<'_> {
         let is_stress = args.special.stress.is_some_and(|count| count.get() > 1);
         if args.control.fail_fast {
             Some(1)
-        } else if settings.max_fail.is_some() {
-            settings.max_fail
+        } else if settings.policy.max_fail.is_some() {
+            settings.policy.max_fail
         } else if is_stress
             || args.special.updates_expected()
             || self.expectations_to_write().is_some()
@@ -436,8 +417,8 @@ impl ResolveInputs<'_> {
             updates_expected: args.special.updates_expected(),
             fails_despite_update: args.special.regenerate_expected_files,
             github,
-            history: !settings.no_history,
-            record: !settings.no_history && !settings.no_record,
+            history: !settings.policy.no_history,
+            record: !settings.policy.no_history,
             replaced_record: None,
             keeps_reports: false,
         }
@@ -509,8 +490,4 @@ fn lossy(names: &[OsString]) -> Vec<String> {
         .iter()
         .map(|name| name.to_string_lossy().into_owned())
         .collect()
-}
-
-fn seconds(count: u32) -> Duration {
-    Duration::from_secs(count.into())
 }

@@ -57,7 +57,7 @@ impl Mode {
         } else if is_list {
             Self::List(Listing::Tests {
                 format,
-                is_ordered: args.settings.order.is_some(),
+                is_ordered: args.settings.policy.order.is_some(),
             })
         } else if args.cat {
             Self::List(Listing::Sources)

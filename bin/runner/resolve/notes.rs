@@ -36,12 +36,6 @@ pub fn of_settings(config: &RunnerConfig, given: &ResolveInputs<'_>) -> Vec<Stri
 pub fn of_options(given: &ResolveInputs<'_>, request: &Request) -> Vec<String> {
     let args = given.args;
     let mut notes = of_executors(given, request);
-    if args.no_stress {
-        notes.push("--no-stress: use --variants=default,nocrankshaft".into());
-    }
-    if args.stress_only {
-        notes.push("--stress-only: use --variants=stress".into());
-    }
     notes.extend(args.inert.notes());
     if let Ok(Some(shard)) = given.shard_of_environment()
         && let (index, count @ 2..) = shard.id_and_count()

@@ -69,7 +69,7 @@ const COMMAND_LINES: [(&str, &str); 35] = [
     ),
     ("engine_in_path", "--shell no-such-engine"),
     ("valgrind", "--valgrind --command-prefix nice"),
-    ("warm", "--warm 50 --warm-check 5"),
+    ("warm", "FLOTILLA_RUNNER__WARM_CHECK=5 --warm 50"),
     ("warm_is_dropped", "--warm --rerun-failed 12"),
     (
         "stress",
@@ -97,7 +97,7 @@ const COMMAND_LINES: [(&str, &str); 35] = [
     ),
     (
         "reports",
-        "GITHUB_ACTIONS=true --events - --open --no-record --quiet",
+        "GITHUB_ACTIONS=true --events - --open --no-history --quiet",
     ),
     (
         "refused_shard",
@@ -296,7 +296,6 @@ fn every_option_changes_the_request() {
         };
         let needed = match name {
             "baseline-ok" => "--baseline=/b",
-            "warm-check" => "--warm",
             "shard-count" | "shard-run" => "--shard-count=8 --shard-run=1",
             _ => "GITHUB_ACTIONS=true GITHUB_WORKSPACE=/w",
         };

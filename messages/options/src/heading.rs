@@ -18,4 +18,3 @@ pub const TEST262: &str = "test262 on any engine";
 pub const V8: &str = "V8";
 pub const V8_BUILD: &str = "V8 builds without v8_build_config.json";
 pub const NODE: &str = "Node.js";
-pub const COMPATIBILITY: &str = "Compatibility with V8's and Node's runners";

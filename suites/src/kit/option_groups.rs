@@ -69,7 +69,7 @@ option_group! {
         /// Variants to run, separated by commas. A variant is a set of flags for the engine, such
         /// as stress; dev and exhaustive expand to several variants [default: dev].
         #[arg(long, value_name = "LIST")]
-        pub variants: Option<String> [clears "no-variants" "exhaustive-variants", selects],
+        pub variants: Option<String> [selects],
 
         /// Additional variants, mapping each name to its engine flags. --variants selects them for
         /// test262, WPT and suites with variants = true.
@@ -308,13 +308,12 @@ option_group! {
 
         /// With --warm, the percentage of passes and known failures to rerun in a fresh process. If
         /// a result differs, all remaining tests run in fresh processes [default: 1].
-        #[arg(long, value_name = "PERCENT", value_parser = percentage)]
-        pub warm_check: Option<f64>,
+        #[arg(skip)]
+        pub warm_check: Option<f64> [key_only],
 
-        /// With --warm, always run this test or directory of tests in a fresh process. Can be
-        /// repeated.
-        #[arg(long, value_name = "TEST")]
-        pub always_cold: Vec<String> [append],
+        /// With --warm, tests or directories of tests that always run in a fresh process.
+        #[arg(skip)]
+        pub always_cold: Vec<String> [append key_only],
     }
 }
 
@@ -348,13 +347,6 @@ fn parse_warm(text: &str) -> Result<Warm, &'static str> {
         .parse()
         .map_err(|_| "expected a number of tests, at least 1")?;
     Ok(Warm::Tests(count))
-}
-
-fn percentage(text: &str) -> Result<f64, &'static str> {
-    let number = text.strip_suffix('%').unwrap_or(text).parse().ok();
-    number
-        .filter(|number| (0.0..=100.0).contains(number))
-        .ok_or("expected a number from 0 to 100")
 }
 
 /// What to do with a class of tests, such as those marked SLOW.

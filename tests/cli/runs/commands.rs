@@ -11,7 +11,7 @@ use support::{Fixture, json};
 #[test]
 fn runs_are_recorded_unless_that_is_turned_off_and_old_ones_go() {
     let tree = mixed();
-    runner(&tree, "--no-record mjsunit/passes", 0);
+    runner(&tree, "--no-history mjsunit/passes", 0);
     printed(&runner(&tree, "runs list", 0), "No recorded runs.");
     printed(&runner(&tree, "runs replay", 2), "no recorded runs in ");
     runner(&tree, "mjsunit/passes", 0);

@@ -495,7 +495,7 @@ fn nothing_to_rerun() {
         ended.page("live.html"),
         ended.list(),
     ];
-    assert_eq!(seen, [Seen::Green; 8]);
+    assert_eq!(seen, [Seen::Green; 7]);
 }
 
 /// Regression: the exit code was 5, while all other reports said that the run had passed.
@@ -545,7 +545,7 @@ fn the_time_of_until_fail_ends_in_a_later_round() {
         ended.events(),
         ended.page("live.html"),
     ];
-    assert_eq!(seen, [Seen::Green; 6]);
+    assert_eq!(seen, [Seen::Green; 5]);
     assert_eq!(
         listed(&ended.tree).len(),
         3,

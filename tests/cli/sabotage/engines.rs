@@ -118,7 +118,12 @@ fn a_leak_of_a_warm_engine_shows_although_a_later_test_has_cost_that_engine() {
         after: "[ $code = 86 ] && kill -ABRT $$",
     };
     project.build(ENGINE, leaks);
-    let options = ["--warm=9", "--warm-check=0", "-j1", "--order=listed"];
+    let options = [
+        "--warm=9",
+        "FLOTILLA_RUNNER__WARM_CHECK=0",
+        "-j1",
+        "--order=listed",
+    ];
     let ran = project.run(&[&options[..], &["language/sum", "language/verbose"]].concat());
     says(&ran, 5, &["SIGABRT"]);
 }

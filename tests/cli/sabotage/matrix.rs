@@ -323,7 +323,11 @@ fn warm() {
     let project = Project::new();
     check_with(
         &project,
-        &[&KNOWN[..], &["--warm=4", "--warm-check=0", "--no-history"]].concat(),
+        &[
+            &KNOWN[..],
+            &["--warm=4", "FLOTILLA_RUNNER__WARM_CHECK=0", "--no-history"],
+        ]
+        .concat(),
     );
 }
 
@@ -332,7 +336,11 @@ fn warm_with_failures_that_count() {
     let project = Project::new();
     project.tree.file("host.toml", THOROUGH_HOST);
     // Without a history, no test runs cold because it has failed under the fault before.
-    let options = [&KNOWN[..], &["--warm=4", "--warm-check=0", "--no-history"]].concat();
+    let options = [
+        &KNOWN[..],
+        &["--warm=4", "FLOTILLA_RUNNER__WARM_CHECK=0", "--no-history"],
+    ]
+    .concat();
     support::says(&project.run(&options), 0, &["; 4 warm"]);
     check_with(&project, &options);
 }
@@ -344,7 +352,7 @@ fn warm_with_rare_faults() {
     project.test("sum-again", "flags: [noStrict]", "assert(sum(1, 1) === 2);");
     let options = [
         "--warm",
-        "--warm-check=0",
+        "FLOTILLA_RUNNER__WARM_CHECK=0",
         "--no-history",
         "--flaky=fail",
         "-j1",

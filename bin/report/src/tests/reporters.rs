@@ -11,7 +11,7 @@ use insta::assert_snapshot;
 
 use super::play;
 use crate::Blocks;
-use crate::files::{ReportFile, ReportLog};
+use crate::files::ReportFile;
 use crate::why::finding::{AskedTest, TestSearch};
 use crate::why::{RunLabel, TestAnswer};
 use crate::*;

@@ -89,7 +89,7 @@ pub(crate) struct ForRun {
 pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
     let deadline = request
         .policy
-        .total_timeout
+        .total_timeout()
         .and_then(|limit| Instant::now().checked_add(limit));
     if let Some(list) = &request.outputs.reports.write_expectations
         && intent == Intent::Run
@@ -299,7 +299,7 @@ impl Plan {
         let Request {
             subject, policy, ..
         } = request;
-        if policy.order != Order::Likely || policy.repeats.is_several() {
+        if policy.start_order() != Some(Order::Likely) || policy.repeats.is_several() {
             if policy.changes.is_some() && request.outputs.prints_header() {
                 notice!(
                     "runner: warning: --changes has no effect: likely failures do not come first in this run"
@@ -330,7 +330,7 @@ impl Plan {
 
 /// Whether tests start in the order in which the opened tree lists them.
 pub(crate) fn keeps_order(request: &Request) -> bool {
-    matches!(request.policy.order, Order::Listed | Order::Shuffled(_))
+    matches!(request.policy.start_order(), None | Some(Order::Listed))
 }
 
 fn with_selection(
@@ -363,7 +363,7 @@ fn open(
     selectors: &[String],
 ) -> Result<Arc<Products>, PlanError> {
     let mut products = setup.open(request.policy.repeats)?;
-    if let Order::Shuffled(seed) = request.policy.order {
+    if let Some(seed) = request.policy.shuffle {
         products = products
             .shuffled(seed.unwrap_or_else(|| setup::random_seed().unsigned_abs() % SHUFFLE_SEEDS));
     }

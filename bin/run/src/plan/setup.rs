@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
@@ -80,7 +81,9 @@ impl TreeSetup {
             timeout: request
                 .policy
                 .list_timeout
-                .unwrap_or(options.listings.timeout),
+                .map_or(options.listings.timeout, |seconds| {
+                    Duration::from_secs(seconds.into())
+                }),
             end: None,
         };
         Ok(setup)
@@ -163,7 +166,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
         timeout: invocation.timeout,
         expects_passes: request.policy.expects_passes,
-        no_sorting: request.policy.order == Order::Listed,
+        no_sorting: request.policy.start_order() == Some(Order::Listed),
         cache: request.cache_directory().map(PathBuf::from),
         here: environment.here.clone(),
         variables: Arc::new(suite_variables(environment)),

@@ -33,9 +33,6 @@ const RECORD_LOCATION_OPTIONS: [&str; 7] = [
     "buildbot",
 ];
 
-/// The settings that are shorthands for values of another setting.
-const SHORTHANDS: [&str; 2] = ["no-variants", "exhaustive-variants"];
-
 impl Request {
     /// Returns the command that reruns the failed tests from the current directory.
     pub fn rerun_command(&self) -> Rerun {
@@ -159,7 +156,6 @@ impl Request {
             keys::<SuiteOptions>(),
             keys::<SelectOptions>(),
             keys::<Invocation>(),
-            SHORTHANDS.map(String::from).into(),
         ];
         let mut variables = BTreeMap::new();
         for option in keys.concat() {

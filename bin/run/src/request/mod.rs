@@ -38,7 +38,9 @@ pub use self::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUr
 pub use self::invocation::Invocation;
 pub use self::machines::{ExecutorOptions, Machines};
 pub use self::outputs::{ConsoleOutput, LiveOptions, Outputs, ReportOptions};
-pub use self::policy::{BaselinePolicy, CutOff, DEFAULT_MAX_FAILURES, Order, Policy};
+pub use self::policy::{
+    BaselinePolicy, ChangingInputs, Confirm, CutOff, DEFAULT_MAX_FAILURES, Flaky, Order, Policy,
+};
 pub use self::selection::Selection;
 pub use self::subject::{BUILTIN, Builds, Subject};
 

@@ -49,7 +49,7 @@ option_group! {
 
         /// Print the usual output, even if an environment variable enables quiet mode (V8 15.6's
         /// runner has such variables).
-        #[arg(long)]
+        #[arg(long, hide = true)]
         pub no_quiet: bool [clears "quiet"],
 
         /// When to show a test's full output. By default, only the relevant part is shown, for up
@@ -68,7 +68,6 @@ option_group! {
         /// Disable keyboard shortcuts during the run, and leave the terminal settings unchanged.
         #[arg(skip)]
         pub no_input_handler: bool [key_only],
-
 
         /// Print the slowest tests at the end.
         #[arg(long)]
@@ -127,13 +126,10 @@ option_group! {
         #[arg(long, value_name = "N")]
         pub slow_tests_cutoff: Option<usize>,
 
-
-
         /// Write Web Platform Tests results to this file in the JSON format used by wpt.fyi.
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub wptreport: Option<PathBuf> [command_line_only],
-
 
         /// Write a conformance report to this file. It counts passing tests by directory, feature
         /// and edition, or by module for Node.js. The extension selects the format: .html for a
@@ -172,7 +168,6 @@ option_group! {
         /// platform and build].
         #[arg(long, value_name = "LABEL")]
         pub label: Option<String>,
-
 
         /// Save the source that the engine runs for each test to this directory, with the harness
         /// prepended.

@@ -3,65 +3,185 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::ValueEnum;
+use flotilla_options::{heading, option_group};
 use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::Repeats;
+use serde::{Deserialize, Serialize};
 
 /// The default number of unexpected outcomes that stops a run, as in V8.
 pub const DEFAULT_MAX_FAILURES: u64 = 100;
 
-/// How many times and in which order tests run, when a run stops, and what makes it fail.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Policy {
-    /// How many times each test runs, regardless of its outcome.
-    pub repeats: Repeats,
-    /// How many times a test with an unexpected outcome is retried.
-    pub retries: Option<u32>,
-    /// The number of failed tests above which no test is retried.
-    pub rerun_failures_max: Option<u64>,
-    /// Whether the run looks for rare failures. Disables what would hide them: warm mode, and
-    /// retrying a failed test with nothing else running.
-    pub hunts_flaky_tests: bool,
-    /// Whether every test is expected to pass on its first attempt, regardless of its marks.
-    pub expects_passes: bool,
-    /// Whether flaky tests count as failures.
-    pub flaky_fails: Option<bool>,
-    /// The number of unexpected outcomes that stops the run. 0 means no limit.
-    pub max_fail: Option<u64>,
-    /// The order in which tests start.
-    pub order: Order,
-    /// A git revision or diff file. Tests related to its changes start first. Defaults to the
-    /// latest change.
-    pub changes: Option<PathBuf>,
-    /// The timeout for the whole run, measured from its start.
-    pub total_timeout: Option<Duration>,
-    /// How to treat tests that the total timeout cuts off.
-    pub cut_off: CutOff,
-    /// The timeout for each command that lists tests.
-    pub list_timeout: Option<Duration>,
-    /// The earlier build on which failed tests are also run.
-    pub baseline: Option<BaselinePolicy>,
-    /// Which results from peers are confirmed by a rerun.
-    pub check_policy: CheckPolicy,
-    /// Whether the run continues if its engine changes.
-    pub allows_engine_changes: bool,
-    /// The number of crashes and hangs for which each machine captures a stack trace.
-    pub stacks: Option<u32>,
-    /// Whether to ignore all state from earlier runs, both the history and the caches.
-    pub no_history: bool,
+option_group! {
+    /// How many times and in which order tests run, when a run stops, and what makes it fail.
+    pub struct Policy {
+        /// Timeout for each command that lists tests, in seconds [default: 60].
+        #[arg(skip)]
+        pub list_timeout: Option<u32> [key_only],
+
+        /// Stop the run after N unexpected results; 0 means no limit [default: 100, or no limit for
+        /// test262 and Node.js].
+        #[arg(long, visible_alias = "exit-after-n-failures", value_name = "N", help_heading = heading::EXECUTION)]
+        #[serde(alias = "exit-after-n-failures")]
+        pub max_fail: Option<u64>,
+
+        /// The order in which to start tests. Also applies to the output of --list [default:
+        /// likely].
+        #[arg(long, value_name = "likely|longest|listed", help_heading = heading::EXECUTION)]
+        pub order: Option<Order>,
+
+        /// Stop the run after this many seconds. The summary counts the tests that did not run.
+        #[arg(long, value_name = "SECONDS", help_heading = heading::EXECUTION)]
+        pub total_timeout_sec: Option<u32>,
+
+        /// What to do if the engine, its libraries or its snapshots change during the run [default:
+        /// stop].
+        #[arg(skip)]
+        pub changing_inputs: Option<ChangingInputs> [key_only],
+
+        /// Show native stacks for the first N unexpected crashes and hangs on each machine, using
+        /// gdb, eu-stack or lldb. A crashed test is rerun to capture its stack. Set to 0 to disable
+        /// stack capture [default: 5].
+        #[arg(long, value_name = "N", help_heading = heading::OUTPUT)]
+        pub stacks: Option<u32>,
+
+        /// Rerun tests with unexpected results up to N times. Tests that pass on a retry are
+        /// reported as flaky [default: 0].
+        #[arg(long, visible_alias = "rerun-failures-count", value_name = "N", help_heading = heading::REPEATS)]
+        #[serde(alias = "rerun-failures-count")]
+        pub retries: Option<u32>,
+
+        /// Skip reruns if more than N tests fail [default: 100].
+        #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
+        pub rerun_failures_max: Option<u64>,
+
+        /// How to count flaky tests [default: fail for V8 12.0 and later, otherwise pass].
+        #[arg(long, value_name = "fail|pass", help_heading = heading::REPEATS)]
+        pub flaky: Option<Flaky>,
+
+        /// Do not read or update the run history, and do not record this run.
+        #[arg(long, help_heading = heading::EXECUTION)]
+        pub no_history: bool,
+
+        /// Check unexpected results from other machines by running the test again, locally if
+        /// possible [default: on].
+        #[arg(long, value_name = "on|off", help_heading = heading::OTHER_MACHINES)]
+        pub confirm_failures: Option<Confirm>,
+
+        /// How many times each test runs, regardless of its outcome.
+        #[arg(skip)] #[serde(skip)]
+        pub repeats: Repeats [none],
+
+        /// Whether the run looks for rare failures. Disables what would hide them: warm mode, and
+        /// retrying a failed test with nothing else running.
+        #[arg(skip)] #[serde(skip)]
+        pub hunts_flaky_tests: bool [none],
+
+        /// Whether every test is expected to pass on its first attempt, regardless of its marks.
+        #[arg(skip)] #[serde(skip)]
+        pub expects_passes: bool [none],
+
+        /// Start tests in random order instead of `order`, with this seed or a new one.
+        #[arg(skip)] #[serde(skip)]
+        pub shuffle: Option<Option<u32>> [none],
+
+        /// A git revision or diff file. Tests related to its changes start first. Defaults to the
+        /// latest change.
+        #[arg(skip)] #[serde(skip)]
+        pub changes: Option<PathBuf> [none],
+
+        /// How much of the total timeout earlier rounds have used.
+        #[arg(skip)] #[serde(skip)]
+        pub time_spent: Duration [none],
+
+        /// How to treat tests that the total timeout cuts off.
+        #[arg(skip)] #[serde(skip)]
+        pub cut_off: CutOff [none],
+
+        /// The earlier build on which failed tests are also run.
+        #[arg(skip)] #[serde(skip)]
+        pub baseline: Option<BaselinePolicy> [none],
+    }
+}
+
+impl Policy {
+    /// Returns the order in which tests start, or `None` if it is random.
+    pub fn start_order(&self) -> Option<Order> {
+        match self.shuffle {
+            Some(_) => None,
+            None => Some(self.order.unwrap_or(Order::Likely)),
+        }
+    }
+
+    /// Returns the timeout for the whole run, measured from its start.
+    pub fn total_timeout(&self) -> Option<Duration> {
+        // 0 means no limit, as in V8.
+        let seconds = self.total_timeout_sec.filter(|seconds| *seconds > 0)?;
+        Some(Duration::from_secs(seconds.into()).saturating_sub(self.time_spent))
+    }
+
+    /// Returns which results from other machines are checked.
+    pub fn check_policy(&self) -> CheckPolicy {
+        let is_round_of_until_fail = self.cut_off != CutOff::AsInTree;
+        if self.baseline.is_some() {
+            // Only this machine has the baseline, so every failure on a peer must be rerun here.
+            CheckPolicy::Local
+        } else if self.confirm_failures == Some(Confirm::Off) {
+            CheckPolicy::Off
+        } else if self.repeats.is_several() || is_round_of_until_fail {
+            // Tests are repeated to find rare failures, so every failure counts.
+            CheckPolicy::EnvironmentOnly
+        } else {
+            CheckPolicy::On
+        }
+    }
+}
+
+/// How to count a test that failed and then passed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Flaky {
+    /// Count them as failures and exit with code 1.
+    Fail,
+    /// Count them as passes, but list them in reports.
+    Pass,
+}
+
+/// What a run does if its engine changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum ChangingInputs {
+    /// Stop the run and exit with code 5.
+    Stop,
+    /// Continue, and mark the results that come from the changed engine.
+    Allow,
+}
+
+/// Whether results from peers are cross-checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Confirm {
+    /// Check unexpected results, and tests that skip themselves.
+    On,
+    /// Accept every result as it is.
+    Off,
 }
 
 /// The order in which tests start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
 pub enum Order {
-    /// Likely failures, and then the longest tests.
-    #[default]
+    /// Tests that failed last time, new and edited tests, tests related to the change, and then the
+    /// longest.
     Likely,
-    /// The longest tests first.
+    /// Longest first, according to the history.
     Longest,
     /// The order in which tests are found.
     Listed,
-    /// A random order with this seed, or with a new seed if `None`.
-    Shuffled(Option<u32>),
 }
 
 /// How to treat tests that the total timeout cuts off.

@@ -26,7 +26,7 @@ use crate::linux::Network;
 use crate::machines::NetworkNeeds;
 use crate::outputs::{Reporters, Stage, keys};
 use crate::plan::{HeaderParts, Plan, header, keeps_order};
-use crate::request::{CutOff, DEFAULT_MAX_FAILURES, Outputs, Request};
+use crate::request::{ChangingInputs, CutOff, DEFAULT_MAX_FAILURES, Flaky, Outputs, Request};
 use crate::slots::local_slots;
 use crate::tree::engines::fixed_engines;
 use crate::tree::{environment, omitted};
@@ -287,11 +287,11 @@ impl Execution<'_> {
                 engines: fixed_engines(products, request),
                 library_path: environment::library_path(request),
                 cache: request.cache_directory().map(|dir| dir.join("engines")),
-                allow_engine_changes: policy.allows_engine_changes,
+                allow_engine_changes: policy.changing_inputs == Some(ChangingInputs::Allow),
             },
 
             exit_after_failures: NonZeroU64::new(policy.max_fail.unwrap_or(default_max_fail)),
-            check_policy: policy.check_policy,
+            check_policy: policy.check_policy(),
             reruns: Reruns {
                 count: policy.retries,
                 max_tests: policy
@@ -299,16 +299,17 @@ impl Execution<'_> {
                     .unwrap_or(DEFAULT_RERUN_FAILURES_MAX),
                 never_alone: policy.hunts_flaky_tests,
             },
-            flaky_fails: policy
-                .flaky_fails
-                .unwrap_or(products.follows(Conventions::FLAKY_FAILS)),
+            flaky_fails: match policy.flaky {
+                Some(flaky) => flaky == Flaky::Fail,
+                None => products.follows(Conventions::FLAKY_FAILS),
+            },
             total_timeout_fails: match policy.cut_off {
                 CutOff::AsInTree => !products.follows(Conventions::TOTAL_TIMEOUT_PASSES),
                 CutOff::Fails => true,
                 CutOff::Repetition => false,
             },
             total_timeout: policy
-                .total_timeout
+                .total_timeout()
                 .map(|limit| limit.saturating_sub(self.begun.elapsed())),
             omissions: omitted::omissions(products, &request.selection, &plan.selectors),
             unsorted: keeps_order(request),

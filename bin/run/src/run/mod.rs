@@ -79,7 +79,7 @@ fn finish_with_error(
 ) -> RunRecord {
     let elapsed = begun.elapsed();
     let policy = &request.policy;
-    let is_out_of_time = policy.total_timeout.is_some_and(|limit| elapsed >= limit);
+    let is_out_of_time = policy.total_timeout().is_some_and(|limit| elapsed >= limit);
     let has_console = request.outputs.console.is_some();
     let end = match &error {
         RunError::Plan(PlanError::NothingToRerun) => {

@@ -173,7 +173,7 @@ fn check_options(request: &Request) -> Result<(), BisectError> {
     if policy.baseline.is_some() {
         return Err(BisectError::Option("--baseline"));
     }
-    if policy.total_timeout != configured.policy.total_timeout {
+    if policy.total_timeout() != configured.policy.total_timeout() {
         return Err(BisectError::Option("--total-timeout-sec"));
     }
     Ok(())

@@ -12,7 +12,6 @@ use flotilla_run::request::{Order, Outputs, Policy, Selection};
 use flotilla_run::tree::engines::fixed_engines;
 use flotilla_run::tree::omitted;
 use flotilla_run::{Intent, Request, RunContext, Stop, history};
-use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::{Filter, FlakyTests, Repeats, SelectOptions};
 
 use super::error::BisectError;
@@ -50,10 +49,10 @@ impl<'a> Tester<'a> {
             expects_passes: true,
             retries: Some(0),
             hunts_flaky_tests: true,
-            order: Order::Listed,
+            order: Some(Order::Listed),
             list_timeout: request.policy.list_timeout,
-            check_policy: request.policy.check_policy,
-            allows_engine_changes: request.policy.allows_engine_changes,
+            confirm_failures: request.policy.confirm_failures,
+            changing_inputs: request.policy.changing_inputs,
             stacks: request.policy.stacks,
             no_history: request.policy.no_history,
             ..Policy::default()
@@ -143,15 +142,9 @@ impl<'a> Tester<'a> {
             Some(runs) => Repeats::Seeds(runs),
             None => Repeats::Once,
         };
-        // A test is repeated because it is flaky, so every failure counts, as with `--stress`.
-        let check_policy = match self.request.policy.check_policy {
-            CheckPolicy::On if runs > 1 => CheckPolicy::EnvironmentOnly,
-            policy => policy,
-        };
         let request = Request {
             selection: self.selection(tests),
             policy: Policy {
-                check_policy,
                 repeats,
                 no_history: true,
                 max_fail: Some(ends_at_failure.into()),

@@ -108,7 +108,7 @@ impl Block {
             notes.push(format!("Attempts: {}.", joined(attempts)));
         }
         if attempt.is_warm() && report.flaky() && attempt.outcome != Outcome::Pass {
-            notes.push("Failed only in a warm engine. If the test needs its own process, use --always-cold.".into());
+            notes.push("Failed only in a warm engine. If the test needs its own process, add it to always-cold in runner.toml.".into());
         }
         match attempt.comparison() {
             Some(comparison) => notes.push(format!("Baseline: {comparison}.")),
