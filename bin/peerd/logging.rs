@@ -4,7 +4,6 @@
 //! are escaped, because much of the text comes from other machines. Write failures are not fatal. A
 //! full file is rotated to `FILE.1`.
 
-use std::fmt::Write as _;
 use std::fs::DirBuilder;
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;

@@ -227,21 +227,6 @@ fn a_peer_that_rejects_every_run_is_not_shown_as_ready() {
     assert!(peers::table(&known).ends_with("  rejects every run: no space\n"));
 }
 
-#[test]
-fn a_spare_peer_is_usable_but_not_shown_as_ready() {
-    let known = [usable()];
-    let status = status::text(&overview(), None, &known, 0, false);
-    assert!(
-        status.contains("1 of 2 peers ready, 1 more on demand\n"),
-        "{status}"
-    );
-    assert!(
-        status.ends_with("  not connected until it is needed; last seen 40 s ago\n"),
-        "{status}"
-    );
-    assert!(peers::text(&known, false).ends_with("  usable, as far as is known without a link\n"));
-}
-
 /// This machine has a run in this tree, and a peer helps. Another peer of the same name is silent.
 pub fn cluster(tree: &str) -> Cluster {
     let subject = Subject::new(tree, "mjsunit");

@@ -364,7 +364,7 @@ fn a_variable_of_the_environment_comes_between_the_file_and_the_options() {
         wrong.stderr()
     );
     let unknown = run("FLOTILLA_RUNNER__VARIANT", "stress", &[]);
-    assert_eq!(unknown.stdout(), "mjsunit/mark (jitless)\n");
+    assert_eq!(unknown.code(), Some(2));
     assert!(
         unknown
             .stderr()

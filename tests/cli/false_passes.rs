@@ -465,7 +465,7 @@ fn no_report_of_an_earlier_run_survives_a_wrong_option_or_a_kill_while_tests_are
     };
     for wrong in [
         ["--test-list", "no-such-file"],
-        ["--no-sorting", "--shuffle"],
+        ["--update", "--write-expectations"],
     ] {
         assert_eq!((run(&[]), is_green()), (Some(0), true));
         assert_eq!((run(&wrong), is_green()), (Some(2), false), "{wrong:?}");

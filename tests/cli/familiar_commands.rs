@@ -110,7 +110,7 @@ fn subcommands_without_arguments_do_the_obvious_thing() {
             "mjsunit/map (default): PASS (2 runs)",
         ),
         ("why", "mjsunit/array-join (default): FAIL"),
-        ("why sort", "--variants default, as in the run"),
+        ("why sort", "runner run --no-variants"),
         ("diff", "ailing"),
     ] {
         says(
@@ -147,8 +147,11 @@ fn help_is_about_the_tree_that_one_is_in() {
         (Fixture::empty(), "runner init --shell"),
     ] {
         let help = tree.subcommand(&["--help"]).stdout();
-        assert!(help.contains(own) && !help.contains("No effect"), "{help}");
-        says(&tree.subcommand(&["--help-all"]), 0, &["No effect"]);
+        assert!(
+            help.contains(own) && !help.contains("--gcov-coverage"),
+            "{help}"
+        );
+        says(&tree.subcommand(&["--help-all"]), 0, &["--gcov-coverage"]);
     }
 }
 

@@ -521,9 +521,9 @@ fn old_names_of_variants_mean_what_they_meant() {
 
 #[test]
 fn an_unknown_option_exits_with_2_and_names_the_nearest() {
-    let ran = Fixture::new().run(&["--no-varinats"]);
+    let ran = Fixture::new().run(&["--no-netwrok"]);
     assert_eq!(ran.code(), Some(2));
-    assert!(ran.stderr().contains("'--no-variants'"), "{}", ran.stderr());
+    assert!(ran.stderr().contains("'--no-network'"), "{}", ran.stderr());
 }
 
 #[test]

@@ -51,7 +51,8 @@ fn failed_tests_start_before_new_and_edited_ones_and_those_before_the_longest() 
     let listed = tree
         .run(&["--list", "--order=likely", "-j1", "--variants=default"])
         .stdout();
-    let order = starts(&tree, &[]);
+    let log = tree.path("events");
+    let order = starts(&tree, &["--events", log.to_str().unwrap()]);
     let lines = order
         .iter()
         .map(|name| format!("mjsunit/{name} (default)\n"));
@@ -61,13 +62,10 @@ fn failed_tests_start_before_new_and_edited_ones_and_those_before_the_longest() 
     next.sort();
     assert_eq!(next, ["c", "new"]);
     assert_eq!(order.len(), 6);
-    for (test, reason) in [
-        ("z", "it failed when it last ran"),
-        ("new", "it is new"),
-        ("c", "it was edited"),
-    ] {
-        let why = tree.subcommand(&["why", &format!("mjsunit/{test}")]);
-        says(&why, 0, &[&format!("early, because {reason}")]);
+    let placed = support::runs::placements(&log);
+    for (test, cause) in [("z", "failed_before"), ("new", "new"), ("c", "edited")] {
+        let event = placed.iter().find(|event| event["test"]["name"] == test);
+        assert_eq!(event.unwrap()["cause"], cause);
     }
     for words in ["--order=listed", "--no-sorting"] {
         assert_eq!(

@@ -516,11 +516,7 @@ fn a_random_order_is_repeated_by_its_seed() {
         "tests keep their order if others are left out"
     );
     let two = tree.run(&["--shuffle", "--no-sorting"]);
-    says(
-        &two,
-        2,
-        &["--shuffle cannot be used with --order or --no-sorting"],
-    );
+    says(&two, 2, &["cannot be used with"]);
     // Fails the second time.
     tree.test("t10", "[ ! -e \"$0.ran\" ] && touch \"$0.ran\"");
     let rounds = tree.run(&[

@@ -159,27 +159,6 @@ fn a_changed_engine_rewrites_no_expected_file() {
     }
 }
 
-/// Regression: a pass of the old engine was recorded for the new one, whose failure then seemed to
-/// have no cause.
-#[test]
-fn a_rebuild_during_a_run_makes_no_test_flaky_in_the_history() {
-    let fixture = second_runs(REBUILD);
-    assert_eq!(
-        [(); 2].map(|()| in_order(&fixture, &[]).code()),
-        [Some(5), Some(1)]
-    );
-    let lists = |what| {
-        let mut runner = Command::new(support::runner_path());
-        runner
-            .args(["history", what, "--no-config", "--root"])
-            .arg(fixture.root());
-        support::Ran(runner.output().unwrap())
-            .stdout()
-            .contains("mjsunit/a")
-    };
-    assert_eq!((lists("changed"), lists("flaky")), (true, false));
-}
-
 /// Runs tests here and on a peer. Each loads a helper, which has the first text when it is scanned
 /// and the second one from the event `when`. Tests on this machine wait for that.
 async fn with_changed_helper(

@@ -138,6 +138,7 @@ async fn a_peer_that_is_away_when_the_run_begins_joins_when_it_is_back() {
     let (fixture, gate) = gated_tree(200);
     let tree = open(&fixture, 60);
     let mut cluster = cluster(2).await;
+    cluster.until_friends(0, 1).await;
     cluster.down(1).await;
     cluster.until_obstacle(0, 1, "left the network").await;
     let mut peers = peers(&cluster, &tree, &[]);

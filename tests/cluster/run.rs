@@ -619,16 +619,12 @@ fn sent(ran: &Ran) -> BTreeMap<String, f64> {
 }
 
 #[actix_rt::test]
-async fn a_large_file_leaves_this_machine_once_for_peers_that_trust_each_other() {
+async fn a_large_file_is_sent_once_to_each_peer() {
     let (fixture, gate) = gated_tree(200);
     fixture.test("size", "test $(wc -c <large) = 5000000");
     fixture.file("large", crate::blobs::noise(5_000_000));
     let tree = open(&fixture, 60);
     let cluster = cluster(4).await;
-    for (one, other) in [(1, 2), (2, 3), (1, 3)] {
-        cluster.befriend(one, other).await;
-        cluster.until_friends(one, other).await;
-    }
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1, 2, 3])));
     let mut joined = 0;
     let ran = Ran::watched(options, &tree, move |event, _| {
@@ -643,8 +639,9 @@ async fn a_large_file_leaves_this_machine_once_for_peers_that_trust_each_other()
     assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
     let sent = sent(&ran);
     assert_eq!(sent.len(), 3, "{:?}", ran.notices());
-    let all: f64 = sent.values().sum();
-    assert!((5e6..6e6).contains(&all), "{sent:?}");
+    for bytes in sent.values() {
+        assert!((5e6..6e6).contains(bytes), "{sent:?}");
+    }
     cluster.end().await;
 }
 

@@ -3,7 +3,6 @@
 
 use std::process::Command;
 
-use actix::Actor;
 use support::bridge::{Bridge, Host, inside, ip, usable};
 use support::machine::failed;
 use support::{Fixture, Ran, runner_path};

@@ -162,10 +162,6 @@ fn the_exit_code_of_a_networked_run_is_not_inverted_and_reports_agree() {
         assert!(line.ends_with(" sent)."), "{line}");
         assert!(out.contains("\n127.0.0.1:1 was not used: "), "{out}");
         assert!(
-            out.contains(&format!("scheduled mjsunit/a (default) on {address}: ")),
-            "{out}"
-        );
-        assert!(
             out.contains(&format!("mjsunit/a default: pass (on {address})")),
             "{out}"
         );

@@ -7,12 +7,12 @@ fn tree() -> Tree {
 }
 
 #[test]
-fn the_history_knows_what_has_failed_and_what_has_changed() {
+fn the_history_knows_what_has_failed_and_how_long_it_took() {
     let tree = tree();
     tree.run(&[]).says(1, &[]);
     tree.file("test/mjsunit/deep/fails.js", "");
     tree.run(&["--rerun-failed"]).says(0, &["1 test: 1 passed"]);
-    tree.run(&["history", "changed"])
+    tree.run(&["history", "slowest"])
         .says(0, &["mjsunit/deep/fails"]);
 }
 

@@ -300,7 +300,7 @@ fn a_good_file_is_not_renamed_by_a_process_that_saw_the_damaged_one() {
 #[test]
 fn a_newer_format_and_another_programs_file_are_left_alone() {
     for (sql, said) in [
-        ("PRAGMA user_version = 2", "newer version"),
+        ("PRAGMA user_version = 99", "newer version"),
         ("PRAGMA application_id = 7", "belongs to another program"),
     ] {
         let place = Place::new();

@@ -25,8 +25,8 @@ no-network = true
 /// environment variable.
 const COMMAND_LINES: [(&str, &str); 35] = [
     (
-        "shorthand_in_a_variable",
-        "FLOTILLA_RUNNER__NO_VARIANTS=true FLOTILLA_RUNNER__ISOLATES=false",
+        "variants_in_a_variable",
+        "FLOTILLA_RUNNER__VARIANTS=default FLOTILLA_RUNNER__ISOLATES=false",
     ),
     (
         "tests",
@@ -275,13 +275,14 @@ fn the_command_for_a_rerun_resolves_to_the_same_tests() {
 #[test]
 fn every_option_changes_the_request() {
     const VALUES: [&str; 6] = ["7", "2/9", "0,4", "grpc://a", "127.0.0.1:1", "/a"];
-    // The first three exit the program, the next
-    // only prints, and the last needs a Node.js checkout.
-    const OTHERS: [&str; 5] = [
+    // The first three exit the program, the next only prints, `framework` has one meaning, and the
+    // last needs a Node.js checkout.
+    const OTHERS: [&str; 6] = [
         "help",
         "help-all",
         "version",
         "download-data",
+        "framework",
         "isolate-network",
     ];
     let tree = Tree::new();

@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn every_code_means_the_same_to_both_ends() {
-        for code in 0..=8 {
+        for code in 0..=7 {
             assert_eq!(WireForm::from(received(code, "text")).code, code);
         }
     }

@@ -226,7 +226,7 @@ fn names_and_variants_are_not_redacted() {
     );
     printed(
         &runner(&tree, "why mjsunit/broken", 0),
-        "--variants default,stress, as in the run",
+        "mjsunit/broken (stress): FAIL",
     );
     printed(
         &runner(&tree, "--rerun-failed 1 --variants default,stress", 1),

@@ -285,6 +285,7 @@ pub fn looks_like_run(word: &OsStr) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_options::{Declares, all};
     use std::sync::Arc;
 
     use serde_json::json;
@@ -305,7 +306,12 @@ mod tests {
     /// Regression: after a failure under `--valgrind`, the command lacked that option, and passed.
     #[test]
     fn each_option_of_the_invocation_is_in_the_command_for_a_rerun() {
-        for key in keys::<Invocation>() {
+        for option in all(Invocation::OPTIONS) {
+            // Keys without an option come from runner.toml or a variable in the rerun too.
+            if option.rule.key_only {
+                continue;
+            }
+            let key = option.key();
             let values = [json!(true), json!(1), json!(["a"]), json!("skip")];
             let invocation = values
                 .into_iter()

@@ -122,13 +122,14 @@ impl Policy {
 
     /// Returns which results from other machines are checked.
     pub fn check_policy(&self) -> CheckPolicy {
-        let is_round_of_until_fail = self.cut_off != CutOff::AsInTree;
+        // Only a run that its caller repeats has a cut-off of its own.
+        let is_repeated = self.cut_off != CutOff::AsInTree;
         if self.baseline.is_some() {
             // Only this machine has the baseline, so every failure on a peer must be rerun here.
             CheckPolicy::Local
         } else if self.confirm_failures == Some(Confirm::Off) {
             CheckPolicy::Off
-        } else if self.repeats.is_several() || is_round_of_until_fail {
+        } else if self.repeats.is_several() || is_repeated {
             // Tests are repeated to find rare failures, so every failure counts.
             CheckPolicy::EnvironmentOnly
         } else {
