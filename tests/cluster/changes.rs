@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::process::Command;
 use std::rc::Rc;
 
 use flotilla_actors::RunOptions;

@@ -60,7 +60,7 @@ pub fn command() -> Command {
         .override_usage("runner history [OPTIONS] [slowest|flaky] [TESTS]...")
         .about("Shows the history of a checkout: its slow and flaky tests")
         .after_help(
-            "Without slowest or flaky, both lists are shown; with --json, the first.\n\n\
+            "Without slowest or flaky, both lists are shown; --json shows only the slowest.\n\n\
              A test is flaky if it failed and then passed in the same run (--retries).\n\n\
              Shows all configurations. To select one, repeat the options of its runs, such as --arch, --mode, --shell, \
              --isolates, --gc-stress or --extra-flags.\n\n\

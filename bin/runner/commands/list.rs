@@ -88,7 +88,7 @@ pub fn main(listing: Listing, request: &Request) -> Result<ExitCode, CommandErro
     })
 }
 
-/// One line of `--list-format json`.
+/// One line of `runner list --json`.
 #[derive(Default, Serialize)]
 struct ListedTest<'a> {
     suite: &'a str,

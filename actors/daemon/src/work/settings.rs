@@ -133,7 +133,7 @@ impl ClientTimeouts {
 }
 
 impl Default for ClientTimeouts {
-    /// One minute, except 30 s for an idle client, 1.25 s for another peer, and one hour for a
+    /// One minute, except 30 s for an idle client, and one hour for a
     /// test.
     fn default() -> Self {
         let minute = Duration::from_secs(60);

@@ -102,8 +102,8 @@ impl Secrets {
         self.0.sort_by_key(|secret| Reverse(secret.text.len()));
     }
 
-    /// Drops values that only list these variants. The log includes them anyway, and `runner why`
-    /// reads them from the recorded command line.
+    /// Drops values that only list these variants. The log includes them anyway, and the
+    /// commands that a replay prints need them.
     #[must_use]
     pub fn without_variants(mut self, variants: &[String]) -> Self {
         self.0.retain(|secret| {

@@ -375,7 +375,7 @@ impl Finding {
         }
     }
 
-    /// Returns the name and exact duration, which identify this result in an imported or merged
+    /// Returns the name and exact duration, which identify this result in a merged
     /// run.
     pub fn signature(&self) -> (String, Option<u64>) {
         (

@@ -87,7 +87,7 @@ pub struct NoPeers {
     #[source]
     reason: Box<PeersError>,
     /// Whether having no peers is normal, because the user is not relying on them. If so, only
-    /// `runner why` shows the reason.
+    /// `runner peers` shows the reason.
     pub is_expected: bool,
 }
 

@@ -102,7 +102,7 @@ pub fn print_skipped_by_name(products: &Products) {
     }
     if skipped.len() > MAX_LISTED_SKIPPED {
         let more = skipped.len() - MAX_LISTED_SKIPPED;
-        notice!("runner: skipped: {more} more tests; --list-format=json has the reasons");
+        notice!("runner: skipped: {more} more tests; 'runner list --json' has the reasons");
     }
 }
 

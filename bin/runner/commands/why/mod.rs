@@ -43,7 +43,6 @@ const VISIBLE: &[&str] = option_ids!(WhyCommand: json, run.tree.root, run.settin
 const AFTER_HELP: &str = "\
 TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path. \
 Without TEST, the answer is about the first failure of the last run.
-
 RUN is a run number from 'runner runs list', last, last~N or a file [default: the last run with TEST].
 
 Rules, flags and variants are read from the current checkout, using your settings and any run options that you pass here.

@@ -131,7 +131,7 @@ pub(super) fn checked(
 }
 
 /// Calls `once` until the judge reaches a verdict (tests on predictable builds run several times).
-/// All runs share one timeout. Returns the last output, with the total duration and peak memory of
+/// All runs share one timeout. Returns the last output, with the total duration of
 /// all runs.
 pub(super) fn until_judged<E>(
     setup: &Setup,

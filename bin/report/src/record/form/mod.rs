@@ -489,7 +489,7 @@ fn separator_count(json: &[u8]) -> usize {
 #[derive(Debug, thiserror::Error)]
 pub enum VersionError {
     /// The first line does not specify a format.
-    #[error("it is not an event log")]
+    #[error("it is not an event log; write one with --events")]
     NotALog(#[source] serde_json::Error),
     /// The log has this unsupported major and minor version.
     #[error("its format is {0}.{1}, and this runner reads only {MAJOR_VERSION}.x")]
