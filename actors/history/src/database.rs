@@ -329,6 +329,8 @@ impl Header {
             Err(DatabaseError::Outdated { path })
         } else if self.application != schema.application {
             Err(DatabaseError::Foreign { path })
+        } else if self.version < schema.version {
+            Err(DatabaseError::Outdated { path })
         } else if self.version > schema.version {
             Err(DatabaseError::Newer {
                 path,

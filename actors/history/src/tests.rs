@@ -298,6 +298,19 @@ fn a_good_file_is_not_renamed_by_a_process_that_saw_the_damaged_one() {
 }
 
 #[test]
+fn an_older_format_is_moved_aside() {
+    let place = Place::new();
+    place
+        .db()
+        .write(&[noted("a", Outcome::Pass, 1)], 1)
+        .unwrap();
+    place.sql("PRAGMA user_version = 1");
+    run(&place.path(), &[noted("b", Outcome::Pass, 100)]);
+    assert!(place.names().iter().any(|name| name.contains(".old-")));
+    assert!(place.db().record("b").unwrap().is_some());
+}
+
+#[test]
 fn a_newer_format_and_another_programs_file_are_left_alone() {
     for (sql, said) in [
         ("PRAGMA user_version = 99", "newer version"),

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 use std::{io, ptr};
 
-use cap_fs_ext::MetadataExt;
 use flotilla_messages::System;
 use windows_sys::Win32::Foundation::{
     ERROR_ACCESS_DENIED, ERROR_LOCK_VIOLATION, ERROR_SHARING_VIOLATION,

@@ -46,7 +46,7 @@ fn a_run_is_not_mistaken_for_the_output_file() {
     let tree = Fixture::with(&[("a", "true")]);
     runner(&tree, "--events log", 0);
     for words in ["replay --html", "replay --events", "replay --junitout"] {
-        for file in ["2", "last", "log", "-"] {
+        for file in ["2", "last", "log"] {
             printed(
                 &runner(&tree, &format!("runs {words} {file}"), 2),
                 "will not write to",

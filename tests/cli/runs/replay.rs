@@ -154,3 +154,14 @@ fn a_killed_run_is_incomplete() {
     printed(&rerun, "2 tests: 1 passed, 1 failed");
     printed(&rerun, "does not list all tests that did not run");
 }
+
+#[test]
+fn a_replay_prints_the_log_that_the_run_wrote() {
+    let tree = mixed();
+    runner(&tree, "--no-variants --events log", 1);
+    assert_eq!(
+        runner(&tree, "runs replay --events -", 1).stdout(),
+        text(&tree, "log")
+    );
+    printed(&runner(&tree, "runs replay --html -", 2), "use /dev/stdout");
+}

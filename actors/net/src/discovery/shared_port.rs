@@ -75,7 +75,11 @@ impl SharedPort {
             let error = io::Error::other("none is up");
             warn(&mut self.warned, "network interfaces".into(), &error);
         }
-        let any_is_new = nics.iter().any(|nic| !self.uses(nic));
+        let mut any_is_new = false;
+        for nic in nics.iter().filter(|nic| !self.uses(nic)) {
+            log::info!("discovery uses {} ({})", nic.name, nic.address);
+            any_is_new = true;
+        }
         self.interfaces
             .retain(|interface| interface.is_healthy && nics.contains(&interface.nic));
         for nic in nics {
@@ -87,9 +91,6 @@ impl SharedPort {
                 InterfaceSockets::open(nic.clone(), &self.network, actor, |what, error| {
                     warn(&mut self.warned, subject(&nic, what), error);
                 });
-            if interface.is_healthy {
-                log::info!("discovery uses {} ({})", nic.name, nic.address);
-            }
             self.interfaces.push(interface);
         }
         any_is_new

@@ -16,7 +16,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use super::RecordError;
 use super::form::test::ResultForm;
 use super::form::{EventLine, LineBody, MAX_LINE_BYTES, TestKey};
-use super::store::{GrowingFile, ZSTD_MAGIC};
+use super::store::{GrowingFile, SKIPPABLE_MAGIC, ZSTD_MAGIC};
 
 /// The cost of a long line is rechecked after every chunk of this many bytes.
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -72,7 +72,7 @@ impl LogLines {
         };
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
-        let is_compressed = start == ZSTD_MAGIC;
+        let is_compressed = start == ZSTD_MAGIC || start == SKIPPABLE_MAGIC;
         let whole = io::Cursor::new(start).chain(GrowingFile(file));
         if !is_compressed {
             return Ok(Self::new(path, Box::new(whole)));

@@ -245,7 +245,7 @@ impl RecordStore {
 /// The maximum total size of a store in bytes, and therefore of a single record.
 pub const MAX_BYTES: u64 = 200_000_000;
 /// The first bytes of a frame that decoders skip (RFC 8878, 3.1.2).
-const SKIPPABLE_MAGIC: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
+pub const SKIPPABLE_MAGIC: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
 /// The first bytes of a compressed frame.
 pub const ZSTD_MAGIC: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
 

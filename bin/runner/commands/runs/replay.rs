@@ -25,6 +25,7 @@ use flotilla_suites::Repeats;
 
 use super::records::Records;
 use crate::runner::commands::error::CommandError;
+use crate::runner::commands::output::print;
 use crate::runner::resolve::github_step;
 
 #[derive(Debug, Args)]
@@ -71,7 +72,8 @@ pub struct ReplayArgs {
     /// configuration.
     #[arg(long, value_name = "RUN", requires = "page", help_heading = heading::REPORTS)]
     against: Option<RunRef>,
-    /// Write the run's event log to this file.
+    /// Write the run's event log to this file. If FILE is '-', it is printed instead of the
+    /// results.
     #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
     events: Option<PathBuf>,
     /// Write the tests that did not pass to FILE as a new list, for use with --expectations.
@@ -117,8 +119,7 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     let mut files = ReportFiles::for_tree(&records.root());
     let page = Page::reserve(&outputs, records.environment, &mut files)?;
     let log_file = args
-        .events
-        .as_ref()
+        .log_path()
         .map(|path| files.reserve_file(path))
         .transpose()?;
     let reporters = reporters(&outputs, &context, &reader, repeats, files)?;
@@ -140,6 +141,8 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
 
     if let Some(file) = log_file {
         file.write_private(&records.open(&run)?.into_log()?)?;
+    } else if args.prints_log() {
+        print(&String::from_utf8_lossy(&records.open(&run)?.into_log()?))?;
     }
     if let Some(page) = &page {
         // A log opened from a file has no previous runs, and needs no checkout.
@@ -225,12 +228,23 @@ impl ReplayArgs {
             &reports.junit,
             &reports.logfile,
             &self.write_expectations,
-            &self.events,
             &reports.wptreport,
         ]
         .into_iter()
         .flatten()
         .chain(&reports.conformance)
+        .chain(self.log_path())
+    }
+
+    /// Whether the event log goes to standard output, which nothing else may then use.
+    fn prints_log(&self) -> bool {
+        self.events
+            .as_ref()
+            .is_some_and(|path| matches!(path.to_str(), Some("-" | "/dev/stdout")))
+    }
+
+    fn log_path(&self) -> Option<&PathBuf> {
+        self.events.as_ref().filter(|_| !self.prints_log())
     }
 
     fn console(&self) -> ConsoleOutput {
@@ -254,7 +268,7 @@ impl ReplayArgs {
     /// Returns the outputs of a run that would produce these reports.
     fn outputs(&self, context: &Context, environment: &Environment) -> Outputs {
         Outputs {
-            console: Some(self.console()),
+            console: (!self.prints_log()).then(|| self.console()),
             reports: ReportOptions {
                 write_expectations: self.write_expectations.clone(),
                 ..self.reports.clone()
@@ -264,7 +278,12 @@ impl ReplayArgs {
                 ..LiveOptions::default()
             },
             opens_html: self.open,
-            github: github_step(environment, self.no_github, self.progress, &context.root),
+            github: github_step(
+                environment,
+                self.no_github || self.prints_log(),
+                self.progress,
+                &context.root,
+            ),
             ..Outputs::default()
         }
     }
