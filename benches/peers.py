@@ -71,7 +71,7 @@ class Cluster:
 
     def start(self, home, *settings):
         """Starts the daemon of a home, and returns its status."""
-        ports = [f"{port}.address=127.0.0.1:0" for port in ("local", "work", "status")]
+        ports = [f"{port}.address=127.0.0.1:0" for port in ("work", "status")]
         self.peerd(home, "start", "--allow-root", *(f"--set={setting}" for setting in [*ports, *settings]))
         self.running.append(home)
         return json.loads(self.peerd(home, "status", "--json"))
@@ -243,13 +243,15 @@ def idle(options, work):
     with Cluster(options, work) as cluster:
         cluster.add_peers(peers, discovery=discovery)
         process = Path("/proc") / str(cluster.start(cluster.client, *discovery)["pid"])
-        deadline = time.monotonic() + 60
-        while usable_peers(cluster) < peers:
-            if time.monotonic() > deadline:
-                raise Failed(cluster.peerd(cluster.client, "peers"))
-            time.sleep(0.2)
-        # Approvals are still propagating.
-        time.sleep(duration / 4)
+        # All daemons share this machine, so their 5,000 handshakes take a while.
+        deadline = time.monotonic() + 300
+        for home in cluster.running:
+            while usable_peers(cluster, home) < peers:
+                if time.monotonic() > deadline:
+                    raise Failed(cluster.peerd(home, "status"))
+                time.sleep(1)
+        # Statements and addresses are still propagating.
+        time.sleep(duration)
         before = cpu_seconds(process)
         time.sleep(duration)
         share = (cpu_seconds(process) - before) / duration
@@ -258,8 +260,8 @@ def idle(options, work):
     yield Row(f"an idle daemon among {peers} others: memory", kibibytes / 1024, "MiB", target=60)
 
 
-def usable_peers(cluster):
-    lines = cluster.peerd(cluster.client, "peers", "--json").splitlines()
+def usable_peers(cluster, home):
+    lines = cluster.peerd(home, "peers", "--json").splitlines()
     return sum(json.loads(line)["usable"] for line in lines)
 
 
