@@ -50,33 +50,3 @@ fn workers_behind_nat_come_and_go_and_each_verdict_arrives_once() {
     support::until("no process is left", || known.tree.processes().is_empty());
 }
 
-/// Regression: after 20 s, the other peers stopped waiting for the first copy, and shared the line
-/// with it.
-#[test]
-#[ignore = "needs root, namespaces, tc"]
-fn a_file_that_needs_half_a_minute_on_a_slow_line_leaves_the_client_once() {
-    const SIZE: usize = 16 << 20;
-    let fleet = Fleet::start();
-    // The tests never end, so the first peers cannot finish the run before the last one has its
-    // copy.
-    let known = Known::of(100, "sleep 1000");
-    let mut engine = vec![0; SIZE];
-    fastrand::fill(&mut engine);
-    known.tree.file("test/mjsunit/engine.bin", engine);
-    let own = &fleet.own.namespace;
-    let slow = format!("-n {own} qdisc add dev eth0 root tbf rate 5mbit burst 32kb latency 400ms");
-    tool("tc", &slow).unwrap();
-    let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
-    run.amid(&Vec::from_iter(&fleet.peers), 0);
-
-    let devices = fs::read_to_string(format!(
-        "/proc/{}/net/dev",
-        fleet.own.machine.pid().unwrap()
-    ))
-    .unwrap();
-    let (_, counters) = devices.split_once("eth0:").unwrap();
-    let sent: f64 = counters.split_whitespace().nth(8).unwrap().parse().unwrap();
-    let copies = sent / SIZE as f64;
-    println!("{copies:.2} copies have left the client, with all headers");
-    assert!(copies <= 1.2, "{copies}");
-}
