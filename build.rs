@@ -1,5 +1,4 @@
-//! Tells `--version` of a release build which commit it was built from, and sets the size of the
-//! stack on Windows.
+//! Tells `--version` of a release build which commit it was built from, and sets the linker's options.
 
 use std::env;
 use std::process::Command;
@@ -10,12 +9,18 @@ fn main() {
     // Windows gives 1 MiB.
     let target = env::var("TARGET").unwrap_or_default();
     if target.ends_with("windows-msvc") {
-        println!("cargo:rustc-link-arg-bins=/STACK:8388608");
+        println!("cargo:rustc-link-arg=/STACK:8388608");
     } else if target.contains("windows") {
-        println!("cargo:rustc-link-arg-bins=-Wl,--stack,8388608");
+        println!("cargo:rustc-link-arg=-Wl,--stack,8388608");
+    }
+    let is_debug = env::var("PROFILE").as_deref() != Ok("release");
+    // The tests start the programs thousands of times. At a fixed address, a debug build needs no
+    // relocation, which is most of its start-up time.
+    if is_debug && target == "x86_64-unknown-linux-gnu" {
+        println!("cargo:rustc-link-arg=-no-pie");
     }
     // Debug builds name no commit, so that a commit does not make Cargo build the tests again.
-    if env::var("PROFILE").as_deref() != Ok("release") {
+    if is_debug {
         return;
     }
     // Without git, or outside a checkout, there is no commit to name.

@@ -9,13 +9,13 @@ step cargo check --quiet --locked --manifest-path fuzz/Cargo.toml --target-dir "
 step cargo clippy -p flotilla-os --features portable --locked -- -D warnings
 # The whole workspace has the features `for-tests`, which the programs must not need.
 step cargo check --quiet --locked
-# The README's first command.
-step cargo run --locked --no-default-features -- --root tests/demo
+# Without the daemon and Remote Execution.
+step cargo check --quiet --locked --no-default-features
 
 for system in aarch64-apple-darwin x86_64-pc-windows-gnu; do
   if [ -d "$(rustc --print target-libdir --target $system)" ] || rustup target add $system; then
     TARGET_CC=$PWD/.ci/no-cc TARGET_AR=$PWD/.ci/no-cc \
-      step cargo clippy --locked --bins --target $system --target-dir "$target/ci-ports" -- -D warnings
+      step cargo clippy --locked --bins --examples --target $system --target-dir "$target/ci-ports" -- -D warnings
   else
     echo "skipped: lint: needs Rust's target $system"
   fi

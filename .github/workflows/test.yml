@@ -44,5 +44,5 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
-      - run: cargo run --locked -- --root tests/demo
+      - run: cargo run --locked --example cluster
       - run: cargo test --locked --test portable

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_cluster::daemon_client::{AskError, ConnectError};
-use flotilla_daemon::StartError;
+use flotilla_daemon::{StartError, port_help};
 use flotilla_messages::fingerprint::FingerprintError;
 use flotilla_messages::{ExitCode, Fingerprint};
 use flotilla_net::trust::Refusal;
@@ -203,7 +203,8 @@ pub enum ServeError {
     Start(#[from] StartError),
     /// A port cannot be opened.
     #[error(
-        "cannot listen on {address}: {source}; set {section}.address to another address or port"
+        "cannot listen on {address}: {source}\nhelp: {}",
+        port_help(section, source)
     )]
     Listen {
         /// The port's section in the configuration.

@@ -51,5 +51,5 @@ pub use lifecycle::DaemonEvent;
 pub use observer::Observer;
 pub use port::Route;
 pub use settings::{Settings, UdpSettings};
-pub use start::{Addresses, Daemon, StartError};
+pub use start::{Addresses, Daemon, StartError, port_help};
 pub use worker::{Joining, RunnerAt, StoreAt, WorkerError, serve_runner};

@@ -210,13 +210,22 @@ fn start_reports_a_port_in_use() {
         .serving("start", &["--set", &format!("status.address={address}")])
         .output()
         .unwrap();
-    // The daemon's own message is enough.
+    // The daemon's own message and its advice are enough.
     assert_eq!(
         String::from_utf8_lossy(&output.stderr).lines().count(),
-        1,
+        2,
         "{output:?}"
     );
-    failed(output, 1, &[&address, "in use"]);
+    failed(
+        output,
+        1,
+        &[
+            &address,
+            "in use",
+            "\nhelp: stop the program",
+            "status.address",
+        ],
+    );
     assert!(machine.log().contains(&address), "{}", machine.log());
     assert_eq!(machine.pid(), None);
     assert!(!machine.path("data/peerd.pid").exists());

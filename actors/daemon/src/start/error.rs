@@ -17,9 +17,9 @@ pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// A port is in use, or the address does not belong to this machine.
-    #[error("cannot listen on {address} ({port} port): {source}")]
+    #[error("cannot listen on {address} ({port} port): {source}\nhelp: {}", port_help(&port.to_lowercase(), source))]
     Port {
-        /// The port's name: Local, Work or Status.
+        /// The port's name: Work or Status.
         port: &'static str,
         /// The port's address.
         address: SocketAddr,
@@ -37,4 +37,16 @@ pub enum StartError {
     /// Discovery cannot start.
     #[error("cannot open UDP sockets: {0}")]
     Discovery(#[source] io::Error),
+}
+
+/// Returns advice for a port that cannot be opened. `section` is the port's section in peerd.toml.
+pub fn port_help(section: &str, error: &io::Error) -> String {
+    let setting = format!("set {section}.address in peerd.toml to another address or port");
+    if error.kind() == io::ErrorKind::AddrInUse {
+        format!(
+            "stop the program that uses the port, which may be a peerd with another home, or {setting}"
+        )
+    } else {
+        setting
+    }
 }

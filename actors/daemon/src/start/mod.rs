@@ -36,7 +36,7 @@ use crate::work::{
 mod error;
 mod ports;
 
-pub use error::StartError;
+pub use error::{StartError, port_help};
 
 /// How long a shutdown waits for the last messages to be sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
