@@ -120,9 +120,7 @@ impl Guest {
             "--peer",
             &address,
         ]);
-        command
-            .env("FLOTILLA_HOME", self.own.path(""))
-            .env_remove("LD_LIBRARY_PATH");
+        command.env("FLOTILLA_HOME", self.own.path(""));
         command
     }
 

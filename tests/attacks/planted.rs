@@ -267,7 +267,6 @@ impl HostilePeer {
         support::add_words(&mut command, args)
             .arg(format!("--peer={}", port.address()))
             .env("FLOTILLA_HOME", own.path(""));
-        command.env_remove("LD_LIBRARY_PATH");
         actix_rt::task::spawn_blocking(move || Ran(command.output().unwrap()))
             .await
             .unwrap()

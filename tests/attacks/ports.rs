@@ -118,11 +118,7 @@ async fn silent_connections_do_not_shut_a_trusted_client_out() {
         "--peer",
         &work.to_string(),
     ]);
-    let ran = Ran(run
-        .env("FLOTILLA_HOME", own.path(""))
-        .env_remove("LD_LIBRARY_PATH")
-        .output()
-        .unwrap());
+    let ran = Ran(run.env("FLOTILLA_HOME", own.path("")).output().unwrap());
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     let log = peer.log();
     assert!(

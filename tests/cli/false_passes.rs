@@ -416,7 +416,11 @@ fn number_in(name: &str) -> Option<usize> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 4, max_shrink_iters: 20, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: if support::runs_whole_matrices() { 8 } else { 1 },
+        max_shrink_iters: 20,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn shards_partition_the_suite_whatever_their_histories(

@@ -191,6 +191,18 @@ fn the_lists_of_engines_skip_by_path_and_by_feature() {
             ran.all()
         );
     }
+    // QuickJS includes a directory again with `!`.
+    tree.file(
+        "test262/test/b/again/c.js",
+        "/*---\nflags: [noStrict]\n---*/",
+    );
+    tree.file(
+        "test262.conf",
+        "[exclude]\ntest262/test/b/\n!test262/test/b/again/\n",
+    );
+    let ran = tree.subcommand(&["list", "test262/b", "--skip-list", "test262.conf"]);
+    assert_eq!(ran.stdout(), "test262/b/again/c (default)\n");
+
     tree.file("nova.json", "{\"skip\": []}");
     says(
         &tree.subcommand(&["--skip-list", "nova.json"]),

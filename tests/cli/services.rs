@@ -137,7 +137,7 @@ fn a_worker_has_a_service_of_its_own() {
         command
             .env("FLOTILLA_HOME", own.path(""))
             .env("PATH", "/usr/bin:/bin");
-        Ran(command.env_remove("LD_LIBRARY_PATH").output().unwrap())
+        Ran(command.output().unwrap())
     };
     says(&run(), 0, &["2 passed"]);
     until("the service has ended", || tree.processes().is_empty());

@@ -14,9 +14,7 @@ use support::{Fixture, Ran, until};
 fn runner(fixture: &Fixture, home: &PathBuf, args: &[&str]) -> Command {
     let mut command = fixture.command(args);
     command.args(["--variants=default", "--env=FIXTURE"]);
-    command
-        .env("FLOTILLA_HOME", home)
-        .env_remove("LD_LIBRARY_PATH");
+    command.env("FLOTILLA_HOME", home);
     command
 }
 

@@ -67,9 +67,7 @@ async fn an_engine_outside_of_the_tree_is_sent_with_its_libraries() {
         let args: Vec<_> = args.iter().map(String::as_str).collect();
         let mut command = fixture.command(&args);
         command.args(["--variants=default", "--local-jobs=0", "--peer", &peer]);
-        command
-            .env("FLOTILLA_HOME", home.path())
-            .env_remove("LD_LIBRARY_PATH");
+        command.env("FLOTILLA_HOME", home.path());
         if let Some(libraries) = libraries {
             command.env("LD_LIBRARY_PATH", libraries);
         }

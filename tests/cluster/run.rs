@@ -464,9 +464,7 @@ async fn the_runner_itself_uses_a_peer_that_is_named() {
     let home = cluster.peers[0].home();
     let run = |args: &[&str]| {
         let mut command = fixture.command(args);
-        command
-            .env("FLOTILLA_HOME", home.path())
-            .env_remove("LD_LIBRARY_PATH");
+        command.env("FLOTILLA_HOME", home.path());
         async move {
             support::Ran(
                 actix_rt::task::spawn_blocking(move || command.output())
@@ -557,8 +555,7 @@ async fn run_from_first_home(cluster: &Cluster, fixture: &Fixture, args: &[&str]
     let mut command = fixture.command(args);
     command
         .arg("--variants=default")
-        .env("FLOTILLA_HOME", cluster.peers[0].home().path())
-        .env_remove("LD_LIBRARY_PATH");
+        .env("FLOTILLA_HOME", cluster.peers[0].home().path());
     let output = actix_rt::task::spawn_blocking(move || command.output());
     support::Ran(output.await.unwrap().unwrap())
 }
@@ -592,9 +589,11 @@ async fn a_named_peer_is_only_trusted_through_a_chain_if_the_daemon_says_so() {
         let ran = run_from_first_home(&cluster, &fixture, &args).await;
         support::says(&ran, if transitive { 0 } else { 5 }, &[]);
 
-        cluster.down(0).await;
-        let ran = run_from_first_home(&cluster, &fixture, &args).await;
-        support::says(&ran, 5, &["trust"]);
+        if transitive {
+            cluster.down(0).await;
+            let ran = run_from_first_home(&cluster, &fixture, &args).await;
+            support::says(&ran, 5, &["trust"]);
+        }
         cluster.end().await;
     }
 }

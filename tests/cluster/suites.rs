@@ -46,7 +46,6 @@ async fn own_suites_run_on_peers() {
             .args(["--local-jobs=0", "--peer", &peer])
             .env("FLOTILLA_HOME", home.path());
         // Cargo sets it for tests; the libraries that a script loads cannot be determined.
-        command.env_remove("LD_LIBRARY_PATH");
         async move {
             Ran(actix_rt::task::spawn_blocking(move || command.output())
                 .await
@@ -158,9 +157,7 @@ async fn a_peer_gets_the_tree_without_v8_and_runs_one_serial_test_at_a_time() {
     let peer = cluster.daemon(1).addresses().work.to_string();
     let mut command = fixture.command(&["--local-jobs=0", "--peer", &peer]);
     // Cargo sets the second for tests; the libraries that a script loads cannot be determined.
-    command
-        .env("FLOTILLA_HOME", cluster.peers[0].home().path())
-        .env_remove("LD_LIBRARY_PATH");
+    command.env("FLOTILLA_HOME", cluster.peers[0].home().path());
     let ran = Ran(actix_rt::task::spawn_blocking(move || command.output())
         .await
         .unwrap()
@@ -201,10 +198,7 @@ async fn a_checkout_of_test262_has_the_same_verdicts_on_a_peer() {
     let run = |more: &[&str]| {
         let mut command =
             fixture.command(&["-p", "verbose", "--no-history", "--exit-after-n-failures=0"]);
-        command
-            .args(more)
-            .env("FLOTILLA_HOME", home.path())
-            .env_remove("LD_LIBRARY_PATH");
+        command.args(more).env("FLOTILLA_HOME", home.path());
         async move {
             Ran(actix_rt::task::spawn_blocking(move || command.output())
                 .await

@@ -169,6 +169,8 @@ impl Tree {
             .env("FLOTILLA_RUNNER__STACKS", "0")
             // These tests may themselves run there.
             .env_remove("GITHUB_ACTIONS")
+            // Cargo sets this, and it slows down the start of every process.
+            .env_remove("LD_LIBRARY_PATH")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());

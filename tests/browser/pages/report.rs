@@ -218,10 +218,7 @@ fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
     peer.start(&["--set", "work.jobs=1"]);
     let address = peer.ports().unwrap().work.to_string();
     let mut run = tree.command(&["--local-jobs=0", "--peer", &address]);
-    run.env("FLOTILLA_HOME", own.path(""))
-        .env_remove("LD_LIBRARY_PATH")
-        .output()
-        .unwrap();
+    run.env("FLOTILLA_HOME", own.path("")).output().unwrap();
     let browser = &mut browser;
     open_report(browser, &tree, "");
     go_to(browser, "score");

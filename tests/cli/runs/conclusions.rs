@@ -102,7 +102,7 @@ fn end(tree: Fixture, change: impl FnOnce(&Fixture), options: &str, exit_code: i
     command
         .env("GITHUB_ACTIONS", "true")
         .env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
-    let ran = Ran(command.env_remove("LD_LIBRARY_PATH").output().unwrap());
+    let ran = Ran(command.output().unwrap());
     assert_eq!(ran.code(), Some(exit_code), "{}", ran.all());
     Ended {
         tree,

@@ -225,6 +225,24 @@ fn check(project: &Project, run: impl Fn(&[&str]) -> Ended) {
     check_rows(project, rows(project), run);
 }
 
+/// Like [`check`], for a column that only transports results, and does not decide them. By default,
+/// it has one fault for each kind of information that could get lost on the way.
+fn check_transport(project: &Project, run: impl Fn(&[&str]) -> Ended) {
+    const REPRESENTATIVE: [&str; 6] = [
+        "a wrong result",
+        "an abort after the right output",
+        "undefined behaviour, after which the engine goes on",
+        "a swallowed exit code",
+        "a known failure that is never reached",
+        "a sanitizer's report in the place of a known failure",
+    ];
+    let mut rows = rows(project);
+    if !support::runs_whole_matrices() {
+        rows.retain(|(fault, _)| REPRESENTATIVE.contains(&fault.name));
+    }
+    check_rows(project, rows, run);
+}
+
 fn check_rows(project: &Project, rows: Vec<(Fault, String)>, run: impl Fn(&[&str]) -> Ended) {
     let healthy = run(&[]);
     let colours = healthy.colours(project);
@@ -368,7 +386,7 @@ fn warm_with_rare_faults() {
 #[test]
 fn in_shards_that_are_merged() {
     let project = Project::new();
-    check(&project, |tests| {
+    check_transport(&project, |tests| {
         for (shard, log) in [("1/2", "1.ndjson"), ("2/2", "2.ndjson")] {
             project.run(&[tests, &KNOWN, &["--shard", shard, "--events", log]].concat());
         }
@@ -383,7 +401,7 @@ fn in_shards_that_are_merged() {
 #[test]
 fn in_a_replay() {
     let project = Project::new();
-    check(&project, |tests| {
+    check_transport(&project, |tests| {
         project.run(&[tests, &KNOWN].concat());
         replay(&project)
     });
@@ -403,7 +421,7 @@ fn check_elsewhere(project: &Project, home: &Machine, machines: &[&str]) {
     // those.
     fs::copy(runner_path(), project.tree.path(SHELL_COPY)).unwrap();
     let engine = ["--shell", ENGINE, "--host", "host.toml", "--local-jobs=0"];
-    check(project, |tests| {
+    check_transport(project, |tests| {
         let mut command = project.tree.in_environment(runner_path());
         add_words(
             &mut command,
@@ -412,7 +430,7 @@ fn check_elsewhere(project: &Project, home: &Machine, machines: &[&str]) {
         command
             .current_dir(project.tree.root())
             .env("FLOTILLA_HOME", home.path(""));
-        Ran(command.env_remove("LD_LIBRARY_PATH").output().unwrap()).into()
+        Ran(command.output().unwrap()).into()
     });
 }
 
@@ -452,7 +470,7 @@ fn in_a_round_of_watch() {
     const WAITING: &str = "Waiting for the engine or a test to change";
     let project = Project::new();
     let tree = &project.tree;
-    check(&project, |tests| {
+    check_transport(&project, |tests| {
         // The watch begins with a healthy engine, and the engine with the fault is built while it
         // waits.
         fs::rename(tree.path(ENGINE), tree.path("next")).unwrap();

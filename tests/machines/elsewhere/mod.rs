@@ -68,6 +68,10 @@ fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
     ]);
     let demo = Fixture::new();
     demo.copy("tests/demo", "demo");
+    if !support::runs_whole_matrices() {
+        // The other tree already has tests of this suite, which is the largest.
+        std::fs::remove_dir_all(demo.path("demo/test/mjsunit")).unwrap();
+    }
     let trees = [
         (bad.root(), "--timeout=4", 1),
         (demo.root().join("demo"), "--timeout=60", 0),

@@ -1,10 +1,7 @@
 //! Runs on networks other than a single fast LAN: workers behind NAT, and a slow link to the peers.
 
-use std::fs;
+use support::bridge::{Bridge, Host};
 
-use support::bridge::{Bridge, Host, tool};
-
-use super::fleet::Fleet;
 use super::run::{Known, LISTEN, Run, SECRET, Worker};
 
 #[test]
@@ -49,4 +46,3 @@ fn workers_behind_nat_come_and_go_and_each_verdict_arrives_once() {
     assert_eq!([back.end(), steady.end()], [Some(0); 2]);
     support::until("no process is left", || known.tree.processes().is_empty());
 }
-

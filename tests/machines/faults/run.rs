@@ -110,8 +110,7 @@ impl Run {
             .args(args)
             .env("FLOTILLA_HOME", on.machine.path(""))
             .env("FLOTILLA_JOIN_SECRET", SECRET)
-            .env("TMPDIR", known.tree.path("out"))
-            .env_remove("LD_LIBRARY_PATH");
+            .env("TMPDIR", known.tree.path("out"));
         let mut command = inside(&on.namespace, &command);
         let mut child = command
             .stdout(Stdio::piped())

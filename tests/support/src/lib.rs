@@ -206,6 +206,9 @@ impl Fixture {
             .env("FLOTILLA_RUNNER__STACKS", "0")
             // These tests may themselves run there.
             .env_remove("GITHUB_ACTIONS")
+            // Cargo sets this. It would keep scripts from running on peers, and make every process
+            // search dozens of directories for its libraries.
+            .env_remove("LD_LIBRARY_PATH")
             .stdin(Stdio::null());
         command
     }
@@ -406,4 +409,10 @@ pub fn add_words<'a>(command: &'a mut Command, words: &[&str]) -> &'a mut Comman
         };
     }
     command
+}
+
+/// Whether large matrices of cases run whole, as in `.ci/full long`. By default, a representative
+/// part runs.
+pub fn runs_whole_matrices() -> bool {
+    std::env::var_os("WHOLE_MATRICES").is_some()
 }

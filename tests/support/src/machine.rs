@@ -129,6 +129,7 @@ impl Machine {
             .args(args)
             .env("FLOTILLA_HOME", self.path(""))
             .env_remove("NOTIFY_SOCKET")
+            .env_remove("LD_LIBRARY_PATH")
             .stdin(Stdio::null());
         command
     }

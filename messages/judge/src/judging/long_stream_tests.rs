@@ -281,7 +281,8 @@ fn why(judge: &Judge, expected: &[u8], stdout: &[u8]) -> Option<String> {
         .why
 }
 
-const MANY: usize = 3 << 20;
+/// More bytes than a judge keeps of one line.
+const MANY: usize = crate::line_splitter::MAX_LINE_SIZE * 5 / 4;
 
 #[test]
 fn what_comes_after_any_length_counts() {

@@ -60,9 +60,7 @@ impl Pair {
 fn start(own: &Machine, tree: &Fixture, args: &[&str]) -> Child {
     let mut command = tree.command(&[&["--variants=default", "--no-sorting"], args].concat());
     command.arg("--events").arg(tree.path("log"));
-    command
-        .env("FLOTILLA_HOME", own.path(""))
-        .env_remove("LD_LIBRARY_PATH");
+    command.env("FLOTILLA_HOME", own.path(""));
     command
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

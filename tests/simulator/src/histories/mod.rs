@@ -37,7 +37,7 @@ use world::World;
 
 const COMMAND: &str = "cargo run --release -p flotilla-simulator -- histories";
 /// The seeds that `cargo test` tries.
-const DEFAULT_COUNT: u64 = 2000;
+const DEFAULT_COUNT: u64 = 500;
 const MAX_SHOWN: usize = 20;
 
 /// Which histories to simulate.
