@@ -36,10 +36,8 @@ impl Machine {
     /// Starts a daemon that announces itself to `neighbour`. On a real network, all daemons share
     /// one UDP port and find each other by multicast.
     pub fn start(name: &str, neighbour: Option<&Self>) -> Result<Self> {
-        let discovery_port = UdpSocket::bind("127.0.0.1:0")
-            .and_then(|socket| socket.local_addr())
-            .map_err(|error| format!("cannot open a port on 127.0.0.1: {error}"))?
-            .port();
+        let discovery_port = free_udp_port()
+            .map_err(|error| format!("the demo needs a loopback interface: {error}"))?;
         let mut command = Role::Machine.command()?;
         command.args(SETTINGS);
         command.arg(format!("discovery.name={name}"));
@@ -138,4 +136,12 @@ fn peerd(home: &Path) -> Result<Command> {
     let mut command = Role::Peerd.command()?;
     command.arg("--home").arg(home);
     Ok(command)
+}
+
+fn free_udp_port() -> io::Result<u16> {
+    let socket = UdpSocket::bind("127.0.0.1:0")?;
+    let address = socket.local_addr()?;
+    // Binding succeeds even if the interface is down.
+    socket.connect(address)?;
+    Ok(address.port())
 }
