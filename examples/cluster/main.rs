@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Each machine is a real `peerd` with its own key and ports. A daemon consists of four handlers,
-//! each an actor, and the steps in [`demo`] use all of them:
+//! each an actor, and the steps in `demo` use all of them:
 //!
 //! - **Discovery** announces the daemon over UDP, and reports the daemons that it hears.
 //! - **Status** exchanges signed approvals and addresses with peers, until trust is transitive.

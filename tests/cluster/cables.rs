@@ -124,9 +124,9 @@ async fn a_vanished_peer_is_unusable_immediately_and_an_impostor_at_its_address_
     // There was no Goodbye: the peer counts as present until its announcements are missed, but it
     // is not usable.
     let cut = cluster
-        .until("not usable", 0, 1, |view| !usable(view))
+        .until("not linked", 0, 1, |view| !linked(view))
         .await;
-    assert!(cut.present && !linked(&cut), "{cut:#?}");
+    assert!(cut.present && !usable(&cut), "{cut:#?}");
     cluster.peers[2].settings.status = status;
     cluster.up(2).await;
     let other = format!("key {} answered", cluster.peers[2].fingerprint);
