@@ -162,12 +162,12 @@ impl PeerRecord {
     /// Returns the Work port's address: on the host of the peer's link, or else where it was last
     /// seen or reached.
     pub fn work_address(&self) -> Option<SocketAddr> {
-        let linked = self.hello.as_ref().map(|(at, _)| canonical(*at));
-        let linked = linked.filter(|_| self.is_linked());
         let heard = self.sighting.iter().flat_map(Sighting::status_addresses);
         let stored = self.entry.reached.iter().chain(&self.entry.hinted);
-        let mut others = heard.chain(stored.copied());
-        let mut address = linked.or_else(|| others.next())?;
+        let mut address = match &self.hello {
+            Some((linked, _)) if self.is_linked() => *linked,
+            _ => heard.chain(stored.copied()).next()?,
+        };
         address.set_port(self.work_port()?);
         Some(canonical(address))
     }

@@ -134,7 +134,7 @@ impl SchedulerCore {
         }
         if constraint.group.is_some() && self.is_eligible(thief, executor, index) {
             // The test may be starting right now, and only one test of a group may run at a time.
-            // It is leased again once its executor has handed it back.
+            // So the test is leased again only once its executor has handed it back.
             self.withdraw(lease);
             self.further.put_back(index, why);
         } else if self.may_take(thief, index) {

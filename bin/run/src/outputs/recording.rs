@@ -121,12 +121,12 @@ impl Recording {
         }
         if recording.page.is_some() && recording.store.is_none() {
             match tempfile::tempdir() {
-                Ok(dir) => recording.temp_store_dir = Some(dir),
+                Ok(dir) => {
+                    recording.store = Some(RecordStore::beside(&dir.path().join("history")));
+                    recording.temp_store_dir = Some(dir);
+                }
                 Err(source) => errors.push(ReportError::new(&std::env::temp_dir(), source)),
             }
-        }
-        if let Some(dir) = &recording.temp_store_dir {
-            recording.store = Some(RecordStore::beside(&dir.path().join("history")));
         }
         if let Some(path) = &paths.events {
             match events_file.open(path, request, files) {

@@ -52,7 +52,7 @@ pub struct ReplayArgs {
     #[arg(long, value_name = "auto|always|never", help_heading = heading::OUTPUT)]
     color: Option<Color>,
     /// Print the command of each test that has a result.
-    #[arg(short, long,  help_heading = heading::OUTPUT)]
+    #[arg(short, long, help_heading = heading::OUTPUT)]
     verbose: bool,
     /// Print the slowest tests at the end.
     #[arg(long, help_heading = heading::OUTPUT)]
@@ -244,7 +244,10 @@ impl ReplayArgs {
     }
 
     fn log_path(&self) -> Option<&PathBuf> {
-        self.events.as_ref().filter(|_| !self.prints_log())
+        if self.prints_log() {
+            return None;
+        }
+        self.events.as_ref()
     }
 
     fn console(&self) -> ConsoleOutput {

@@ -195,7 +195,7 @@ pub enum Nature {
     FailsAsExpected,
     Flaky,
     Hangs,
-    /// It fails on every peer.
+    /// The test fails on every peer.
     NeedsClient,
     KillsJobProcess,
     /// Other peers are unable to run it.

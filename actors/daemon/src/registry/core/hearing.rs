@@ -68,7 +68,7 @@ impl RegistryCore {
             log::debug!("{key} has fallen silent");
             self.table
                 .change(now, key, |record| record.gone = Some(GoneReason::Silent));
-            // It may have moved to an address that only a hint reveals.
+            // The peer may have moved to an address that only a hint reveals.
             self.search.begin(now, key);
         }
     }
