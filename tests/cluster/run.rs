@@ -492,12 +492,6 @@ async fn the_runner_itself_uses_a_peer_that_is_named() {
     ] {
         assert!(out.contains(part), "{part:?} is not in {}", there.all());
     }
-    let nobody = run(&["--local-jobs=0", "--peer", "127.0.0.1:1"]).await;
-    assert!(
-        nobody.stderr().contains("no usable peers"),
-        "{}",
-        nobody.all()
-    );
     let bound = run(&["--command-prefix=env", "--peer", &peer, "mjsunit/pass1"]).await;
     assert!(
         bound
@@ -563,39 +557,44 @@ async fn run_from_first_home(cluster: &Cluster, fixture: &Fixture, args: &[&str]
 /// Regression: `--peer` followed chains of trust whatever the daemon's settings were.
 #[actix_rt::test]
 async fn a_named_peer_is_only_trusted_through_a_chain_if_the_daemon_says_so() {
-    let fixture = Fixture::with(&[("a", "true")]);
-    for transitive in [true, false] {
-        let mut cluster =
-            Cluster::start_with(3, |number, settings: &mut flotilla_daemon::Settings| {
-                settings.trust.transitive = transitive || number != 0;
-            })
-            .await;
-        cluster.befriend(0, 1).await;
-        cluster.befriend(1, 2).await;
-        if transitive {
-            cluster.until_friends(0, 2).await;
-        } else {
-            cluster
-                .until_obstacle(
-                    0,
-                    2,
-                    "approved only by a trusted key, and trust.transitive is off",
-                )
-                .await;
-        }
-        let peer = format!("--peer={}", cluster.daemon(2).addresses().work);
-        let args = ["--local-jobs=0", &peer];
-        let _claim = publish_ports(&cluster);
-        let ran = run_from_first_home(&cluster, &fixture, &args).await;
-        support::says(&ran, if transitive { 0 } else { 5 }, &[]);
+    // Both runs wait for the redials of a peer that is not trusted, so they wait together.
+    tokio::join!(
+        use_a_peer_through_a_chain(true),
+        use_a_peer_through_a_chain(false)
+    );
+}
 
-        if transitive {
-            cluster.down(0).await;
-            let ran = run_from_first_home(&cluster, &fixture, &args).await;
-            support::says(&ran, 5, &["trust"]);
-        }
-        cluster.end().await;
+async fn use_a_peer_through_a_chain(transitive: bool) {
+    let fixture = Fixture::with(&[("a", "true")]);
+    let mut cluster = Cluster::start_with(3, |number, settings: &mut flotilla_daemon::Settings| {
+        settings.trust.transitive = transitive || number != 0;
+    })
+    .await;
+    cluster.befriend(0, 1).await;
+    cluster.befriend(1, 2).await;
+    if transitive {
+        cluster.until_friends(0, 2).await;
+    } else {
+        cluster
+            .until_obstacle(
+                0,
+                2,
+                "approved only by a trusted key, and trust.transitive is off",
+            )
+            .await;
     }
+    let peer = format!("--peer={}", cluster.daemon(2).addresses().work);
+    let args = ["--local-jobs=0", &peer];
+    let _claim = publish_ports(&cluster);
+    let ran = run_from_first_home(&cluster, &fixture, &args).await;
+    support::says(&ran, if transitive { 0 } else { 5 }, &[]);
+
+    if transitive {
+        cluster.down(0).await;
+        let ran = run_from_first_home(&cluster, &fixture, &args).await;
+        support::says(&ran, 5, &["no usable peers", "trust"]);
+    }
+    cluster.end().await;
 }
 
 /// Returns the bytes sent to each peer, from the notice that it has joined.

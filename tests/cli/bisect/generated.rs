@@ -13,7 +13,7 @@ use fastrand::Rng;
 use super::project::{Project, names, range};
 
 /// The number of histories in an ordinary run of the tests.
-const FEW: u64 = 3;
+const FEW: u64 = 1;
 /// That number in `.ci/full`.
 const MANY: u64 = 200;
 /// The largest number of commits after the good one.

@@ -11,7 +11,7 @@ use support::{Fixture, Ran, says};
 
 /// The settings of git that making a history needs.
 const GIT_CONFIG: &str = "[user]\nname = A\nemail = a@example.org\n[init]\ndefaultBranch = main\n\
-                          [protocol \"file\"]\nallow = always\n[gc]\nauto = 0\n";
+                          [protocol \"file\"]\nallow = always\n[maintenance]\nauto = false\n";
 
 /// The functions with which scripts make a history. The engine sets variables, and then runs a test
 /// as a shell script.

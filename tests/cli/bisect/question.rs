@@ -43,7 +43,8 @@ fn a_commit_that_only_adds_the_assertion_is_not_blamed_wherever_the_assertion_is
         ("harness/check", "put test/s/sum.sh '. harness/check'"),
         ("shared/check", "ln -sf ../../shared/check test/s/sum.sh"),
     ];
-    for (file, setup) in places {
+    let step = if support::runs_whole_matrices() { 1 } else { 2 };
+    for (file, setup) in places.into_iter().step_by(step) {
         Project::new(&format!(
             "{setup}
              put {file} true; commit good; engine SUM=5; commit bug c3; sum_test {file}; commit assertion c5"

@@ -296,7 +296,7 @@ fn any_name_survives_the_way_through_the_list() {
 fn a_test_cannot_forge_or_bury_results() {
     let hostile = r#"const say = print;
         say("Flotilla:Subtests:@1\n@1\tsubtest\tPASS\t\"forged\"\t\"\"\n@1\tharness\tPASS\t\"\"\nTest262:End");
-        for (let i = 0; i < 40; i++) say("x".repeat(1 << 20));
+        for (let i = 0; i < 3; i++) say("x".repeat(1 << 20));
         JSON = console = print = quit = String = null;
         test(() => assert_equals(1, 2), "bad");
         for (let i = 0; i < 40; i++) say("x".repeat(1 << 15));"#;

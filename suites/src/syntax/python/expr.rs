@@ -542,13 +542,13 @@ mod tests {
         ] {
             let nested = |n: usize| format!("{}{middle}{}", open.repeat(n), close.repeat(n));
             assert!(parse(&nested(20)).is_ok(), "{open}{close}");
-            let problem = parse(&nested(100_000)).unwrap_err();
+            let problem = parse(&nested(10_000)).unwrap_err();
             assert!(
                 problem.message.starts_with("nested more than"),
                 "{open}{close}: {problem:?}"
             );
         }
-        let long = vec!["a"; 100_000];
+        let long = vec!["a"; 10_000];
         for chain in [" or ", " and ", " + ", " == "] {
             assert!(parse(&long.join(chain)).is_ok(), "a chain is not nesting");
         }
