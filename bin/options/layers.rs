@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::nearest::{hint, nearest};
+use flotilla_messages::nearest::with_nearest_field;
 use flotilla_messages::with_bytes_shown;
 use flotilla_options::{Item, Rule, all};
 use serde::de::DeserializeOwned;
@@ -163,21 +163,12 @@ pub fn parse<T: DeserializeOwned>(path: &Path, text: &str) -> Result<(T, Table),
     })
 }
 
-/// Formats a TOML error. For an unknown key, serde lists dozens of valid ones; if one is a close
-/// match, suggest only that one.
+/// Formats a TOML error, with a suggestion for an unknown key.
 fn with_nearest_key(error: &toml::de::Error) -> String {
-    let text = error.to_string().trim_end().to_owned();
-    let Some((unknown, known)) = error.message().split_once(", expected one of ") else {
-        return text;
-    };
-    let Some(key) = unknown.strip_prefix("unknown field ") else {
-        return text;
-    };
-    let known = known.split(", ").map(|name| name.trim_matches('`'));
-    match nearest(key.trim_matches('`'), known) {
-        None => text,
-        similar => text.replace(error.message(), &format!("{unknown}{}", hint(similar))),
-    }
+    error
+        .to_string()
+        .trim_end()
+        .replace(error.message(), &with_nearest_field(error.message()))
 }
 
 /// A configuration error in either program. Each variant identifies where the problem is.

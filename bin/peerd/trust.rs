@@ -16,6 +16,7 @@ use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_net::trust::identity::{AddressBook, Home, Lock, read_public_key_file};
 use flotilla_net::trust::{Effect, Input, PersistentTrust, consequences};
 use flotilla_os::unix_seconds;
+use flotilla_report::Console;
 
 use crate::peerd::cli::{PeersArgs, StatusArgs};
 use crate::peerd::error::CommandError;
@@ -164,7 +165,8 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
         let mut text = if args.json {
             status::json(&overview, web, &peers)
         } else {
-            status::text(&overview, web, &peers, unix_seconds(), args.verbose)
+            let text = status::text(&overview, web, &peers, unix_seconds(), args.verbose);
+            Console::monochrome().fitted(4, &text)
         };
         if !args.watch {
             return print(&text);

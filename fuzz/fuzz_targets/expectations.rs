@@ -61,7 +61,7 @@ fn check(read: Result<EntryFile, Diagnostic>) {
                         .filter(|name| !name.contains(['*', '[']))
                     {
                         let part = Some((entry.variant.unwrap_or(0), false));
-                        let general = entry.strictness.is_none();
+                        let general = entry.mode.is_none();
                         let mut found = layer.matching(Subject::named(name), part);
                         assert!(!general || found.any(|found| found == entry));
                     }

@@ -16,6 +16,8 @@ pub const MAX_EXCERPT: usize = 2_000;
 /// The findings about one attempt. Only [`Comparison::Tolerated`] can change a verdict.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnosis {
+    /// Whether a known failure's output lacks the [expected message](crate::Expectation::message).
+    pub lacks_known_message: bool,
     /// The source around the failure location.
     pub source: Option<SourceExcerpt>,
     /// Where the test crashed or hung.

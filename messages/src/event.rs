@@ -205,8 +205,23 @@ impl TestReport {
     /// The verdict.
     pub fn verdict(&self) -> Verdict {
         Verdict {
-            outcome: self.outcome,
+            outcome: if self.is_fixed() {
+                Outcome::Pass
+            } else {
+                self.outcome
+            },
             as_expected: self.as_expected,
+        }
+    }
+
+    /// Whether the only unexpected result is that the test, or some of its subtests, passed.
+    pub fn is_fixed(&self) -> bool {
+        match self.outcome {
+            Outcome::Pass => !self.as_expected,
+            Outcome::Fail => {
+                !self.as_expected && self.subtests().is_some_and(Subtests::has_only_fixes)
+            }
+            _ => false,
         }
     }
 

@@ -6,6 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::case::SLOPPY;
 use crate::untrusted::is_harmful;
 
 /// A test's name, as used in reports and on the command line.
@@ -34,9 +35,9 @@ impl TestName {
     /// The variant and detail as V8's output formats print them, such as `stress` or `default
     /// strict`.
     pub fn variant_and_detail(&self) -> String {
-        match &self.detail {
+        match self.detail.as_deref() {
+            None | Some(SLOPPY) => self.variant.clone(),
             Some(detail) => format!("{} {detail}", self.variant),
-            None => self.variant.clone(),
         }
     }
 
@@ -52,7 +53,8 @@ impl TestName {
     }
 
     fn variation_parts(&self) -> impl Iterator<Item = &str> {
-        let variant = Some(self.variant.as_str()).filter(|variant| !variant.is_empty());
+        let is_implied = self.is_only_variant && self.detail.is_some();
+        let variant = (!is_implied && !self.variant.is_empty()).then_some(self.variant.as_str());
         variant.into_iter().chain(self.detail.as_deref())
     }
 }

@@ -34,6 +34,19 @@ pub fn hint(nearest: Option<&str>) -> String {
     })
 }
 
+/// Shortens serde's message for an unknown field, which lists all valid ones, if one of them is a
+/// close match.
+pub fn with_nearest_field(message: &str) -> String {
+    if let Some((unknown, known)) = message.split_once(", expected one of ")
+        && let Some(field) = unknown.strip_prefix("unknown field ")
+        && let known = known.split(", ").map(|name| name.trim_matches('`'))
+        && let similar @ Some(_) = nearest(field.trim_matches('`'), known)
+    {
+        return format!("{unknown}{}", hint(similar));
+    }
+    message.to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -247,7 +247,7 @@ impl Progress {
         counts.unexpected += 1;
         counts.unconfirmed += u64::from(report.is_unconfirmed());
         counts.doubtful += u64::from(report.doubt().is_some());
-        match report.outcome {
+        match report.verdict().outcome {
             Outcome::Crash => counts.crashed += 1,
             Outcome::Timeout => counts.timed_out += 1,
             Outcome::Pass => counts.passed_unexpectedly += 1,

@@ -368,6 +368,8 @@ pub struct RunEnd {
     /// Whether `--write-expectations` or `--update` recorded every unexpected result, so that none
     /// of them fails the run.
     pub is_accepted: bool,
+    /// The tests whose new output `--update` has accepted.
+    pub updated: Vec<CaseId>,
 }
 
 impl RunEnd {
@@ -436,6 +438,7 @@ impl RunEnd {
             cause: None,
             omissions: Vec::new(),
             is_accepted: false,
+            updated: Vec::new(),
         }
     }
 }

@@ -196,6 +196,14 @@ impl Subtests {
         self.results.iter().filter(|result| !result.as_expected)
     }
 
+    /// Whether all unexpected results are passes, or known errors of the harness that are gone.
+    pub fn has_only_fixes(&self) -> bool {
+        let is_error = |label: &String| label.trim_start_matches('"').starts_with(ERROR_PREFIX);
+        self.unexpected()
+            .all(|result| result.status == SubtestStatus::Pass)
+            && self.missing.iter().all(is_error)
+    }
+
     /// Returns a copy in which exactly the failures are marked as unexpected, or `None` if nothing
     /// failed.
     pub fn with_failures_as_unexpected(&self) -> Option<Self> {

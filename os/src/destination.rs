@@ -114,6 +114,17 @@ impl Destination {
         WriteRoot::open_without_links(&self.path, true)
     }
 
+    /// Creates the file's directory and its parents if they are missing.
+    ///
+    /// # Errors
+    /// As for [`Self::create_directory`].
+    pub fn create_parent(&self) -> io::Result<()> {
+        match self.path.parent() {
+            Some(dir) if !dir.exists() => WriteRoot::open_without_links(dir, true).map(drop),
+            _ => Ok(()),
+        }
+    }
+
     /// Opens the directory of the file, and returns it with the file's name.
     ///
     /// # Errors

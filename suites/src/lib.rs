@@ -68,7 +68,6 @@ pub use plan::instance::Listed;
 pub use plan::layout::{
     SETTINGS_FILE, default_test_root, find_root, guide_topic, has_suite, suite_of_file,
 };
-pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
 pub use plan::products::{EnvironmentRules, Products, ProductsError};
 pub use plan::provenance::{
     GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance,

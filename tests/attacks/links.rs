@@ -38,7 +38,7 @@ pub fn test262() -> Fixture {
     let head = "/*---\nflags: [noStrict]\nincludes: [more.js]\n---*/\n";
     tree.file("test/language/a.js", format!("{head}// import\nthrow 1"));
     tree.file("test/language/b_FIXTUREx.js", format!("{head}throw 2"));
-    tree.file("test/language/b_FIXTUREx.default.js", head);
+    tree.file("test/language/b_FIXTUREx.sloppy.js", head);
     tree
 }
 

@@ -134,7 +134,7 @@ fn the_files_kept_for_failed_tests_are_not_written_through_links() {
     tree.file("test/own/b_FIXTUREx.js", format!("{head}throw 2"));
     symlink(
         user.path(".ssh/key"),
-        tree.path("test/own/b_FIXTUREx.default.js"),
+        tree.path("test/own/b_FIXTUREx.sloppy.js"),
     )
     .unwrap();
     for more in [&[][..], &["--keep-compiled=kept"]] {
@@ -144,7 +144,7 @@ fn the_files_kept_for_failed_tests_are_not_written_through_links() {
         );
         assert_eq!(fs::read_to_string(user.path(".ssh/key")).unwrap(), CANARY);
     }
-    assert!(tree.path("kept/own/b_FIXTUREx.default.js").is_file());
+    assert!(tree.path("kept/own/b_FIXTUREx.sloppy.js").is_file());
 }
 
 #[test]

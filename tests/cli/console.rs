@@ -226,8 +226,12 @@ fn writing_a_list_shows_its_changes_and_no_blocks() {
         &tree,
         &["--expectations=known.txt", "--write-expectations=known.txt"],
     );
-    says(&ran, 0, &["  - s/fixed FAIL\n", "  + s/broken FAIL\n"]);
-    assert_eq!(ran.stdout().lines().count(), 3, "{}", ran.all());
+    says(
+        &ran,
+        0,
+        &["+ s/broken FAIL\nknown.txt: 1 removed, 1 added\n"],
+    );
+    assert_eq!(ran.stdout().lines().count(), 2, "{}", ran.all());
 }
 
 #[test]

@@ -234,15 +234,7 @@ fn reports_say_where_the_time_went_and_agree_with_the_exit_code() {
             .fold(0.0, f64::max);
         assert!((0.4..60.0).contains(&waited), "{slowest:#?}");
         let xml = fs::read_to_string(&junit).unwrap();
-        let tests = 4 + usize::from(failing);
-        for property in ["attempt", "queued", "transfer"] {
-            assert_eq!(
-                xml.matches(&format!("<property name=\"{property}\""))
-                    .count(),
-                tests,
-                "{xml}"
-            );
-        }
+        assert!(!xml.contains("<properties>"), "{xml}");
         assert!(
             xml.contains(&format!("failures=\"{}\"", usize::from(failing))),
             "{xml}"

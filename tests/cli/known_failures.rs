@@ -35,7 +35,7 @@ fn recorded() -> Fixture {
         ("good", ""),
     ]);
     let ran = tree.subcommand(&["--write-expectations"]);
-    says(&ran, 0, &["Accepted 3 failures, 0 crashes and 0 timeouts."]);
+    says(&ran, 0, &["known.txt: 0 removed, 3 added"]);
     tree
 }
 
@@ -78,7 +78,7 @@ fn the_printed_commands_lead_from_the_largest_cause_to_an_updated_list() {
     says(
         &paste(&tree, &watched, "Update the list: "),
         0,
-        &["would pass"],
+        &["1 removed, 0 added"],
     );
     says(&tree.subcommand(&[]), 0, &["2 passed, 2 known failures"]);
 }
@@ -127,7 +127,7 @@ fn accepted_results_are_green_everywhere_and_are_not_rerun() {
     says(
         &tree.subcommand(&["runs", "replay"]),
         0,
-        &["Accepted 1 failure"],
+        &["recorded these results"],
     );
 
     tree.file("test/s/b.js", "throw 2;");
@@ -179,7 +179,7 @@ fn an_update_passes_unless_something_remains_or_it_has_the_name_of_v8() {
     says(
         &tree.subcommand(&["-u"]),
         0,
-        &["CHANGED  s/a", "Accepted 1 failure"],
+        &["CHANGED  s/a", "1 test: 1 updated"],
     );
     tree.file("test/s/a.js", "print(2);");
     says(
@@ -230,6 +230,24 @@ fn unrelated_assertions_each_get_a_block_in_a_log_and_a_line_on_a_terminal() {
 }
 
 #[test]
+fn the_top_cause_is_on_the_last_screen() {
+    let tree = project(&[]);
+    for (number, name) in "aaabbcdefghij".chars().enumerate() {
+        tree.file(&format!("test/s/t{number}.js"), format!("{name};"));
+    }
+    tree.file("known.txt", "s/ FAIL");
+    let mut terminal = Terminal::new(80);
+    let script = format!("cd {} && exec \"$@\" --show-known", tree.root().display());
+    let mut child = terminal.start(&[], &script, &tree.in_environment(support::runner_path()));
+    assert_eq!(terminal.wait(&mut child), Some(0));
+    let screen = terminal.text();
+    let (_, below) = screen.split_once("10 causes:").expect(&screen);
+    let words = Vec::from_iter(below.split_whitespace());
+    assert_eq!(words[..4], ["1.", "3", "ReferenceError:", "a"]);
+    assert!(below.trim_end().lines().count() < 23, "{screen}");
+}
+
+#[test]
 fn a_block_marks_the_column_and_the_wrong_comment() {
     let tree = project(&[("a", "var o = {};\nvar value = o.missing.field;")]);
     let ran = tree.subcommand(&[]);
@@ -254,6 +272,18 @@ fn common_mistakes_get_advice() {
     let tree = project(&[("max1", ""), ("min1", "")]);
     says(&tree.subcommand(&["max", "min"]), 2, &["help: ", "'*max*'"]);
     says(&tree.subcommand(&["replay"]), 2, &["runner runs replay"]);
+    says(&tree.subcommand(&["watch"]), 2, &["runner --watch"]);
+    says(&tree.subcommand(&["bisct"]), 2, &["runner bisect"]);
+    says(&tree.subcommand(&["--shell=sh -s"]), 5, &["--extra-flags"]);
+    says(&tree.subcommand(&["diff", "last"]), 3, &["could not start"]);
+    tree.file("runner.toml", "engine = 'sh'");
+    says(&tree.subcommand(&[]), 2, &["'shell'"]);
+    tree.file("runner.toml", "expectations = 'known.txt'\ntimeout = '2m'");
+    says(
+        &tree.subcommand(&["-j", "auto", "--junit=new/r.xml"]),
+        0,
+        &[],
+    );
 }
 
 #[test]
@@ -274,5 +304,4 @@ fn nothing_is_accepted_twice_or_into_a_lost_list() {
     says(&both, 2, &["run --update first"]);
     let lost = tree.subcommand(&["--write-expectations=/dev/full"]);
     assert_eq!(lost.code(), Some(5), "{}", lost.all());
-    assert!(!lost.all().contains("Accepted"), "{}", lost.all());
 }

@@ -26,6 +26,7 @@ mod golden;
 mod history;
 mod interactive;
 mod known_failures;
+mod list_updates;
 mod node;
 mod options;
 mod order;

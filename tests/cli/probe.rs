@@ -245,8 +245,8 @@ fn init_names_each_program_that_it_tries_and_keeps_its_arguments() {
     );
     says(
         &tree.subcommand(&["init", "--shell=./myjs"]),
-        5,
-        &["--extra-flags"],
+        2,
+        &["--extra-flags", "runner help suites"],
     );
     let ran = tree.subcommand(&["init", "--extra-flags=script"]);
     says(&ran, 0, &["Trying myjs", r#"extra-flags = ["script"]"#]);

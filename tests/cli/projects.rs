@@ -54,7 +54,7 @@ fn three_commands_lead_from_a_repository_to_a_green_run() {
     says(
         &tree.subcommand(&["--write-expectations", "known-failures.txt"]),
         0,
-        &["updated known-failures.txt", "a new run would pass"],
+        &["known-failures.txt: 0 removed", "a new run would pass"],
     );
     says(
         &tree.subcommand(&[]),
@@ -186,7 +186,7 @@ fn the_lists_of_engines_skip_by_path_and_by_feature() {
         let ran = tree.subcommand(&["list", "--skip-list", file]);
         assert_eq!(
             ran.stdout(),
-            "test262/a/runs (default)\n",
+            "test262/a/runs (sloppy)\n",
             "{file}: {}",
             ran.all()
         );

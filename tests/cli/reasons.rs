@@ -141,7 +141,7 @@ fn the_page_names_the_commit_says_since_when_a_test_fails_and_compares_only_comm
         .unwrap()
         .to_owned();
     assert_eq!(data["project"], format!("{project} at {bad}"));
-    let since = |test: &str| &data["texts"][data["failures"][test][1].as_u64().unwrap() as usize];
+    let since = |test: &str| &data["texts"][data["since"][test].as_u64().unwrap_or(0) as usize];
     let of_a = since("0").as_str().unwrap();
     assert!(
         of_a.starts_with("New failure. Last passed in run 1 of") && of_a.contains(&good),
@@ -157,9 +157,9 @@ fn the_page_names_the_commit_says_since_when_a_test_fails_and_compares_only_comm
 fn the_page_needs_no_history_is_checked_first_and_replaces_an_old_one() {
     let tree = Fixture::with(&[("a", ": >ran")]);
     says(
-        &tree.subcommand(&["--html=nowhere/page.html"]),
+        &tree.subcommand(&["--html=out/d8/page.html"]),
         5,
-        &["nowhere/page.html"],
+        &["out/d8/page.html"],
     );
     assert!(!tree.path("ran").exists());
     says(

@@ -177,7 +177,7 @@ fn reports_hold_what_v8s_hold() {
 fn an_unwritable_report_is_an_error_before_any_test_runs() {
     let tree = Fixture::with(&[("mark", "touch \"$FIXTURE/ran\"")]);
     for option in ["--json-test-results", "--junitout"] {
-        let ran = tree.run(&[&format!("{option}={}/no/such/file", tree.root().display())]);
+        let ran = tree.run(&[&format!("{option}={}/out/d8/file", tree.root().display())]);
         assert_eq!(ran.code(), Some(5), "{}", ran.all());
         assert!(ran.stderr().contains("cannot write "), "{}", ran.stderr());
         assert!(!tree.path("ran").exists());

@@ -364,7 +364,7 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
         ),
         (
             "kind = 'files'\nfiels = '*'\n",
-            &["test/own/suite.toml:2:1: unknown field `fiels`, expected one of `kind`, `files`"],
+            &["test/own/suite.toml:2:1: unknown field `fiels`; did you mean 'files'?"],
         ),
         (
             "kind = 'files'\nfiles = '*'\n[judge]\nregex = 'x'\n",

@@ -26,7 +26,10 @@ fn printing(tap: &str) -> String {
 fn a_new_failure_in_a_file_with_known_ones_is_named_in_all_reports() {
     let tree = project(&printing("1..3\nnot ok old\nok new\nok other # SKIP\n"));
     says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
-    assert_eq!(text(&tree, "known.txt"), "s/a :: \"old\" FAIL\n");
+    assert_eq!(
+        text(&tree, "known.txt").split_once('\n').unwrap().1,
+        "s/a :: \"old\" FAIL\n"
+    );
     let counts = "3 subtests: 1 passed, 1 known failure, 1 skipped";
     says(&tree.subcommand(&["--events=before"]), 0, &[counts]);
 
@@ -57,7 +60,10 @@ fn a_subtest_that_fails_in_one_variant_is_not_tolerated_in_another() {
         format!("{settings}\nvariant-flags.ion = ['--ion']"),
     );
     says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
-    assert_eq!(text(&tree, "known.txt"), "s/a (ion) :: \"jit\" FAIL\n");
+    assert_eq!(
+        text(&tree, "known.txt").split_once('\n').unwrap().1,
+        "s/a (ion) :: \"jit\" FAIL\n"
+    );
     says(&tree.subcommand(&[]), 0, &["2 passed"]);
     tree.file("broken", "");
     says(

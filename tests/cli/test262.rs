@@ -700,7 +700,7 @@ fn a_host_file_is_all_that_another_shell_takes() {
         "{file}"
     );
     assert!(file.contains("assert.sameValue(1, 1);\n\n;("), "{file}");
-    let sloppy = fs::read_to_string(kept.join("built-ins/Array/pass.default.js")).unwrap();
+    let sloppy = fs::read_to_string(kept.join("built-ins/Array/pass.sloppy.js")).unwrap();
     assert_eq!(
         file.strip_prefix("\"use strict\";\n"),
         Some(sloppy.as_str())
@@ -826,7 +826,7 @@ fn one_mode_runs_each_file_once_and_writes_nothing_of_the_other_mode() {
     let (ran, found) = outcomes(&tree, &words);
     let strict: Vec<bool> = found.keys().map(|name| name.ends_with(" strict")).collect();
     assert_eq!(strict, [false, true, false], "{}", ran.all());
-    support::says(&ran, 0, &["+ test262/built-ins/Array/fail default FAIL"]);
+    support::says(&ran, 0, &["+ test262/built-ins/Array/fail (sloppy) FAIL"]);
 
     // What a list knows of the other mode is not lost.
     tree.file("known.txt", "test262/built-ins/Array/fail FAIL\n");
@@ -835,41 +835,6 @@ fn one_mode_runs_each_file_once_and_writes_nothing_of_the_other_mode() {
         &tree.run(&[&tests[0], "--expectations", &list]),
         0,
         &["2 known failures"],
-    );
-}
-
-#[test]
-fn the_projects_list_is_written_without_its_name_and_takes_over_an_imported_one() {
-    let tree = checkout();
-    let run = |words: &[&str]| {
-        tree.subcommand(&[&["built-ins/Array/fail", "language/parse-not"], words].concat())
-    };
-    let lists = |lists: &str| tree.file("runner.toml", format!("expectations = [{lists}]"));
-    tree.file(
-        "test262_errors.txt",
-        "test262/test/built-ins/Array/fail.js:4: Test262Error: no\n\
-         test262/test/built-ins/Array/fail.js:4: strict mode: Test262Error: no\n",
-    );
-    tree.file("own.txt", "# Ours.\ntest262/built-ins/* SLOW\n");
-    lists("'test262_errors.txt', 'own.txt'");
-    support::says(
-        &run(&["--write-expectations"]),
-        0,
-        &["own.txt for 1 test", "1 test from imported lists"],
-    );
-    lists("'own.txt'");
-    support::says(&run(&[]), 0, &["4 known failures"]);
-
-    lists("'test262_errors.txt'");
-    support::says(
-        &run(&["--write-expectations"]),
-        0,
-        &["wrote 2 tests to known-failures.txt"],
-    );
-    support::says(
-        &run(&["--write-expectations"]),
-        2,
-        &["will not replace known-failures.txt"],
     );
 }
 

@@ -47,7 +47,7 @@ pub fn open(fixture: &Fixture, timeout: u32) -> Arc<Tree> {
     let options = Options {
         root: fixture.root().into(),
         random_seed: 42,
-        timeout: Some(timeout),
+        timeout: Some(timeout.into()),
         select: SelectOptions {
             variants: Some("default".into()),
             ..SelectOptions::default()

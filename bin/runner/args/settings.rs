@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use flotilla_options::Seconds;
 use flotilla_options::paths::AsText;
 use flotilla_options::{heading, options};
 use flotilla_run::request::{
@@ -56,9 +57,8 @@ options! {
         #[command(flatten)] #[serde(flatten)]
         pub policy: Policy [group],
 
-        /// Write the tests that did not pass to this file, for use with --expectations. If the run
-        /// already uses the file, it is updated in place [default FILE: the project's list.
-        /// Expectations from imported lists are merged into it].
+        /// Record this run's results in a list of known failures [default FILE: the last plain list
+        /// in --expectations, or known-failures.txt].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "AsText::<Option<Option<PathBuf>>>")]
         pub write_expectations: Option<Option<PathBuf>> [command_line_only],
@@ -127,19 +127,19 @@ impl Settings {
     /// # Errors
     /// Returns a description of the first problem.
     pub fn check(&self) -> Result<(), &'static str> {
-        if self.invocation.timeout == Some(0) {
-            return Err("timeout must be at least 1 second");
+        if self.invocation.timeout == Some(Seconds::new(0)) {
+            return Err("timeout must be greater than 0");
         }
-        if self.machines.peer_timeout == Some(0) {
-            return Err("peer-timeout must be at least 1 second");
+        if self.machines.peer_timeout == Some(Seconds::new(0)) {
+            return Err("peer-timeout must be greater than 0");
         }
         if let Some(percent) = self.invocation.test262.warm_check
             && !(0.0..=100.0).contains(&percent)
         {
             return Err("warm-check must be a number from 0 to 100");
         }
-        if self.policy.list_timeout == Some(0) {
-            return Err("list-timeout must be at least 1 second");
+        if self.policy.list_timeout == Some(Seconds::new(0)) {
+            return Err("list-timeout must be greater than 0");
         }
         Ok(())
     }

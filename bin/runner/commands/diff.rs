@@ -3,7 +3,7 @@
 use std::io;
 
 use clap::{ArgMatches, Parser};
-use flotilla_messages::ExitCode;
+use flotilla_messages::{ExitCode, RunOutcome};
 use flotilla_report::Console;
 use flotilla_report::diff::{Difference, Results};
 use flotilla_report::printable::printable_json;
@@ -73,5 +73,8 @@ fn results(records: &Records, run: &RunRef) -> Result<Results, CommandError> {
     let mut reader = records.open(run)?;
     let results = Results::from_run(&mut reader)?;
     reader.check_ended()?;
+    if reader.brief().conclusion.status == RunOutcome::CouldNotStart {
+        return Err(CommandError::NotStarted(reader.name()));
+    }
     Ok(results)
 }

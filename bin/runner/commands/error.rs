@@ -75,6 +75,24 @@ pub enum CommandError {
          help: for other tests, see 'runner help suites'"
     )]
     NothingFound,
+    /// The engine does not run test262, and the project has no other tests.
+    #[error(
+        "found no test262, WPT or suite.toml here, and the engine does not run JavaScript files\nhelp: to describe your own tests, see 'runner help suites'\nhelp: if the engine needs arguments, pass them with --extra-flags"
+    )]
+    NoSuites(#[source] Box<PlanError>),
+    /// `runs replay --write-expectations` cannot choose a list.
+    #[error("specify the list to update: --write-expectations FILE")]
+    ListNotNamed,
+    /// `runs replay --write-expectations` was used on a matrix.
+    #[error(
+        "this run merges several configurations, but a list describes one\nhelp: replay the log of one configuration"
+    )]
+    ListOfMatrix,
+    /// `runner diff` was given the run with this name, which has no results.
+    #[error(
+        "{0} could not start, so it has no results to compare\nhelp: choose two runs from 'runner runs list'"
+    )]
+    NotStarted(String),
 }
 
 impl From<ResolveError> for CommandError {
@@ -129,7 +147,11 @@ impl CommandError {
             | Self::Exists(_)
             | Self::NeedsNoInit(_)
             | Self::ScoreOfMatrix
+            | Self::ListOfMatrix
+            | Self::ListNotNamed
+            | Self::NoSuites(_)
             | Self::NothingFound => ExitCode::Usage,
+            Self::NotStarted(_) => super::runs::INCOMPLETE,
         }
     }
 }

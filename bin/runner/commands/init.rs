@@ -9,6 +9,7 @@ use flotilla_os::ReadRoot;
 use flotilla_run::plan::PlanError;
 use flotilla_run::request::{BUILTIN, Environment};
 use flotilla_run::tree::engines::is_loose_program;
+use flotilla_suites::expectations::update::HEADING;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS};
 use flotilla_suites::{
     Host, Layout, SETTINGS_FILE, is_google_test, is_test262, is_wpt, test262_fetch_command,
@@ -111,10 +112,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     }
     let settings = project.settings_text();
     create(Path::new(SETTINGS_FILE), &settings)?;
-    match create(
-        Path::new(KNOWN_FAILURES),
-        "# Tests that are known to fail. `runner --write-expectations` updates this list.\n",
-    ) {
+    match create(Path::new(KNOWN_FAILURES), &format!("{HEADING}\n")) {
         Ok(()) => print(&format!("Wrote an empty {KNOWN_FAILURES}.\n"))?,
         Err(CommandError::Exists(_)) => {}
         Err(error) => return Err(error),
@@ -148,6 +146,11 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     }
     print(&text)?;
     Ok(ExitCode::Success)
+}
+
+/// Whether probing a program failed because it does not run JavaScript.
+fn is_no_engine(error: &PlanError) -> bool {
+    matches!(error, PlanError::Open(open) if open.is_no_engine())
 }
 
 /// Writes the probe's result, unless the project already has a host file.
@@ -249,7 +252,13 @@ impl Project {
         if !self.needs_host() || !is_there {
             return Ok(None);
         }
-        probe_host_file(shell.display().to_string(), &self.extra_flags, environment).map(Some)
+        let has_tests = self.test262.is_some() || self.wpt.is_some() || self.has_users_test262;
+        match probe_host_file(shell.display().to_string(), &self.extra_flags, environment) {
+            Err(CommandError::Plan(error)) if !has_tests && is_no_engine(&error) => {
+                Err(CommandError::NoSuites(error))
+            }
+            found => found.map(Some),
+        }
     }
 
     /// Drops candidates from `shells` until the first one runs JavaScript, and returns its host
@@ -263,8 +272,7 @@ impl Project {
             let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
             print(&format!("Trying {shell} on small scripts.\n"))?;
             match probe_host_file(path, &self.extra_flags, environment) {
-                Err(CommandError::Plan(error)) if matches!(&*error, PlanError::Open(open) if open.is_no_engine()) =>
-                {
+                Err(CommandError::Plan(error)) if is_no_engine(&error) => {
                     print(&format!(
                         "{shell} does not run JavaScript files, so it is not the engine. If it needs arguments, \
                          pass them with --extra-flags.\n"

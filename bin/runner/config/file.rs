@@ -92,6 +92,12 @@ impl ConfigFile {
             .iter_mut()
             .filter_map(|(_, profile)| profile.as_table_mut());
         for layer in of_profiles.chain([&mut settings]) {
+            // A single path needs no brackets.
+            for key in ["expectations", "skip-list", "gtest", "inputs"] {
+                if let Some(path @ Value::String(_)) = layer.get_mut(key) {
+                    *path = Value::Array(vec![path.clone()]);
+                }
+            }
             for (alias, key) in ALIASES {
                 if let Some(value) = layer.remove(alias) {
                     layer.insert(key.into(), value);

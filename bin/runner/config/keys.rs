@@ -69,7 +69,8 @@ impl TryFrom<String> for Key {
                 "`{key}` cannot be set in a file; pass --{key} on the command line"
             ));
         }
-        Err(format!("unknown field `{key}`{}", hint_for(&key, &known)))
+        let meant = if key == "engine" { "shell" } else { &key };
+        Err(format!("unknown field `{key}`{}", hint_for(meant, &known)))
     }
 }
 

@@ -477,8 +477,12 @@ mod tests {
     fn each_layer_comes_before_the_one_below() {
         let file = "timeout = 1\n[profile.ci]\ntimeout = 2\n";
         let variable = [("FLOTILLA_RUNNER__TIMEOUT", "3")];
-        let timeout =
-            |variables: &[_], words: &[_]| settings(file, variables, words).invocation.timeout;
+        let timeout = |variables: &[_], words: &[_]| {
+            settings(file, variables, words)
+                .invocation
+                .timeout
+                .map(|timeout| timeout.0.as_secs())
+        };
         assert_eq!(timeout(&[], &[]), Some(1));
         assert_eq!(timeout(&[], &["--profile=ci"]), Some(2));
         assert_eq!(timeout(&[(PROFILE_VARIABLE, "ci")], &[]), Some(2));
@@ -574,7 +578,7 @@ mod tests {
         assert!(loaded("timeout = 0\n", &[], &[]).is_err());
         let error = loaded("", &[("FLOTILLA_RUNNER__TIMEOUT", "0")], &[]).unwrap_err();
         assert!(
-            error.contains("FLOTILLA_RUNNER__TIMEOUT='0'") && error.contains("1 second"),
+            error.contains("FLOTILLA_RUNNER__TIMEOUT='0'") && error.contains("greater than 0"),
             "{error}"
         );
     }
@@ -660,7 +664,13 @@ mod tests {
         assert_eq!(missing, [""; 0]);
         let settings = settings(&uncommented, &[], &["--profile=ci"]);
         assert_eq!(
-            (settings.console.progress, settings.invocation.timeout),
+            (
+                settings.console.progress,
+                settings
+                    .invocation
+                    .timeout
+                    .map(|timeout| timeout.0.as_secs())
+            ),
             (Some(ProgressStyle::Ci), Some(60))
         );
     }

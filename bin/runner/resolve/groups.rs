@@ -5,14 +5,17 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::System;
+use flotilla_options::Seconds;
 use flotilla_options::Values;
 use flotilla_report::{GithubStep, ProgressStyle};
 use flotilla_run::request::{
     BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines,
     Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
-use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
-use flotilla_suites::{Filter, Layout, NodeOptions, Repeats, SelectOptions, Shard, V8Options};
+use flotilla_suites::expectations::{KNOWN_FAILURES, may_be_plain_list};
+use flotilla_suites::{
+    Filter, Layout, NodeOptions, Repeats, SelectOptions, Shard, SuiteOptions, V8Options,
+};
 
 use super::error::ResolveError;
 use super::locate::Located;
@@ -22,7 +25,7 @@ use crate::runner::args::{Args, SUBCOMMANDS};
 
 /// The upstream runner's timeout for `runner verify`. It is long because that runner lists only
 /// about a thousand tests per second.
-const VERIFY_TIMEOUT_SECONDS: u32 = 3600;
+const VERIFY_TIMEOUT: Seconds = Seconds::new(3600);
 
 /// Everything that a request is built from.
 #[derive(Clone, Copy)]
@@ -80,8 +83,25 @@ impl ResolveInputs<'_> {
                 .shell
                 .clone()
                 .filter(|typed| is_looked_up_in_path(typed)),
-            suites: settings.suites.clone(),
+            suites: self.suites(),
         }
+    }
+
+    /// Returns the options for suites. Unless the settings name other lists, the run reads
+    /// known-failures.txt if that exists.
+    fn suites(&self) -> SuiteOptions {
+        let mut suites = self.settings.suites.clone();
+        let list = self.located.root.join(KNOWN_FAILURES);
+        let are_configured =
+            suites.expectations.len() > self.args.settings.suites.expectations.len();
+        let is_named = suites
+            .expectations
+            .iter()
+            .any(|path| path.ends_with(KNOWN_FAILURES));
+        if !are_configured && !is_named && !self.args.tree.no_config && list.is_file() {
+            suites.expectations.insert(0, list);
+        }
+        suites
     }
 
     fn profile_of_environment(&self) -> Option<String> {
@@ -96,17 +116,18 @@ impl ResolveInputs<'_> {
     fn selection(&self, layout: Layout) -> Selection {
         let Self { args, settings, .. } = *self;
         let tests = lossy(&self.located.tests);
-        let mut subcommands = tests.clone();
-        subcommands.retain(|test| SUBCOMMANDS.contains(&test.as_str()));
+        let has_subcommand = tests
+            .iter()
+            .any(|test| SUBCOMMANDS.contains(&test.as_str()));
         // --quickcheck follows standard_runner.py in V8 9.2.
         let quick = args.quickcheck.then_some(Filter::Skip);
         Selection {
             // No substring matching for a test list, or for a misplaced subcommand.
             allows_substring: args.test_list.is_none()
                 && *self.mode != Mode::Verify
-                && subcommands.is_empty(),
+                && !has_subcommand,
             tests,
-            subcommands,
+            subcommands: [&SUBCOMMANDS[..], &["--watch", "--update"]].concat(),
             test_list: args.test_list.clone(),
             exclude: lossy(&args.exclude),
             filters: args.filter.clone(),
@@ -243,7 +264,7 @@ impl ResolveInputs<'_> {
             // A changed engine starts a new run instead.
             Mode::Watch => policy.changing_inputs = None,
             Mode::Verify => {
-                policy.list_timeout.get_or_insert(VERIFY_TIMEOUT_SECONDS);
+                policy.list_timeout.get_or_insert(VERIFY_TIMEOUT);
             }
             _ => {}
         }
@@ -409,7 +430,6 @@ impl ResolveInputs<'_> {
             console: Some(settings.console.clone()),
             reports: ReportOptions {
                 write_expectations: self.expectations_to_write(),
-                is_projects_list: self.writes_projects_list(),
                 ..settings.reports.clone()
             },
             live: settings.live.clone(),
@@ -424,25 +444,15 @@ impl ResolveInputs<'_> {
         }
     }
 
-    /// Whether `--write-expectations` was passed without a file.
-    fn writes_projects_list(&self) -> bool {
-        self.args.settings.write_expectations == Some(None)
-    }
-
     /// Returns the file of `--write-expectations`. By default, that is the last plain list that the
     /// run reads.
     fn expectations_to_write(&self) -> Option<PathBuf> {
-        if !self.writes_projects_list() {
+        if self.args.settings.write_expectations != Some(None) {
             return self.settings.write_expectations.clone().flatten();
         }
-        let mut lists = self
-            .settings
-            .suites
-            .expectations
-            .iter()
-            .map(PathBuf::as_path);
-        let plain_list =
-            lists.rfind(|list| may_be_plain_list(list) && !list.ends_with(QUICKJS_ERRORS));
+        let suites = self.suites();
+        let mut lists = suites.expectations.iter().map(PathBuf::as_path);
+        let plain_list = lists.rfind(|list| may_be_plain_list(list));
         let list = self
             .located
             .root

@@ -51,7 +51,7 @@ impl FailedAttempt<'_> {
             None => self.crash(&printed),
         };
         let mut reason = found.unwrap_or_else(|| self.judges_reason());
-        let trailing_location = self.take_trailing_location(&mut reason.message);
+        let embedded_location = self.take_embedded_location(&mut reason.message);
         reason.place = reason
             .place
             .or_else(|| {
@@ -59,23 +59,30 @@ impl FailedAttempt<'_> {
                     .iter()
                     .find_map(|text| test_file_line(self.case, text))
             })
-            .or(trailing_location)
+            .or(embedded_location)
             .or_else(|| self.line_with_message(&reason.message))
             .or_else(|| self.first_differing_line());
         reason
     }
 
-    /// Removes the trailing ` in FILE:LINE` that some engines append to messages, and returns that
-    /// location.
-    fn take_trailing_location(&self, message: &mut String) -> Option<SourceLine> {
-        static LOCATION: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
-            error_report::constant_pattern(r" in (?<file>\S+\.m?js):(?<line>\d+)\z")
+    /// Removes the location that some engines put in a message, and returns it. It may be in a
+    /// harness file.
+    fn take_embedded_location(&self, message: &mut String) -> Option<SourceLine> {
+        static LOCATIONS: LazyLock<[regex::bytes::Regex; 2]> = LazyLock::new(|| {
+            [
+                r"(?<all> in (?<file>\S+\.m?js):(?<line>\d+))\z",
+                // MuJS: `SyntaxError: FILE:LINE: message`.
+                r"Error: (?<all>(?<file>\S+\.m?js):(?<line>\d+)(?::\d+)?: )",
+            ]
+            .map(error_report::constant_pattern)
         });
-        let found = LOCATION.captures(message.as_bytes())?;
+        let found = LOCATIONS
+            .iter()
+            .find_map(|pattern| pattern.captures(message.as_bytes()))?;
         let place = self
             .captured_line(&found)
             .filter(|place| !place.file.contains("$TMPDIR"));
-        message.truncate(found.get_match().start());
+        message.replace_range(found.name("all")?.range(), "");
         place
     }
 

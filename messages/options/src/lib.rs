@@ -8,8 +8,10 @@
 
 pub mod heading;
 pub mod paths;
+mod seconds;
 mod values;
 
+pub use seconds::Seconds;
 pub use values::{Values, args_for_option, long_option_args, shortened};
 
 /// Where an option may be set, how it is merged with lower layers, and what it affects.

@@ -52,15 +52,28 @@ impl Paths for Option<Option<PathBuf>> {
     }
 }
 
+/// A list of strings. In a settings file, one string needs no brackets.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged, expecting = "expected a path or a list of paths")]
+pub enum TextList {
+    /// One string.
+    One(String),
+    /// Any number of strings.
+    Many(Vec<String>),
+}
+
 impl Paths for Vec<PathBuf> {
-    type Texts = Vec<String>;
+    type Texts = TextList;
 
     fn texts(&self) -> Self::Texts {
-        self.iter().map(|path| text(path)).collect()
+        TextList::Many(self.iter().map(|path| text(path)).collect())
     }
 
     fn from_texts(texts: Self::Texts) -> Option<Self> {
-        texts.into_iter().map(path).collect()
+        match texts {
+            TextList::One(text) => Some(vec![path(text)?]),
+            TextList::Many(texts) => texts.into_iter().map(path).collect(),
+        }
     }
 }
 

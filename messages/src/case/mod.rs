@@ -3,6 +3,7 @@
 //! A [`TestCase`] contains no absolute paths, so it is portable between machines: each [`Arg`] is
 //! resolved on the machine that runs the test.
 
+mod list_context;
 pub mod service;
 pub mod warm;
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::list_context::{ListContext, SLOPPY, STRICT};
 use self::service::Service;
 use self::warm::WarmRun;
 use crate::judge::Judge;
@@ -80,6 +82,13 @@ pub struct Expectation {
     /// A rule that might also apply, and why that is uncertain. Set for checkouts that match no
     /// known version. An unexpected outcome is then reported as doubtful.
     pub doubt: Option<String>,
+    /// Text that the output of a FAIL must contain, if an imported list records the failure's
+    /// message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// What `--write-expectations` needs to know. Other machines don't.
+    #[serde(skip)]
+    pub list_context: Box<ListContext>,
 }
 
 impl Expectation {
@@ -89,6 +98,8 @@ impl Expectation {
             outcomes: vec![Outcome::Pass],
             reason: None,
             doubt: None,
+            message: None,
+            list_context: Box::default(),
         }
     }
 

@@ -172,6 +172,15 @@ pub struct JudgedRun {
 }
 
 impl JudgedRun {
+    /// Whether the result is the expected one.
+    pub fn meets(&self, expectation: &crate::Expectation) -> bool {
+        let diagnosis = self.output.diagnosis.as_ref();
+        let is_other_failure = diagnosis.is_some_and(|found| found.lacks_known_message);
+        expectation.allows(self.judgement.outcome) && !is_other_failure
+    }
+}
+
+impl JudgedRun {
     /// Returns the total size of the strings, in bytes.
     pub fn size(&self) -> usize {
         let output = &self.output;

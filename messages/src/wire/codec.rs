@@ -231,6 +231,7 @@ mod tests {
                 outcomes: vec![Outcome::Fail, Outcome::Crash],
                 reason: None,
                 doubt: None,
+                ..Expectation::pass()
             },
             slow: true,
             heavy: true,

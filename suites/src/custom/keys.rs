@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_messages::ExitRule;
+use flotilla_options::Seconds;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::Spanned;
@@ -71,8 +72,8 @@ pub struct SuiteToml {
     pub unset_env: Vec<String>,
     /// The timeout for each test, in seconds. Not affected by timeout factors or --timeout.
     #[serde(default)]
-    #[cfg_attr(test, schemars(with = "f64"))]
-    pub timeout: Option<Spanned<f64>>,
+    #[cfg_attr(test, schemars(with = "Seconds"))]
+    pub timeout: Option<Spanned<Seconds>>,
     /// A multiplier for the test timeout; must be greater than 0 [default: 1].
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
@@ -92,8 +93,8 @@ pub struct SuiteToml {
     pub service_ports: Option<Spanned<usize>>,
     /// The timeout for each setup command and for starting the service, in seconds [default: 300].
     #[serde(default)]
-    #[cfg_attr(test, schemars(with = "f64"))]
-    pub setup_timeout: Option<Spanned<f64>>,
+    #[cfg_attr(test, schemars(with = "Seconds"))]
+    pub setup_timeout: Option<Spanned<Seconds>>,
     /// Whether to run each test in every selected variant. The variant's flags are added to
     /// `{flags}`.
     #[serde(default)]

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::SubtestRule;
+use flotilla_messages::case::{SLOPPY, STRICT};
 use flotilla_messages::subtests::WPT;
 
 use super::file::StatusFile;
@@ -13,18 +14,15 @@ use super::outcomes::Outcomes;
 use super::skips::SkippedFeatures;
 use super::table::TestSettings;
 use crate::syntax::glob::Glob;
-
-/// One of the two modes of a test262 test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Strictness {
-    /// The test as written, which test262's runners call `default`.
-    Sloppy,
-    /// The test in strict mode.
-    Strict,
-}
+use crate::syntax::python::Diagnostic;
 
 /// The extensions of scripts and modules. Users often include them, although test names do not.
 const EXTENSIONS: [&str; 2] = [".js", ".mjs"];
+
+/// Returns the name of one of test262's two modes.
+pub fn mode_name(strict: bool) -> &'static str {
+    if strict { STRICT } else { SLOPPY }
+}
 
 /// A test whose expectations are looked up.
 #[derive(Clone, Copy, Debug)]
@@ -65,10 +63,14 @@ pub struct Entry {
     /// all variants.
     pub variant: Option<usize>,
     /// The variant's name, if the entry gives one in parentheses after the test's name, as reports
-    /// do. Such an entry overrides entries in the same file that specify no variant.
+    /// do.
     pub variant_name: Option<String>,
-    /// The mode that the entry is limited to, or `None` for both modes.
-    pub strictness: Option<Strictness>,
+    /// The mode that the entry is limited to, or `None` for all modes.
+    pub mode: Option<String>,
+    /// The first line of the failure's message, if the file records it.
+    pub message: Option<String>,
+    /// Whether the entry's line in a plain list ends in a comment.
+    pub has_comment: bool,
     /// If the text is the path of a test's file, the full name of that test.
     pub test: Option<String>,
     /// Prefixes of test names, within the suite, that the entry does not apply to.
@@ -94,6 +96,29 @@ impl Entry {
         !self.quoted
             && self.test.is_none()
             && (self.text.contains('*') || self.text.ends_with('/') || !self.text.contains('/'))
+    }
+
+    /// Returns whether the entry is the name of a test. The name of a WPT file stands for all of
+    /// that file's tests.
+    pub fn is_test_name(&self) -> bool {
+        let is_wpt_file = self.text.split('/').next() == Some(WPT) && self.extension().is_some();
+        self.quoted || !(self.is_pattern() || is_wpt_file)
+    }
+
+    /// Returns a key that is greater for the more specific of two lines in a plain list.
+    pub fn precedence(&self) -> impl Ord + use<> {
+        let is_file_name = self.is_test_name() && self.extension().is_some();
+        (
+            self.is_test_name(),
+            self.variant_name.is_some(),
+            self.mode.is_some(),
+            is_file_name,
+        )
+    }
+
+    /// Returns whether the entry has outcomes for a test or its subtests, and not only markers.
+    pub fn decides(&self) -> bool {
+        self.outcomes.has(Outcomes::DECIDING) || self.subtests.is_some()
     }
 
     /// Returns the entry's JavaScript file extension, if any.
@@ -127,22 +152,21 @@ impl Entry {
         let Some((variant, strict)) = variant_and_mode else {
             return self.is_general();
         };
-        self.variant.is_none_or(|own| own == variant) && self.covers_mode(strict)
+        self.variant.is_none_or(|own| own == variant) && self.covers_mode(mode_name(strict))
     }
 
-    fn covers_mode(&self, strict: bool) -> bool {
-        self.strictness
-            .is_none_or(|own| (own == Strictness::Strict) == strict)
+    fn covers_mode(&self, mode: &str) -> bool {
+        self.mode.as_ref().is_none_or(|own| own == mode)
     }
 
     /// Returns whether this entry of a plain list applies to the named variant in the given mode.
-    pub fn covers(&self, variant: &str, strict: bool) -> bool {
-        self.covers_mode(strict) && self.variant_name.as_ref().is_none_or(|own| own == variant)
+    pub fn covers(&self, variant: &str, mode: &str) -> bool {
+        self.covers_mode(mode) && self.variant_name.as_ref().is_none_or(|own| own == variant)
     }
 
     /// Returns whether the entry applies to all variants and modes.
     pub(super) fn is_general(&self) -> bool {
-        self.variant.is_none() && self.strictness.is_none()
+        self.variant.is_none() && self.mode.is_none()
     }
 }
 
@@ -166,8 +190,10 @@ pub struct EntryFile {
     /// The top-level test directories in the project's test262 checkout. Empty if there is no
     /// checkout.
     pub test262_dirs: Vec<String>,
-    /// Whether the file is a plain list.
+    /// Whether the file is a plain list that `--write-expectations` can update.
     pub plain: bool,
+    /// The first conflict marker or contradiction in a plain list.
+    pub conflict: Option<Diagnostic>,
     /// Whether the file is in the format of an engine's upstream runner.
     pub is_imported: bool,
     /// Whether the only wildcard is a trailing `*`, as in V8's status files.
@@ -364,7 +390,7 @@ pub fn no_match_message(file: &Path, line: usize, text: &str, condition: &str) -
 }
 
 /// The suite whose test names are often written without the suite, as paths in its own repository.
-const TEST262: &str = "test262";
+pub(super) const TEST262: &str = "test262";
 /// The top-level directories of test262, which identify a name without a suite as a test262 test.
 pub(super) const TEST262_DIRS: [&str; 8] = [
     "annexB",
@@ -679,7 +705,7 @@ mod tests {
         let general = Entry::new("a", 1, Outcomes::FAIL);
         file.entries = vec![
             Entry {
-                strictness: Some(Strictness::Strict),
+                mode: Some(STRICT.into()),
                 ..general.clone()
             },
             Entry {

@@ -4,7 +4,10 @@
 
 use std::path::Path;
 
-use super::entries::{Entry, EntryFile, Naming, Strictness};
+use flotilla_messages::case::{SLOPPY, STRICT};
+use saphyr_parser::{Event, Parser};
+
+use super::entries::{Entry, EntryFile, Naming};
 use super::outcomes::Outcomes;
 use crate::syntax::python::{Diagnostic, Problem};
 
@@ -38,9 +41,9 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
             let (mode, result) = content
                 .split_once(':')
                 .ok_or_else(|| refuse("expected `MODE: RESULT`"))?;
-            let strictness = match mode {
-                "default" => Some(Strictness::Sloppy),
-                "strict mode" => Some(Strictness::Strict),
+            let mode = match mode {
+                "default" => Some(SLOPPY.into()),
+                "strict mode" => Some(STRICT.into()),
                 // Module and raw tests run in only one mode, so the entry needs no restriction.
                 "module" | "raw" => None,
                 _ => {
@@ -51,13 +54,26 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
             };
             let name = test.ok_or_else(|| refuse("expected `TEST:` before its modes"))?;
             file.entries.push(Entry {
-                strictness,
+                mode,
+                message: message(result),
                 ..Entry::new(name, number, outcomes(result.trim()))
             });
         }
         start += line.len() + 1;
     }
     Ok(file)
+}
+
+/// Returns the first line of a result, unless that only gives an exit code.
+fn message(result: &str) -> Option<String> {
+    for (event, _) in Parser::new_from_str(result).map_while(Result::ok) {
+        if let Event::Scalar(text, ..) = event {
+            let line = text.lines().next()?.trim();
+            let is_exit_code = line.parse::<i64>().is_ok() || line.starts_with("Bad exit code");
+            return (!is_exit_code).then(|| line.to_owned());
+        }
+    }
+    None
 }
 
 /// Returns the outcomes for a result: an exit code or, in older files, the shell's output.
@@ -85,19 +101,22 @@ mod tests {
                     test/c.js:\n  default: 'Test262Error: x: y'\ntest/d.js:\n  raw: 1\n";
         let shown = |entry: &Entry| {
             format!(
-                "{} {} {} {:?}",
-                entry.line, entry.text, entry.outcomes, entry.strictness
+                "{} {} {} {}",
+                entry.line,
+                entry.text,
+                entry.outcomes,
+                entry.mode.as_deref().unwrap_or("any")
             )
         };
         let shown: Vec<String> = file(text).unwrap().entries.iter().map(shown).collect();
         assert_eq!(
             shown,
             [
-                "4 test/a.js FAIL Some(Sloppy)",
-                "5 test/a.js CRASH Some(Strict)",
-                "7 test/b.js CRASH None",
-                "9 test/c.js FAIL Some(Sloppy)",
-                "11 test/d.js FAIL, TIMEOUT None",
+                "4 test/a.js FAIL sloppy",
+                "5 test/a.js CRASH strict",
+                "7 test/b.js CRASH any",
+                "9 test/c.js FAIL sloppy",
+                "11 test/d.js FAIL, TIMEOUT any",
             ]
         );
     }

@@ -3,12 +3,14 @@
 //!
 //! An outcome set by a layer replaces the outcome from lower layers, so a layer can remove an
 //! expectation as well as add one (like Chromium's `--additional-expectations`). Modifiers (SLOW,
-//! HEAVY, NO_VARIANTS) and flags accumulate instead. Within one file, every matching rule applies,
-//! as in V8.
+//! HEAVY, NO_VARIANTS) and flags accumulate instead. In a plain list, the most specific lines set
+//! the outcome. In other files, every matching rule applies, as in V8.
 
+use std::cmp::Reverse;
 use std::path::Path;
 
-use flotilla_messages::SubtestRule;
+use flotilla_messages::case::ListContext;
+use flotilla_messages::{Outcome, SubtestRule};
 
 use super::entries::{Entry, Layer, Subject};
 use super::file::StatusFile;
@@ -40,6 +42,8 @@ pub struct AppliedRule<'a> {
     pub outcomes: Outcomes,
     /// The reason given in the file.
     pub reason: Option<&'a str>,
+    /// The failure's message, if the file records it.
+    pub message: Option<&'a str>,
 }
 
 impl Expectations {
@@ -106,6 +110,39 @@ impl Expectations {
         })
     }
 
+    /// Returns a context with what is expected of a test apart from plain lists. `outcomes` are
+    /// those of the status file.
+    pub fn without_plain_lists(
+        &self,
+        test: Subject<'_>,
+        mut outcomes: Outcomes,
+        variant: usize,
+        strict: bool,
+    ) -> ListContext {
+        let mut context = ListContext::default();
+        let mut plain_count = 0;
+        for layer in &self.layers {
+            if layer.file.plain {
+                plain_count += 1;
+                continue;
+            }
+            let of_layer = layer_outcomes(layer, test, Some((variant, strict)));
+            if of_layer.has(Outcomes::DECIDING) {
+                outcomes = of_layer;
+                context.overridden_lists = plain_count;
+                context.inherits_message = layer
+                    .matching(test, Some((variant, strict)))
+                    .any(|entry| entry.message.is_some());
+            }
+        }
+        context.inherited = if outcomes.has(Outcomes::SKIP) {
+            vec![Outcome::Skip]
+        } else {
+            outcomes.expected(strict)
+        };
+        context
+    }
+
     /// Whether any layer skips tests by their features.
     pub fn skips_features(&self) -> bool {
         self.layers
@@ -161,7 +198,7 @@ impl Expectations {
             let mut entries: Vec<&Entry> = layer.matching(test, variant_and_mode).collect();
             // A line for this exact test, or for one variant, overrides more general lines
             // regardless of their order.
-            entries.sort_by_key(|entry| (!entry.is_pattern(), entry.variant.is_some(), entry.line));
+            entries.sort_by_key(|entry| (entry.precedence(), entry.line));
             rules.extend(entries.iter().filter_map(|entry| entry.subtests.clone()));
         }
         rules
@@ -201,10 +238,10 @@ impl Expectations {
         let variant_and_mode = variant.map(|variant| (variant, strict));
         for layer in self.layers.iter().rev() {
             let in_force = layer_outcomes(layer, test, variant_and_mode);
-            // Ignore outcomes that a variant-specific entry has overridden.
+            // Ignore outcomes that a more specific entry has overridden.
             let sought = keywords.difference(Outcomes::DECIDING.difference(in_force));
-            if let Some(entry) = layer
-                .matching(test, variant_and_mode)
+            if let Some(entry) = most_specific_first(layer, test, variant_and_mode)
+                .into_iter()
                 .find(|entry| entry.outcomes.has(sought))
             {
                 return Some(AppliedRule::from_entry(entry, layer.file.path.as_path()));
@@ -223,27 +260,38 @@ impl Expectations {
             line: rule.line,
             outcomes: rule.outcomes,
             reason: None,
+            message: None,
         })
     }
 }
 
-/// Returns the outcomes and modifiers that a layer sets for a test. Variant-specific entries
-/// override the outcome of general ones.
+/// Returns the entries that apply to a test. Those of a plain list are sorted by precedence.
+fn most_specific_first<'a>(
+    layer: &'a Layer,
+    test: Subject<'a>,
+    variant_and_mode: Option<(usize, bool)>,
+) -> Vec<&'a Entry> {
+    let mut entries = Vec::from_iter(layer.matching(test, variant_and_mode));
+    if layer.file.plain {
+        entries.sort_by_key(|entry| Reverse(entry.precedence()));
+    }
+    entries
+}
+
+/// Returns the outcomes and modifiers that a layer sets for a test.
 fn layer_outcomes(
     layer: &Layer,
     test: Subject<'_>,
     variant_and_mode: Option<(usize, bool)>,
 ) -> Outcomes {
-    let mut general = Outcomes::default();
-    let mut of_variant = Outcomes::default();
-    for entry in layer.matching(test, variant_and_mode) {
-        if entry.variant_name.is_some() {
-            of_variant |= entry.outcomes;
-        } else {
-            general |= entry.outcomes;
-        }
+    let entries = most_specific_first(layer, test, variant_and_mode);
+    let are_equals =
+        |one: &&Entry, other: &&Entry| !layer.file.plain || one.precedence() == other.precedence();
+    let mut outcomes = Outcomes::default();
+    for equals in entries.chunk_by(are_equals) {
+        outcomes = outcomes.over(equals.iter().map(|entry| entry.outcomes).collect());
     }
-    of_variant.over(general)
+    outcomes
 }
 
 impl<'a> AppliedRule<'a> {
@@ -255,6 +303,7 @@ impl<'a> AppliedRule<'a> {
             line: entry.line,
             outcomes: entry.outcomes,
             reason: entry.reason.as_deref(),
+            message: entry.message.as_deref(),
         }
     }
 }
@@ -273,6 +322,9 @@ impl std::fmt::Display for AppliedRule<'_> {
             self.line,
             self.outcomes
         )?;
+        if let Some(message) = self.message {
+            write!(f, " Known error: {message}")?;
+        }
         self.reason
             .map_or(Ok(()), |reason| write!(f, " Reason: {reason}"))
     }
@@ -283,7 +335,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::expectations::entries::{EntryFile, Naming, Strictness};
+    use crate::expectations::entries::{EntryFile, Naming};
     use crate::expectations::{Reading, Syntax, Variables, Vocabulary};
 
     fn expectations(status: &str, layers: &[Vec<Entry>]) -> Expectations {
@@ -365,7 +417,7 @@ mod tests {
     #[test]
     fn one_mode_may_be_expected_otherwise_than_the_other() {
         let strict = Entry {
-            strictness: Some(Strictness::Strict),
+            mode: Some("strict".into()),
             ..entry("s/a", Outcomes::FAIL)
         };
         let all = expectations("[[ALWAYS, {'a': [SKIP]}]]", &[vec![strict]]);

@@ -16,6 +16,7 @@ use crate::kit::error::OpenError;
 use crate::syntax::python::Problem;
 
 pub mod condition;
+mod conflicts;
 pub mod deno;
 pub mod entries;
 pub mod file;
@@ -29,6 +30,7 @@ mod reader;
 pub mod skips;
 pub mod subtests;
 pub mod table;
+pub mod update;
 
 pub use condition::{ConditionValue, Variables};
 pub use entries::{Entry, EntryFile, Naming, Subject};
@@ -96,9 +98,9 @@ fn detect_format(path: &Path, text: &str) -> FileFormat {
     }
 }
 
-/// Returns whether a file with this name can be recognized as a plain list.
+/// Returns whether a file with this name can be a plain list that `--write-expectations` maintains.
 pub fn may_be_plain_list(path: &Path) -> bool {
-    detect_format(path, "") == FileFormat::Plain
+    detect_format(path, "") == FileFormat::Plain && !path.ends_with(QUICKJS_ERRORS)
 }
 
 /// The default name of a project's list of known failures.
@@ -158,7 +160,7 @@ pub(crate) fn read_user_file(
         FileFormat::Plain => plain::read(path, text, naming).map(|mut file| {
             file.resolve_variants(reading.selected);
             EntryFile {
-                plain: true,
+                plain: name != QUICKJS_ERRORS,
                 is_imported: name == QUICKJS_ERRORS,
                 ..file
             }

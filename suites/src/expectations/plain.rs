@@ -9,16 +9,15 @@
 //! supported. Lines with `::` refer to [`subtests`].
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
 
+use flotilla_messages::case::{SLOPPY, STRICT};
 use flotilla_messages::name::{quote, unquote};
 use flotilla_messages::nearest::{hint, nearest};
-use flotilla_messages::subtests::WPT;
 use flotilla_messages::untrusted::is_harmful;
 
-use super::entries::{Entry, EntryFile, Layer, Naming, Strictness, Subject, TEST262_DIRS};
+use super::conflicts::{Region, first_conflict, regions};
+use super::entries::{Entry, EntryFile, Naming, TEST262_DIRS, mode_name};
 use super::outcomes::Outcomes;
 use super::subtests::{self, SubtestLine};
 use crate::syntax::python::{Diagnostic, Problem};
@@ -29,12 +28,9 @@ const FEATURE: &str = "feature:";
 pub(super) const ONLY_SKIP: &str =
     "the tests of a feature can only have the outcome SKIP, in all variants and modes";
 
-/// Keywords that restrict an entry to one mode of a test.
-const MODES: [(&str, Strictness); 3] = [
-    ("strict", Strictness::Strict),
-    ("sloppy", Strictness::Sloppy),
-    ("default", Strictness::Sloppy),
-];
+/// Keywords that restrict an entry to one mode. Other test262 runners call the sloppy mode
+/// `default`.
+const MODES: [(&str, &str); 3] = [(STRICT, STRICT), (SLOPPY, SLOPPY), ("default", SLOPPY)];
 
 /// Parses a keyword in a list or table, ignoring case. The keywords of all V8 versions are
 /// accepted.
@@ -77,7 +73,7 @@ pub fn written(name: &str) -> Cow<'_, str> {
     }
 }
 
-/// Reads a plain list.
+/// Reads a plain list, including both sides of any [conflict](EntryFile::conflict).
 ///
 /// # Errors
 /// A name is followed by something other than an outcome, or a line looks like part of a
@@ -124,31 +120,33 @@ fn read_with(
     naming: Naming,
     entry: impl Fn(&str, usize) -> Result<Option<Entry>, Problem>,
 ) -> Result<EntryFile, Diagnostic> {
-    // Reject configuration files: they also list tests to skip, which would be misread as tests
-    // that must fail.
-    if let Some(line) = text.split('\n').find(|line| is_configuration(line)) {
-        let at = line.as_ptr() as usize - text.as_ptr() as usize;
-        let message =
-            "expected a test: a plain list cannot contain `[section]` or `key=value` lines";
-        return Err(Problem::new(at, message).located(path, text));
-    }
     let mut file = EntryFile::new(path, naming);
-    let mut start = 0;
-    for (number, line) in (1..).zip(text.split('\n')) {
+    for ((number, line), region) in (1..).zip(text.split('\n')).zip(regions(text)) {
+        if region == Region::Markup {
+            continue;
+        }
+        let start = line.as_ptr() as usize - text.as_ptr() as usize;
+        // Reject configuration files: they also list tests to skip, which would be misread as tests
+        // that must fail.
+        if is_configuration(line) {
+            let message =
+                "expected a test: a plain list cannot contain `[section]` or `key=value` lines";
+            return Err(Problem::new(start, message).located(path, text));
+        }
         let entry = entry(line, number).map_err(|problem| {
             Problem::new(start + problem.at, problem.message).located(path, text)
         })?;
         if let Some(entry) = entry {
             match entry.text.strip_prefix(FEATURE) {
-                Some(_) if entry.outcomes != Outcomes::SKIP || entry.strictness.is_some() => {
+                Some(_) if entry.outcomes != Outcomes::SKIP || entry.mode.is_some() => {
                     return Err(Problem::new(start, ONLY_SKIP).located(path, text));
                 }
                 Some(feature) => file.skipped_features.add(feature, entry.clone()),
                 None => file.entries.push(entry),
             }
         }
-        start += line.len() + 1;
     }
+    file.conflict = first_conflict(text, &file.entries).map(|problem| problem.located(path, text));
     Ok(file)
 }
 
@@ -176,7 +174,8 @@ fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
     words.take_while(|(_, word)| !word.starts_with('#'))
 }
 
-fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
+/// Parses the line with this 1-based number. Returns `None` if it is blank or a comment.
+pub(super) fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
     let start = line.len() - line.trim_start().len();
     if let Some(read) = unquote(&line[start..]) {
         let (name, rest) = read.map_err(|(at, message)| Problem::new(start + at, message))?;
@@ -186,23 +185,12 @@ fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
         };
         return with_rest(entry, line, line.len() - rest.len()).map(Some);
     }
-    let mut words = words(line);
-    let Some((at, name)) = words.next() else {
+    let Some((at, name)) = words(line).next() else {
         return Ok(None);
     };
     let after = at + name.len();
     if let Some(name) = quickjs_error_file(name) {
-        let strict = words.next().is_some_and(|(_, word)| word == "strict")
-            && words.next().is_some_and(|(_, word)| word == "mode:");
-        let strictness = if strict {
-            Strictness::Strict
-        } else {
-            Strictness::Sloppy
-        };
-        return Ok(Some(Entry {
-            strictness: Some(strictness),
-            ..Entry::new(name, number, Outcomes::FAIL)
-        }));
+        return Ok(Some(quickjs_error(name, number, &line[after..])));
     }
     with_rest(Entry::new(name, number, Outcomes::default()), line, after).map(Some)
 }
@@ -211,21 +199,23 @@ fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
 fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Problem> {
     let mut start = after;
     if let Some((variation, end)) = variation(line, after)? {
-        let (variant, mode) = variation.split_once(',').unwrap_or((variation, ""));
-        entry.variant_name = Some(variant.trim().to_owned());
-        entry.strictness = Some(if mode.is_empty() {
-            Strictness::Sloppy
-        } else {
-            Strictness::Strict
-        });
+        let (variant, mode) = match variation.split_once(',') {
+            Some((variant, mode)) => (Some(variant), mode),
+            None if [SLOPPY, STRICT].contains(&variation.trim()) => (None, variation),
+            None => (Some(variation), SLOPPY),
+        };
+        entry.variant_name = variant.map(|name| name.trim().to_owned());
+        entry.mode = Some(mode.trim().to_owned());
         start = end;
     }
-    if let Some(SubtestLine { mut rule, .. }) = subtests::read(line, start)? {
+    if let Some(SubtestLine { mut rule, comment }) = subtests::read(line, start)? {
         // A pattern matches many files, so do not require each of them to have this subtest.
         rule.must_match &= !entry.is_pattern();
         entry.subtests = Some(rule);
+        entry.has_comment = !comment.is_empty();
         return Ok(entry);
     }
+    entry.has_comment = line[start..].contains('#');
     with_outcomes(entry, words(&line[start..]))
         .map_err(|problem| Problem::new(start + problem.at, problem.message))
 }
@@ -234,7 +224,7 @@ fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Proble
 /// past the closing parenthesis.
 ///
 /// # Errors
-/// The text is not a variant optionally followed by `strict`.
+/// The text is not a variant, a mode or both.
 fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem> {
     let rest = line[after..].trim_start();
     let at = line.len() - rest.len();
@@ -245,10 +235,12 @@ fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem>
     let is_well_formed = |inner: &&str| {
         let mut parts = inner.split(',').map(str::trim);
         parts.next().is_some_and(|variant| !variant.is_empty())
-            && matches!((parts.next(), parts.next()), (None | Some("strict"), None))
+            && matches!(
+                (parts.next(), parts.next()),
+                (None | Some(SLOPPY | STRICT), None)
+            )
     };
-    let expected =
-        "expected a variant in parentheses, as reports print it: (stress) or (default, strict)";
+    let expected = "expected a variant or a mode, as reports print them: (stress), (strict) or (stress, strict)";
     let inner = inner
         .filter(is_well_formed)
         .ok_or_else(|| Problem::new(at, expected))?;
@@ -256,7 +248,7 @@ fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem>
 }
 
 /// Returns the name or pattern on a line exactly as [written], or `None` if there is none.
-pub fn name_in(line: &str) -> Option<&str> {
+fn name_in(line: &str) -> Option<&str> {
     let line = line.trim_start();
     match unquote(line) {
         Some(read) => Some(&line[..line.len() - read.ok()?.1.len()]),
@@ -265,7 +257,7 @@ pub fn name_in(line: &str) -> Option<&str> {
 }
 
 /// Returns the start of a line up to the end of its name, including the variant if there is one.
-pub fn name_and_variant_in(line: &str) -> Option<&str> {
+fn name_and_variant_in(line: &str) -> Option<&str> {
     let name = name_in(line).filter(|name| quickjs_error_file(name).is_none())?;
     let after = line.len() - line.trim_start().len() + name.len();
     let end = variation(line, after).ok()?.map_or(after, |(_, end)| end);
@@ -276,6 +268,13 @@ pub fn name_and_variant_in(line: &str) -> Option<&str> {
 /// whitespace. Returns `None` if the line cannot take outcomes.
 pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
     let (name, rest) = line.split_at(name_and_variant_in(line)?.len());
+    if let Some(SubtestLine { rule, comment }) = subtests::read(line, name.len()).ok()? {
+        return Some(format!(
+            "{name} {} {} {outcomes}{comment}",
+            subtests::SEPARATOR,
+            rule.label()
+        ));
+    }
     let stays = |part: &&str| {
         !part.is_empty() && !word(part).is_some_and(|set| set.has(Outcomes::DECIDING))
     };
@@ -318,12 +317,12 @@ fn with_outcomes<'a>(
             let mode = MODES
                 .iter()
                 .find(|(mode, _)| part.eq_ignore_ascii_case(mode))
-                .map(|(_, strictness)| *strictness);
+                .map(|(_, mode)| *mode);
             match (word(part), mode) {
                 (Some(outcome), _) => entry.outcomes |= outcome,
-                (None, Some(strictness)) => {
-                    strict = strictness == Strictness::Strict;
-                    entry.strictness = Some(strictness);
+                (None, Some(mode)) => {
+                    strict = mode == STRICT;
+                    entry.mode = Some(mode.into());
                 }
                 // test262-harness writes `strict mode`.
                 (None, None) if strict && part == "mode" => {}
@@ -344,155 +343,28 @@ fn quickjs_error_file(word: &str) -> Option<&str> {
     (is_line && file.ends_with(".js")).then_some(file)
 }
 
-/// Whether an entry refers to a WPT file, and therefore to all of that file's variants.
-fn is_wpt_file(entry: &Entry) -> bool {
-    let is_of_wpt = entry
-        .text
-        .split_once('/')
-        .is_some_and(|(suite, _)| suite == WPT);
-    is_of_wpt && !entry.quoted && entry.extension().is_some()
-}
-
-/// Returns whether a line is blank, or gives one outcome for one test or subtest and nothing else.
-/// A single run can reproduce such a line, but not a comment, pattern, modifier or flaky outcome.
-pub fn is_plain_result(line: &str) -> bool {
-    let entry = match entry(line, 0) {
-        Ok(Some(entry)) => entry,
-        Ok(None) => return line.trim().is_empty(),
-        Err(_) => return false,
-    };
-    let Some(name) = name_and_variant_in(line) else {
-        return false;
-    };
-    if entry.is_pattern() {
-        return false;
+/// Parses what follows `FILE.js:LINE:` in a line of QuickJS's `run-test262`.
+fn quickjs_error(name: &str, number: usize, rest: &str) -> Entry {
+    let in_strict_mode = rest.trim().strip_prefix("strict mode:");
+    let mut message = in_strict_mode.unwrap_or(rest).trim();
+    // These words come from that runner, so they are not in the engine's output.
+    for prefix in ["unexpected error type: ", "unexpected error: "] {
+        message = message.strip_prefix(prefix).unwrap_or(message);
     }
-    if let Ok(Some(SubtestLine { rule, comment })) = subtests::read(line, name.len()) {
-        return comment.is_empty()
-            && rule.must_match
-            && rule.pieces.len() <= 1
-            && rule.statuses.len() == 1;
-    }
-    let results = [
-        Outcomes::PASS,
-        Outcomes::FAIL,
-        Outcomes::CRASH,
-        Outcomes::TIMEOUT,
-    ];
-    results.contains(&entry.outcomes) && !line[name.len()..].contains('#')
-}
-
-/// Tracks which [results](is_plain_result) in a list were exercised by a run, to decide which a
-/// new list may replace. Tests are identified by their full names, with `.mjs` for Node.js modules.
-pub struct ListLines {
-    file: Arc<EntryFile>,
-    /// The list indexed for each suite, built on demand.
-    layers: BTreeMap<String, Layer>,
-    /// The entries that cover a variant and mode that ran.
-    tried: BTreeSet<usize>,
-    /// The subset of `tried` for which the run is conclusive: either the entry specifies the
-    /// variant, or the default variant ran.
-    settled: BTreeSet<usize>,
-    /// The entries that match a skipped test, or a test in a variant and mode that does not settle
-    /// them. May overlap with `tried` and `settled`.
-    inconclusive: BTreeSet<usize>,
-}
-
-impl ListLines {
-    /// Parses a list. Returns `None` if the text is not a valid plain list.
-    pub fn read(text: &str) -> Option<Self> {
-        let file = Arc::new(read(Path::new(""), text, Naming::Across).ok()?);
-        Some(Self {
-            file,
-            layers: BTreeMap::new(),
-            tried: BTreeSet::new(),
-            settled: BTreeSet::new(),
-            inconclusive: BTreeSet::new(),
-        })
-    }
-
-    /// Records that a test ran in a variant and mode.
-    pub fn record_run(&mut self, test: &str, variant: &str, strict: bool) {
-        for index in self.entries_of(test) {
-            let entry = &self.file.entries[index];
-            let is_covered = entry.covers(variant, strict);
-            if is_covered {
-                self.tried.insert(index);
-            }
-            if is_covered && (entry.variant_name.is_some() || variant == crate::kind::DEFAULT) {
-                self.settled.insert(index);
-            } else {
-                self.inconclusive.insert(index);
-            }
-        }
-    }
-
-    /// Returns the outcomes of each line that lists a test by name for both modes.
-    pub fn outcomes_for_both_modes(&mut self, test: &str) -> BTreeSet<String> {
-        let entries = self.entries_of(test).into_iter();
-        let entries = entries.map(|index| &self.file.entries[index]);
-        let general = entries.filter(|entry| entry.is_general());
-        let words = general.map(|entry| entry.outcomes.to_string().replace(',', ""));
-        words.filter(|words| !words.is_empty()).collect()
-    }
-
-    /// Records that a test was skipped.
-    pub fn record_skip(&mut self, test: &str) {
-        let entries = self.entries_of(test);
-        self.inconclusive.extend(entries);
-    }
-
-    /// Returns the 1-based numbers of the lines that the run does not replace.
-    ///
-    /// If the run `is_narrowed`, a line that matches none of its tests is kept, since it may refer
-    /// to unselected tests. Otherwise, such a line refers to tests that no longer exist.
-    pub fn remaining(&self, is_narrowed: bool) -> BTreeSet<usize> {
-        let stays = |(index, entry): &(usize, &Entry)| {
-            let is_settled = self.settled.contains(index) && !is_wpt_file(entry);
-            !is_settled && (is_narrowed || self.inconclusive.contains(index))
-        };
-        self.file
-            .entries
-            .iter()
-            .enumerate()
-            .filter(stays)
-            .map(|(_, entry)| entry.line)
-            .collect()
-    }
-
-    /// Whether any [remaining](Self::remaining) line covers both tests that ran and tests that did
-    /// not.
-    pub fn has_shared_line(&self, remaining: &BTreeSet<usize>) -> bool {
-        let stays = |index: &usize| remaining.contains(&self.file.entries[*index].line);
-        self.tried.iter().any(stays)
-    }
-
-    fn entries_of(&mut self, test: &str) -> Vec<usize> {
-        let Some((suite, name)) = test.split_once('/') else {
-            return Vec::new();
-        };
-        let layer = self
-            .layers
-            .entry(suite.to_owned())
-            .or_insert_with(|| Layer::new(&self.file, suite));
-        let as_script = Subject {
-            name,
-            file: Some(".js"),
-        };
-        let as_module = name.strip_suffix(".mjs").map(|name| Subject {
-            name,
-            file: Some(".mjs"),
-        });
-        [as_script]
-            .into_iter()
-            .chain(as_module)
-            .flat_map(|subject| layer.entries_of(subject))
-            .collect()
+    // The paths of modules depend on how a runner loads them.
+    let message = message.split("test262/").next().unwrap_or_default();
+    let is_printed = !["", "expected error", "TypeError: $DONE() not called"].contains(&message);
+    Entry {
+        mode: Some(mode_name(in_strict_mode.is_some()).into()),
+        message: is_printed.then(|| message.to_owned()),
+        ..Entry::new(name, number, Outcomes::FAIL)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use std::collections::BTreeSet;
 
     use proptest::prelude::*;
@@ -507,8 +379,11 @@ mod tests {
     fn shown(text: &str) -> Vec<String> {
         let shown = |entry: &Entry| {
             format!(
-                "{} {} {} {:?}",
-                entry.line, entry.text, entry.outcomes, entry.strictness
+                "{} {} {} {}",
+                entry.line,
+                entry.text,
+                entry.outcomes,
+                entry.mode.as_deref().unwrap_or("any")
             )
         };
         list(text).unwrap().entries.iter().map(shown).collect()
@@ -521,10 +396,10 @@ mod tests {
                 "# known\n\nmjsunit/a\n  webkit/b*  CRASH # why\r\ns/c pass,fail SLOW\ns/d#e flaky"
             ),
             [
-                "3 mjsunit/a FAIL None",
-                "4 webkit/b* CRASH None",
-                "5 s/c PASS, FAIL, SLOW None",
-                "6 s/d#e PASS, FAIL None"
+                "3 mjsunit/a FAIL any",
+                "4 webkit/b* CRASH any",
+                "5 s/c PASS, FAIL, SLOW any",
+                "6 s/d#e PASS, FAIL any"
             ]
         );
     }
@@ -558,7 +433,7 @@ mod tests {
             (
                 entry.text,
                 entry.variant_name.unwrap(),
-                entry.strictness.unwrap(),
+                entry.mode.unwrap(),
                 entry.outcomes,
             )
         };
@@ -570,18 +445,15 @@ mod tests {
                 Outcomes::CRASH,
             )
         };
-        assert_eq!(
-            parts("s/a (stress) CRASH"),
-            entry("stress", Strictness::Sloppy)
-        );
+        assert_eq!(parts("s/a (stress) CRASH"), entry("stress", SLOPPY.into()));
         assert_eq!(
             parts("\"s/a\" (default, strict) CRASH # x"),
-            entry("default", Strictness::Strict)
+            entry("default", STRICT.into())
         );
         for wrong in ["s/a (stress CRASH", "s/a () CRASH", "s/a (default, odd)"] {
             let error = list(wrong).unwrap_err();
             assert!(
-                error.starts_with("list.txt:1:5: expected a variant in parentheses"),
+                error.starts_with("list.txt:1:5: expected a variant or a mode"),
                 "{error}"
             );
         }
@@ -599,10 +471,10 @@ mod tests {
                 "test/x.js strict\ntest/x.js default SKIP\ntest/y.js strict mode\ntest/z.js sloppy FAIL"
             ),
             [
-                "1 test/x.js FAIL Some(Strict)",
-                "2 test/x.js SKIP Some(Sloppy)",
-                "3 test/y.js FAIL Some(Strict)",
-                "4 test/z.js FAIL Some(Sloppy)"
+                "1 test/x.js FAIL strict",
+                "2 test/x.js SKIP sloppy",
+                "3 test/y.js FAIL strict",
+                "4 test/z.js FAIL sloppy"
             ]
         );
     }
@@ -614,8 +486,8 @@ mod tests {
                 "test262/test/a.js:33: strict mode: Test262Error: x #1\ntest262/test/b.js:7: SyntaxError: y"
             ),
             [
-                "1 test262/test/a.js FAIL Some(Strict)",
-                "2 test262/test/b.js FAIL Some(Sloppy)"
+                "1 test262/test/a.js FAIL strict",
+                "2 test262/test/b.js FAIL sloppy"
             ]
         );
     }
@@ -637,7 +509,7 @@ mod tests {
         for (text, place) in [
             ("s/a\n[exclude] # why\r\nk=v", "list.txt:2:1"),
             (
-                "; no comment here\n\n  Array.prototype.at = skip\n[a]",
+                "# a comment\n\n  Array.prototype.at = skip\n[a]",
                 "list.txt:3:1",
             ),
             ("harnessdir=test262/harness", "list.txt:1:1"),
@@ -659,9 +531,9 @@ mod tests {
         assert_eq!(
             shown("\"s/a b\" CRASH # why\n  \"s/#*\"\n\"s/c\\n\"  strict PASS"),
             [
-                "1 s/a b CRASH None",
-                "2 s/#* FAIL None",
-                "3 s/c\n PASS Some(Strict)"
+                "1 s/a b CRASH any",
+                "2 s/#* FAIL any",
+                "3 s/c\n PASS strict"
             ]
         );
         let error = list("ok\n  \"s/a\\x\" FAIL").unwrap_err();
@@ -754,51 +626,6 @@ mod tests {
             let file = list(&names.join("\n")).unwrap();
             let read: Vec<&str> = file.entries.iter().map(|entry| entry.text.as_str()).collect();
             prop_assert_eq!(read, names);
-        }
-    }
-
-    #[test]
-    fn lines_stay_unless_what_they_name_has_run() {
-        let list = "s/ran FAIL\ns/ran (stress) FAIL\ns/ran strict CRASH\nz/a FAIL\n\
-                    test/n/t.js CRASH\nn/m.mjs FAIL\nn/m.js FAIL\ns/gone FAIL\n";
-        let mut lines = ListLines::read(list).unwrap();
-        lines.record_run("s/ran", "default", false);
-        lines.record_run("n/m.mjs", "default", false);
-        lines.record_skip("z/a");
-        lines.record_skip("n/t");
-        assert_eq!(lines.remaining(false), [2, 3, 4, 5].into());
-        assert_eq!(lines.remaining(true), [2, 3, 4, 5, 7, 8].into());
-    }
-
-    #[test]
-    fn only_single_outcomes_of_single_tests_are_plain_results() {
-        for line in [
-            "",
-            "s/a",
-            "s/a (stress) CRASH",
-            "s/a strict FAIL",
-            r#""s/a #*" TIMEOUT"#,
-            r#"s/a :: "b # *" FAIL"#,
-            "s/a :: harness TIMEOUT",
-        ] {
-            assert!(is_plain_result(line), "{line}");
-        }
-        for line in [
-            "# why",
-            "s/a FAIL # why",
-            "s/a PASS FAIL",
-            "s/a FAIL SLOW",
-            "s/a SKIP",
-            "s/* FAIL",
-            "feature:Temporal SKIP",
-            "test262/test/a.js:1: Error",
-            r#"s/a :: "b" FAIL # why"#,
-            r#"s/a :: "b"* FAIL"#,
-            r#"s/a :: "b" PASS FAIL"#,
-            r#"s/a :: "b" FAIL MISSING"#,
-            "Some notes of mine.",
-        ] {
-            assert!(!is_plain_result(line), "{line}");
         }
     }
 }

@@ -6,7 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use flotilla_messages::name::unquote;
+use flotilla_messages::nearest::with_nearest_field;
 use flotilla_messages::{SetupCommand, TestCase, TestGroup};
+use flotilla_options::Seconds;
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, de};
 use toml::Spanned;
@@ -42,8 +44,8 @@ pub struct Expect {
     /// Additional flags to pass to the tests.
     flags: Vec<String>,
     /// The timeout in seconds. Not affected by timeout factors.
-    #[cfg_attr(test, schemars(with = "f64"))]
-    timeout: Option<Spanned<f64>>,
+    #[cfg_attr(test, schemars(with = "Seconds"))]
+    timeout: Option<Spanned<Seconds>>,
     /// How many times to retry a test after an unexpected outcome.
     #[cfg_attr(test, schemars(with = "u32"))]
     retries: Option<u32>,
@@ -98,8 +100,9 @@ pub fn no_setup(command: &OneOrMany) -> Result<SetupCommand, Problem> {
 ///
 /// # Errors
 /// The value is not greater than 0.
-pub fn seconds(value: &Spanned<f64>) -> Result<Duration, Problem> {
-    timeout_from_secs(*value.get_ref()).map_err(|message| Problem::in_value(value, message))
+pub fn seconds(value: &Spanned<Seconds>) -> Result<Duration, Problem> {
+    timeout_from_secs(value.get_ref().0.as_secs_f64())
+        .map_err(|message| Problem::in_value(value, message))
 }
 
 /// Like [`seconds`], for a value without a position.
@@ -215,7 +218,7 @@ pub fn toml_problem(error: &toml::de::Error) -> Problem {
             message.strip_prefix("unknown variant ")?
         ))
     });
-    Problem::new(at, reworded.unwrap_or(message))
+    Problem::new(at, reworded.unwrap_or_else(|| with_nearest_field(&message)))
 }
 
 /// Returns the file offset of `part` within a value. The offset is exact if the value appears
@@ -573,7 +576,7 @@ mod tests {
             ),
             (
                 "[[expect]]\ntest = 'a'\n",
-                "e.toml:2:1: unknown field `test`, expected one of `tests`, `features`",
+                "e.toml:2:1: unknown field `test`; did you mean 'tests'?",
             ),
             (
                 "[[expects]]\n",

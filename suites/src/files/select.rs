@@ -290,12 +290,12 @@ pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
     if names.iter().any(|name| name.starts_with(&directory)) {
         return Some(format!("{suite}/{directory}*"));
     }
-    if let Some(name) = nearest(bare, names.iter().copied()) {
-        return Some(quote_if_ambiguous(&format!("{suite}/{name}")).into_owned());
-    }
     let directories: BTreeSet<&str> = names.iter().flat_map(|name| directories(name)).collect();
-    if let Some(directory) = nearest(path, directories) {
-        return Some(format!("{suite}/{directory}/*"));
+    if let Some(name) = nearest(bare, names.iter().chain(&directories).copied()) {
+        if !names.contains(&name) {
+            return Some(format!("{suite}/{name}/*"));
+        }
+        return Some(quote_if_ambiguous(&format!("{suite}/{name}")).into_owned());
     }
     // Often, the directory is missing or wrong.
     let last = bare.rsplit('/').next().unwrap_or(bare);

@@ -143,7 +143,7 @@ impl RunFacts {
 
     /// Returns the timeout in seconds, including all factors that do not depend on the test.
     pub fn timeout(&self) -> f64 {
-        self.options.timeout.map_or(self.rules.timeout, f64::from) * self.build.timeout_factor
+        self.options.timeout.unwrap_or(self.rules.timeout) * self.build.timeout_factor
     }
 
     /// Returns the members of the group called `name`, if there is one.

@@ -128,6 +128,10 @@ pub struct SuiteInfo {
     pub looks_in_path: bool,
     /// Whether the tests are printed without their variant.
     pub omits_variant: bool,
+    /// Whether names include the mode `sloppy`. V8's runner only names the other modes.
+    pub names_sloppy_mode: bool,
+    /// The user's host file, whose rules skip tests.
+    pub host_file: Option<PathBuf>,
     /// Whether the suite's tests are excluded on a predictable build, because their allocations
     /// cannot be compared between runs.
     pub is_unpredictable: bool,

@@ -242,6 +242,9 @@ pub enum OpenError {
         /// The shell command that fetches the checkout, to be run in the root.
         command: String,
     },
+    /// A plain list has conflict markers, or lines that contradict each other.
+    #[error("{}\nhelp: to repair the list, run the tests with --write-expectations {}", .0, .0.file.display())]
+    ListConflict(#[source] Diagnostic),
     /// An expectations file or skip list may be in an unsupported format.
     #[error("{0}\n    {KNOWN_FORMATS}")]
     Format(#[source] Diagnostic),
@@ -331,6 +334,7 @@ impl OpenError {
             | Self::NoWpt(_)
             | Self::NoTest262 { .. }
             | Self::Format(_)
+            | Self::ListConflict(_)
             | Self::Host(HostError::Probe { .. })
             | Self::NoUniqueBuild { .. }
             | Self::Read(_) => ExitCode::Broken,

@@ -73,7 +73,7 @@ pub struct Options {
     pub random_seed: i64,
     /// The base timeout in seconds for a test in a release build (`--timeout`), or `None` for the
     /// layout's default.
-    pub timeout: Option<u32>,
+    pub timeout: Option<f64>,
     /// Whether every test is expected to pass on its first attempt, regardless of its marks.
     pub expects_passes: bool,
     /// Whether to keep the order of the suites and their files, also for SLOW tests
@@ -90,6 +90,8 @@ pub struct Options {
     /// Whether tests are only listed, not run. The build's programs must then exist only if they
     /// list their own tests.
     pub list_only: bool,
+    /// The resolved path of the list that the run updates. It may be missing, or have conflicts.
+    pub updated_list: Option<PathBuf>,
 }
 
 impl Options {
@@ -156,6 +158,7 @@ impl Default for Options {
             warm: None,
             cache: None,
             list_only: false,
+            updated_list: None,
         }
     }
 }

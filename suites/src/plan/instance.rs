@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_messages::case::{SLOPPY, STRICT};
 use flotilla_messages::{
     CaseId, Entry, Expectation, Outcome, Skip, TestCase, TestName, Unrunnable, history_key,
 };
@@ -199,8 +200,11 @@ impl<'a> Instance<'a> {
         let test = self.test;
         let detail = match (self.key.strict, self.key.is_reverse(strictness)) {
             _ if strictness == Strictness::Module => Some("module"),
+            (false, false) if test.suite.info.names_sloppy_mode && self.key.variant.is_some() => {
+                Some(SLOPPY)
+            }
             (false, false) => test.suite.file(test.key).detail,
-            (true, false) => Some("strict"),
+            (true, false) => Some(STRICT),
             (false, true) => Some("fail-phase-reverse"),
             (true, true) => Some("strict fail-phase-reverse"),
         };
@@ -377,6 +381,12 @@ impl<'a> Instance<'a> {
                 None => Some(false),
             },
             TestProperty::Slow => Some(test.tree.is_slow(self.outcomes)),
+            TestProperty::Feature(pattern) => test.with_prepared(|prepared| {
+                prepared
+                    .features()
+                    .iter()
+                    .any(|feature| pattern.matches(feature))
+            }),
             TestProperty::Heavy => Some(self.outcomes.has(Outcomes::HEAVY)),
             TestProperty::Expected(outcome) => Some(self.expects(*outcome)),
             TestProperty::FailedLast if history == HistoryUse::Ignored => None,
@@ -450,6 +460,7 @@ impl<'a> Instance<'a> {
         };
         let mut case = case.map_err(|error| unrunnable(&error))?;
         self.settings().apply(&mut case);
+        *case.expectation.list_context = self.list_context(&case);
         if tree.run.options.expects_passes {
             case.expectation = Expectation::pass();
             case.marked_flaky = None;
@@ -500,10 +511,14 @@ impl<'a> Instance<'a> {
                 .checkout
                 .contradiction(self.variant_name(), flags)
         });
+        let mut message = None;
         if reason.is_some() {
             outcomes = vec![Outcome::Fail];
         } else if self.outcomes.has(fails) {
-            reason = self.rule_with(fails).map(|rule| rule.to_string());
+            if let Some(rule) = self.rule_with(fails) {
+                reason = Some(rule.to_string());
+                message = rule.message.map(String::from);
+            }
             if reason.is_none() && self.upstream.is_some() {
                 reason = Some(
                     "The upstream runner expects this, for example because of contradictory flags."
@@ -527,6 +542,8 @@ impl<'a> Instance<'a> {
             outcomes,
             reason,
             doubt,
+            message,
+            list_context: Box::default(),
         }
     }
 }

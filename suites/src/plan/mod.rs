@@ -25,7 +25,7 @@ pub mod instance;
 
 pub mod layout;
 
-pub mod listed_tests;
+mod lists;
 
 mod narrow;
 mod open;

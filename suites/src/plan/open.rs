@@ -502,7 +502,13 @@ fn expectations(
             path: path.clone(),
             source,
         };
-        let bytes = run.root().read(&path).map_err(unreadable)?;
+        let is_updated =
+            run.options.updated_list.as_deref() == Some(run.root().destination(&path).path());
+        let bytes = if is_updated && !path.exists() {
+            Vec::new()
+        } else {
+            run.root().read(&path).map_err(unreadable)?
+        };
         let mut file = read_user_file(
             run.relative(&path),
             &with_bytes_shown(&bytes),
@@ -510,6 +516,12 @@ fn expectations(
             reading,
             purpose,
         )?;
+        match file.conflict.take() {
+            Some(_) if is_updated => {}
+            Some(conflict) if file.plain => return Err(OpenError::ListConflict(conflict)),
+            Some(conflict) => return Err(conflict.into()),
+            None => {}
+        }
         // Do not check imported lists for unknown features: they often mention removed ones, and
         // belong to other projects.
         if !file.is_imported && !file.skipped_features.is_empty() {

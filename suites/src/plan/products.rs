@@ -9,7 +9,7 @@
 mod tests;
 
 use std::collections::{BTreeSet, HashSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::{
     CaseId, Cases, CrashRule, Entry, Labels, Program, SkippedTest, SmokeTest, TestCase, TestName,
@@ -279,6 +279,14 @@ impl Products {
         self.trees()
             .flat_map(|tree| tree.skipped.unsupported())
             .collect()
+    }
+
+    /// Returns the user's host file, relative to the root if it is inside it.
+    pub fn host_file(&self) -> Option<&Path> {
+        let file = self
+            .suites()
+            .find_map(|suite| suite.info.host_file.as_ref())?;
+        Some(self.first().run.relative(file))
     }
 
     /// Reads a test's source.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_messages::nearest::{hint, nearest};
 
 use super::tree::{Suite, Tree};
-use crate::expectations::entries::no_match_message;
+use crate::expectations::entries::{Layer, no_match_message};
 use crate::expectations::{Entry, EntryFile, Outcomes, StatusFile};
 
 /// The minimum number of entries for the selected suites that a file needs before a warning is
@@ -14,6 +14,16 @@ use crate::expectations::{Entry, EntryFile, Outcomes, StatusFile};
 const MIN_ENTRIES: usize = 10;
 
 impl Tree {
+    /// Returns, for each entry of a file, whether it matches a test or belongs to a suite outside
+    /// this run.
+    pub(super) fn used_entries(&self, file: &Arc<EntryFile>) -> Vec<bool> {
+        with_matches(
+            file,
+            &self.suites,
+            elsewhere(file, &self.suites, &self.directories),
+        )
+    }
+
     /// Returns a message with a location for each expectation that has no effect in this run: rules
     /// and entries that match no test on disk, and keywords that are not outcomes. Covers the
     /// selected suites' status files and the layers above them.
@@ -34,8 +44,7 @@ impl Tree {
         }
         for file in files {
             unused.extend_from_slice(&file.warnings);
-            let elsewhere = elsewhere(file, &self.suites, &self.directories);
-            unused.extend(unmatched_warnings(file, &self.suites, elsewhere));
+            unused.extend(file.unused_warnings(&self.used_entries(file)));
         }
         unused
     }
@@ -69,7 +78,9 @@ pub fn file_warnings(
     if entry_count < MIN_ENTRIES {
         return warnings;
     }
-    let unmatched = unmatched_warnings(file, suites, elsewhere).len();
+    let unmatched = file
+        .unused_warnings(&with_matches(file, suites, elsewhere))
+        .len();
     if 2 * unmatched > entry_count {
         let path = file.path.display();
         warnings.push(format!(
@@ -121,25 +132,24 @@ fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>)
     file.entries.iter().map(is_elsewhere).collect()
 }
 
-/// Returns a message for each entry that is not marked as `used` yet and matches no test of the
-/// suites, selected or not.
-fn unmatched_warnings(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Vec<String> {
+/// Also marks the entries as `used` that match a test of the suites, selected or not.
+fn with_matches(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Vec<bool> {
     for suite in suites {
-        let Some(layer) = suite
-            .status
-            .layers
+        if !file
+            .entries
             .iter()
-            .find(|layer| Arc::ptr_eq(&layer.file, file))
-        else {
+            .any(|entry| file.within(&suite.name, entry).is_some())
+        {
             continue;
-        };
+        }
+        let layer = Layer::new(file, &suite.name);
         suite.visit(&|_| true, &mut |name, key| {
             for entry in layer.entries_of(suite.subject(name, key)) {
                 used[entry] = true;
             }
         });
     }
-    file.unused_warnings(&used)
+    used
 }
 
 /// Adds the parts of a status file that have no effect. `names` are the sorted names of all tests

@@ -81,6 +81,10 @@ impl SuiteKind for Arc<Test262Suite> {
             // The tests quote the specification and each other, so their paths are a better guide
             // to what they test than their sources.
             has_similar_sources: true,
+            names_sloppy_mode: true,
+            host_file: Some(PathBuf::from(&self.host.kind))
+                .filter(|path| path.extension().is_some()),
+            omits_variant: self.run.variants.all.len() == 1,
             instances_depend_on_source: true,
             allows_many_failures: true,
             scoring: Some(Scoring::ByFeature),

@@ -89,12 +89,9 @@ fn a_line_for_both_files_stays_if_only_one_of_them_has_changed() {
     for (before, after) in [
         (
             "parallel/test-a FAIL\n",
-            "parallel/test-a FAIL\nparallel/test-a.mjs (default) PASS\n",
+            "parallel/test-a FAIL\nparallel/test-a.mjs PASS\n",
         ),
-        (
-            "parallel/test-a.mjs FAIL\n",
-            "parallel/test-a.mjs PASS\nparallel/test-a.js FAIL\n",
-        ),
+        ("parallel/test-a.mjs FAIL\n", "parallel/test-a.js FAIL\n"),
     ] {
         let read = expecting(&tree, "list.txt", before);
         says(&tree.run(&[&read, &write]), 0, &[]);

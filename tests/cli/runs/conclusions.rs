@@ -525,8 +525,8 @@ fn a_report_on_a_pipe_without_a_reader() {
 }
 
 #[test]
-fn a_report_in_a_missing_directory() {
-    let ended = end_with("", "--conformance nowhere/c.md", 5);
+fn a_report_whose_directory_cannot_be_created() {
+    let ended = end_with("", "--conformance /dev/null/c.md", 5);
     ended.is_seen_as(Seen::Incomplete);
     let stderr = ended.ran.stderr();
     assert_eq!(stderr.matches("cannot write").count(), 1, "{stderr}");

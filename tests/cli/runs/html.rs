@@ -53,7 +53,7 @@ fn a_run_is_not_mistaken_for_the_output_file() {
             );
         }
     }
-    runner(&tree, "runs replay --html no/such.html", 5);
+    runner(&tree, "runs replay --html new/page.html", 0);
     assert_eq!(attempt_count(&report(&tree, "log").0), 1);
 }
 

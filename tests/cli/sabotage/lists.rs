@@ -21,32 +21,15 @@ fn no_line_is_lost_whatever_happens_to_a_list_during_the_run() {
     for (change, wanted) in [
         (
             "echo 's/later SKIP' >>known.txt",
-            "s/b FAIL # why\ns/later SKIP\ns/a FAIL\n",
+            "s/a FAIL\ns/b FAIL # why\ns/later SKIP\n",
         ),
-        ("rm known.txt", "s/b FAIL # why\ns/a FAIL\n"),
-        (": >known.txt", "s/a FAIL\n"),
+        ("rm known.txt", "s/a FAIL\ns/b FAIL # why\n"),
+        ("echo '#' >known.txt", "#\ns/a FAIL\ns/b FAIL\n"),
     ] {
         let tree = suite("", &[("a", &format!("{change}; exit 1")), ("b", "exit 1")]);
         tree.file("known.txt", "s/b FAIL # why\n");
         says(&tree.subcommand(&UPDATE), 0, &[]);
         assert_eq!(text(&tree, "known.txt"), wanted, "{change}");
-    }
-}
-
-#[test]
-fn comments_and_rules_in_a_list_that_the_run_does_not_read_are_never_replaced() {
-    let tree = suite("", &[("a", "exit 1")]);
-    let write = "--write-expectations=known.txt";
-    says(&tree.subcommand(&[write]), 0, &[]);
-    let generated = text(&tree, "known.txt");
-    for line in ["# Fixed upstream.", "s/a PASS FAIL", "s/* SLOW"] {
-        let edited = format!("{generated}{line}\n");
-        tree.file("known.txt", &edited);
-        for command in [&[write][..], &["runs", "replay", write]] {
-            let message = "will not replace known.txt: line 3";
-            says(&tree.subcommand(command), 2, &[message]);
-            assert_eq!(text(&tree, "known.txt"), edited);
-        }
     }
 }
 
@@ -82,7 +65,6 @@ fn a_known_failure_does_not_hide_a_crash_behind_a_wrapper() {
     tree.file("known.txt", "s/a FAIL\n");
     says(&tree.subcommand(&listed), 1, &["1 crashed"]);
 
-    tree.file("known.txt", "");
     says(&tree.subcommand(&UPDATE), 0, &[]);
     assert_eq!(text(&tree, "known.txt"), "s/a CRASH\n");
     says(&tree.subcommand(&listed), 0, &[]);
@@ -158,6 +140,6 @@ fn hermes_skips_by_platform_and_by_any_part_of_a_path() {
         "runner: warning: skiplist.json:1: 'lazy_skip_list' is ignored\n"
     );
     let left =
-        ["jobs", "known", "negative"].map(|name| format!("test262/language/{name} (default)\n"));
+        ["jobs", "known", "negative"].map(|name| format!("test262/language/{name} (sloppy)\n"));
     assert_eq!(ran.stdout(), left.concat());
 }

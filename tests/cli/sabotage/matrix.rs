@@ -302,6 +302,22 @@ fn after_the_list_was_written_on_the_healthy_engine() {
 }
 
 #[test]
+fn after_a_merged_list_was_repaired_from_a_log() {
+    let project = Project::new();
+    project.run(&[]);
+    project.tree.file(
+        "merged.txt",
+        "test262/language/sum FAIL\ntest262/language/sum PASS\n",
+    );
+    support::runs::runner(
+        &project.tree,
+        "runs replay --write-expectations merged.txt",
+        0,
+    );
+    check_with(&project, &["--expectations=merged.txt"]);
+}
+
+#[test]
 fn with_a_healthy_baseline() {
     let project = Project::new();
     let baseline = Defect {

@@ -170,7 +170,7 @@ fn a_known_error_tolerates_no_earlier_one_and_erases_no_line() {
     tree.subcommand(&update);
     assert_eq!(
         text(&tree, "known.txt"),
-        "wpt/url/a.any :: \"c\" FAIL MISSING  # bug 1\nwpt/url/a.any :: \"b\" PASS\nwpt/url/a.any :: \"harness: N\" ERROR\n"
+        "wpt/url/a.any :: \"b\" PASS\nwpt/url/a.any :: \"c\" FAIL MISSING  # bug 1\nwpt/url/a.any :: \"harness: N\" ERROR\n"
     );
     says(&tree.subcommand(&KNOWN), 0, &[]);
     tree.file("wpt/url/a.any.js", test(1));
@@ -234,7 +234,7 @@ fn a_line_for_all_variants_outlives_what_is_written_about_one() {
     tree.subcommand(&[&KNOWN[..], &["--write-expectations", "known.txt"]].concat());
     says(&tree.subcommand(&KNOWN), 0, &["1 known failure"]);
     let ran = tree.subcommand(&["--write-expectations", "known.txt", "wpt/url/a.any?b"]);
-    says(&ran, 1, &["may not pass"]);
+    says(&ran, 0, &["0 removed"]);
     assert!(text(&tree, "known.txt").contains(line));
 }
 

@@ -14,7 +14,7 @@ use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
-    Exit, Judgement, Outcome, Output, Reason, SourceExcerpt, SourceLine, Subtests, TestCase,
+    Exit, Judgement, Outcome, Output, Part, Reason, SourceExcerpt, SourceLine, Subtests, TestCase,
 };
 use flotilla_os::machine::oom_kills;
 use flotilla_os::{PathExt, ReadRoot};
@@ -76,6 +76,12 @@ impl RunEvidence<'_> {
                 &mut output,
                 &judgement,
             );
+        }
+        if judgement.outcome == Outcome::Fail
+            && let Some(message) = &case.expectation.message
+            && !has_message(&output, &judgement, message)
+        {
+            output.diagnosis_mut().lacks_known_message = true;
         }
         output.stdout.cut_to(self.cap);
         output.stderr.cut_to(self.cap);
@@ -157,9 +163,14 @@ impl RunEvidence<'_> {
         let file = self.root.join(&location.file).real_path().ok()?;
         let Ok(below_root) = file.strip_prefix(self.root.real_path().ok()?) else {
             // The file is outside the tree, as with an external test262 checkout, so only show it
-            // if it is the test itself.
+            // if it is the test or one of its harness files.
             let is_test = self.case.source_file().map(Path::new) == Some(&file);
-            return is_test.then_some(file);
+            let is_harness = self.case.recipe.as_ref().is_some_and(|recipe| {
+                recipe
+                    .all_parts()
+                    .any(|part| matches!(part, Part::File(path) if Path::new(path) == file))
+            });
+            return (is_test || is_harness).then_some(file);
         };
         let is_hidden = |part: &OsStr| part.as_encoded_bytes().starts_with(b".");
         (!below_root.iter().any(is_hidden)).then(|| below_root.to_owned())
@@ -204,6 +215,15 @@ impl RunEvidence<'_> {
         };
         failure.reason()
     }
+}
+
+/// Whether a test printed this message. Its reason counts too, because that lacks the location
+/// which some engines print in the middle of a message.
+fn has_message(output: &Output, judgement: &Judgement, message: &str) -> bool {
+    let reason = judgement.why.as_deref().unwrap_or_default();
+    reason.contains(message)
+        || output.stdout.text().contains(message)
+        || output.stderr.text().contains(message)
 }
 
 /// Returns the lines around `line` of a file. Returns `None` if the file was modified after

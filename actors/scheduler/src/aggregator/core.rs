@@ -317,6 +317,7 @@ mod tests {
             outcomes: vec![expected],
             reason: None,
             doubt: None,
+            ..Expectation::pass()
         };
         let output = Output {
             stdout: Captured::whole("text"),
@@ -499,6 +500,7 @@ mod tests {
             outcomes: vec![Outcome::Fail],
             reason: None,
             doubt: None,
+            ..Expectation::pass()
         };
         let failed = LeaseResult::Failed(Box::new(Failed::new(case, "no file".into())));
         let effects = verdict(&mut core, 1, failed);

@@ -124,7 +124,10 @@ impl SchedulerCore {
             }
         }
         let finding = verdict.cross_check.as_ref().map(|check| check.finding);
-        if finding != Some(Finding::Unconfirmed) {
+        // Fixes must not stop a run before it has found the regressions.
+        let is_fix = !verdict.attempt.as_expected()
+            && matches!(&verdict.attempt.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Pass);
+        if finding != Some(Finding::Unconfirmed) && !is_fix {
             self.failures
                 .count_verdict(verdict.attempt.as_expected(), !verdict.earlier.is_empty());
         }

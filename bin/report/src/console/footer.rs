@@ -5,17 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_judge::UnexpectedSubtest;
 use flotilla_messages::{
-    Cases, Comparison, Counts, Event, EventKind, FlakyTest, Outcome, PeerShare, Reporter, RunEnd,
-    StopReason, SubtestStatus, Summary, TestName, TestReport,
+    Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
+    Summary, TestName, TestReport,
 };
 
 use crate::record::Rerun;
 use crate::results::context::{BlockCount, Context};
-use crate::results::failed_tests::{FailedTests, joined};
-use crate::results::failure::{seed_option, unexpected_subtests};
-use crate::results::summary::{SubtestCounts, summary_line};
+use crate::results::failed_tests::{FailedTests, Ranking, joined};
+use crate::results::failure::seed_option;
+use crate::results::summary::{SubtestCounts, summary_after_update};
 use crate::text::format::{and_more, bytes, clause, counted};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
@@ -94,6 +93,9 @@ impl Footer {
     }
 
     fn end(&mut self, end: &RunEnd) {
+        if let Some(failed) = &mut self.failed {
+            failed.remove(&end.updated);
+        }
         let mut lines = self.failures(end);
         let first_wrapped_line = lines.len();
         let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
@@ -145,7 +147,7 @@ impl Footer {
             self.console.line(line);
         }
         let conclusion = end.conclusion();
-        let mut last = summary_line(&end.summary);
+        let mut last = summary_after_update(&end.summary, end.updated.len() as u64);
         // The counts alone would look like those of a run that passed, so append the conclusion.
         if !conclusion.is_passed()
             && counts.unexpected == 0
@@ -164,21 +166,21 @@ impl Footer {
         };
         let last = self.console.styled(style, &self.console.wrapped("", &last));
         self.console.line(&last);
-        let has_failures = counts.unexpected + counts.flaky_failures > 0;
-        if end.is_accepted && has_failures && conclusion.is_passed() {
-            let line = self.console.wrapped("", &accepted_line(counts));
-            self.console.line(&self.console.styled(style, &line));
+        // A live update has already said what it did.
+        if end.is_accepted && counts.unexpected > 0 && !self.writes_list && !self.updates_expected {
+            self.console
+                .line("That run recorded these results as expected.");
         }
     }
 
     /// Returns a hint on updating the list after known failures were fixed.
     fn update_hint(&self, end: &RunEnd) -> Option<String> {
-        if self.fixed == 0 || self.writes_list || self.update_command.is_empty() {
+        if self.fixed == 0 || self.writes_list {
             return None;
         }
         let fixed = format!("Fixed {}.", counted(self.fixed, "known failure"));
         // Omit the command, which would also record the new failures as known.
-        if end.summary.counts.unexpected > self.fixed {
+        if end.summary.counts.unexpected > self.fixed || self.update_command.is_empty() {
             return Some(fixed);
         }
         Some(format!("{fixed} Update the list: {}", self.update_command))
@@ -190,12 +192,8 @@ impl Footer {
         let Some(failed) = &self.failed else {
             return Vec::new();
         };
-        // The list of updated files already covers all failures, so don't repeat them.
-        if end.is_accepted && self.updates_expected {
-            return Vec::new();
-        }
         let mut lines = if failed.are_many() {
-            failed.causes("failure", &self.console)
+            failed.causes(Ranking::Failures, &self.console)
         } else if self.is_brief {
             let headings = failed.headings(&self.console);
             let are_in_sight = headings.len() <= BLOCKS_IN_SIGHT && end.summary.elapsed < SHORT_RUN;
@@ -237,13 +235,17 @@ impl Footer {
             (0, 0) => return Vec::new(),
             _ if end.summary.is_partial() => "all tests that failed or did not run".to_owned(),
             _ if !rerun.is_exact => "all tests that failed when they last ran".to_owned(),
+            (failed, flaky) if self.fixed > 0 => format!(
+                "the {} unexpected results",
+                (failed + flaky) as u64 + self.fixed
+            ),
             (1, 0) => "the failure".to_owned(),
             (failed, 0) => format!("the {failed} failures"),
             (0, 1) => "the flaky test".to_owned(),
             (0, flaky) => format!("the {flaky} flaky tests"),
             (failed, flaky) => format!("the {} failed and flaky tests", failed + flaky),
         };
-        let command = rerun.command_for(failed.count());
+        let command = rerun.command_for(failed.count() + self.fixed as usize);
         let seed = clause(" ", seed_option(command, failed.seed()), "");
         lines.push(format!("Rerun {tests}: {command}{seed}"));
         lines
@@ -289,7 +291,7 @@ impl Reporter for Footer {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
             self.subtests.note(report);
-            self.fixed += u64::from(is_fixed(report));
+            self.fixed += u64::from(report.is_fixed());
             if let Some(comparison) = report.comparison() {
                 *self.baseline_counts.entry(comparison).or_default() += 1;
             }
@@ -314,34 +316,6 @@ impl Reporter for Footer {
             _ => {}
         }
     }
-}
-
-/// Whether a test's only unexpected result is that it, or some of its subtests, passed.
-fn is_fixed(report: &TestReport) -> bool {
-    let subtests = unexpected_subtests(report);
-    let has_passed = |subtest: &UnexpectedSubtest<'_>| subtest.status == Some(SubtestStatus::Pass);
-    match report.outcome {
-        Outcome::Pass => !report.as_expected,
-        Outcome::Fail => !subtests.is_empty() && subtests.iter().all(has_passed),
-        _ => false,
-    }
-}
-
-/// Formats `Accepted 2 failures, 1 crash and 0 timeouts.`
-fn accepted_line(counts: &Counts) -> String {
-    let all = counts.failed() + counts.flaky_failures;
-    let failures = all.saturating_sub(counts.crashed + counts.timed_out);
-    let crashes = if counts.crashed == 1 {
-        "crash"
-    } else {
-        "crashes"
-    };
-    format!(
-        "Accepted {}, {} {crashes} and {}.",
-        counted(failures, "failure"),
-        counts.crashed,
-        counted(counts.timed_out, "timeout")
-    )
 }
 
 /// Returns sentences that explain the counts or the exit code.
@@ -501,6 +475,7 @@ mod tests {
     use flotilla_messages::{Counts, StopReason, Summary};
 
     use super::*;
+    use crate::results::summary::summary_line;
 
     /// A run of 163 tests, of which 3 are known failures.
     fn green() -> Summary {

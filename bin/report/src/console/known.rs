@@ -3,15 +3,15 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_judge::unexpected_subtests;
 use flotilla_messages::hash::hash;
 use flotilla_messages::name::{quote, quote_if_ambiguous};
-use flotilla_messages::{Event, EventKind, Outcome, Reason, Reporter, Subtests, TestReport};
+use flotilla_messages::{Event, EventKind, Reporter};
 
 use super::blocks::Blocks;
 use crate::results::compiled::remove_old;
 use crate::results::context::Context;
-use crate::results::failed_tests::FailedTests;
+use crate::results::failed_tests::{FailedTests, Ranking};
+use crate::results::failure;
 use crate::text::format::command_line;
 use crate::text::stream::Console;
 
@@ -40,7 +40,7 @@ impl KnownFailures {
         if self.failed.count_files() < 2 {
             return;
         }
-        let mut lines = self.failed.causes("known failure", &self.console);
+        let mut lines = self.failed.causes(Ranking::KnownFailures, &self.console);
         lines.push(String::new());
         lines.extend(self.next_steps());
         self.console.line(&lines.join("\n"));
@@ -67,7 +67,7 @@ impl KnownFailures {
             "Work on the first cause: {command} --watch --show-known --test-list {list}"
         )];
         if causes.len() > 1 {
-            lines.push("For the next one, replace 1.txt with 2.txt, and so on.".into());
+            lines.push("For another cause, replace 1.txt with its number.".into());
         }
         lines
     }
@@ -77,7 +77,7 @@ impl Reporter for KnownFailures {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Finished(report) => {
-                if let Some(failure) = known_failure(report) {
+                if let Some(failure) = failure::known_failure(report) {
                     let text = self
                         .blocks
                         .add(&failure, &failure, event.elapsed, &self.console);
@@ -89,35 +89,6 @@ impl Reporter for KnownFailures {
             _ => {}
         }
     }
-}
-
-/// Returns the report if the test is a known failure. A file with subtests passes if all of its
-/// failures are known, so its report is converted into a failing one.
-fn known_failure(report: &TestReport) -> Option<TestReport> {
-    if !report.as_expected || report.flaky() {
-        return None;
-    }
-    let subtests = report
-        .subtests()
-        .and_then(Subtests::with_failures_as_unexpected);
-    if !report.verdict().is_failure() && subtests.is_none() {
-        return None;
-    }
-    let mut failure = report.clone();
-    if let Some(subtests) = subtests {
-        if report.outcome == Outcome::Pass {
-            let unexpected = unexpected_subtests(&subtests);
-            let first = unexpected.first()?;
-            let reason = Reason {
-                place: first.place(report.case.as_ref()?),
-                message: first.to_string(),
-            };
-            failure.outcome = Outcome::Fail;
-            failure.why = Some(reason.to_string());
-        }
-        failure.output.as_mut()?.subtests = Some(Box::new(subtests));
-    }
-    Some(failure)
 }
 
 /// Writes `1.txt`, `2.txt` and so on for `--test-list`, and returns their directory. The directory

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::Omission;
+use flotilla_messages::{CaseId, Omission};
 use flotilla_os::stdio::{open_pipe_if_has_reader, write_to_pipe};
 
 use super::error::ReportError;
@@ -37,6 +37,10 @@ struct DeliveryState {
     /// Whether every unexpected result was recorded in an expectation list or an expected-output
     /// file.
     is_accepted: bool,
+    /// The tests whose new output `--update` has written.
+    updated: Vec<CaseId>,
+    /// What `--write-expectations` did.
+    closing_note: Option<String>,
 }
 
 /// A destination that can only be written once.
@@ -99,6 +103,26 @@ impl Delivery {
     /// Whether the results were [accepted](flotilla_messages::RunEnd::is_accepted).
     pub fn is_accepted(&self) -> bool {
         self.state().is_accepted
+    }
+
+    /// Records that the expected output of these tests was updated.
+    pub(super) fn note_updated(&self, tests: &[CaseId]) {
+        self.state().updated.extend(tests);
+    }
+
+    /// Returns the tests whose expected output was updated.
+    pub fn updated(&self) -> Vec<CaseId> {
+        self.state().updated.clone()
+    }
+
+    /// Sets the text to print below the run's summary.
+    pub(super) fn set_closing_note(&self, note: String) {
+        self.state().closing_note = Some(note);
+    }
+
+    /// Returns the text to print below the run's summary.
+    pub fn closing_note(&self) -> Option<String> {
+        self.state().closing_note.clone()
     }
 
     /// Returns an omission for each report lost so far, in order.

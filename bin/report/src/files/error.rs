@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{ExitCode, Omission};
+use flotilla_suites::expectations::update::UpdateError;
 
 /// An error writing a report.
 #[derive(Debug, thiserror::Error)]
@@ -36,28 +37,12 @@ pub enum ReportError {
         .0.display()
     )]
     NotPlainListName(PathBuf),
-    /// The `--write-expectations` file is also passed to `--expectations`, which reads it in a
-    /// different format.
-    #[error(
-        "cannot write a plain list to {}: --expectations would read it in another format\nhelp: choose another \
-         name, such as known.txt",
-        .0.display()
-    )]
-    ConflictingFormat(PathBuf),
-    /// `--write-expectations` was given no file, and the default file is not among
-    /// `--expectations`.
-    #[error(
-        "will not replace {}, which this run does not read\nhelp: add it to `expectations` in runner.toml, or specify a file",
-        .0.display()
-    )]
-    UnreadList(PathBuf),
-    /// Replacing the `--write-expectations` file would lose the line with this 1-based number.
-    #[error(
-        "will not replace {}: line {} has a comment, rule or flaky outcome that would be lost\nhelp: write to a new \
-         file, or update this one by running the tests with it as --expectations",
-        .0.display(), .1
-    )]
-    EditedList(PathBuf, usize),
+    /// The `--write-expectations` list cannot be updated.
+    #[error("cannot update {}: {}", .0.display(), .1)]
+    List(PathBuf, #[source] UpdateError),
+    /// Another of the run's lists cannot be read.
+    #[error("cannot read {}: {}\nhelp: the run used that list too, so the update depends on it", .0.display(), .1)]
+    OtherList(PathBuf, #[source] io::Error),
 }
 
 impl ReportError {
@@ -72,14 +57,12 @@ impl ReportError {
     /// Returns the exit code, which distinguishes usage errors from I/O errors.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::System { .. } => ExitCode::Broken,
+            Self::System { .. } | Self::List(..) => ExitCode::Broken,
             Self::Shared { .. }
             | Self::ProtectedFile(..)
             | Self::SuspiciousName(..)
             | Self::NotPlainListName(_)
-            | Self::ConflictingFormat(_)
-            | Self::EditedList(..)
-            | Self::UnreadList(_) => ExitCode::Usage,
+            | Self::OtherList(..) => ExitCode::Usage,
         }
     }
 
@@ -89,6 +72,7 @@ impl ReportError {
             Self::System { path, source } => {
                 format!("{} could not be written: {source}", path.display())
             }
+            Self::List(path, _) => format!("{} could not be updated", path.display()),
             other => other.to_string(),
         };
         Omission {

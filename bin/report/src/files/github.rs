@@ -139,7 +139,7 @@ impl Github {
 impl Reporter for Github {
     fn event(&mut self, event: &Event) {
         match &event.kind {
-            EventKind::Finished(report) if !report.as_expected => {
+            EventKind::Finished(report) if !report.as_expected && !report.is_fixed() => {
                 self.failed.note(report);
                 if self.annotations.len() < MAX_ANNOTATIONS {
                     let annotation = self.annotation(report);

@@ -1,7 +1,6 @@
 //! `--junit`: JUnit XML for every test, including those that did not run.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_messages::{
     Captured, Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport,
@@ -44,9 +43,6 @@ impl Junit {
         if let Some(peer) = report.place.peer() {
             case.add_property(("peer", peer));
         }
-        // The `time` attribute only covers the process itself, so the other durations are added as
-        // properties below.
-        let seconds = |duration: Duration| format!("{:.6}", duration.as_secs_f64());
         if let Some(left) = report.leftovers() {
             case.add_property(("left_behind", left.as_str()));
         }
@@ -62,9 +58,6 @@ impl Junit {
         if report.fails_as_flaky {
             case.add_property(("verdict", "FLAKY"));
         }
-        case.add_property(("attempt", report.attempt.to_string().as_str()));
-        case.add_property(("queued", seconds(report.times.queued).as_str()));
-        case.add_property(("transfer", seconds(report.times.transfer).as_str()));
         if let Some(finding) = report.finding() {
             case.add_property(("cross_check", finding.word()));
         }

@@ -13,9 +13,8 @@ pub mod github;
 pub mod json;
 pub mod junit;
 pub mod keep;
-mod merging;
+mod locking;
 pub mod regenerate;
-mod subtest_lines;
 pub mod tap;
 pub mod wptreport;
 
@@ -112,7 +111,7 @@ impl ReportFiles {
     ///
     /// # Errors
     /// As for [`Self::reserve_file`].
-    pub fn reserve_list_file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
+    fn reserve_list_file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
         let destination = self.reserve(path)?;
         ReportFile::checked(path, destination, Arc::clone(&self.delivery))
     }
@@ -122,7 +121,7 @@ impl ReportFiles {
     ///
     /// # Errors
     /// [`ReportError`] if it cannot be read.
-    pub fn old_content(&self, path: &Path) -> Result<Vec<u8>, ReportError> {
+    fn old_content(&self, path: &Path) -> Result<Vec<u8>, ReportError> {
         // Merely opening a pipe would disturb its writer.
         if !path.is_file() {
             return Ok(Vec::new());
@@ -232,6 +231,7 @@ impl ReportFiles {
         if !matches!(standard_stream(path), Ok(Some(_))) {
             destination
                 .check()
+                .and_then(|()| destination.create_parent())
                 .map_err(|source| ReportError::new(path, source))?;
         }
         // A terminal or /dev/null accepts any number of reports.
@@ -389,24 +389,6 @@ impl ReportFile {
     /// Fails on an I/O error.
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
         self.write_with(bytes, Access::Usual)
-    }
-
-    /// Applies the change from `old` to `new` to a line-based file, preserving concurrent edits. If
-    /// the file no longer exists, writes `new`.
-    ///
-    /// # Errors
-    /// Fails on an I/O error, leaving the file unchanged.
-    pub fn update(&self, old: &[u8], new: &[u8]) -> Result<(), ReportError> {
-        let Target::Replaced(destination) = &self.target else {
-            return self.write(new);
-        };
-        if let Err(source) = merging::update(destination, old, new) {
-            let error = ReportError::new(&self.path, source);
-            self.delivery.lose(&error);
-            return Err(error);
-        }
-        self.delivery.note_written(destination.path());
-        Ok(())
     }
 
     /// Writes the whole file. If that fails, prints the error to standard error.

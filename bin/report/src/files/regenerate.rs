@@ -13,8 +13,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flotilla_judge::{judge, node, replace};
 use flotilla_messages::{
-    Arg, CompareBy, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Program,
-    Reporter, RunEnd, Stream, TestCase, TestReport,
+    Arg, CaseId, CompareBy, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output,
+    Program, Reporter, RunEnd, Stream, TestCase, TestReport,
 };
 use flotilla_os::files::FileStamp;
 use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
@@ -42,8 +42,8 @@ pub struct Regenerate {
     skip_messages: Vec<String>,
     /// The files that could not be read, and cannot be written either.
     unwritable: BTreeMap<PathBuf, io::Error>,
-    /// The number of unexpected outcomes that each file's new contents would fix.
-    fix_counts: BTreeMap<PathBuf, u64>,
+    /// The tests with an unexpected outcome that each file's new contents would fix.
+    fixes: BTreeMap<PathBuf, Vec<CaseId>>,
     /// When the run began.
     started: SystemTime,
     /// The contents of each file to be replaced, as of when its first test finished.
@@ -93,7 +93,7 @@ impl Regenerate {
             paths_by_canonical: BTreeMap::new(),
             skip_messages: Vec::new(),
             unwritable: BTreeMap::new(),
-            fix_counts: BTreeMap::new(),
+            fixes: BTreeMap::new(),
             started: SystemTime::now(),
             old_contents: BTreeMap::new(),
         }
@@ -115,6 +115,12 @@ impl Regenerate {
             .as_ref()
             .and_then(|case| case.expected_file.as_ref())
         else {
+            if !report.as_expected && report.difference.is_some() {
+                self.skip_update(
+                    &report.name,
+                    "--update doesn't rewrite expectations inside a test, such as comments",
+                );
+            }
             return;
         };
         let path = PathBuf::from(file.resolve(&self.context.root));
@@ -190,7 +196,7 @@ impl Regenerate {
             }
         }
         if would_be_fixed && self.skip_messages.len() == skips_before {
-            *self.fix_counts.entry(path).or_default() += 1;
+            self.fixes.entry(path).or_default().push(report.test);
         }
     }
 
@@ -240,8 +246,9 @@ impl Regenerate {
                 Ok(()) => {
                     changed_count += 1;
                     self.delivery.note_written(&path);
-                    unfixed =
-                        unfixed.saturating_sub(self.fix_counts.remove(&path).unwrap_or_default());
+                    let fixed = self.fixes.remove(&path).unwrap_or_default();
+                    unfixed = unfixed.saturating_sub(fixed.len() as u64);
+                    self.delivery.note_updated(&fixed);
                     self.console.line(&format!("{verb} {shown}"));
                 }
                 Err(error) => self.delivery.fail(&path, error),

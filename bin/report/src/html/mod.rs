@@ -28,6 +28,7 @@ use crate::diff::ChangedTest;
 use crate::files::conformance::{Score, Scorer, Scores, directories, features};
 use crate::html::timeline::{Span, Timeline, Track, TrackMark};
 use crate::results::context::Context;
+use crate::results::failed_tests::FailedTests;
 use crate::results::failure;
 use crate::results::summary::summary_line;
 use crate::text::format::{counted, sentence};
@@ -40,6 +41,9 @@ const EVIDENCE_BUDGET_BYTES: usize = 3_000_000;
 const MESSAGE_BUDGET_BYTES: usize = 1_000_000;
 /// The maximum length of a message in a list, in characters.
 const MAX_MESSAGE_CHARS: usize = 300;
+
+/// The maximum number of causes in a ranking. The remaining ones form one group.
+const MAX_CAUSES: usize = 200;
 
 /// Information about a run that does not come from its events.
 #[derive(Debug)]
@@ -69,8 +73,10 @@ pub struct HtmlReport {
     tests: Vec<PageTest>,
     evidence: Vec<(CaseId, Vec<AttemptEvidence>)>,
     evidence_budget: PageBudget,
-    /// The cause of each unexpected outcome.
-    causes: Vec<(CaseId, TestName, String)>,
+    /// The budget for known failures and unexpected passes, which must not crowd out new failures.
+    minor_evidence_budget: PageBudget,
+    failed: FailedTests,
+    known_failures: FailedTests,
     messages: HashSet<String>,
     message_budget: PageBudget,
     end: Option<(RunEnd, Duration)>,
@@ -87,7 +93,9 @@ impl HtmlReport {
             tests: Vec::new(),
             evidence: Vec::new(),
             evidence_budget: PageBudget(EVIDENCE_BUDGET_BYTES),
-            causes: Vec::new(),
+            minor_evidence_budget: PageBudget(EVIDENCE_BUDGET_BYTES / 3),
+            failed: FailedTests::default(),
+            known_failures: FailedTests::default(),
             messages: HashSet::new(),
             message_budget: PageBudget(MESSAGE_BUDGET_BYTES),
             end: None,
@@ -103,16 +111,21 @@ impl HtmlReport {
         }
         let tracks = self.timeline.tracks();
         add_tests_without_verdict(&mut self.tests, &end, &tracks, cases);
+        let mut failing_since = Vec::new();
+        for test in self.tests.iter().filter(|test| test.category == "failed") {
+            failing_since.extend(
+                test.id.zip(
+                    about
+                        .failing_since
+                        .get(&(test.name.path(), test.name.variation())),
+                ),
+            );
+        }
         let mut rows = PageRows::new(self.tests);
-        let failures: BTreeMap<usize, [usize; 2]> = self
-            .causes
-            .into_iter()
-            .filter_map(|(test, name, cause)| {
-                let since = about.failing_since.get(&(name.path(), name.variation()));
-                let texts = [cause.as_str(), since.map_or("", String::as_str)];
-                Some((*rows.by_id.get(&test)?, texts.map(|text| rows.intern(text))))
-            })
-            .collect();
+        let mut since = BTreeMap::new();
+        for (test, text) in failing_since {
+            since.insert(rows.by_id[&test], rows.intern(text));
+        }
         let evidence = self
             .evidence
             .iter()
@@ -125,7 +138,8 @@ impl HtmlReport {
         let mut data = json!({
             "run": shown(&about.title),
             "project": shown(&about.project),
-            "failures": failures,
+            "since": since,
+            "causes": {"failures": rows.causes(&self.failed), "known": rows.causes(&self.known_failures)},
             "elapsed": micros(elapsed),
             "headline": {"tone": tone, "text": text},
             "warning": warning,
@@ -159,18 +173,27 @@ impl HtmlReport {
         if let Some(scorer) = &mut self.scorer {
             scorer.note(report);
         }
-        if report.unexpected_attempts().next().is_some() {
-            let of = |attempt| {
-                self.evidence_budget
-                    .spend(|| AttemptEvidence::new(attempt, &self.context))
+        self.failed.note(report);
+        let known_failure = failure::known_failure(report);
+        if let Some(failure) = &known_failure {
+            self.known_failures.add(failure);
+        }
+        if known_failure.is_some() || report.unexpected_attempts().next().is_some() {
+            let budget = if known_failure.is_some() || report.is_fixed() {
+                &mut self.minor_evidence_budget
+            } else {
+                &mut self.evidence_budget
             };
-            let attempts: Option<Vec<_>> = report.all_attempts().into_iter().map(of).collect();
+            let attempts = known_failure
+                .as_ref()
+                .unwrap_or(report)
+                .all_attempts()
+                .into_iter();
+            let attempts: Option<Vec<_>> = attempts
+                .map(|attempt| budget.spend(|| AttemptEvidence::new(attempt, &self.context)))
+                .collect();
             self.evidence
                 .extend(attempts.map(|attempts| (report.test, attempts)));
-        }
-        if !report.as_expected {
-            let cause = self.budgeted_message(&failure::cause(report));
-            self.causes.push((report.test, report.name.clone(), cause));
         }
         let message = self.budgeted_message(&message(report));
         let verdict = if report.flaky() {
@@ -201,7 +224,7 @@ impl Reporter for HtmlReport {
 }
 
 fn category(report: &TestReport) -> &'static str {
-    match (report.outcome, report.as_expected) {
+    match (report.verdict().outcome, report.as_expected) {
         _ if report.flaky() => "flaky",
         (Outcome::Skip, _) => "skipped",
         (Outcome::Pass, true) => "passed",
@@ -510,6 +533,27 @@ impl PageRows {
             rows.by_id.extend(test.id.map(|id| (id, index)));
         }
         rows
+    }
+
+    /// Returns the title and the tests of each cause, in the same order as on the console.
+    fn causes(&self, failed: &FailedTests) -> Vec<(String, Vec<usize>)> {
+        let mut causes = Vec::new();
+        let mut others = Vec::new();
+        for group in failed.groups() {
+            let tests = group.tests.iter().map(|test| self.by_id[test]);
+            if causes.len() < MAX_CAUSES {
+                causes.push((
+                    untrusted_text(shown(group.title()), MAX_MESSAGE_CHARS),
+                    tests.collect(),
+                ));
+            } else {
+                others.extend(tests);
+            }
+        }
+        if !others.is_empty() {
+            causes.push(("with other causes".into(), others));
+        }
+        causes
     }
 
     /// Returns the data of a machine.

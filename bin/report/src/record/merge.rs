@@ -449,6 +449,10 @@ fn check_alike(parts: &[&RunReader]) -> Result<(), RecordError> {
         part.info().shard.as_ref()?;
         Some(part.info().selection.clone())
     })?;
+    check_same(parts, "lists of known failures", &|part| {
+        part.info().shard.as_ref()?;
+        Some(part.info().lists.join(", "))
+    })?;
     // If the checkouts differ, a test may be missing from the shard that it is assigned to, and no
     // shard would have run it.
     check_same(parts, "tests divided among the shards", &|part| {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
+use flotilla_messages::case::SLOPPY;
 use flotilla_messages::hash::hash;
 use flotilla_messages::recipe::harness_path;
 use flotilla_messages::subtests::split_variant;
@@ -49,11 +50,11 @@ pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> i
     Ok(dir.join(path))
 }
 
-/// Returns the path at which a test's file is saved: `NAME.default.js`, `NAME.strict.js` or
+/// Returns the path at which a test's file is saved: `NAME.sloppy.js`, `NAME.strict.js` or
 /// `NAME.module.js`. The preloaded harness is saved as `NAME.default.harness.js`. Imported files
 /// are placed alongside under their original names, which may include the test's own name.
 pub fn kept_path(dir: &Path, case: &TestCase) -> PathBuf {
-    let mode = case.name.detail.as_deref().unwrap_or("default");
+    let mode = case.name.detail.as_deref().unwrap_or(SLOPPY);
     let (file, variant) = split_variant(&case.name.name);
     if variant.is_empty() {
         return dir.join(format!("{file}.{mode}.js"));
@@ -168,7 +169,7 @@ mod tests {
         let path = |n| files.save(&"/".into(), &case(n), &recipe);
         let first = path(0).unwrap();
         assert!(
-            first.ends_with("a/0.default.js") && first.is_file(),
+            first.ends_with("a/0.sloppy.js") && first.is_file(),
             "{first:?}"
         );
         assert_eq!(dir.path().read_dir().unwrap().count(), MAX_RUNS);

@@ -75,6 +75,10 @@ pub struct Context {
     /// The command that updates the list of known failures for the same tests; empty if there is no
     /// such list.
     pub update_command: String,
+    /// The run's plain lists: [`RunInfo::lists`].
+    pub lists: Vec<String>,
+    /// The project's variants, whether selected or not.
+    pub all_variants: Vec<String>,
     /// The directory for the per-cause test lists, if they are written.
     pub cause_lists_dir: Option<PathBuf>,
     /// Whether the run updates the files of expected output.
@@ -113,6 +117,8 @@ impl Context {
             again_env: self.again_env.clone(),
             test_command: self.test_command.clone(),
             update_command: self.update_command.clone(),
+            lists: self.lists.clone(),
+            all_variants: self.all_variants.clone(),
             shard: (count > 1).then_some(ShardForm {
                 number: index + 1,
                 count,
@@ -147,6 +153,8 @@ impl Context {
             again_env: info.again_env.clone(),
             test_command: info.test_command.clone(),
             update_command: info.update_command.clone(),
+            lists: info.lists.clone(),
+            all_variants: info.all_variants.clone(),
             cause_lists_dir: None,
             updates_expected: false,
             shard: info.shard.as_ref().map_or((0, 1), |shard| {

@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::name::quote_if_ambiguous;
-use flotilla_messages::{Outcome, Place, TestName, TestReport};
-use flotilla_suites::TEST262;
+use flotilla_messages::subtests::{WPT, split_variant};
+use flotilla_messages::{CaseId, Exit, Outcome, Place, TestName, TestReport};
 use unicode_width::UnicodeWidthStr;
 
 use crate::results::failure;
@@ -23,17 +23,33 @@ const MAX_LISTED: usize = 20;
 const MAX_CAUSES: usize = 8;
 /// The number of example files listed for each of these causes.
 const MAX_EXAMPLES: usize = 2;
+/// The maximum number of causes on a terminal. With one example each, they fit on 24 rows above the
+/// summary.
+const MAX_CAUSES_ON_SCREEN: usize = 6;
 /// The maximum width of a cause.
 const MAX_CAUSE_COLUMNS: usize = 150;
 /// The maximum width of a test's message in a log.
 const MAX_MESSAGE_COLUMNS: usize = 300;
 
-/// The tests with an unexpected outcome, and why each one failed.
+/// What a list of causes is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Ranking {
+    Failures,
+    /// These causes are numbered, because commands refer to them.
+    KnownFailures,
+}
+
+/// The tests that failed, and why. Unexpected passes are not among them.
 #[derive(Debug, Default)]
 pub struct FailedTests(BTreeMap<TestName, FailedTest>);
 
 #[derive(Debug)]
 struct FailedTest {
+    id: CaseId,
+    /// How the process ended, if it crashed.
+    crash: Option<Exit>,
+    /// See [`failure::lacks_stack`].
+    lacks_stack: bool,
     verdict: &'static str,
     /// The outcome and the reason, on one line.
     summary: String,
@@ -46,9 +62,9 @@ struct FailedTest {
 }
 
 impl FailedTests {
-    /// Adds a test, unless its outcome was expected.
+    /// Adds a test, if it failed unexpectedly.
     pub fn note(&mut self, report: &TestReport) {
-        if !report.as_expected {
+        if !report.as_expected && !report.is_fixed() {
             self.add(report);
         }
     }
@@ -63,9 +79,17 @@ impl FailedTests {
                 joined(report.attempts().map(|one| (&one.outcome, &one.place)))
             )
         };
+        let exit = report.output.as_ref().map(|output| output.exit);
         self.0.insert(
             report.name.clone(),
             FailedTest {
+                id: report.test,
+                crash: if report.outcome == Outcome::Crash {
+                    exit
+                } else {
+                    None
+                },
+                lacks_stack: failure::lacks_stack(report),
                 verdict: report.verdict().as_str(),
                 summary: format!("{}{all}", failure::summary(report)),
                 message: failure::message(report),
@@ -73,6 +97,12 @@ impl FailedTests {
                 seed: report.case.as_ref().and_then(|case| case.random_seed),
             },
         );
+    }
+
+    /// Removes these tests.
+    pub fn remove(&mut self, tests: &[CaseId]) {
+        let tests = BTreeSet::from_iter(tests);
+        self.0.retain(|_, test| !tests.contains(&test.id));
     }
 
     /// Returns the number of tests.
@@ -123,101 +153,196 @@ impl FailedTests {
     }
 
     /// Groups the tests by cause, largest group first. Tests without a cause come last.
-    fn groups(&self) -> Vec<Group<'_>> {
-        let mut groups: BTreeMap<Option<&str>, Group<'_>> = BTreeMap::new();
+    pub fn groups(&self) -> Vec<Group<'_>> {
+        let explained = self.0.values().filter(|test| !test.lacks_stack);
+        let crashes_with_stacks = Vec::from_iter(explained.filter_map(|test| test.crash));
+        let mut groups: BTreeMap<Cause<'_>, Group<'_>> = BTreeMap::new();
         for (name, test) in &self.0 {
-            let cause = test.cause.as_deref();
+            let cause = match (&test.cause, test.crash) {
+                // Only the first few crashes get a stack, so the others would rank above them.
+                (_, Some(exit)) if test.lacks_stack && crashes_with_stacks.contains(&exit) => {
+                    Cause::NoStack
+                }
+                (Some(cause), _) => Cause::Shared(cause),
+                (None, _) => Cause::Unknown,
+            };
             let group = groups.entry(cause).or_default();
             group.cause = cause;
-            group.count += 1;
+            group.tests.push(test.id);
+            group.scored_count += usize::from(is_scored(&name.path()));
             group.files.entry(name.path()).or_insert(&test.message);
         }
         let mut groups = Vec::from_iter(groups.into_values());
-        groups.sort_by_key(|group| (group.cause.is_none(), Reverse(group.count)));
+        groups.sort_by_key(|group| {
+            Reverse((group.has_cause(), group.scored_count, group.tests.len()))
+        });
         groups
     }
 
     /// Returns the files for each cause that [`Self::causes`] may list, in the same order.
     pub fn files_by_cause(&self) -> Vec<Vec<String>> {
-        let groups = self.groups().into_iter().take(MAX_LISTED);
-        let causes = groups.filter(|group| group.cause.is_some());
+        let causes = self
+            .groups()
+            .into_iter()
+            .take(MAX_LISTED)
+            .filter(Group::has_cause);
         causes
             .map(|group| Vec::from_iter(group.files.into_keys()))
             .collect()
     }
 
-    /// Formats the causes, most common first, each with its count and example files. `noun` is used
-    /// in the title.
-    pub fn causes(&self, noun: &str, console: &Console) -> Vec<String> {
-        let mut groups = self.groups();
-        let unrelated = groups.pop_if(|group| group.cause.is_none());
+    /// Formats the causes, most common first, each with its count and example files.
+    pub fn causes(&self, ranking: Ranking, console: &Console) -> Vec<String> {
+        let (mut groups, unranked): (Vec<_>, Vec<_>) =
+            self.groups().into_iter().partition(Group::has_cause);
+        let is_known = ranking == Ranking::KnownFailures;
         let files = self.count_files();
-        let causes =
-            (!groups.is_empty() && unrelated.is_none()).then(|| counted(groups.len(), "cause"));
+        let causes = unranked.is_empty().then(|| counted(groups.len(), "cause"));
         let title = format!(
             "{} in {}{}:",
-            counted(self.count(), noun),
+            counted(
+                self.count(),
+                if is_known { "known failure" } else { "failure" }
+            ),
             counted(files, "file"),
             clause(", with ", causes, "")
         );
+
+        let is_compact = console.columns().is_some() && (is_known || files > MAX_LISTED);
         let (max_causes, max_examples) = match files {
+            _ if is_compact => (MAX_CAUSES_ON_SCREEN, 1),
             ..=MAX_LISTED => (MAX_LISTED, MAX_LISTED),
             _ => (MAX_CAUSES, MAX_EXAMPLES),
         };
         let others = groups.split_off(groups.len().min(max_causes));
+        // The ranks and the counts form columns, and everything else is indented past them.
+        let rank_width = if is_known { 3 } else { 0 };
+        let count_width = self.count().to_string().len() + 2;
+        let margin =
+            |rank: &str, count: usize| format!("{rank:>rank_width$}{count:count_width$}  ");
 
-        // The counts form a column, and everything else is indented past it.
-        let width = self.count().to_string().len() + 2;
         let mut lines = vec![console.styled(Style::Strong, &title)];
-        for group in groups {
-            lines.extend(group.lines(width, max_examples, console));
+        for (rank, group) in (1..).zip(&groups) {
+            let rank = if is_known {
+                format!("{rank}.")
+            } else {
+                String::new()
+            };
+            lines.extend(group.lines(
+                &margin(&rank, group.tests.len()),
+                max_examples,
+                is_compact,
+                console,
+            ));
         }
-        if let more @ 1.. = others.iter().map(|group| group.count).sum::<usize>() {
+        if let more @ 1.. = others.iter().map(|group| group.tests.len()).sum() {
             lines.push(format!(
-                "{more:width$}  with {}",
+                "{}with {}",
+                margin("", more),
                 counted(others.len(), "other cause")
             ));
         }
-        if let Some(group) = unrelated {
-            lines.extend(group.lines(width, max_examples.max(MAX_CAUSES), console));
+        for group in unranked {
+            let max_examples = match group.cause {
+                Cause::Unknown if is_compact => max_causes - groups.len(),
+                Cause::Unknown => max_examples.max(MAX_CAUSES),
+                _ => max_examples,
+            };
+            lines.extend(group.lines(
+                &margin("", group.tests.len()),
+                max_examples,
+                is_compact,
+                console,
+            ));
         }
         lines
     }
 }
 
-/// The failures that share a cause, or the failures that have no known cause.
+/// Whether the test with this full name matters to a score. Of WPT, only `.any.js` files do.
+fn is_scored(path: &str) -> bool {
+    path.split('/').next() != Some(WPT) || split_variant(path).0.ends_with(".any")
+}
+
+/// What the failures in a [`Group`] have in common.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause<'a> {
+    Shared(&'a str),
+    /// They crashed like other tests, but have no stack that would tell where.
+    NoStack,
+    #[default]
+    Unknown,
+}
+
+/// The failures that share a cause, or that have no known cause.
 #[derive(Default)]
-struct Group<'a> {
-    cause: Option<&'a str>,
-    /// The number of tests.
-    count: usize,
+pub struct Group<'a> {
+    cause: Cause<'a>,
+    /// The tests, sorted by name.
+    pub tests: Vec<CaseId>,
+    scored_count: usize,
     /// The message of each file, by its name.
     files: BTreeMap<String, &'a str>,
 }
 
 impl Group<'_> {
-    /// Returns the count in a column of this width, the cause, and some of the files.
-    fn lines(&self, width: usize, max_examples: usize, console: &Console) -> Vec<String> {
-        let indent = " ".repeat(width + 2);
-        let title = match self.cause {
-            Some(cause) => {
-                let plain = cause
-                    .strip_prefix("FAIL: ")
-                    .or(cause.strip_prefix("XFAIL: "));
-                let cause = shortened(plain.unwrap_or(cause), MAX_CAUSE_COLUMNS);
-                console.styled(Style::Bad, console.wrapped(&indent, &cause).trim_start())
-            }
-            None => "with a wrong value and no known common cause".into(),
+    fn has_cause(&self) -> bool {
+        matches!(self.cause, Cause::Shared(_))
+    }
+
+    /// Returns the text that follows the number of tests.
+    pub fn title(&self) -> &str {
+        match self.cause {
+            Cause::Shared(cause) => cause
+                .strip_prefix("FAIL: ")
+                .or(cause.strip_prefix("XFAIL: "))
+                .unwrap_or(cause),
+            Cause::NoStack => "more crashed without a stack (--stacks N collects more)",
+            Cause::Unknown => "with a wrong value and no known common cause",
+        }
+    }
+
+    /// Returns the title after `margin`, and some of the files. In a compact list, nothing wraps.
+    fn lines(
+        &self,
+        margin: &str,
+        max_examples: usize,
+        is_compact: bool,
+        console: &Console,
+    ) -> Vec<String> {
+        let indent = " ".repeat(margin.len());
+        let room = match console.columns() {
+            Some(columns) if is_compact => columns.saturating_sub(margin.len()),
+            _ => usize::MAX,
         };
-        let mut lines = vec![format!("{:width$}  {title}", self.count)];
+        let title = console.wrapped(
+            &indent,
+            &shortened(self.title(), room.min(MAX_CAUSE_COLUMNS)),
+        );
+        let style = if self.has_cause() {
+            Style::Bad
+        } else {
+            Style::Plain
+        };
+        let mut lines = vec![format!(
+            "{margin}{}",
+            console.styled(style, title.trim_start())
+        )];
+
         let mut files = Vec::from_iter(&self.files);
         if files.len() > max_examples {
             // Any examples will do, so prefer short names that fit on a line.
-            files.sort_by_key(|(path, _)| path.len());
+            files.sort_by_key(|(path, _)| (!is_scored(path), path.len()));
         }
         for (path, message) in files.into_iter().take(max_examples) {
-            lines.push(format!("{indent}  {}", quote_if_ambiguous(path)));
-            if !self.cause.is_some_and(|cause| cause.ends_with(message)) {
+            let name = format!("  {}", quote_if_ambiguous(path));
+            lines.push(format!("{indent}{}", shortened(&name, room)));
+            let shows_message = match self.cause {
+                Cause::Shared(cause) => !is_compact && !cause.ends_with(message),
+                Cause::NoStack => false,
+                Cause::Unknown => true,
+            };
+            if shows_message {
                 lines.extend(message_line(&format!("{indent}    "), message, console));
             }
         }
@@ -240,7 +365,7 @@ pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
         [] => return String::new(),
         [only] => (only.to_string(), String::new()),
         [first, ..] => {
-            let labels = Vec::from_iter(names.iter().map(label));
+            let labels = Vec::from_iter(names.iter().map(TestName::variation));
             let has_commas = labels.iter().any(|label| label.contains(','));
             let labels = labels.join(if has_commas { "; " } else { ", " });
             (
@@ -256,15 +381,6 @@ pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
     let verdict = console.styled(Style::Verdict, verdict);
     let name = console.styled(Style::Strong, &name);
     format!("{verdict}  {name}{gap}{labels}")
-}
-
-/// Returns the label that distinguishes a test from the others in its file.
-fn label(name: &TestName) -> String {
-    match (name.variant.as_str(), &name.detail) {
-        ("default", Some(detail)) => detail.clone(),
-        ("default", None) if name.suite == TEST262 => "sloppy".into(),
-        _ => name.variant_and_detail(),
-    }
 }
 
 /// Formats the outcomes of attempts: `FAIL on 10.0.0.7, then PASS`.
@@ -295,7 +411,7 @@ mod tests {
 
     fn causes(tests: impl IntoIterator<Item = (String, String)>) -> String {
         let console = Console::over(std::io::sink(), false).with_columns(|| Some(40));
-        failed(tests).causes("failure", &console).join("\n")
+        failed(tests).causes(Ranking::Failures, &console).join("\n")
     }
 
     #[test]
@@ -321,7 +437,7 @@ mod tests {
     #[test]
     fn rare_causes_are_counted_unless_all_files_can_be_named() {
         let tests = |count| (0..count).map(|n| (format!("{n}"), format!("f{n} is no function")));
-        assert!(causes(tests(60)).ends_with("\n  52  with 52 other causes"));
+        assert!(causes(tests(60)).ends_with("\n  54  with 54 other causes"));
         assert_eq!(
             causes(tests(MAX_LISTED)).lines().count(),
             1 + 2 * MAX_LISTED

@@ -8,7 +8,7 @@ use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::output::cut_note;
 use flotilla_messages::untrusted::with_bytes_shown;
 use flotilla_messages::{
-    Captured, Exit, Finding, Outcome, Reason, TestReport, is_vague, shell_words,
+    Captured, Exit, Finding, Outcome, Reason, Subtests, TestReport, is_vague, shell_words,
 };
 
 use crate::results::context::{Context, FailureDetail};
@@ -277,6 +277,35 @@ pub fn unexpected_subtests(report: &TestReport) -> Vec<UnexpectedSubtest<'_>> {
     all.unwrap_or_default()
 }
 
+/// Returns the report if the test is a known failure. A file with subtests passes if all of its
+/// failures are known, so its report is converted into a failing one.
+pub fn known_failure(report: &TestReport) -> Option<TestReport> {
+    if !report.as_expected || report.flaky() {
+        return None;
+    }
+    let subtests = report
+        .subtests()
+        .and_then(Subtests::with_failures_as_unexpected);
+    if !report.verdict().is_failure() && subtests.is_none() {
+        return None;
+    }
+    let mut failure = report.clone();
+    if let Some(subtests) = subtests {
+        if report.outcome == Outcome::Pass {
+            let unexpected = flotilla_judge::unexpected_subtests(&subtests);
+            let first = unexpected.first()?;
+            let reason = Reason {
+                place: first.place(report.case.as_ref()?),
+                message: first.to_string(),
+            };
+            failure.outcome = Outcome::Fail;
+            failure.why = Some(reason.to_string());
+        }
+        failure.output.as_mut()?.subtests = Some(Box::new(subtests));
+    }
+    Some(failure)
+}
+
 /// Returns a line for each unexpected subtest that the failure's reason does not already mention.
 pub fn remaining_subtests(report: &TestReport) -> Vec<String> {
     let named_count = usize::from(report.outcome == Outcome::Fail);
@@ -314,6 +343,16 @@ pub fn shared_cause(report: &TestReport) -> Option<String> {
         report.verdict(),
         clause(": ", cause, "")
     ))
+}
+
+/// Whether a test crashed, and nothing is known about it except how its process ended.
+pub fn lacks_stack(report: &TestReport) -> bool {
+    report.outcome == Outcome::Crash
+        && report.why
+            == report
+                .output
+                .as_ref()
+                .map(|output| output.exit.description())
 }
 
 /// Returns the first line of a failure's message, or an empty string if it has no message.

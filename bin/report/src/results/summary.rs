@@ -7,6 +7,11 @@ use crate::text::format::{counted, seconds};
 /// Formats `172 tests: 160 passed (40 cached), 3 known failures, 9 skipped (0.47 s)`. The numbers
 /// outside brackets add up to the first one.
 pub fn summary_line(summary: &Summary) -> String {
+    summary_after_update(summary, 0)
+}
+
+/// Like [`summary_line`], if `--update` has accepted the output of `updated` failed tests.
+pub(crate) fn summary_after_update(summary: &Summary, updated: u64) -> String {
     let counts = &summary.counts;
     let of_these = |kinds: &[(u64, &str)]| match nonzero(kinds).join(", ") {
         text if text.is_empty() => text,
@@ -17,7 +22,11 @@ pub fn summary_line(summary: &Summary) -> String {
     let known = counts.known_failures;
     let mut parts = nonzero(&[
         (counts.passed(), &format!("passed{passed_detail}")),
-        (counts.failed(), &format!("failed{failed_detail}")),
+        (updated, "updated"),
+        (
+            counts.failed().saturating_sub(updated),
+            &format!("failed{failed_detail}"),
+        ),
         (counts.passed_unexpectedly, "passed unexpectedly"),
         (counts.flaky, "flaky"),
         (known, known_failures_label(known)),

@@ -255,7 +255,7 @@ prop_compose! {
         TestCase {
             program: program.map_or(Program::Builtin, Program::Shell),
             recipe: parts.map(|parts| Box::new(Recipe { parts, ..Recipe::default() })),
-            expectation: Expectation { outcomes, reason, doubt },
+            expectation: Expectation { outcomes, reason, doubt, ..Expectation::pass() },
             prefix, args, env, unset_env, timeout, slow, heavy, variant_flags, random_seed,
             ..TestCase::for_tests("")
         }

@@ -313,16 +313,3 @@ fn json() {
     // One key per line; the order of keys is that of the file.
     assert_snapshot!(text.replace(",\"", ",\n\"").replace("},{", "},\n{"));
 }
-
-#[test]
-fn expectations() {
-    assert_snapshot!(written("r.txt", |path| Expectations::new(
-        file(path),
-        OldList::ToReplace {
-            text: String::new(),
-            is_narrowed: false
-        },
-        Box::new(|_| Default::default()),
-        known()
-    )));
-}

@@ -21,6 +21,7 @@ use flotilla_net::host::{self, HostError};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::{Home, HomeError, Identity};
 use flotilla_net::trust::{PersistentTrust, Policy};
+use flotilla_options::Seconds;
 use flotilla_os::linux::time_zone::system_zone;
 use flotilla_os::machine::raise_open_file_limit;
 use flotilla_os::{ReadRoot, unix_seconds};
@@ -47,13 +48,13 @@ const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
 /// but needs peers the most.
 const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default for `--network-min-seconds`. A shorter run would end before its inputs were sent.
-const DEFAULT_NETWORK_MIN_SECONDS: u32 = 1;
+const DEFAULT_NETWORK_MIN_SECONDS: Seconds = Seconds::new(1);
 /// The default for `peer-timeout`, in seconds.
-const DEFAULT_PEER_TIMEOUT: u32 = 120;
+const DEFAULT_PEER_TIMEOUT: Seconds = Seconds::new(120);
 /// The default for `--infra-wait`, in seconds.
-const DEFAULT_INFRA_WAIT: u32 = 60;
+const DEFAULT_INFRA_WAIT: Seconds = Seconds::new(60);
 /// The default for `--infra-wait` with `--listen`, in seconds. CI jobs can start minutes apart.
-const DEFAULT_WAIT_FOR_WORKERS: u32 = 300;
+const DEFAULT_WAIT_FOR_WORKERS: Seconds = Seconds::new(300);
 /// The number of file descriptors to request when any number of workers may join.
 const DESCRIPTORS_FOR_WORKERS: u64 = 4096;
 /// The maximum number of untrusted peers that a run records. Without a limit, anyone on the network
@@ -395,7 +396,7 @@ impl Network {
         let identity = Arc::new(home.identity()?);
         let timeout = match reliance {
             Reliance::Named | Reliance::Required => NEEDED_DAEMON_TIMEOUT,
-            _ if machines.network_min_seconds == Some(0) => NEEDED_DAEMON_TIMEOUT,
+            _ if machines.network_min_seconds == Some(Seconds::new(0)) => NEEDED_DAEMON_TIMEOUT,
             Reliance::Optional | Reliance::OnHome => DAEMON_TIMEOUT,
         };
         let response = self
@@ -524,7 +525,7 @@ impl Network {
         let immediately =
             !machines.peer.is_empty() || !self.executors.is_empty() || self.is_needed(needs);
         let default_delay = if immediately {
-            0
+            Seconds::new(0)
         } else {
             DEFAULT_NETWORK_MIN_SECONDS
         };
@@ -536,7 +537,7 @@ impl Network {
             gateway: gateway.clone(),
             others_join: found.others_join,
             trusted: found.trusted,
-            after: Duration::from_secs(after.into()),
+            after: after.0,
             platforms,
             stat_cache_file: found.cache,
             bases_dir: needs
@@ -549,10 +550,8 @@ impl Network {
                 needs.request,
                 needs.tree.environment_rules(),
             )),
-            timeout: Duration::from_secs(
-                machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into(),
-            ),
-            infra_wait: Duration::from_secs(machines.infra_wait.unwrap_or(infra_wait).into()),
+            timeout: machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).0,
+            infra_wait: machines.infra_wait.unwrap_or(infra_wait).0,
             timing: Timing::default(),
             daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
         })

@@ -55,6 +55,7 @@ pub(super) async fn finish(mut closing: Closing) -> Finished {
     closing.note_losses();
     closing.write_documents();
     closing.conclude(Stage::Update);
+    closing.end.updated = closing.files.delivery.updated();
     if closing.may_accept && closing.files.delivery.is_accepted() {
         closing.end.is_accepted = true;
         closing.write_documents();
@@ -82,6 +83,9 @@ pub(super) async fn finish(mut closing: Closing) -> Finished {
 
     closing.conclude(Stage::Console);
     closing.conclude(Stage::Summary);
+    if let Some(note) = closing.files.delivery.closing_note() {
+        notice!("{note}");
+    }
     while closing.files.delivery.send_to_stream() {
         closing.settle();
     }

@@ -1,20 +1,18 @@
 //! Creates the reporters for a run, a replay, or a run that could not start.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_history::KnownResults;
 use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
-use flotilla_os::{PathExt, ReadRoot};
+use flotilla_os::ReadRoot;
 use flotilla_report::record::Encoder;
 use flotilla_report::{
     Commands, Conformance, Console, Context, DEFAULT_SLOW_TESTS_CUTOFF, Expectations, Footer,
-    Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter, OldList,
-    ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Scorer, Tap, Times,
-    WithoutOutput, WptReport,
+    Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter, ProgressStyle,
+    Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Scorer, Tap, Times, WithoutOutput,
+    WptReport,
 };
-use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, proposed};
 
 use super::console::{console_of_style, is_brief, style};
@@ -258,64 +256,15 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    /// Adds the reporter for `--write-expectations`. If `tree` has read the list, the list is
-    /// updated rather than replaced. A replay has no tree.
-    pub fn add_expectations(&mut self, tree: Option<(&Arc<Products>, &Subject)>) {
+    /// Adds the reporter for `--write-expectations`. A replay has no `products`.
+    pub fn add_expectations(&mut self, products: Option<Arc<Products>>) {
         if let Some(path) = &self.outputs.reports.write_expectations {
-            let reporter = self.expectations(path, tree);
+            let reporter = Expectations::new(path, &mut self.files, self.context, products);
             if let Some(reporter) = self.ok_or_note_error(reporter) {
+                self.writes_unread_list = !reporter.is_read;
                 self.add(Stage::Update, reporter);
             }
         }
-    }
-
-    fn expectations(
-        &mut self,
-        path: &Path,
-        tree: Option<(&Arc<Products>, &Subject)>,
-    ) -> Result<Expectations, ReportError> {
-        if !may_be_plain_list(path) {
-            return Err(ReportError::NotPlainListName(path.to_owned()));
-        }
-        let index = match tree {
-            Some((products, subject)) => expectations_index(path, subject, products)?,
-            None => None,
-        };
-        self.writes_unread_list = index.is_none();
-        let bytes = self.files.old_content(path)?;
-        let is_projects_list = self.outputs.reports.is_projects_list;
-        let old = match index {
-            Some(_) => OldList::ToUpdate(bytes),
-            None if is_projects_list && !bytes.is_empty() => {
-                return Err(ReportError::UnreadList(path.to_owned()));
-            }
-            None => OldList::replaced(&bytes, self.context),
-        };
-        // A list may be stored among the tests, but any other file there is a test and must not be
-        // overwritten.
-        let file = if old.is_list() {
-            self.files.reserve_list_file(path)?
-        } else {
-            self.files.reserve_file(path)?
-        };
-        if let Some(line) = old.first_lost_line() {
-            return Err(ReportError::EditedList(path.to_owned(), line));
-        }
-        let Some((products, subject)) = tree else {
-            return Ok(Expectations::new(
-                file,
-                old,
-                Box::new(|_| BTreeMap::new()),
-                Arc::clone(&self.cases),
-            ));
-        };
-        let searched = Arc::clone(products);
-        let find = Box::new(move |tests: &_| searched.listed_tests(index, tests));
-        let mut expectations = Expectations::new(file, old, find, Arc::<Products>::clone(products));
-        expectations.is_overridden =
-            index.is_some_and(|index| index + 1 < subject.suites.expectations.len());
-        expectations.takes_over = is_projects_list;
-        Ok(expectations)
     }
 
     /// Starts the event log. Must be added after the reporters that write the files of failed
@@ -428,33 +377,4 @@ pub fn reserve_list(outputs: &Outputs, files: &mut ReportFiles) {
         // A list that is not writable cannot be overwritten anyway.
         let _ = files.reserve_file(list);
     }
-}
-
-/// Returns the index of the `--expectations` file that is also the `--write-expectations` file, if
-/// any.
-///
-/// # Errors
-/// Fails if that file is not a plain list.
-fn expectations_index(
-    path: &Path,
-    subject: &Subject,
-    products: &Products,
-) -> Result<Option<usize>, ReportError> {
-    let Ok(written) = path.real_path() else {
-        return Ok(None);
-    };
-    for (index, given) in subject.suites.expectations.iter().enumerate() {
-        if subject
-            .root
-            .join(given)
-            .real_path()
-            .is_ok_and(|given| given == written)
-        {
-            if !products.is_plain_list(index) {
-                return Err(ReportError::ConflictingFormat(path.to_owned()));
-            }
-            return Ok(Some(index));
-        }
-    }
-    Ok(None)
 }

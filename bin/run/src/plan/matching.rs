@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use flotilla_messages::System;
+use flotilla_messages::nearest::nearest;
 use flotilla_suites::{EngineError, OpenError, Products};
 
 use super::error::PlanError;
@@ -66,9 +67,22 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
     }
     match error {
         PlanError::Open(OpenError::UnknownSuite { name, .. })
-            if selection.subcommands.contains(&name) =>
+            if selection.subcommands.contains(&name.as_str()) =>
         {
             PlanError::LateSubcommand(name)
+        }
+        PlanError::Engine(_)
+            if subject
+                .builds
+                .shell
+                .as_ref()
+                .is_some_and(|shell| shell.contains(" -")) =>
+        {
+            PlanError::WithHelp {
+                source: Box::new(error),
+                help: "--shell takes only the program; pass its arguments with --extra-flags"
+                    .into(),
+            }
         }
         PlanError::Engine(EngineError::Unusable { path, suites, .. })
             if is_missing_from_path(&path, subject) =>
@@ -96,11 +110,17 @@ fn help_for_unknown(unknown: &[String], selection: &Selection) -> Option<String>
     if !selection.allows_substring || !word.chars().all(char::is_alphanumeric) {
         return None;
     }
+    let similar = nearest(word, selection.subcommands.iter().copied()).or(selection
+        .subcommands
+        .iter()
+        .copied()
+        .find(|name| name.strip_prefix("--") == Some(word)));
     match &selection.tests[..] {
-        [first, ..]
-            if ["report", "replay", "merge", "export", "import"].contains(&first.as_str()) =>
-        {
+        [first, ..] if ["replay", "merge"].contains(&first.as_str()) => {
             Some(format!("did you mean 'runner runs {first}'?"))
+        }
+        [first, ..] if first == word && similar.is_some() => {
+            similar.map(|name| format!("did you mean 'runner {name}'?"))
         }
         [_, _, ..] => Some(format!(
             "a word matches part of a name only if it is the only argument; write '*{word}*'"

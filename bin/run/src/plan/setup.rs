@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
@@ -81,9 +80,7 @@ impl TreeSetup {
             timeout: request
                 .policy
                 .list_timeout
-                .map_or(options.listings.timeout, |seconds| {
-                    Duration::from_secs(seconds.into())
-                }),
+                .map_or(options.listings.timeout, |timeout| timeout.0),
             end: None,
         };
         Ok(setup)
@@ -164,7 +161,13 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         allow_substring: selection.allows_substring,
         extra_flags: invocation.extra_flags.clone(),
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
-        timeout: invocation.timeout,
+        timeout: invocation.timeout.map(|timeout| timeout.0.as_secs_f64()),
+        updated_list: request
+            .outputs
+            .reports
+            .write_expectations
+            .as_ref()
+            .map(|list| root.destination(list).path().to_owned()),
         expects_passes: request.policy.expects_passes,
         no_sorting: request.policy.start_order() == Some(Order::Listed),
         cache: request.cache_directory().map(PathBuf::from),

@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use flotilla_options::Seconds;
 use flotilla_options::paths::OnePath;
 use flotilla_options::{Values, heading, option_group};
 use flotilla_suites::{NodeOptions, Test262Options, V8Options};
@@ -23,10 +24,10 @@ option_group! {
         #[arg(long, value_name = "N", allow_negative_numbers = true)]
         pub random_seed: Option<i32>,
 
-        /// Timeout for each test in seconds. It is scaled up for slow tests, slow builds and some
-        /// variants [default: 60; Node.js: 120; test262: 10].
-        #[arg(short, long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-        pub timeout: Option<u32>,
+        /// Timeout for each test: 0.5, 5s or 2m. It is scaled up for slow tests, slow builds and
+        /// some variants [default: 60; Node.js: 120; test262: 10].
+        #[arg(short, long, value_name = "TIME", value_parser = Seconds::parse_nonzero)]
+        pub timeout: Option<Seconds>,
 
         /// Maximum number of bytes to keep from each output stream. Longer output is truncated in
         /// the middle. Set to 0 to keep everything (up to 1.5 MiB on peers). Results are always
@@ -82,7 +83,7 @@ mod tests {
     fn an_empty_prefix_is_no_configuration_of_its_own() {
         let with = |prefix: &str| Invocation {
             command_prefix: Some(prefix.into()),
-            timeout: Some(5),
+            timeout: Some(Seconds::new(5)),
             ..Invocation::default()
         };
         assert_eq!(with("nice").configuration(), ["--command-prefix=nice"]);

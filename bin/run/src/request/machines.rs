@@ -7,6 +7,7 @@ use std::str::FromStr;
 
 use clap::Args;
 use flotilla_messages::SshHost;
+use flotilla_options::Seconds;
 use flotilla_options::paths::{OnePath, PathList};
 use flotilla_options::{heading, option_group, options};
 use flotilla_suites::split_words;
@@ -15,12 +16,19 @@ use serde::Serialize;
 
 use super::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUrl};
 
+fn parse_jobs(text: &str) -> Result<usize, &'static str> {
+    if text == "auto" {
+        return Ok(0);
+    }
+    text.parse().map_err(|_| "expected a number, or auto")
+}
+
 option_group! {
     /// Where tests run.
     #[command(next_help_heading = heading::OTHER_MACHINES)]
     pub struct Machines {
-        /// Number of tests to run in parallel; 0 means one per processor [default: 0].
-        #[arg(short, long, value_name = "N", help_heading = heading::EXECUTION)]
+        /// Number of tests to run in parallel; auto or 0 means one per processor [default: auto].
+        #[arg(short, long, value_parser = parse_jobs, value_name = "N", help_heading = heading::EXECUTION)]
         pub jobs: Option<usize>,
 
         /// Number of tests marked HEAVY to run in parallel [default: 1].
@@ -46,15 +54,15 @@ option_group! {
         #[arg(long, value_name = "N")]
         pub local_jobs: Option<usize>,
 
-        /// Use peers only in runs that last longer than this many seconds [default: 1, or 0 if
+        /// Use peers only in runs that last longer than this [default: 1, or 0 if
         /// the command line specifies other machines].
-        #[arg(long, value_name = "SECONDS")]
-        pub network_min_seconds: Option<u32>,
+        #[arg(long, value_name = "TIME")]
+        pub network_min_seconds: Option<Seconds>,
 
-        /// Stop using a peer if it makes no progress for this many seconds beyond the timeouts of
+        /// Stop using a peer if it makes no progress for this beyond the timeouts of
         /// its tests [default: 120].
         #[arg(skip)]
-        pub peer_timeout: Option<u32> [key_only],
+        pub peer_timeout: Option<Seconds> [key_only],
 
         /// Arguments that make an engine's wrapper script print its version. Machines that report a
         /// different version are skipped. Set this to an empty list to disable the check [default:
@@ -63,10 +71,10 @@ option_group! {
         pub fingerprint_args: Option<Vec<String>> [key_only],
 
 
-        /// With --local-jobs=0, how many seconds to wait for a peer to reconnect after all peers
+        /// With --local-jobs=0, how long to wait for a peer to reconnect after all peers
         /// have been lost [default: 60].
-        #[arg(long, value_name = "SECONDS")]
-        pub infra_wait: Option<u32>,
+        #[arg(long, value_name = "TIME")]
+        pub infra_wait: Option<Seconds>,
 
         /// An additional file or directory that the tests need. It is sent to peers. If it is
         /// outside the checkout, symlinks in the checkout may point to it. Can be repeated.

@@ -141,10 +141,6 @@ option_group! {
         /// The list in which to record the tests that did not pass (`--write-expectations`).
         #[arg(skip)] #[serde(skip)]
         pub write_expectations: Option<PathBuf> [none],
-
-        /// Whether that list is the project's default rather than one that the user specified.
-        #[arg(skip)] #[serde(skip)]
-        pub is_projects_list: bool [none],
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use flotilla_options::Seconds;
 use flotilla_options::{heading, option_group};
 use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::Repeats;
@@ -17,9 +18,9 @@ option_group! {
     pub struct Policy {
         /// Timeout for each command that lists tests, in seconds [default: 60].
         #[arg(skip)]
-        pub list_timeout: Option<u32> [key_only],
+        pub list_timeout: Option<Seconds> [key_only],
 
-        /// Stop the run after N unexpected results; 0 means no limit [default: 100, or no limit for
+        /// Stop the run after N failures; 0 means no limit [default: 100, or no limit for
         /// test262 and Node.js].
         #[arg(long, visible_alias = "exit-after-n-failures", value_name = "N", help_heading = heading::EXECUTION)]
         #[serde(alias = "exit-after-n-failures")]
@@ -30,9 +31,9 @@ option_group! {
         #[arg(long, value_name = "likely|longest|listed", help_heading = heading::EXECUTION)]
         pub order: Option<Order>,
 
-        /// Stop the run after this many seconds. The summary counts the tests that did not run.
-        #[arg(long, value_name = "SECONDS", help_heading = heading::EXECUTION)]
-        pub total_timeout_sec: Option<u32>,
+        /// Stop the run after this time. The summary counts the tests that did not run.
+        #[arg(long, value_name = "TIME", help_heading = heading::EXECUTION)]
+        pub total_timeout_sec: Option<Seconds>,
 
         /// What to do if the engine, its libraries or its snapshots change during the run [default:
         /// stop].
@@ -116,8 +117,8 @@ impl Policy {
     /// Returns the timeout for the whole run, measured from its start.
     pub fn total_timeout(&self) -> Option<Duration> {
         // 0 means no limit, as in V8.
-        let seconds = self.total_timeout_sec.filter(|seconds| *seconds > 0)?;
-        Some(Duration::from_secs(seconds.into()).saturating_sub(self.time_spent))
+        let Seconds(limit) = self.total_timeout_sec.filter(|limit| !limit.0.is_zero())?;
+        Some(limit.saturating_sub(self.time_spent))
     }
 
     /// Returns which results from other machines are checked.

@@ -22,9 +22,9 @@ pub struct Selection {
     pub tests: Vec<String>,
     /// Whether a single-word TESTS argument may match as a substring of test names.
     pub allows_substring: bool,
-    /// The TESTS arguments that are also subcommand names, for the error message if they select
-    /// nothing.
-    pub subcommands: Vec<String>,
+    /// The names of the subcommands and of options that are mistaken for them, for suggestions if
+    /// TESTS match nothing.
+    pub subcommands: Vec<&'static str>,
     /// A file with additional TESTS arguments.
     pub test_list: Option<PathBuf>,
     /// Tests to exclude, in the same syntax as TESTS.

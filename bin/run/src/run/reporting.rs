@@ -103,6 +103,8 @@ pub(super) fn report_context(
         again_env: request.result_affecting_variables(),
         updates_expected: request.outputs.updates_expected,
         test_command: request.test_command(&[]),
+        lists: plan.products.plain_lists(),
+        all_variants: plan.products.all_variants(),
         update_command: request.update_command().unwrap_or_default(),
         // With `--test-list`, write no lists: they would soon evict the one that the user is
         // working on.
@@ -181,7 +183,7 @@ impl<'a> Reporting<'a> {
         }
         reporters.add_summary(self.rerun_command());
         // Register the list first, so that no log can claim its file and truncate it.
-        reporters.add_expectations(Some((products, &request.subject)));
+        reporters.add_expectations(Some(Arc::clone(products)));
         reporters.add_reports();
 
         let history = if outputs.record {

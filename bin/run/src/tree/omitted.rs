@@ -184,9 +184,17 @@ impl OmittedReporter {
             (more > 0).then_some(more),
             " for other reasons, which -v lists",
         );
-        for (reason, count) in reasons {
+        for (reason, count) in &reasons {
             let tests = counted(count, "test");
             notice!("runner: warning: skipped {tests}: {reason}{more}");
+        }
+        if let Some(file) = self.products.host_file()
+            && !reasons.is_empty()
+        {
+            notice!(
+                "help: {} skips them; to probe again, delete it and run 'runner host init'",
+                file.display()
+            );
         }
         if let Some(dir) = &self.coverage_dir {
             let option = [b"--coverage-dir=", dir.as_os_str().as_encoded_bytes()].concat();

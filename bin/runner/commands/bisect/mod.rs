@@ -23,10 +23,10 @@ mod search;
 mod tester;
 
 use std::path::Path;
-use std::time::Duration;
 
 use clap::{ArgMatches, Args, Command, CommandFactory};
 use flotilla_messages::ExitCode;
+use flotilla_options::Seconds;
 use flotilla_options::heading;
 use flotilla_run::helper_commands::reaper_command;
 use flotilla_run::request::{Environment, LastRun, Outputs};
@@ -66,8 +66,8 @@ pub struct BisectArgs {
     any_failure: bool,
 
     /// Timeout for each build. Commits that take longer are skipped.
-    #[arg(long, value_name = "SECONDS", default_value_t = 4 * 3600)]
-    build_timeout: u32,
+    #[arg(long, value_name = "TIME", default_value = "4h")]
+    build_timeout: Seconds,
 
     /// Restore the checkout and its submodules after a bisection was killed, and exit.
     #[arg(long, conflicts_with_all = ["build", "good", "tests"])]
@@ -138,7 +138,7 @@ pub(super) fn main(
         }
         request.selection.snapshot = Some(snapshot);
     }
-    let timeout = Duration::from_secs(bisect_args.build_timeout.into());
+    let timeout = bisect_args.build_timeout.0;
     let mut build = Build::new(build, timeout, &reaper_command(environment.program.path()?))?;
     let result = bisect(request, &bisect_args, &mut build, here);
     build.finish();

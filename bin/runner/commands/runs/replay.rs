@@ -4,7 +4,7 @@
 //! ever displayed.
 
 use std::num::NonZeroU32;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{ArgGroup, Args};
@@ -19,9 +19,11 @@ use flotilla_report::{
 };
 use flotilla_run::PlanError;
 use flotilla_run::outputs::{Page, Reporters, check_output_name, shown};
-use flotilla_run::request::{ConsoleOutput, Environment, LiveOptions, Outputs, ReportOptions};
+use flotilla_run::request::{ConsoleOutput, LiveOptions, Outputs, ReportOptions};
 use flotilla_run::tree::omitted;
 use flotilla_suites::Repeats;
+use flotilla_suites::expectations::KNOWN_FAILURES;
+use flotilla_suites::expectations::update::HEADING;
 
 use super::records::Records;
 use crate::runner::commands::error::CommandError;
@@ -76,9 +78,10 @@ pub struct ReplayArgs {
     /// results.
     #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
     events: Option<PathBuf>,
-    /// Write the tests that did not pass to FILE as a new list, for use with --expectations.
+    /// Record the run's results in a list of known failures [default FILE: the last plain list that
+    /// the run used, or known-failures.txt].
     #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-    write_expectations: Option<PathBuf>,
+    write_expectations: Option<Option<PathBuf>>,
     /// Disable GitHub Actions annotations and the job summary.
     #[arg(long, help_heading = heading::REPORTS)]
     no_github: bool,
@@ -115,7 +118,16 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     if !context.test_command.is_empty() {
         context.cause_lists_dir = records.environment.cause_lists_dir();
     }
-    let outputs = args.outputs(&context, records.environment);
+    // A log may come from anyone, so it can only choose among the project's existing lists.
+    if args.write_expectations == Some(None)
+        && context
+            .lists
+            .last()
+            .is_some_and(|list| !is_generated_list(list, records))
+    {
+        return Err(CommandError::ListNotNamed);
+    }
+    let outputs = args.outputs(&context, records);
     let mut files = ReportFiles::for_tree(&records.root());
     let page = Page::reserve(&outputs, records.environment, &mut files)?;
     let log_file = args
@@ -172,6 +184,13 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     Ok(code)
 }
 
+/// Whether a path from a log is that of a list in this project which `runner` has created.
+fn is_generated_list(path: &str, records: &Records) -> bool {
+    let is_inside = Path::new(path).is_relative() && !path.contains("..");
+    let text = records.root().text(path).unwrap_or_default();
+    path == KNOWN_FAILURES || (is_inside && text.starts_with(HEADING))
+}
+
 /// Creates the reporters, in the same order as for a live run.
 fn reporters<'a>(
     outputs: &'a Outputs,
@@ -187,6 +206,9 @@ fn reporters<'a>(
     let labels = Box::new(move |test| recorded.labels(test));
     let matrix = Matrix::new(&reader.info().matrix);
     if matrix.is_some() {
+        if outputs.reports.write_expectations.is_some() {
+            return Err(CommandError::ListOfMatrix);
+        }
         if !outputs.reports.conformance.is_empty() {
             return Err(CommandError::ScoreOfMatrix);
         }
@@ -227,11 +249,11 @@ impl ReplayArgs {
             &reports.json_report,
             &reports.junit,
             &reports.logfile,
-            &self.write_expectations,
             &reports.wptreport,
         ]
         .into_iter()
         .flatten()
+        .chain(self.write_expectations.iter().flatten())
         .chain(&reports.conformance)
         .chain(self.log_path())
     }
@@ -269,11 +291,23 @@ impl ReplayArgs {
     }
 
     /// Returns the outputs of a run that would produce these reports.
-    fn outputs(&self, context: &Context, environment: &Environment) -> Outputs {
+    fn outputs(&self, context: &Context, records: &Records) -> Outputs {
+        let environment = records.environment;
+        let last_list = records
+            .root()
+            .join(context.lists.last().map_or(KNOWN_FAILURES, String::as_str));
+        let here = environment.here.clone().unwrap_or_default();
+        let last_list = last_list
+            .strip_prefix(here)
+            .unwrap_or(&last_list)
+            .to_owned();
         Outputs {
             console: (!self.prints_log()).then(|| self.console()),
             reports: ReportOptions {
-                write_expectations: self.write_expectations.clone(),
+                write_expectations: self
+                    .write_expectations
+                    .clone()
+                    .map(|list| list.unwrap_or(last_list)),
                 ..self.reports.clone()
             },
             live: LiveOptions {

@@ -4,6 +4,7 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::Parser;
+use flotilla_options::Seconds;
 
 /// Runs tests for another runner
 ///
@@ -52,8 +53,8 @@ pub struct WorkerCommand {
 
     /// How long to try to reach the runner, at startup and after a lost connection, before exiting
     /// with code 0.
-    #[arg(long, value_name = "SECONDS", requires = "join", default_value_t = 300)]
-    pub join_wait: u32,
+    #[arg(long, value_name = "TIME", requires = "join", default_value = "5m")]
+    pub join_wait: Seconds,
 
     /// Print a new secret for --join and --listen, and exit.
     #[arg(long, exclusive = true)]

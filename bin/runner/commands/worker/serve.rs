@@ -2,7 +2,6 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::num::NonZeroU16;
-use std::time::Duration;
 
 use actix_rt::signal::unix::{SignalKind, signal};
 use clap::ArgMatches;
@@ -74,7 +73,7 @@ impl WorkerCommand {
             waits_for_own_run: self.join_id.is_some(),
             id: self.pilot.map(|number| number.to_string()),
             secret_file: self.join_secret_file.clone(),
-            wait: Duration::from_secs(self.join_wait.into()),
+            wait: self.join_wait.0,
             tell: |line| notice!("runner worker: {line}"),
         })))
     }

@@ -105,6 +105,8 @@ pub enum TestProperty {
     NameRegex(NameRegex),
     /// `variant(NAME)`: the test runs in a matching variant.
     Variant(NamePattern),
+    /// `feature(NAME)`: the test needs this feature of test262.
+    Feature(NamePattern),
     /// `slow`: the test is marked SLOW.
     Slow,
     /// `heavy`: the test is marked HEAVY.
@@ -194,6 +196,7 @@ impl fmt::Display for TestProperty {
             Self::Name(name) => write!(f, "name({name})"),
             Self::NameRegex(regex) => write!(f, "name({regex})"),
             Self::Variant(name) => write!(f, "variant({name})"),
+            Self::Feature(name) => write!(f, "feature({name})"),
             Self::Slow => f.write_str("slow"),
             Self::Heavy => f.write_str("heavy"),
             Self::Expected(outcome) => write!(f, "expected({outcome})"),

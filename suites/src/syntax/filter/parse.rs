@@ -12,10 +12,11 @@ use crate::syntax::python::Problem;
 const MAX_DEPTH: usize = 64;
 
 /// The conditions, each with the usage shown in error messages.
-const CONDITIONS: [(&str, &str); 8] = [
+const CONDITIONS: [(&str, &str); 9] = [
     ("suite", "suite(NAME)"),
     ("name", "name(PATTERN)"),
     ("variant", "variant(NAME)"),
+    ("feature", "feature(NAME)"),
     ("slow", "slow"),
     ("heavy", "heavy"),
     ("expected", "expected(OUTCOME)"),
@@ -277,6 +278,7 @@ fn property(function: &str, at: usize, argument: Argument<'_>) -> Result<TestPro
     Ok(match function {
         "suite" => TestProperty::Suite(name),
         "name" => TestProperty::Name(name),
+        "feature" => TestProperty::Feature(name),
         "variant" => TestProperty::Variant(name),
         "changed" => TestProperty::Changed(name.text().to_owned()),
         "expected" => {

@@ -49,6 +49,11 @@ pub struct Blocks {
     /// The number of failures with each cause.
     causes: HashMap<String, usize>,
     shown: Vec<Shown>,
+    /// The first unexpected passes. They are kept apart, so that they never take a failure's place.
+    fixed: Vec<Block>,
+    has_more_fixed: bool,
+    /// Whether the empty line above the first block was printed.
+    has_gap: bool,
 }
 
 /// A block that was printed.
@@ -73,6 +78,7 @@ struct Held {
     cause: Option<String>,
     /// When the test failed, relative to the start of the run.
     since: Duration,
+    lacks_stack: bool,
     block: Block,
 }
 
@@ -86,6 +92,9 @@ impl Blocks {
             keys: HashSet::new(),
             causes: HashMap::new(),
             shown: Vec::new(),
+            fixed: Vec::new(),
+            has_more_fixed: false,
+            has_gap: false,
         }
     }
 
@@ -141,6 +150,10 @@ impl Blocks {
         if self.context.shows.blocks == BlockCount::None && attempt.output.is_some() {
             return String::new();
         }
+        if report.is_fixed() && attempt.is_fixed() {
+            self.add_fixed(report, attempt, console);
+            return String::new();
+        }
         let verdict = block::verdict(report, attempt, &self.context);
         let cause = failure::shared_cause(attempt);
         // The message of a repeated test may contain different numbers in each round, so key it by
@@ -176,6 +189,7 @@ impl Blocks {
                 key,
                 cause,
                 since: now,
+                lacks_stack: failure::lacks_stack(attempt),
                 block: Block::new(report, attempt, (self.history_note)(report), &self.context),
             });
         }
@@ -183,6 +197,23 @@ impl Blocks {
             return self.release(console, |_, _| true);
         }
         String::new()
+    }
+
+    fn add_fixed(&mut self, report: &TestReport, attempt: &TestReport, console: &Console) {
+        let path = report.name.path();
+        let room = if console.columns().is_some() {
+            SAMPLED_CAUSES
+        } else {
+            MAX_BLOCKS
+        };
+        if let Some(block) = self.fixed.iter_mut().rfind(|block| block.path() == path) {
+            block.join(report, attempt, &self.context, console);
+        } else if self.fixed.len() < room || self.shows_all() {
+            self.fixed
+                .push(Block::new(report, attempt, None, &self.context));
+        } else {
+            self.has_more_fixed = true;
+        }
     }
 
     /// Merges another mode or variant into a failure. If the block was already printed, returns a
@@ -247,12 +278,38 @@ impl Blocks {
 
     /// Returns the text of the remaining blocks that are to be shown.
     pub(super) fn end(&mut self, console: &Console) -> String {
+        let mut text = String::new();
+        // Unexpected passes come first, and are omitted if they would scroll failures away.
+        if self.shown.is_empty() || console.columns().is_none() || self.shows_all() {
+            self.fixed.sort_by_cached_key(Block::order);
+            text.extend(
+                self.fixed
+                    .iter()
+                    .map(|block| block.text(&self.context, console)),
+            );
+        }
+        if self.has_more_fixed {
+            text.push_str("More tests passed unexpectedly; --show-output=failed shows them.\n\n");
+        }
+        if !self.has_gap && !text.is_empty() {
+            text.insert(0, '\n');
+            self.has_gap = true;
+        }
+        text + &self.remaining_failures(console)
+    }
+
+    fn remaining_failures(&mut self, console: &Console) -> String {
         self.held.sort_by_cached_key(|held| held.block.order());
         if self.are_few() || self.shows_all() {
             return self.release(console, |_, _| true);
         }
         let mut held = std::mem::take(&mut self.held);
-        held.sort_by_key(|held| Reverse(self.count_with_cause(held.cause.as_ref())));
+        held.sort_by_key(|held| {
+            (
+                held.lacks_stack,
+                Reverse(self.count_with_cause(held.cause.as_ref())),
+            )
+        });
         self.held = held;
         let first = self.held.first().map(|held| held.key);
         let is_log = console.columns().is_none();
@@ -284,7 +341,8 @@ impl Blocks {
                 self.held.push(held);
                 continue;
             }
-            if self.shown.is_empty() {
+            if !self.has_gap {
+                self.has_gap = true;
                 text.push('\n');
             }
             text.push_str(&held.block.text(&self.context, console));

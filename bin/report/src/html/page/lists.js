@@ -139,19 +139,18 @@ function explorer(view, groups) {
 }
 
 /** The number of causes that are listed above the failures. The dropdown next to the search field lists all of them. */
-const MAX_CAUSES = 5;
+const MAX_CAUSES = 6;
 
-/** Returns the view of the failures in these categories, grouped by their cause, the largest group first. */
-function failuresView(categories) {
-  const failed = tests.filter((test) => categories.includes(test.category));
-  const causes = Map.groupBy(failed, (test) => test.cause || CATEGORIES[test.category].label);
-  const groups = [...causes]
-    .toSorted(([, one], [, other]) => other.length - one.length)
-    .map(([label, tests], index) => ({ key: String(index + 1), label, tests: inRows(tests) }));
+/** Returns the view of the failures or the known failures, with their causes ranked. */
+function causesView(viewKey) {
+  const causes = data.causes[viewKey].map(([label, indices]) => [label, indices.map((index) => tests[index])]);
+  if (viewKey === "failures" && data.counts.infra_error > 0)
+    causes.push([CATEGORIES.infra_error.label, tests.filter((test) => test.category === "infra_error")]);
+  const groups = causes.map(([label, tests], index) => ({ key: String(index + 1), label, tests: inRows(tests) }));
   const link = ({ key, label, tests }) =>
-    h("a", { href: address("failures", { only: key }) }, h("strong.number", number(countOf(tests))), h("span", label));
+    h("a", { href: address(viewKey, { only: key }) }, h("strong.number", number(countOf(tests))), h("span", label));
   return (view) => {
-    if (groups.length < failed.length)
+    if (causes.some(([, tests]) => tests.length > 1))
       view.element.append(h("section.card.causes", { "aria-label": "Causes" }, groups.slice(0, MAX_CAUSES).map(link)));
     explorer(view, groups);
   };

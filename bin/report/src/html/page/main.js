@@ -12,7 +12,14 @@ const VIEWS = [
     title: "Failures",
     count: failures,
     tone: "bad",
-    show: failuresView(FAILURES),
+    show: causesView("failures"),
+  },
+  data.counts.unexpected_pass > 0 && {
+    key: "fixed",
+    title: "Unexpected passes",
+    count: data.counts.unexpected_pass,
+    tone: "warn",
+    show: testsView(["unexpected_pass"]),
   },
   data.counts.flaky > 0 && {
     key: "flaky",
@@ -22,6 +29,7 @@ const VIEWS = [
     show: testsView(["flaky"]),
   },
   { key: "timeline", title: "Timeline", show: (view) => new Timeline(view) },
+  data.causes.known.length > 0 && { key: "known", title: "Known failures", show: causesView("known") },
   anyRan && { key: "slowest", title: "Slowest", show: slowestView },
   data.conformance && { key: "score", title: data.conformance.suite, show: conformanceView },
   data.changes && {

@@ -5,7 +5,7 @@ const data = JSON.parse(document.getElementById("data").textContent);
 /** The categories of tests, the most urgent first. */
 const CATEGORIES = {
   failed: { label: "failed", tone: "bad" },
-  unexpected_pass: { label: "passed unexpectedly", tone: "bad" },
+  unexpected_pass: { label: "passed unexpectedly", tone: "warn" },
   infra_error: { label: "could not be run", tone: "bad" },
   flaky: { label: "flaky", tone: "warn" },
   passed: { label: "passed", tone: "good" },
@@ -15,9 +15,9 @@ const CATEGORIES = {
 };
 
 function toneOf(verdict) {
-  if (["FAIL", "CRASH", "TIMEOUT", "XPASS", "ERROR"].includes(verdict)) return "bad";
+  if (["FAIL", "CRASH", "TIMEOUT", "ERROR"].includes(verdict)) return "bad";
   if (verdict.startsWith("XFAIL")) return "known";
-  return { PASS: "good", FLAKY: "warn" }[verdict] ?? "neutral";
+  return { PASS: "good", FLAKY: "warn", XPASS: "warn" }[verdict] ?? "neutral";
 }
 
 const badge = (verdict) => h(`span.badge.${toneOf(verdict)}`, verdict || "NONE");
@@ -40,8 +40,7 @@ const tests = data.tests.map((row, index) => ({
   category: data.texts[row[3]],
   verdict: data.texts[row[4]],
   message: data.texts[row[5]],
-  cause: data.texts[data.failures[index]?.[0] ?? 0],
-  since: data.texts[data.failures[index]?.[1] ?? 0],
+  since: data.texts[data.since[index] ?? 0],
   spans: [],
   time: 0,
 }));

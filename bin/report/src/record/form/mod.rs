@@ -82,7 +82,9 @@ pub const FIXED_VALUE_FIELDS: [&str; 8] = [
 
 /// The fields used to match tests and runs across logs. `configuration` is redacted when it is
 /// created.
-pub const IDENTITY_FIELDS: [&str; 8] = [
+pub const IDENTITY_FIELDS: [&str; 10] = [
+    "list_context",
+    "all_variants",
     "test",
     "id",
     "variant",

@@ -103,6 +103,10 @@ forms! {
         /// The command that runs the same tests and updates the list of known failures, if the run
         /// has one.
         update_command: String,
+        /// The plain lists of known failures in order, relative to the root if they are inside it.
+        lists: Vec<String>,
+        /// The project's variants, whether selected or not.
+        all_variants: Vec<String>,
         /// How to rerun the failed tests.
         rerun: Option<RerunForm>,
         /// The directory of `--keep-compiled`.
@@ -445,6 +449,7 @@ impl EndForm {
             is_accepted,
             not_run: _,
             flaky: _,
+            updated: _,
         } = end;
         let error = |InfraError { test, reason }| InfraErrorForm {
             key: test.into(),

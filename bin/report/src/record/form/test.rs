@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
+use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS, ListContext};
 use flotilla_messages::{
     Arg, Captured, ChangedInputs, Comparison, CrossCheck, Diagnosis, Exit, Expectation, Finding,
     Labels, LeftBehind, MarkedFlaky, Output, Part, PeerRole, PeerUpdate, Placement, Priority,
@@ -548,6 +548,8 @@ impl From<Output> for ProcessForm {
             baseline,
             // Already reported as a notice.
             warm_doubt: _,
+            // The result is marked as unexpected.
+            lacks_known_message: _,
         } = diagnosis.map(|boxed| *boxed).unwrap_or_default();
         let (exit_code, signal) = match exit {
             Exit::Code(code) => (Some(code.cast_unsigned()), None),
@@ -735,6 +737,62 @@ forms! {
         variant_flags: Vec<String>,
         /// The random seed passed to the test.
         random_seed: Option<i64>,
+        /// What `runs replay --write-expectations` needs to know about the test.
+        list_context: ListContextForm,
+    }
+
+    /// How plain lists refer to a test, and what other sources expect of it.
+    struct ListContextForm {} optional {
+        /// The mode, unless it is `sloppy`.
+        mode: Option<String>,
+        /// The test's other modes.
+        other_modes: Vec<String>,
+        /// The test's variants, unless it has all of the project's.
+        variants: Vec<String>,
+        /// The test's file, in Node's suites.
+        file: Option<String>,
+        /// Whether a test in another file has the same name.
+        shares_name: bool,
+        /// Whether the test is judged by its subtests.
+        has_subtests: bool,
+        /// The outcomes that would be expected without any plain list, unless that is `pass`.
+        inherited: Vec<Word>,
+        /// The number of plain lists that the source of `inherited` overrides.
+        overridden_lists: usize,
+        /// Whether that source records the failure's message.
+        inherits_message: bool,
+    }
+}
+
+impl From<ListContext> for ListContextForm {
+    fn from(context: ListContext) -> Self {
+        Self {
+            inherited: context.inherited.into_iter().map(outcome_word).collect(),
+            mode: context.mode,
+            other_modes: context.other_modes,
+            variants: context.variants,
+            file: context.file,
+            shares_name: context.shares_name,
+            has_subtests: context.has_subtests,
+            overridden_lists: context.overridden_lists,
+            inherits_message: context.inherits_message,
+        }
+    }
+}
+
+impl From<ListContextForm> for ListContext {
+    fn from(form: ListContextForm) -> Self {
+        Self {
+            inherited: form.inherited.iter().map(|word| outcome_of(word)).collect(),
+            mode: form.mode,
+            other_modes: form.other_modes,
+            variants: form.variants,
+            file: form.file,
+            shares_name: form.shares_name,
+            has_subtests: form.has_subtests,
+            overridden_lists: form.overridden_lists,
+            inherits_message: form.inherits_message,
+        }
     }
 }
 
@@ -774,9 +832,13 @@ impl From<TestCase> for CaseForm {
             outcomes,
             reason: rule,
             doubt,
+            // The rule quotes it.
+            message: _,
+            list_context,
         } = expectation;
         let mut form = Self {
             prefix_words: prefix.len(),
+            list_context: (*list_context).into(),
             argv: prefix,
             relative_paths,
             outcomes: outcomes.into_iter().map(outcome_word).collect(),
@@ -907,6 +969,8 @@ impl CaseForm {
                 outcomes,
                 reason: self.rule,
                 doubt: self.doubt,
+                message: None,
+                list_context: Box::new(self.list_context.into()),
             },
             slow: self.slow,
             heavy: self.heavy,

@@ -1,0 +1,39 @@
+//! The facts about a test that are needed to update a list of known failures. They travel with its
+//! result, so that a list can be updated from the event log of another machine.
+
+use crate::outcome::Outcome;
+
+/// The mode of a test262 test that runs as written. Lists treat a test without modes as sloppy too.
+pub const SLOPPY: &str = "sloppy";
+/// The strict mode of a test262 test.
+pub const STRICT: &str = "strict";
+
+/// How plain lists refer to a test in one variant and mode, and what other sources expect of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListContext {
+    /// The mode, unless it is [`SLOPPY`].
+    pub mode: Option<String>,
+    /// The test's other modes, whether selected or not.
+    pub other_modes: Vec<String>,
+    /// The test's variants, whether selected or not. Empty if it has all of the project's.
+    pub variants: Vec<String>,
+    /// The test's file, in suites where `a.js` and `a.mjs` are distinct tests.
+    pub file: Option<String>,
+    /// Whether a test in another file has the same name.
+    pub shares_name: bool,
+    /// Whether the test is judged by its subtests.
+    pub has_subtests: bool,
+    /// The outcomes that would be expected without any plain list. Empty means PASS.
+    pub inherited: Vec<Outcome>,
+    /// The number of plain lists that come before the source of `inherited`, which overrides them.
+    pub overridden_lists: usize,
+    /// Whether that source also records the failure's message.
+    pub inherits_message: bool,
+}
+
+impl ListContext {
+    /// Returns the mode as lists spell it.
+    pub fn mode(&self) -> &str {
+        self.mode.as_deref().unwrap_or(SLOPPY)
+    }
+}

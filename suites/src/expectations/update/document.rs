@@ -1,0 +1,127 @@
+//! The text of a list that is being updated. Lines that are not edited keep their bytes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::keywords::Topic;
+use crate::expectations::conflicts::{Region, regions};
+use crate::expectations::plain;
+
+/// The start of a new list.
+pub const HEADING: &str =
+    "# Tests that are known to fail. `runner --write-expectations` updates this list.";
+
+/// The lines of a list, without conflict markers.
+pub struct Document {
+    /// The remaining lines, by their 1-based numbers in the old text.
+    pub lines: BTreeMap<usize, String>,
+    /// The new lines, in any order.
+    pub added: Vec<String>,
+    /// The numbers of the lines that are in a conflict, and that no result has settled yet.
+    pub disputed: BTreeSet<usize>,
+    line_ending: &'static str,
+}
+
+/// The position of a line for one test or subtest: name, topic, mode and variant.
+type SortKey = (String, Topic, Option<String>, Option<String>);
+
+fn sort_key(line: &str) -> Option<SortKey> {
+    let entry = plain::entry(line, 0).ok()??;
+    if !entry.is_test_name() {
+        return None;
+    }
+    let topic = Topic::of(&entry)?;
+    Some((entry.text, topic, entry.mode, entry.variant_name))
+}
+
+fn is_comment(line: &str) -> bool {
+    line.trim_start().starts_with('#')
+}
+
+impl Document {
+    /// Splits a text into lines.
+    pub fn new(text: &str) -> Self {
+        let mut document = Self {
+            lines: BTreeMap::new(),
+            added: Vec::new(),
+            disputed: BTreeSet::new(),
+            line_ending: if text.contains("\r\n") { "\r\n" } else { "\n" },
+        };
+        let text = if text.is_empty() { HEADING } else { text };
+        for ((number, line), region) in (1..).zip(text.lines()).zip(regions(text)) {
+            if region != Region::Markup {
+                document.lines.insert(number, line.to_owned());
+            }
+            if region == Region::Side {
+                document.disputed.insert(number);
+            }
+        }
+        document
+    }
+
+    /// Returns the new text.
+    ///
+    /// Comments, patterns and blank lines divide a list into sections, which are sorted separately.
+    /// A new line joins the section of the line that precedes it alphabetically.
+    pub fn into_text(self) -> String {
+        let mut sections = sections(self.lines.into_values());
+        let mut section_of = BTreeMap::new();
+        for (index, section) in sections.iter().enumerate() {
+            let lines = section.head.iter().chain(&section.sorted);
+            section_of.extend(lines.filter_map(|line| Some((sort_key(line)?, index))));
+        }
+        for line in self.added {
+            let key = sort_key(&line);
+            let previous = key.and_then(|key| section_of.range(..=key).next_back());
+            let index = previous.map_or(0, |(_, index)| *index);
+            sections[index].sorted.push(line);
+        }
+
+        let mut lines = Vec::new();
+        for mut section in sections {
+            section.sorted.sort_by_cached_key(|line| sort_key(line));
+            lines.extend(section.head);
+            lines.extend(section.sorted);
+        }
+        if lines.is_empty() {
+            lines.push(HEADING.to_owned());
+        }
+        lines.join(self.line_ending) + self.line_ending
+    }
+}
+
+/// Lines that stay in place, followed by lines for single tests.
+#[derive(Default)]
+struct Section {
+    head: Vec<String>,
+    sorted: Vec<String>,
+}
+
+/// Splits a list into one or more sections.
+fn sections(lines: impl Iterator<Item = String>) -> Vec<Section> {
+    let mut sections = Vec::new();
+    let mut current = Section::default();
+    for line in lines {
+        let follows_comment =
+            current.sorted.is_empty() && current.head.last().is_some_and(|last| is_comment(last));
+        if sort_key(&line).is_some() {
+            // A comment is probably about the line below it, unless it is the file's heading.
+            if follows_comment && !sections.is_empty() {
+                current.head.push(line);
+            } else {
+                current.sorted.push(line);
+            }
+            continue;
+        }
+        let starts_comment = is_comment(&line)
+            && current
+                .head
+                .last()
+                .is_some_and(|last| !is_comment(last) || last == HEADING);
+        if starts_comment || !current.sorted.is_empty() {
+            sections.push(std::mem::take(&mut current));
+        }
+        current.head.push(line);
+    }
+    sections.push(current);
+    sections
+}

@@ -1,0 +1,86 @@
+//! What a line of a plain list is about, and what it allows. Tests and subtests share these types.
+
+use std::collections::BTreeSet;
+
+use flotilla_messages::subtests::MISSING_WORD;
+use flotilla_messages::{Outcome, SubtestStatus};
+
+use crate::expectations::{Entry, Outcomes};
+
+/// The part of a test's result that a line describes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    /// The test's outcome. For a file with subtests, that is only how its process ends.
+    Test,
+    /// The subtest with this name, or the harness.
+    Subtest(Option<String>),
+}
+
+impl Topic {
+    /// Returns the topic of a line, or `None` if it has a pattern of subtests.
+    pub fn of(entry: &Entry) -> Option<Self> {
+        match &entry.subtests {
+            None => Some(Self::Test),
+            Some(rule) if rule.is_pattern() => None,
+            Some(rule) => Some(Self::Subtest(rule.pieces.first().cloned())),
+        }
+    }
+}
+
+/// A result that a line allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Keyword {
+    Test(Outcome),
+    Subtest(SubtestStatus),
+    /// The subtest may be absent.
+    Missing,
+}
+
+/// All results that a line allows, in the order in which they are written.
+pub type Keywords = BTreeSet<Keyword>;
+
+/// Returns the results that a line allows.
+pub fn keywords_of(entry: &Entry) -> Keywords {
+    if let Some(rule) = &entry.subtests {
+        let mut keywords: Keywords = rule
+            .statuses
+            .iter()
+            .copied()
+            .map(Keyword::Subtest)
+            .collect();
+        if !rule.must_match {
+            keywords.insert(Keyword::Missing);
+        }
+        return keywords;
+    }
+    if entry.outcomes.has(Outcomes::SKIP) {
+        return [Keyword::Test(Outcome::Skip)].into();
+    }
+    entry
+        .outcomes
+        .expected(false)
+        .into_iter()
+        .map(Keyword::Test)
+        .collect()
+}
+
+/// Whether several outcomes are allowed.
+pub fn is_flaky(keywords: &Keywords) -> bool {
+    keywords.range(..Keyword::Missing).count() > 1
+}
+
+/// Whether a line has something that the results of one run cannot restore.
+pub fn is_handwritten(entry: &Entry) -> bool {
+    let generated = Outcomes::PASS | Outcomes::FAIL | Outcomes::CRASH | Outcomes::TIMEOUT;
+    entry.has_comment || !generated.contains(entry.outcomes) || is_flaky(&keywords_of(entry))
+}
+
+/// Formats keywords for a line: `PASS FAIL`.
+pub fn spelled(keywords: &Keywords) -> String {
+    let words = keywords.iter().map(|keyword| match keyword {
+        Keyword::Test(outcome) => outcome.as_str(),
+        Keyword::Subtest(status) => status.as_str(),
+        Keyword::Missing => MISSING_WORD,
+    });
+    Vec::from_iter(words).join(" ")
+}

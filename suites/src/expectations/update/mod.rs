@@ -1,0 +1,179 @@
+//! Updates a plain list with the results of a run (`--write-expectations`).
+//!
+//! As in a lock file, the generated lines depend only on the results, and not on earlier updates.
+//! What people wrote is kept, and so is the expectation of anything that did not run. Nothing here
+//! reads a file or a tree, so live runs and replays give the same list.
+
+mod cover;
+mod document;
+mod keywords;
+mod one_test;
+mod results;
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
+use std::sync::Arc;
+
+use self::document::Document;
+pub use self::document::HEADING;
+use self::keywords::{Topic, is_handwritten};
+use self::one_test::OneTest;
+pub use self::results::Results;
+use super::conflicts::contradictions;
+use super::entries::{EntryFile, Layer, Naming, TEST262};
+use super::plain;
+use crate::syntax::python::Diagnostic;
+
+/// Why a list cannot be updated.
+#[derive(Debug, thiserror::Error)]
+pub enum UpdateError {
+    /// A list is invalid.
+    #[error(transparent)]
+    Syntax(#[from] Diagnostic),
+    /// The line with this number and text is in a conflict, and the run has no result for it.
+    #[error(
+        "line {0} is in a conflict, and this run has no result for it\n    {1}\nhelp: run that test too, or edit the line by hand"
+    )]
+    Unsettled(usize, String),
+}
+
+/// The lines of a list that match no test, by their numbers.
+#[derive(Debug, Default)]
+pub struct UnmatchedLines {
+    /// All of them.
+    pub all: BTreeSet<usize>,
+    /// Those whose test's file is gone.
+    pub deleted: BTreeSet<usize>,
+}
+
+/// A run's other plain lists, and its project's variants.
+#[derive(Debug, Default)]
+pub struct Updater {
+    /// The lists that the updated one overrides, in order.
+    pub earlier: Vec<EntryFile>,
+    /// The lists that override it.
+    pub later: Vec<EntryFile>,
+    /// The project's variants, whether selected or not.
+    pub variants: Vec<String>,
+}
+
+/// An updated list.
+#[derive(Debug)]
+pub struct UpdatedList {
+    /// The new text.
+    pub text: String,
+    /// The lines that match no test, but were kept.
+    pub unmatched: Vec<String>,
+    /// The full names of the tests whose unexpected results were not recorded.
+    pub unrecorded: Vec<String>,
+}
+
+/// Parses a plain list, which may have a [conflict](EntryFile::conflict).
+///
+/// # Errors
+/// The text is not a plain list.
+pub fn read_list(path: &Path, text: &str) -> Result<EntryFile, UpdateError> {
+    Ok(plain::read(
+        path,
+        without_byte_order_mark(text),
+        Naming::Across,
+    )?)
+}
+
+fn without_byte_order_mark(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
+}
+
+impl Updater {
+    /// Updates the list at `path`, which has this text.
+    ///
+    /// # Errors
+    /// The list is invalid, or has a conflict that the results don't settle.
+    pub fn update(
+        &self,
+        path: &Path,
+        text: &str,
+        results: &Results,
+        find_unmatched: impl FnOnce(&Arc<EntryFile>) -> UnmatchedLines,
+    ) -> Result<UpdatedList, UpdateError> {
+        let mut lists = self.earlier.clone();
+        lists.push(read_list(path, text)?);
+        lists.extend_from_slice(&self.later);
+        let lists = resolve_paths(lists, results);
+        let target = self.earlier.len();
+        let entries = &lists[target].entries;
+
+        let mut document = Document::new(without_byte_order_mark(text));
+        // A run cannot confirm or refute what people wrote, so that is kept from both sides.
+        let generated = entries.iter().filter(|entry| {
+            entry.is_test_name() && Topic::of(entry).is_some() && !is_handwritten(entry)
+        });
+        let generated = BTreeSet::from_iter(generated.map(|entry| entry.line));
+        document.disputed.retain(|line| generated.contains(line));
+        for (first, second) in contradictions(entries) {
+            document.disputed.extend([first.line, second.line]);
+        }
+
+        let mut unrecorded = BTreeSet::from_iter(&results.unrecordable);
+        let mut layers_by_suite: HashMap<&str, Vec<Layer>> = HashMap::new();
+        for (id, results) in &results.tests {
+            let layers = layers_by_suite.entry(&id.suite).or_insert_with(|| {
+                lists
+                    .iter()
+                    .map(|list| Layer::new(list, &id.suite))
+                    .collect()
+            });
+            let test = OneTest {
+                id,
+                results,
+                layers,
+                target,
+                variants: &self.variants,
+            };
+            if !test.update(&mut document) {
+                unrecorded.insert(id);
+            }
+        }
+
+        let unmatched = find_unmatched(&lists[target]);
+        for line in unmatched.deleted.intersection(&generated) {
+            document.lines.remove(line);
+            document.disputed.remove(line);
+        }
+        if let Some(&number) = document.disputed.first() {
+            let line = text.lines().nth(number - 1).unwrap_or_default();
+            return Err(UpdateError::Unsettled(number, line.to_owned()));
+        }
+        let unmatched = unmatched
+            .all
+            .iter()
+            .filter_map(|line| document.lines.get(line));
+        Ok(UpdatedList {
+            unmatched: unmatched.cloned().collect(),
+            unrecorded: unrecorded
+                .iter()
+                .map(|id| format!("{}/{}", id.suite, id.name))
+                .collect(),
+            text: document.into_text(),
+        })
+    }
+}
+
+/// Makes the lines that give the path of a file match the tests that ran.
+fn resolve_paths(mut lists: Vec<EntryFile>, results: &Results) -> Vec<Arc<EntryFile>> {
+    let of_test262 = results.tests.keys().filter(|id| id.suite == TEST262);
+    let dirs = BTreeSet::from_iter(of_test262.filter_map(|id| id.name.split('/').next()));
+    for list in &mut lists {
+        list.test262_dirs = dirs.iter().copied().map(String::from).collect();
+        list.resolve_files(|path| {
+            results
+                .names_by_file
+                .get(path.trim_start_matches("./"))
+                .cloned()
+        });
+    }
+    lists.into_iter().map(Arc::new).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,406 @@
+//! Updates the lines of one test.
+//!
+//! A test's *own* lines are those in the updated list that name this test and no other. They are
+//! the only lines that change. For each variant and mode, they must say what happened, unless the
+//! expectation *below* them does already. That comes from patterns, earlier lists and the suite.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_messages::case::{ListContext, SLOPPY};
+use flotilla_messages::name::quote;
+use flotilla_messages::subtests::{ERROR_PREFIX, HARNESS_WORD};
+use flotilla_messages::{Outcome, SubtestStatus};
+
+use super::cover::{Goal, KeptLines, Scope, fewest_lines};
+use super::document::Document;
+use super::keywords::{Keyword, Keywords, Topic, is_flaky, is_handwritten, keywords_of, spelled};
+use super::results::{InstanceResult, TestId};
+use crate::expectations::entries::Layer;
+use crate::expectations::plain::{with_new_outcomes, written};
+use crate::expectations::subtests::SEPARATOR;
+use crate::expectations::{Entry, Subject};
+
+const PASS: Keyword = Keyword::Test(Outcome::Pass);
+const FAIL: Keyword = Keyword::Test(Outcome::Fail);
+const SKIP: Keyword = Keyword::Test(Outcome::Skip);
+const SUBTEST_PASS: Keyword = Keyword::Subtest(SubtestStatus::Pass);
+
+/// A test that ran, and the lists that apply to it.
+pub struct OneTest<'a> {
+    pub id: &'a TestId,
+    /// Never empty.
+    pub results: &'a [InstanceResult],
+    /// The plain lists, in order.
+    pub layers: &'a [Layer],
+    /// The index of the list that is updated.
+    pub target: usize,
+    /// The project's variants.
+    pub variants: &'a [String],
+}
+
+/// The lines about one topic, each in increasing precedence.
+#[derive(Default)]
+struct Lines<'a> {
+    own: Vec<&'a Entry>,
+    /// The other lines, each with the index of its list.
+    others: Vec<(usize, &'a Entry)>,
+}
+
+impl<'a> OneTest<'a> {
+    /// Updates the test's own lines. Returns whether they now describe all unexpected results.
+    pub fn update(&self, document: &mut Document) -> bool {
+        let mut by_topic: BTreeMap<Topic, Lines<'a>> = BTreeMap::new();
+        let mut subtest_patterns = Vec::new();
+        for (list, entry) in self.entries() {
+            let is_own = list == self.target
+                && entry.is_test_name()
+                && (!self.context().shares_name || entry.extension().is_some());
+            match Topic::of(entry) {
+                Some(topic) if is_own => by_topic.entry(topic).or_default().own.push(entry),
+                Some(topic) => by_topic
+                    .entry(topic)
+                    .or_default()
+                    .others
+                    .push((list, entry)),
+                None => subtest_patterns.push((list, entry)),
+            }
+        }
+        let mut missing = BTreeSet::new();
+        for result in self.results {
+            missing.extend(&result.missing);
+            for topic in result.topics.keys() {
+                by_topic.entry(topic.clone()).or_default();
+            }
+        }
+
+        let mut is_recorded = true;
+        for (topic, mut lines) in by_topic {
+            if let Topic::Subtest(name) = &topic {
+                if lines.others.iter().all(|(list, _)| *list <= self.target) {
+                    missing.remove(&label(name.as_deref()));
+                }
+                // A subtest's exact name overrides patterns, even those of later lists.
+                let matching = subtest_patterns.iter().filter(|(_, entry)| {
+                    entry
+                        .subtests
+                        .as_ref()
+                        .is_some_and(|rule| rule.matches(name.as_deref()))
+                });
+                lines.others.splice(..0, matching.copied());
+            }
+            is_recorded &= self.update_topic(&topic, &lines, document);
+        }
+        // What is still missing is a pattern, or is in a later list.
+        is_recorded && missing.is_empty()
+    }
+
+    /// Returns the context of one instance, for the facts that all of them share.
+    fn context(&self) -> &'a ListContext {
+        &self.results[0].context
+    }
+
+    /// Returns the lines with outcomes for the test in increasing precedence, each with the index
+    /// of its list.
+    fn entries(&self) -> Vec<(usize, &'a Entry)> {
+        let subject = Subject {
+            name: &self.id.name,
+            file: self.id.file.as_deref(),
+        };
+        let mut entries = Vec::new();
+        for (list, layer) in self.layers.iter().enumerate() {
+            let indices = BTreeSet::from_iter(layer.entries_of(subject));
+            entries.extend(
+                indices
+                    .into_iter()
+                    .map(|index| (list, &layer.file.entries[index])),
+            );
+        }
+        entries.retain(|(_, entry)| entry.decides());
+        entries.sort_by_key(|(list, entry)| (*list, entry.precedence()));
+        entries
+    }
+
+    /// Returns all of the test's pairs of mode and variant, whether they ran or not.
+    fn instances(&self) -> BTreeSet<(&'a str, &'a str)> {
+        let context = self.context();
+        let variants = if context.variants.is_empty() {
+            self.variants
+        } else {
+            &context.variants
+        };
+        let mut instances = BTreeSet::new();
+        for mode in context
+            .other_modes
+            .iter()
+            .map(String::as_str)
+            .chain([context.mode()])
+        {
+            instances.extend(variants.iter().map(|variant| (mode, variant.as_str())));
+        }
+        instances.extend(
+            self.results
+                .iter()
+                .map(|result| (result.context.mode(), result.variant.as_str())),
+        );
+        instances
+    }
+
+    /// Updates the own lines about one topic. Returns whether they now describe all unexpected
+    /// results.
+    fn update_topic(&self, topic: &Topic, lines: &Lines<'a>, document: &mut Document) -> bool {
+        let mut kept = KeptLines::new();
+        for entry in lines.own.iter().filter(|entry| is_handwritten(entry)) {
+            let fixed = kept.entry(Scope::of(entry)).or_default();
+            let keywords = keywords_of(entry);
+            if is_flaky(&keywords) || keywords.contains(&SKIP) {
+                fixed.get_or_insert_default().extend(keywords);
+            }
+        }
+
+        let mut is_recorded = true;
+        let mut unsettled = BTreeSet::new();
+        let mut goals = Vec::new();
+        let mut old_scopes = Vec::new();
+        for (mode, variant) in self.instances() {
+            let own_line = lines.own.iter().rfind(|entry| entry.covers(variant, mode));
+            let old_scope = own_line.map(|entry| Scope::of(entry));
+            let own = own_line.map(|entry| keywords_of(entry));
+            let result = self
+                .results
+                .iter()
+                .find(|result| result.is_in(variant, mode));
+            let goal = result.and_then(|result| {
+                let below = self.below(topic, result, &lines.others)?;
+                goal(topic, result, own.as_ref(), below)
+            });
+            if goal.is_none() {
+                let observed = result.and_then(|result| result.topics.get(topic));
+                is_recorded &= observed.is_none_or(|observed| !observed.is_unexpected);
+                unsettled.extend(old_scope);
+            }
+            // Without a result to record, the expectation must stay as it is.
+            let goal = goal.unwrap_or(Goal {
+                variant,
+                mode,
+                needs_line: own.is_some(),
+                keywords: own,
+            });
+            // One run cannot show that a test is no longer flaky, so such a line only grows.
+            if let Some(Some(fixed)) = old_scope.and_then(|scope| kept.get_mut(&scope))
+                && !fixed.contains(&SKIP)
+            {
+                fixed.extend(goal.keywords.iter().flatten());
+            }
+            goals.push(goal);
+            old_scopes.push(old_scope);
+        }
+        if lines.own.is_empty() && !goals.iter().any(|goal| goal.needs_line) {
+            return is_recorded;
+        }
+        for (goal, old_scope) in goals.iter_mut().zip(old_scopes) {
+            if let Some(fixed @ Some(_)) = old_scope.and_then(|scope| kept.get(&scope)) {
+                goal.keywords.clone_from(fixed);
+            }
+        }
+
+        let Some(wanted) = fewest_lines(&goals, &kept) else {
+            return false;
+        };
+        self.write(topic, &lines.own, &wanted, document);
+        for entry in &lines.own {
+            if !unsettled.contains(&Scope::of(entry)) {
+                document.disputed.remove(&entry.line);
+            }
+        }
+        is_recorded
+    }
+
+    /// Returns the expectation below the own lines, or `None` if a later list overrides them.
+    fn below(
+        &self,
+        topic: &Topic,
+        result: &InstanceResult,
+        others: &[(usize, &Entry)],
+    ) -> Option<Keywords> {
+        let context = &result.context;
+        let mut others = others.to_vec();
+        others.retain(|(_, entry)| entry.covers(&result.variant, context.mode()));
+        if others.iter().any(|(list, _)| *list > self.target) {
+            return None;
+        }
+        if *topic != Topic::Test {
+            let Some((_, entry)) = others.last() else {
+                return Some([SUBTEST_PASS, Keyword::Missing].into());
+            };
+            let mut keywords = keywords_of(entry);
+            // A pattern does not require any particular subtest.
+            if Topic::of(entry).is_none() {
+                keywords.insert(Keyword::Missing);
+            }
+            return Some(keywords);
+        }
+
+        if context.overridden_lists > self.target {
+            return None;
+        }
+        let mut keywords: Keywords = match others.last() {
+            Some(&(top_list, top)) if top_list >= context.overridden_lists => {
+                others.retain(|(list, entry)| {
+                    *list == top_list && entry.precedence() == top.precedence()
+                });
+                others
+                    .iter()
+                    .flat_map(|(_, entry)| keywords_of(entry))
+                    .collect()
+            }
+            _ => context
+                .inherited
+                .iter()
+                .copied()
+                .map(Keyword::Test)
+                .collect(),
+        };
+        // FAIL has no effect on a file with subtests.
+        if keywords.is_empty() || (context.has_subtests && keywords.remove(&FAIL)) {
+            keywords.insert(PASS);
+        }
+        Some(keywords)
+    }
+
+    /// Edits, removes and adds lines, so that the `own` ones become the `wanted` ones.
+    fn write(
+        &self,
+        topic: &Topic,
+        own: &[&Entry],
+        wanted: &BTreeMap<Scope<'_>, Keywords>,
+        document: &mut Document,
+    ) {
+        let mut own = own.to_vec();
+        own.sort_by_key(|entry| !is_handwritten(entry));
+        let mut present = BTreeSet::new();
+        for entry in own {
+            let scope = Scope::of(entry);
+            let is_first = present.insert(scope);
+            // Another branch or build may have a variant that this one lacks.
+            let is_foreign = entry.variant_name.as_ref().is_some_and(|name| {
+                !self.variants.contains(name) && !self.context().variants.contains(name)
+            });
+            match wanted.get(&scope) {
+                Some(keywords) if is_first || is_handwritten(entry) => {
+                    if *keywords != keywords_of(entry)
+                        && let Some(line) = document.lines.get_mut(&entry.line)
+                    {
+                        *line = with_new_outcomes(line, &spelled(keywords))
+                            .unwrap_or_else(|| self.line(topic, scope, keywords));
+                    }
+                }
+                None if is_handwritten(entry) || is_foreign => {}
+                _ => {
+                    document.lines.remove(&entry.line);
+                }
+            }
+        }
+        for (scope, keywords) in wanted {
+            if !present.contains(scope) {
+                document.added.push(self.line(topic, *scope, keywords));
+            }
+        }
+    }
+
+    /// Formats a new line.
+    fn line(&self, topic: &Topic, scope: Scope<'_>, keywords: &Keywords) -> String {
+        let TestId { suite, name, file } = self.id;
+        let mut line = match (written(&format!("{suite}/{name}")), file) {
+            // In quotes, an extension would be part of the name.
+            (Cow::Borrowed(_), Some(file)) if self.context().shares_name => {
+                format!("{suite}/{file}")
+            }
+            (name, _) => name.into_owned(),
+        };
+        match (scope.variant, scope.mode) {
+            (Some(variant), Some(SLOPPY)) if self.context().other_modes.is_empty() => {
+                line += &format!(" ({variant})");
+            }
+            (Some(variant), Some(mode)) => line += &format!(" ({variant}, {mode})"),
+            (None, Some(mode)) => line += &format!(" ({mode})"),
+            (_, None) => {}
+        }
+        if let Topic::Subtest(name) = topic {
+            line += &format!(" {SEPARATOR} {}", label(name.as_deref()));
+        }
+        format!("{line} {}", spelled(keywords))
+    }
+}
+
+/// Formats the name of a subtest, or that of the harness.
+fn label(name: Option<&str>) -> String {
+    name.map_or(HARNESS_WORD.into(), quote)
+}
+
+/// Decides what the own lines must say about a result. `own` is what they say now. Returns `None`
+/// if the result should not be recorded.
+fn goal<'a>(
+    topic: &Topic,
+    result: &'a InstanceResult,
+    own: Option<&Keywords>,
+    below: Keywords,
+) -> Option<Goal<'a>> {
+    let goal = |keywords, needs_line| {
+        Some(Goal {
+            variant: &result.variant,
+            mode: result.context.mode(),
+            keywords: Some(keywords),
+            needs_line,
+        })
+    };
+    // The test only ran because of --run-skipped.
+    if own.unwrap_or(&below).contains(&SKIP) {
+        return None;
+    }
+    let may_be_missing = below.contains(&Keyword::Missing);
+    let Some(observed) = result.topics.get(topic) else {
+        // A slow machine must not erase the lines of subtests that it did not reach. A line for the
+        // harness does go, because it would hide the next error.
+        let is_subtest =
+            matches!(topic, Topic::Subtest(Some(name)) if !name.starts_with(ERROR_PREFIX));
+        if !(is_subtest && result.ended_early) {
+            return goal([SUBTEST_PASS, Keyword::Missing].into(), !may_be_missing);
+        }
+        let mut keywords = own.cloned().unwrap_or(below);
+        keywords.insert(Keyword::Missing);
+        return goal(keywords, own.is_some() || !may_be_missing);
+    };
+
+    let mut keywords = observed.keywords.clone();
+    keywords.remove(&Keyword::Subtest(SubtestStatus::Skip));
+    if keywords.is_empty() {
+        return None;
+    }
+    let was_missed_elsewhere =
+        result.was_killed && own.is_some_and(|own| own.contains(&Keyword::Missing));
+    if observed.attempt_count < result.attempt_count || was_missed_elsewhere {
+        keywords.insert(Keyword::Missing);
+    }
+    if is_flaky(&below) {
+        // Someone has exempted this test from a flaky pattern.
+        if own == Some(&keywords)
+            && (keywords == [PASS].into() || keywords == [SUBTEST_PASS].into())
+        {
+            return goal(keywords, true);
+        }
+        keywords.extend(
+            below
+                .iter()
+                .filter(|keyword| ![SKIP, Keyword::Missing].contains(keyword)),
+        );
+    }
+    // Without a line that shows how far the file gets, a known error would hide an earlier one.
+    let marks_progress = observed.is_last_reached && may_be_missing;
+    let has_new_message = result.context.inherits_message
+        && keywords.contains(&FAIL)
+        && (observed.is_unexpected || own.is_some());
+    let needs_line =
+        !keywords.is_subset(&below) || below.contains(&SKIP) || marks_progress || has_new_message;
+    goal(keywords, needs_line)
+}

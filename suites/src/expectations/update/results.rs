@@ -1,0 +1,182 @@
+//! Collects the results of a run, as far as a list can record them.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use flotilla_judge::is_ambiguous_exit;
+use flotilla_messages::case::ListContext;
+use flotilla_messages::{Outcome, TestCase, TestReport};
+
+use super::keywords::{Keyword, Keywords, Topic};
+
+/// The results of a run.
+#[derive(Debug, Default)]
+pub struct Results {
+    /// The results of each test in the variants and modes that ran.
+    pub(super) tests: BTreeMap<TestId, Vec<InstanceResult>>,
+    /// The full name of the test in each source file.
+    pub(super) names_by_file: HashMap<String, String>,
+    /// The tests with an unexpected result that no line can describe.
+    pub(super) unrecordable: BTreeSet<TestId>,
+}
+
+/// A test, regardless of its variant and mode.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TestId {
+    pub suite: String,
+    pub name: String,
+    /// See [`ListContext::file`].
+    pub file: Option<String>,
+}
+
+/// The results of a test in one variant and mode, across all attempts, rounds and builds.
+#[derive(Debug, Default)]
+pub struct InstanceResult {
+    pub variant: String,
+    pub context: ListContext,
+    pub topics: BTreeMap<Topic, Observed>,
+    pub attempt_count: usize,
+    /// Whether an attempt ended before it had run all subtests.
+    pub ended_early: bool,
+    /// Whether an attempt crashed or timed out, so that its last subtest depends on the machine.
+    pub was_killed: bool,
+    /// The labels of the lines that matched no subtest.
+    pub missing: BTreeSet<String>,
+}
+
+/// The results for one topic.
+#[derive(Debug, Default)]
+pub struct Observed {
+    pub keywords: Keywords,
+    /// The number of attempts that had a result.
+    pub attempt_count: usize,
+    pub is_unexpected: bool,
+    /// Whether this is the last subtest of an attempt that ended early.
+    pub is_last_reached: bool,
+}
+
+impl Results {
+    /// Adds a test's verdict.
+    pub fn add(&mut self, report: &TestReport) {
+        let context = report
+            .case
+            .as_ref()
+            .map(|case| &*case.expectation.list_context);
+        let id = TestId {
+            suite: report.name.suite.clone(),
+            name: report.name.name.clone(),
+            file: context.and_then(|context| context.file.clone()),
+        };
+        let Some(case) = report
+            .case
+            .as_ref()
+            .filter(|case| is_recordable(report, case))
+        else {
+            if report.counts_as_failure() {
+                self.unrecordable.insert(id);
+            }
+            return;
+        };
+        if let Some(file) = case.source_file() {
+            self.names_by_file
+                .insert(file.to_owned(), report.name.path());
+        }
+
+        let context = &*case.expectation.list_context;
+        let variant = &report.name.variant;
+        let instances = self.tests.entry(id).or_default();
+        let mut instance = match instances
+            .iter()
+            .position(|known| known.is_in(variant, context.mode()))
+        {
+            Some(index) => instances.swap_remove(index),
+            None => InstanceResult {
+                variant: variant.clone(),
+                context: context.clone(),
+                ..InstanceResult::default()
+            },
+        };
+        if report.counts_as_failure() {
+            for attempt in &report.earlier {
+                instance.add(attempt, case);
+            }
+        }
+        instance.add(report, case);
+        instances.push(instance);
+    }
+}
+
+/// Whether a verdict says something about the engine that a line can express.
+fn is_recordable(report: &TestReport, case: &TestCase) -> bool {
+    // If a test could not run, the machine may be at fault, and a line would outlive the problem.
+    if report.output.is_none() || report.outcome == Outcome::Skip {
+        return false;
+    }
+    if !report.counts_as_failure() {
+        return true;
+    }
+    // Allowing an outcome of only a warm engine or only one peer would hide real failures.
+    let differs_warm = report.fails_as_flaky && report.attempts().any(TestReport::is_warm);
+    let context = &case.expectation.list_context;
+    let lost_subtests =
+        context.has_subtests && report.outcome == Outcome::Fail && report.subtests().is_none();
+    let is_listed_already =
+        !report.as_expected && case.expectation.allows(report.outcome) && !context.inherits_message;
+    !(differs_warm || report.is_unconfirmed() || lost_subtests || is_listed_already)
+}
+
+impl InstanceResult {
+    /// Whether these are the results in this variant and mode.
+    pub fn is_in(&self, variant: &str, mode: &str) -> bool {
+        self.variant == variant && self.context.mode() == mode
+    }
+
+    fn add(&mut self, attempt: &TestReport, case: &TestCase) {
+        let Some(output) = &attempt.output else {
+            return;
+        };
+        self.attempt_count += 1;
+        let Some(subtests) = attempt.subtests() else {
+            let is_crash_once_listed =
+                attempt.outcome == Outcome::Fail && is_ambiguous_exit(&case.judge, output.exit);
+            let outcome = if is_crash_once_listed {
+                Outcome::Crash
+            } else {
+                attempt.outcome
+            };
+            self.observe(Topic::Test, Keyword::Test(outcome), attempt.as_expected);
+            return;
+        };
+        let process = subtests.process;
+        self.observe(
+            Topic::Test,
+            Keyword::Test(process),
+            case.expectation.allows(process),
+        );
+        for subtest in &subtests.results {
+            self.observe(
+                Topic::Subtest(subtest.name.clone()),
+                Keyword::Subtest(subtest.status),
+                subtest.as_expected,
+            );
+        }
+        self.missing.extend(subtests.missing.iter().cloned());
+        self.was_killed |= process != Outcome::Pass;
+        self.ended_early |= !subtests.is_complete();
+        if !subtests.is_complete()
+            && let Some(last) = subtests.without_harness().last()
+        {
+            let observed = self
+                .topics
+                .entry(Topic::Subtest(last.name.clone()))
+                .or_default();
+            observed.is_last_reached = true;
+        }
+    }
+
+    fn observe(&mut self, topic: Topic, keyword: Keyword, as_expected: bool) {
+        let observed = self.topics.entry(topic).or_default();
+        observed.keywords.insert(keyword);
+        observed.attempt_count += 1;
+        observed.is_unexpected |= !as_expected;
+    }
+}

@@ -1,0 +1,188 @@
+//! `--write-expectations` in a team: deleted tests, merges, platforms, and logs from CI. The rules
+//! for single lines are tested next to the writer.
+
+use std::fs;
+
+use flotilla_suites::expectations::update::HEADING;
+use support::runs::{runner, text};
+use support::{Fixture, says};
+
+const LIST: &str = "known-failures.txt";
+
+/// Returns a project without settings, whose suite `s` has these failing tests and a passing one.
+fn project(failing: &[&str]) -> Fixture {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'files'\nfiles = '**/*.sh'\nexclude = 'helper.sh'\ncommand = 'sh {file}'",
+    );
+    tree.file("test/s/good.sh", "");
+    tree.file("test/s/helper.sh", "");
+    for name in failing {
+        tree.file(&format!("test/s/{name}.sh"), "exit 1");
+    }
+    tree
+}
+
+fn entries(tree: &Fixture, list: &str) -> String {
+    text(tree, list)
+        .replace(HEADING, "")
+        .trim()
+        .replace('\n', "; ")
+}
+
+#[test]
+fn only_a_complete_live_run_removes_the_lines_of_deleted_files() {
+    let tree = project(&["a"]);
+    tree.file(".gitmodules", "[submodule \"v\"]\n\tpath = test/s/vendor\n");
+    fs::create_dir(tree.path("test/s/vendor")).unwrap();
+    let list = "s/a; s/gone; s/helper; s/noted # why; s/vendor/x; t/a";
+    tree.file(LIST, list.replace("; ", "\n"));
+    runner(&tree, "", 0);
+    for words in ["runs replay", "s/a", "--exclude s/good", "--shard 2/2"] {
+        runner(&tree, &format!("{words} --write-expectations"), 0);
+        assert_eq!(entries(&tree, LIST), list, "{words}");
+    }
+    says(
+        &tree.subcommand(&["--write-expectations"]),
+        0,
+        &["Kept 4 lines", "known-failures.txt: 1 removed, 0 added"],
+    );
+    assert_eq!(entries(&tree, LIST), list.replace("s/gone; ", ""));
+}
+
+#[test]
+fn one_command_resolves_a_merge() {
+    let tree = project(&["a", "b"]);
+    for (list, error) in [
+        (
+            "<<<<<<< HEAD\ns/a FAIL\n=======\ns/good\n>>>>>>> topic\n",
+            "txt:1:1: unresolved merge conflict",
+        ),
+        (
+            "s/a PASS\ns/a FAIL\n",
+            "txt:2:1: this line contradicts line 1",
+        ),
+    ] {
+        tree.file(LIST, list);
+        says(&tree.subcommand(&[]), 5, &[error, "--write-expectations"]);
+        says(
+            &tree.subcommand(&["s/b", "--write-expectations"]),
+            5,
+            &["no result for it"],
+        );
+        assert_eq!(text(&tree, LIST), list);
+        runner(&tree, "--write-expectations", 0);
+        assert_eq!(entries(&tree, LIST), "s/a FAIL; s/b FAIL");
+    }
+}
+
+#[test]
+fn the_shards_of_another_platform_update_its_list() {
+    let ci = project(&["everywhere", "by_table", "only_here"]);
+    ci.file("test/s/s.expect.toml", "[[expect]]\ntests = 'by_table'");
+    ci.file(LIST, "s/everywhere\ns/good\n");
+    ci.file("arm.txt", "");
+    let checkout = project(&[]);
+    for shard in ["1", "2"] {
+        let log = checkout.path(&format!("logs/{shard}.ndjson"));
+        ci.subcommand(&[
+            "--expectations=arm.txt",
+            &format!("--shard={shard}/2"),
+            "--events",
+            log.to_str().unwrap(),
+        ]);
+    }
+    checkout.subcommand(&["runs", "merge", "logs/1.ndjson", "logs/2.ndjson"]);
+    let update = "runs replay --write-expectations arm.txt";
+    says(
+        &runner(&checkout, update, 2),
+        2,
+        &["cannot read known-failures.txt"],
+    );
+
+    checkout.file(LIST, text(&ci, LIST));
+    runner(&checkout, update, 0);
+    assert_eq!(
+        entries(&checkout, "arm.txt"),
+        "s/good PASS; s/only_here FAIL"
+    );
+    checkout.subcommand(&["runs", "replay", "--write-expectations", LIST]);
+    assert_eq!(text(&checkout, LIST), text(&ci, LIST));
+}
+
+#[test]
+fn a_truncated_log_changes_nothing() {
+    let tree = project(&["a"]);
+    tree.file(LIST, "s/good\n");
+    runner(&tree, "--events log.ndjson", 1);
+    let log = text(&tree, "log.ndjson");
+    tree.file("log.ndjson", &log[..log.len() - 20]);
+    says(
+        &tree.subcommand(&["runs", "replay", "log.ndjson", "--write-expectations"]),
+        5,
+        &["not updated"],
+    );
+    assert_eq!(text(&tree, LIST), "s/good\n");
+}
+
+#[test]
+fn an_imported_message_must_still_be_printed() {
+    let tree = support::test262::checkout();
+    let test = |source: &str| {
+        tree.file(
+            "test/built-ins/a.js",
+            format!("/*---\nflags: [noStrict]\n---*/\n{source}"),
+        )
+    };
+    for (list, content, option) in [
+        (
+            "test262_errors.txt",
+            "test262/test/built-ins/a.js:99: unexpected error: TypeError: it's old\n",
+            "--no-network",
+        ),
+        (
+            "expectations.yaml",
+            "---\ntest/built-ins/a.js:\n  default: 'TypeError: it''s old'\n",
+            "--warm",
+        ),
+    ] {
+        tree.file(list, content);
+        tree.file("own.txt", "");
+        let run = |more: &str| {
+            tree.subcommand(&[
+                "built-ins/a",
+                "--expectations",
+                list,
+                "--expectations=own.txt",
+                more,
+            ])
+        };
+        test("throw TypeError(`it's old`);");
+        says(&run(option), 0, &["1 known failure"]);
+        test("throw TypeError('new');");
+        says(
+            &run(option),
+            1,
+            &["TypeError: new", "Known error: TypeError: it's old"],
+        );
+        says(&run("--write-expectations"), 0, &["1 added"]);
+        says(&run("--write-expectations"), 0, &["0 removed, 0 added"]);
+    }
+}
+
+#[test]
+fn fixes_are_not_failures_and_come_before_regressions() {
+    let tree = project(&["regressed"]);
+    for number in 0..12 {
+        tree.file(&format!("test/s/d/{number}.sh"), "");
+    }
+    tree.file(LIST, "s/d/ FAIL");
+    let printed = runner(&tree, "--max-fail=5 -j1", 1).stdout();
+    let (_, end) = printed.split_once("FAIL  s/regressed").expect(&printed);
+    assert!(end.contains("Fixed 12 known failures"), "{printed}");
+    assert!(
+        !end.contains("XPASS") && !end.contains("cause"),
+        "{printed}"
+    );
+}
