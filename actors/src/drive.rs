@@ -241,7 +241,7 @@ fn start_actors(
         scheduling.expected_duration = Box::new(move |key| history.expected_duration(key));
     }
     let watch = DeathWatch::new("aggregator", events.clone());
-    let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();
+    let aggregator = ResultAggregator::new(policy, options.begun, all, reporters, watch).start();
     let header = Box::new(std::mem::take(&mut options.header));
     aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(header)));
     for update in options.unusable_peers.drain(..) {

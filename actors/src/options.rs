@@ -5,7 +5,7 @@ use std::io;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flotilla_execution::pool::Permits;
 use flotilla_history::KnownResults;
@@ -56,6 +56,8 @@ pub struct RunOptions {
     pub omissions: Vec<Omission>,
     /// The timeout for the whole run. Tests that are still running when it expires have no verdict.
     pub total_timeout: Option<Duration>,
+    /// When the run began. Reported times include listing the tests.
+    pub begun: Instant,
     /// Whether tests start in the order in which they are found, rather than longest first.
     pub unsorted: bool,
     /// The known durations of the tests.
@@ -98,6 +100,7 @@ impl RunOptions {
             total_timeout_fails: false,
             omissions: Vec::new(),
             total_timeout: None,
+            begun: Instant::now(),
             unsorted: false,
             history: None,
             reaper: None,

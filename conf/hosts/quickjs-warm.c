@@ -148,6 +148,7 @@ static int run_file(const char *file, bool can_block)
     static ThreadLocalStorage agents;
     init_thread_local_storage(&agents);
     JSRuntime *rt = JS_NewRuntime();
+    JS_SetDumpFlags(rt, JS_DUMP_LEAKS);
     JS_SetRuntimeOpaque(rt, &agents);
     JS_SetCanBlock(rt, can_block);
     // A SharedArrayBuffer can only grow with the allocator of this library.
@@ -182,6 +183,8 @@ static int run_file(const char *file, bool can_block)
 int main(int argc, char **argv)
 {
     outfile = stdout;
+    // As in run-test262. In UTC, the tests would not cover local time.
+    setenv("TZ", "America/Los_Angeles", 1);
     if (argc > 1)
         return run_file(argv[argc - 1], !str_equal(argv[1], "--no-can-block"));
 

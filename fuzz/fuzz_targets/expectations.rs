@@ -26,7 +26,12 @@ fuzz_target!(|bytes: &[u8]| {
         syntax: Syntax::Python,
         keywords: None,
     };
-    check(plain::read(Path::new("fuzz.txt"), &text, Naming::Across));
+    check(plain::read(
+        Path::new("fuzz.txt"),
+        &text,
+        Naming::Across,
+        &["default"],
+    ));
     check(plain::read_skips(
         Path::new("fuzz.txt"),
         &text,

@@ -135,7 +135,7 @@ pub struct Judgement {
 
 /// The prefix of the test's file name in a diff header, when the expected output comes from
 /// comments instead of an expected file.
-pub const COMMENTS_OF: &str = "the comments of ";
+pub const INLINE_TEXT_OF: &str = "the expected text of ";
 
 /// The maximum size of a diff, in bytes. A longer one is truncated at a line boundary, with a note.
 pub const MAX_DIFFERENCE: usize = 16 << 10;
@@ -182,10 +182,6 @@ pub struct Checks {
     pub exit: ExitRule,
     /// Which exit statuses are crashes.
     pub crashes: CrashRule,
-    /// Whether the test is expected not to pass. If so, an exit code that may be a wrapper script's
-    /// report of a signal counts as a crash. Otherwise, it would be accepted as the known failure.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_known_failure: bool,
     /// The comparison with the expected file, if there is one.
     pub compare: Option<Compare>,
     /// The expected output given in the test's comments.
@@ -340,7 +336,7 @@ pub enum CompareBy {
     FileCheck,
 }
 
-/// Expected output that is given in the test's comments instead of a separate file.
+/// Expected output that is given in the test's comments or its record instead of a separate file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InlineOutput {
     /// The expected stdout, or `None` if it is not checked.

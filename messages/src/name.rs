@@ -32,6 +32,22 @@ impl TestName {
         [&self.suite, "/", &self.name].concat()
     }
 
+    /// The test's identity in every run, whatever else is selected: `mjsunit/a (default, strict)`.
+    /// Unlike the printed name, it always has the variant, and is never quoted.
+    pub fn id(&self) -> String {
+        let Self {
+            suite,
+            name,
+            variant,
+            detail,
+            ..
+        } = self;
+        match detail {
+            Some(detail) => format!("{suite}/{name} ({variant}, {detail})"),
+            None => format!("{suite}/{name} ({variant})"),
+        }
+    }
+
     /// The variant and detail as V8's output formats print them, such as `stress` or `default
     /// strict`.
     pub fn variant_and_detail(&self) -> String {

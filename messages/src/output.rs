@@ -58,6 +58,19 @@ impl Exit {
         matches!(self, Self::Code(code) if code < 0 && code & 0x3FFF_FF00 == 0)
     }
 
+    /// The signal's name, if this is the exit code with which `sh` reports that its child crashed.
+    pub fn crash_signal_of_child(self) -> Option<&'static str> {
+        let Self::Code(code @ 129..) = self else {
+            return None;
+        };
+        let name = Self::Signal(code - 128).signal_name()?;
+        [
+            "SIGILL", "SIGTRAP", "SIGABRT", "SIGBUS", "SIGFPE", "SIGSEGV",
+        ]
+        .contains(&name)
+        .then_some(name)
+    }
+
     /// The name of the signal that killed the process, such as `SIGSEGV`. `None` for an exit code
     /// or a real-time signal.
     pub fn signal_name(self) -> Option<&'static str> {

@@ -76,7 +76,7 @@ impl Reason {
 
 /// The words of messages that only compare two values, such as `expected <...> found <...>`.
 const COMPARING_WORDS: &str = "actual after assert assertionerror be but deep ends equal equals err assertion error \
-    expected fail failure false found got is line n of output samevalue stderr stdout strictly test the to true unexpected values";
+    expected fail failure false found got is line n of operator output samevalue stderr stdout strictly test the to true unexpected values";
 
 /// Whether a [cause](Reason::cause) is meaningless without the values that were removed. Unrelated
 /// failures share such causes, so they must not be grouped by them.

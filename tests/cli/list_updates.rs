@@ -133,7 +133,7 @@ fn an_imported_message_must_still_be_printed() {
         tree.file(
             "test/built-ins/a.js",
             format!("/*---\nflags: [noStrict]\n---*/\n{source}"),
-        )
+        );
     };
     for (list, content, option) in [
         (

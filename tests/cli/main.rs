@@ -25,6 +25,7 @@ mod fork_server;
 mod golden;
 mod history;
 mod interactive;
+mod kinds;
 mod known_failures;
 mod list_updates;
 mod node;

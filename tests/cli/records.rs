@@ -1,9 +1,10 @@
 //! Suites whose list command prints a JSON record for each test.
 
 use serde_json::{Value, json};
-use support::machine::Machine;
 use support::runs::text;
-use support::{Fixture, Ran, runner_path, says};
+use support::{Fixture, says};
+
+use crate::kinds::run_on_worker;
 
 const SUITE: &str = "kind = 'list'\nrecords = true\nlist = 'sh {suite}/list.sh'\n";
 
@@ -110,18 +111,7 @@ fn records_run_on_a_worker_whose_root_is_elsewhere() {
         "test/s/records",
         format!("{}\n{record}", text(&tree, "test/s/records")),
     );
-    let own = Machine::new();
-    let worker = format!(
-        "{} worker --store {}",
-        runner_path(),
-        own.path("store").display()
-    );
-    let mut command = tree.in_environment(runner_path());
-    command
-        .current_dir(tree.root())
-        .env("FLOTILLA_HOME", own.path(""));
-    command.args(["--local-jobs=0", "--launch", &worker]);
-    says(&Ran(command.output().unwrap()), 0, &["10 tests: 8 passed"]);
+    says(&run_on_worker(&tree, &[]), 0, &["10 tests: 8 passed"]);
 }
 
 #[test]
@@ -166,36 +156,132 @@ fn a_test_passes_if_it_meets_any_judge_of_its_list() {
 }
 
 #[test]
-fn all_variants_of_records_run_unless_some_are_named() {
-    let tree = suite("", |_| {
+fn modes_and_variants_are_independent() {
+    let command = ["sh", "-c", "[ \"$0\" != --ion ]", "{flags}"];
+    let tree = suite("variants = true", |_| {
         vec![
-            script("a", "true", json!({})),
-            script("a", "false", json!({ "variant": "ion" })),
-            script("b", "true", json!({ "variant": "ion" })),
-            script("c", "true", json!({})),
+            json!({ "name": "a", "command": command }),
+            json!({ "name": "a", "mode": "tier2", "command": ["false", "{flags}"] }),
+            json!({ "name": "a", "mode": "ion", "command": ["true", "{flags}"] }),
         ]
     });
-    let list = |options: &[&str]| tree.run(&[&["--list"], options].concat()).stdout();
-    assert_eq!(list(&[]), "s/a (default)\ns/a (ion)\ns/b (ion)\ns/c\n");
-    assert_eq!(list(&["--variants=ion"]), "s/a (ion)\ns/b (ion)\n");
-    assert_eq!(list(&["--variants=default"]), "s/a (default)\ns/c\n");
-    assert_eq!(list(&["s/a (ion)"]), "s/a (ion)\n");
-    says(
-        &tree.run(&["--variants=ino"]),
-        5,
-        &["unknown variant 'ino'", "ion"],
+    let list = |word| tree.subcommand(&["--list", word]).stdout();
+    assert_eq!(list("s"), "s/a (default)\ns/a (tier2)\ns/a (ion)\n");
+    assert_eq!(list("s/a (tier2)"), "s/a (tier2)\n");
+    tree.file("runner.toml", "variant-flags.ion = ['--ion']");
+    assert_eq!(
+        list("--variants=ion"),
+        "s/a (ion)\ns/a (ion, tier2)\ns/a (ion, ion)\n"
     );
 
-    tree.file("known.txt", "");
-    tree.file("runner.toml", "expectations = ['known.txt']");
+    let both = "--variants=default,ion";
     says(
-        &tree.subcommand(&["--write-expectations"]),
+        &tree.subcommand(&[both, "--write-expectations"]),
         0,
-        &["+ s/a (ion) FAIL"],
+        &["+ s/a (ion) FAIL\n+ s/a (tier2) FAIL\n"],
     );
-    let ran = tree.subcommand(&[]);
-    says(&ran, 0, &["3 passed, 1 known failure"]);
+    let ran = tree.subcommand(&[both]);
+    says(&ran, 0, &["3 passed, 3 known failures"]);
     assert_eq!(ran.stderr(), "");
+}
+
+#[test]
+fn a_path_selects_its_tests_in_every_suite_whatever_their_names() {
+    let tree = suite("dir = '../../src'", |_| {
+        vec![
+            script("first", "true", json!({ "file": "src/a.sh" })),
+            script("second", "true", json!({ "file": "other/b.sh" })),
+        ]
+    });
+    tree.file(
+        "test/s/list.sh",
+        r#"grep "\"name\":\"$FLOTILLA_TEST_PREFIXES" test/s/records; true"#,
+    );
+    tree.file(
+        "test/t/suite.toml",
+        "kind = 'files'\nfiles = '*.sh'\ndir = '../../src'",
+    );
+    tree.file("src/a.sh", "");
+    tree.file("other/b.sh", "");
+    for (word, names) in [
+        ("src/a.sh", "s/first\nt/a\n"),
+        ("other", "s/second\n"),
+        ("--exclude=src/a.sh", "s/second\n"),
+    ] {
+        let ran = tree.subcommand(&["--list", word]);
+        assert_eq!(ran.stdout(), names, "{}", ran.all());
+    }
+}
+
+#[test]
+fn the_update_command_only_runs_for_plain_new_failures() {
+    let tests = [
+        ("accepted", "echo new"),
+        ("crashes", "exit 139"),
+        ("edited", "echo >>test/s/edited; exit 1"),
+        ("fails", "false"),
+        ("hangs", "false"),
+        ("known", "false"),
+        ("passes", "echo old"),
+    ];
+    let tree = suite("update = 'sh update.sh {name}'\nsetup-timeout = 3", |_| {
+        let fields = |name| json!({ "file": format!("test/s/{name}"), "expected-stdout": "old\n" });
+        tests
+            .map(|(name, code)| script(name, code, fields(name)))
+            .into()
+    });
+    for (name, _) in tests {
+        tree.file(&format!("test/s/{name}"), "");
+    }
+    tree.file("known-failures.txt", "s/known");
+    tree.file(
+        "update.sh",
+        "echo $1 >>log; case $1 in fails) echo sorry; exit 1;; hangs) exec tail -f /dev/null; esac",
+    );
+    says(
+        &tree.subcommand(&["s/accepted"]),
+        1,
+        &["-old", "+new", "To accept it:"],
+    );
+    let words = [
+        "s/crashes crashed",
+        "exited with code 1\nsorry",
+        "command timed out",
+        "run the tests again",
+        "1 updated, 4 failed",
+    ];
+    says(&tree.subcommand(&["--update", "--stacks=0"]), 1, &words);
+    assert_eq!(text(&tree, "log"), "accepted\nfails\nhangs\n");
+}
+
+#[test]
+fn a_worker_gets_long_expected_text_and_named_files_but_nothing_from_outside() {
+    let lines = String::from_iter((1..=160_000).map(|number| format!("{number}\n")));
+    let tree = suite("", |_| {
+        vec![
+            script("long", "seq 160000", json!({ "expected-stdout": lines })),
+            script(
+                "named",
+                "cat out/a -",
+                json!({ "file": "out/a", "stdin": "out/b", "judge": { "expected": "out/c" } }),
+            ),
+            script("outside", "true", json!({ "file": "/etc/passwd" })),
+        ]
+    });
+    for (file, text) in [("out/a", "a"), ("out/b", "b"), ("out/c", "ab")] {
+        tree.file(file, text);
+    }
+    says(
+        &run_on_worker(&tree, &["s/long", "s/named"]),
+        0,
+        &["2 passed"],
+    );
+    let ran = run_on_worker(&tree, &["s/outside"]);
+    assert!(
+        ran.code() != Some(0) && ran.all().contains("outside the checkout"),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
@@ -262,16 +348,16 @@ fn an_invalid_record_is_an_error_with_its_line() {
     #[rustfmt::skip]
     let cases = [
         (r#"{"name": "a", "command": ["true"]}"#, "the test 'a' is listed twice"),
-        (r#"{"name": "a", "command": ["true"], "variant": "default"}"#, "listed twice"),
+        (r#"{"name": "a", "command": ["true"], "mode": "default"}"#, "listed twice"),
         (r#"{"name": "b", "command": ["true"], "timout": 1}"#, "unknown field `timout`"),
-        (r#"{"name": "a", "command": ["true"], "variant": "v", "file": "b"}"#, "the same `file`"),
+        (r#"{"name": "a", "command": ["true"], "mode": "v", "file": "b"}"#, "the same `file`"),
         (r#"{"name": "b", "command": []}"#, "the command is empty"),
         (r#"{"name": "b", "command": "true"}"#, "expected a sequence"),
         (r#"{"name": "", "command": ["true"]}"#, "the name is empty"),
         (r#"{"name": "b"}"#, "missing field `command`"),
         (r#"{"name": "b", "comm"#, "EOF while parsing"),
         ("Loading...", "expected value"),
-        (r#"{"name": "b", "command": ["true"], "variant": "a,b"}"#, "the name of a variant"),
+        (r#"{"name": "b", "command": ["true"], "mode": "a,b"}"#, "the name of a variant"),
         (r#"{"name": "b", "command": ["true"], "timeout": 0}"#, "greater than 0"),
         (r#"{"name": "b", "command": ["true"], "outcomes": "FALE"}"#, "FALE"),
         (r#"{"name": "b", "command": ["true"], "env": {"A=B": ""}}"#, "environment variable"),
@@ -309,47 +395,16 @@ fn an_invalid_record_is_an_error_with_its_line() {
 }
 
 #[test]
-fn a_record_without_a_variant_says_nothing_about_the_other_variants() {
+fn a_record_without_a_mode_says_nothing_about_the_other_modes() {
     let tree = suite("", |_| {
         vec![
             script("a", "false", json!({ "outcomes": "FAIL" })),
-            script("a", "false", json!({ "variant": "ion" })),
+            script("a", "false", json!({ "mode": "ion" })),
             script("b", "true", json!({ "outcomes": "SKIP" })),
-            script("b", "false", json!({ "variant": "ion" })),
+            script("b", "false", json!({ "mode": "ion" })),
         ]
     });
     says(&tree.run(&[]), 1, &["FAIL  s/a (ion)", "FAIL  s/b (ion)"]);
-}
-
-#[test]
-fn a_new_list_tolerates_only_the_variants_that_failed() {
-    let tree = suite("", |_| {
-        vec![
-            script("a", "true", json!({})),
-            script("a", "false", json!({ "variant": "ion" })),
-        ]
-    });
-    tree.subcommand(&["--write-expectations=known.txt"]);
-    assert!(text(&tree, "known.txt").ends_with("\ns/a (ion) FAIL\n"));
-
-    // The default variant has not run, so the line may still be needed for it.
-    tree.file("known.txt", text(&tree, "known.txt") + "s/a CRASH\n");
-    tree.subcommand(&["--write-expectations=known.txt", "--variants=ion"]);
-    assert!(text(&tree, "known.txt").ends_with("\ns/a (ion) FAIL\ns/a CRASH\n"));
-}
-
-#[test]
-fn a_suite_without_any_selected_variant_is_named() {
-    let tree = suite("", |_| {
-        vec![script("a", "true", json!({ "variant": "ion" }))]
-    });
-    tree.file(
-        "test/t/suite.toml",
-        "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'",
-    );
-    tree.file("test/t/a.sh", "false");
-    let ran = tree.subcommand(&["s", "t", "--variants=ion"]);
-    says(&ran, 0, &["the suite t has none of the selected variants"]);
 }
 
 #[test]

@@ -181,6 +181,21 @@ fn a_crash_that_does_not_come_back_stays_a_crash_and_no_script_is_loaded() {
 }
 
 #[test]
+#[ignore = "needs gdb"]
+fn a_crash_in_a_later_step_of_a_script_has_its_stack() {
+    let tree = with_program("gdb", "-g");
+    tree.file(
+        "test/own/suite.toml",
+        "kind = 'files'\nfiles = '*.sh'\ncommand = '/bin/sh {file}'\njudge.abort = 'crash'",
+    );
+    tree.file(
+        "test/own/steps.sh",
+        "/bin/true | /bin/true; ./program crash && true",
+    );
+    says(&run(&tree, &["own"]), 1, &["guilty_store", "1 crashed"]);
+}
+
+#[test]
 fn without_a_debugger_the_processes_remain_for_the_first_failures() {
     let hang = "/bin/sleep 1000 & wait";
     let tree = Fixture::with(&[("a", hang), ("b", hang)]);

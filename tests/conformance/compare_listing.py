@@ -27,7 +27,12 @@ class Reading:
         self.outdir = outdir
 
     def id(self, id):
-        return INDEX.sub(r'.VariantProc-\1-\2N\3', id)
+        """Converts V8's process id to the form of our ids."""
+        found = INDEX.search(id)
+        if not found:
+            return id.partition(' (')[0] if re.search(r' \((\)|,)', id) else id
+        mode = ' '.join(part.strip('-') for part in found.groups()[1:] if part)
+        return f"{id[:found.start()]} ({', '.join(filter(None, [found[1], mode]))})"
 
     def argv(self, suite, words):
         if self.outdir:

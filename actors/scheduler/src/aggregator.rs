@@ -195,16 +195,17 @@ pub struct ResultAggregator {
 }
 
 impl ResultAggregator {
-    /// Creates the aggregator for a run that starts now. `watch` is notified of the run's end after
-    /// the reporters have received the last event.
+    /// Creates the aggregator for a run that began at `begun`. `watch` is notified of the run's end
+    /// after the reporters have received the last event.
     pub fn new(
         policy: VerdictPolicy,
+        begun: Instant,
         cases: Arc<dyn Cases>,
         reporters: Vec<Box<dyn Reporter>>,
         watch: DeathWatch<RunEvent>,
     ) -> Self {
         Self {
-            core: AggregatorCore::new(policy, Instant::now()),
+            core: AggregatorCore::new(policy, begun),
             cases,
             reporters: Reporters::new(reporters),
             events: Vec::new(),
@@ -390,8 +391,14 @@ mod tests {
         let policy = VerdictPolicy::default();
         let watch = DeathWatch::new("aggregator", mpsc::unbounded_channel().0);
         let reporters: Vec<Box<dyn Reporter>> = vec![Box::new(Display(Rc::clone(&shown)))];
-        let aggregator =
-            ResultAggregator::new(policy, Arc::new(Fake::scripts(0, "")), reporters, watch).start();
+        let aggregator = ResultAggregator::new(
+            policy,
+            Instant::now(),
+            Arc::new(Fake::scripts(0, "")),
+            reporters,
+            watch,
+        )
+        .start();
         let (resume, resumed) = oneshot::channel();
         let pause = aggregator.send(Pause { resumed });
         aggregator.do_send(AggregatorMsg::notice("a test has ended".into()));

@@ -60,6 +60,7 @@ pub use files::junit::Junit;
 pub use files::keep::Keep;
 pub use files::regenerate::Regenerate;
 pub use files::tap::Tap;
+pub use files::update_commands::UpdateCommands;
 pub use files::wptreport::WptReport;
 pub use files::{Delivery, ReportError, ReportFile, ReportFiles, is_protected};
 pub use html::from_record::{page_of, run_title};

@@ -199,15 +199,10 @@ fn belongs(view: HistoryView, record: &Record) -> bool {
     }
 }
 
-/// Returns a view's tests in display order. If two have the same name, only the most recently run
-/// is kept: their ids differ in the variant number, which depends on the run's set of variants.
+/// Returns a view's tests in display order.
 fn tests_in_view(view: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
     let mut kept = Vec::from_iter(all.iter().filter(|test| belongs(view, &test.record)));
-    kept.sort_by(|a, b| {
-        let by_name = IdParts::new(&a.id).cmp(&IdParts::new(&b.id));
-        by_name.then(b.record.last_run.cmp(&a.record.last_run))
-    });
-    kept.dedup_by(|next, first| IdParts::new(&next.id) == IdParts::new(&first.id));
+    kept.sort_by_key(|test| &test.id);
     kept.sort_by(|a, b| {
         let a = &a.record;
         let b = &b.record;
@@ -392,31 +387,5 @@ mod tests {
     #[test]
     fn the_command_line_is_well_formed() {
         HistoryCommand::command().debug_assert();
-    }
-
-    #[test]
-    fn names_are_read_from_identities() {
-        let shown = |id: &str| {
-            (
-                IdParts::new(id).path.to_owned(),
-                IdParts::new(id).variation(),
-            )
-        };
-        let names = |path: &str, variation: &str| (path.to_owned(), variation.to_owned());
-        assert_eq!(
-            shown("mjsunit/a.b.VariantProc-stress-0"),
-            names("mjsunit/a.b", "stress")
-        );
-        assert_eq!(
-            shown("test262/a.VariantProc-default-strict-12"),
-            names("test262/a", "default, strict")
-        );
-        assert_eq!(
-            shown("s/a.VariantProc-default-1.no-timeout-no_timeout"),
-            names("s/a", "default")
-        );
-        assert_eq!(shown("anything"), names("anything", ""));
-        let twice = "s/a.VariantProc-b.VariantProc-default-0";
-        assert_eq!(shown(twice), names("s/a.VariantProc-b", "default"));
     }
 }

@@ -9,6 +9,7 @@ use regex::Regex;
 
 use crate::crash::{is_abnormal_exit, is_abort};
 use crate::printed::{CheckResult, Printed};
+use crate::reason::informative_line;
 use crate::regexes::{Anchors, RegexCache};
 use crate::search::First;
 use crate::text::quoted;
@@ -157,7 +158,11 @@ fn pattern_failure(
     for pattern in &patterns.required {
         match compile(pattern, regexes) {
             Ok(regex) if printed.matches(&regex)? => {}
-            Ok(_) => return Ok(Some(format!("{what} does not match {pattern:?}"))),
+            Ok(_) => {
+                let line = informative_line(&[printed.bytes().unwrap_or_default().into()]);
+                let line = line.map(|line| format!(": {line}")).unwrap_or_default();
+                return Ok(Some(format!("{what} does not match {pattern:?}{line}")));
+            }
             Err(why) => return Ok(unusable(pattern, why)),
         }
     }
@@ -436,7 +441,7 @@ mod tests {
         );
         assert_eq!(
             why("ok\n", 0, &checks).unwrap(),
-            "stdout does not match \"^ok \\\\d+$\""
+            "stdout does not match \"^ok \\\\d+$\": ok"
         );
         assert_eq!(
             why("ok 1\nnot ok 2\n", 0, &checks).unwrap(),
@@ -527,7 +532,6 @@ mod tests {
             google_test: None,
             tap: None,
             alternatives: Vec::new(),
-            is_known_failure: false,
         };
         let mut output = Output::for_tests(stdout, Exit::Code(code));
         output.stderr = Captured::whole(stderr);

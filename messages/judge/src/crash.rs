@@ -84,27 +84,15 @@ pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2
     }
     let is_tolerated = match (wanted, output.exit) {
         (ExitRule::Code(wanted), Exit::Code(code)) if wanted == code => true,
-        _ if is_ambiguous_exit(judge, output.exit) => !is_known_failure(judge),
+        // Other codes in the range may be the program's own, and the test fails anyway.
+        (ExitRule::Code(_), Exit::Code(code))
+            if CHILD_SIGNALLED.contains(&code) && output.exit.crash_signal_of_child().is_none() =>
+        {
+            true
+        }
         _ => is_abort && rule == CrashRule::AbortFails,
     };
     reports(&ASSERTION) || (is_abnormal_exit(output.exit) && !is_tolerated)
-}
-
-/// Whether an exit code is ambiguous: it may be a wrapper script reporting a signal, or the
-/// program's own code. Such an exit is normally FAIL, but is CRASH for a known failure, so that it
-/// fails the run either way.
-pub fn is_ambiguous_exit(judge: &Judge, exit: Exit) -> bool {
-    let (Judge::Checks(checks), Exit::Code(code)) = (judge, exit) else {
-        return false;
-    };
-    checks.crashes != CrashRule::V8
-        && matches!(checks.exit, ExitRule::Code(wanted) if wanted != code)
-        && CHILD_SIGNALLED.contains(&code)
-        && !is_abort(exit)
-}
-
-fn is_known_failure(judge: &Judge) -> bool {
-    matches!(judge, Judge::Checks(checks) if checks.is_known_failure)
 }
 
 /// Whether Node's upstream runner treats this exit as a crash: any signal or Windows exception,

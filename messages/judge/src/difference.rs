@@ -368,7 +368,6 @@ mod tests {
             google_test: None,
             tap: None,
             alternatives: Vec::new(),
-            is_known_failure: false,
         })
     }
 
@@ -455,7 +454,6 @@ mod tests {
             google_test: None,
             tap: None,
             alternatives: Vec::new(),
-            is_known_failure: false,
         };
         assert_eq!(diff(&Judge::Checks(alone), "a", "b"), None);
         assert_eq!(

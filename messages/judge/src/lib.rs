@@ -45,7 +45,7 @@ mod test262;
 mod text;
 
 pub use checks::{matches_anything, pattern_problem, with_google_test};
-pub use crash::{is_abort, is_ambiguous_exit, is_unintended_signal};
+pub use crash::{is_abort, is_unintended_signal};
 pub use difference::difference;
 pub use golden::{ReplaceError, replace};
 pub use identity::{identify, identify_run};

@@ -9,7 +9,7 @@ use std::slice;
 use std::sync::LazyLock;
 
 use flotilla_messages::untrusted::untrusted_text;
-use flotilla_messages::{Judge, LineRules, Output, Reason, SourceLine, TestCase};
+use flotilla_messages::{Exit, Judge, LineRules, Output, Reason, SourceLine, TestCase};
 use regex::bytes::Captures;
 
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
@@ -50,7 +50,7 @@ impl FailedAttempt<'_> {
             Some(report) => Some(self.reported_reason(&report)),
             None => self.crash(&printed),
         };
-        let mut reason = found.unwrap_or_else(|| self.judges_reason());
+        let mut reason = found.unwrap_or_else(|| self.judges_reason(&printed));
         let embedded_location = self.take_embedded_location(&mut reason.message);
         reason.place = reason
             .place
@@ -88,10 +88,19 @@ impl FailedAttempt<'_> {
 
     /// Returns the judge's explanation, located at the differing line of the expected file if there
     /// is one.
-    fn judges_reason(&self) -> Reason {
+    fn judges_reason(&self, printed: &[Cow<'_, [u8]>]) -> Reason {
         let mut reason = Reason::parse(self.why);
         if reason.place.is_none() && !self.is_bare_exit() {
             reason.place = self.first_differing_line();
+        }
+        // Unrelated failures share their exit code. Crashes are told apart by their stacks.
+        let exit = self.output.exit;
+        let is_ordinary_exit = matches!(exit, Exit::Code(1..128));
+        if is_ordinary_exit
+            && self.why.starts_with(&exit.description())
+            && let Some(line) = informative_line(printed)
+        {
+            reason.message += &format!(": {line}");
         }
         reason
     }
@@ -275,6 +284,32 @@ impl FailedAttempt<'_> {
             line,
         })
     }
+}
+
+/// Returns the first line that mentions a problem or, failing that, the first one with a word.
+pub(crate) fn informative_line(streams: &[Cow<'_, [u8]>]) -> Option<String> {
+    let mut first = None;
+    for stream in streams {
+        for line in String::from_utf8_lossy(stream).lines() {
+            let lowercase = line.to_lowercase();
+            // `sh -x` starts its trace with a plus sign.
+            if lowercase.contains("warning")
+                || line.starts_with("+ ")
+                || !line.contains(char::is_alphabetic)
+            {
+                continue;
+            }
+            let shown = || untrusted_text(&*without_scratch_paths(line.trim()), MAX_MESSAGE);
+            if ["error:", "exception", "fatal", "assert", "failed"]
+                .iter()
+                .any(|word| lowercase.contains(word))
+            {
+                return Some(shown());
+            }
+            first.get_or_insert_with(shown);
+        }
+    }
+    first
 }
 
 /// Returns the first line of the test's source file that `text` mentions. In a stack trace, that is

@@ -126,7 +126,7 @@ pub struct MarkedFlaky {
 pub struct TestCase {
     /// The test's suite, name and variant.
     pub name: TestName,
-    /// A stable identity across runs and machines (V8's `procid`).
+    /// The [identity](TestName::id) that all runs and rounds of the test share.
     pub id: String,
     /// Arguments placed before the program (`--command-prefix`).
     pub prefix: Vec<String>,
@@ -191,6 +191,12 @@ pub struct TestCase {
     /// A server that must be running on the same machine as the test.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<Box<Service>>,
+    /// The suite's own command for `--update`, which only runs on this machine.
+    #[serde(skip)]
+    pub update: Option<Box<SetupCommand>>,
+    /// The test's source file, if the command need not mention it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<Arg>,
     /// The variant's flags, for reports.
     pub variant_flags: Vec<String>,
     /// The seed passed as `--random-seed`, if the suite passes one.
@@ -227,6 +233,8 @@ impl TestCase {
             process: None,
             setup: None,
             service: None,
+            update: None,
+            source: None,
             relative_paths: false,
             variant_flags: Vec::new(),
             random_seed: None,
@@ -292,6 +300,9 @@ impl TestCase {
     /// Returns the test's source file, relative to the root. It is distinguished from other files
     /// in the command, such as a harness, by matching the test's name.
     pub fn source_file(&self) -> Option<&str> {
+        if let Some(file) = self.source.as_ref().and_then(path_of) {
+            return Some(file);
+        }
         if let Some(file) = self.recipe.as_ref().and_then(|recipe| recipe.test_file()) {
             return Some(file);
         }

@@ -42,6 +42,8 @@ fn messages() -> Vec<WorkMessage> {
         serial: false,
         marked_flaky: None,
         warm: None,
+        update: None,
+        source: None,
         service: None,
         process: None,
         setup: None,

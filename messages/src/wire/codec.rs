@@ -204,7 +204,7 @@ mod tests {
                 detail: Some("strict".into()),
                 is_only_variant: false,
             },
-            id: "test262/built-ins/Array/length.VariantProc-stress-strict-0".into(),
+            id: "test262/built-ins/Array/length (stress, strict)".into(),
             prefix: vec!["rr".into()],
             program: Program::Shell(Arg::Path("out/build/d8".into())),
             args: vec![
@@ -247,6 +247,8 @@ mod tests {
             serial: false,
             marked_flaky: None,
             warm: None,
+            update: None,
+            source: None,
             service: None,
             process: None,
             relative_paths: false,

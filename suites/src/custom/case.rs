@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use flotilla_messages::judge::strict_sanitizer_options;
 use flotilla_messages::{
-    Arg, Checks, CrashRule, ExitRule, Expectation, InlineOutput, Judge, Outcome, ProcessSetup,
-    Program, Replacement, Tap, TestCase,
+    Arg, Checks, CrashRule, ExitRule, Expectation, InlineOutput, Judge, ProcessSetup, Program,
+    Replacement, SetupCommand, Tap, TestCase,
 };
 
 use super::config::JudgeConfig;
@@ -43,6 +43,27 @@ impl Values {
         Ok(words.into_iter().next())
     }
 
+    fn expected_file(&self, judge: &JudgeConfig) -> Result<Option<Arg>, TestError> {
+        let Some((template, _)) = &judge.expected else {
+            return Ok(None);
+        };
+        Ok(self
+            .path(template)?
+            .map(|file| path_arg(&self.root, file.resolve(&self.root))))
+    }
+
+    /// Returns the command that accepts this test's output. A record may lack the `{file}` for it.
+    fn update_command(&self, suite: &CustomSuite) -> Option<Box<SetupCommand>> {
+        let command = suite.update.as_ref()?;
+        Some(Box::new(SetupCommand {
+            program: self.program(command).ok()?,
+            args: command.args.fill(self).ok()?,
+            env: suite.config.env.clone(),
+            unset_env: suite.config.unset_env.clone(),
+            timeout: suite.config.setup_timeout,
+        }))
+    }
+
     /// Returns the program that runs this test, which is either specific to the test or shared by
     /// all tests of the command.
     fn program(&self, command: &TestCommand) -> Result<Program, TestError> {
@@ -70,6 +91,29 @@ pub fn absent_stdin_files(suite: &CustomSuite) -> Vec<PathBuf> {
         .filter(|test| stdin_file(suite, test).is_none());
     let files = without.filter_map(|test| configured_stdin_file(suite, test));
     files.map(|file| file.relative().into()).collect()
+}
+
+/// Returns the files that a test's record names: its source, its input and its expected output.
+pub fn files_of_record(suite: &CustomSuite, test: &CustomTest) -> Vec<Arg> {
+    let Some(record) = &test.record else {
+        return Vec::new();
+    };
+    // A test whose record is unusable reports that when it runs.
+    let stdin = suite
+        .records
+        .get(record)
+        .ok()
+        .and_then(|record| record.stdin);
+    let stdin = stdin.map(|file| path_arg(suite.run.root(), file));
+    let expected = suite
+        .placeholder_values
+        .of_test(test)
+        .expected_file(&record.judges[0])
+        .unwrap_or_default();
+    [test.file.clone(), stdin, expected]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn configured_stdin_file(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
@@ -108,7 +152,7 @@ impl CustomPrepared {
         };
         let root = &suite.placeholder_values.root;
         let read_error = ReadError::at(path);
-        let of_records = test.records.iter().flat_map(|record| &*record.judges);
+        let of_records = test.record.iter().flat_map(|record| &*record.judges);
         let mut judges = of_records.chain([&config.judge]);
         if config.directive_prefix.is_none() && !judges.any(JudgeConfig::reads_source) {
             // Check that the file can be opened anyway. Given a pipe, the program would block until
@@ -184,12 +228,7 @@ impl CustomPrepared {
     }
 
     /// Returns the checks of one judge, including those specified in the test's source.
-    fn checks(
-        &self,
-        test: &CustomTest,
-        judge: &JudgeConfig,
-        expectation: &Expectation,
-    ) -> Result<Checks, TestError> {
+    fn checks(&self, test: &CustomTest, judge: &JudgeConfig) -> Result<Checks, TestError> {
         if judge.reads_source() && test.file.is_none() {
             return Err("its judge needs the test's source, but its record has no `file`".into());
         }
@@ -218,8 +257,6 @@ impl CustomPrepared {
         skip.exit_code = skip.exit_code.filter(|code| exit != ExitRule::Code(*code));
         Ok(Checks {
             exit,
-            // With TAP, known failures among the subtests also justify a failing exit code.
-            is_known_failure: expectation.outcomes != [Outcome::Pass] || judge.is_tap,
             crashes: judge.crashes.unwrap_or(self.suite.run.rules.crashes),
             compare: judge.expected.as_ref().map(|(_, compare)| *compare),
             inline: InlineOutput {
@@ -254,20 +291,12 @@ impl PreparedTest for CustomPrepared {
         }
     }
 
-    fn case(&self, mut context: CaseContext<'_>) -> Result<TestCase, TestError> {
+    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let suite = &self.suite;
         let config = &suite.config;
         let root = suite.run.root();
         let test = suite.test(self.key).ok_or(FileError::NoSuchTest)?;
-        // A test that is skipped before its variants are expanded is listed with its first record.
-        let mut records = test.records.iter();
-        let record = records.find(|record| record.variant_or_default() == context.name.variant);
-        let record = record.or(test.records.first());
-        // A record that specifies a variant already includes that variant's flags.
-        if suite.variants_of(self.key).is_some() {
-            context.variant_flags.clear();
-        }
-
+        let record = test.record.as_ref();
         let named_file = |file: &String| suite.test_dir.arg_normalized(root, file);
         let seed = context.run.options.random_seed;
         let values = Values {
@@ -288,6 +317,8 @@ impl PreparedTest for CustomPrepared {
                 ..ProcessSetup::default()
             },
             timeout: config.timeout,
+            expected_stdout: None,
+            expected_stderr: None,
         };
         start.env.extend(self.directives.env.clone());
         match record {
@@ -308,12 +339,12 @@ impl PreparedTest for CustomPrepared {
         let judges = record.map_or(std::slice::from_ref(&config.judge), |record| &record.judges);
         let judge = &judges[0];
         let mut expectation = self.expectation(&context);
-        let mut checks = self.checks(test, judge, &expectation)?;
+        let mut checks = self.checks(test, judge)?;
         checks.replacements.extend(replacements);
+        checks.inline.stdout = start.expected_stdout.or(checks.inline.stdout);
+        checks.inline.stderr = start.expected_stderr.or(checks.inline.stderr);
         for other in &judges[1..] {
-            checks
-                .alternatives
-                .push(self.checks(test, other, &expectation)?);
+            checks.alternatives.push(self.checks(test, other)?);
         }
         if judge.is_tap {
             checks.tap = Some(Box::new(Tap {
@@ -324,12 +355,7 @@ impl PreparedTest for CustomPrepared {
         if config.is_google_test() {
             checks = flotilla_judge::with_google_test(checks, &test.name);
         }
-        let expected_file = match &judge.expected {
-            None => None,
-            Some((template, _)) => values
-                .path(template)?
-                .map(|file| path_arg(root, file.resolve(root))),
-        };
+        let expected_file = values.expected_file(judge)?;
         start.process.streams = judge.streams;
         if checks.crashes != CrashRule::V8 {
             for (name, value) in &mut start.env {
@@ -360,6 +386,8 @@ impl PreparedTest for CustomPrepared {
             reason_patterns: judge.reason_patterns.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),
+            update: values.update_command(suite),
+            source: test.file.clone(),
             service: suite.service.clone().map(Box::new),
             random_seed: command.args.has(Placeholder::Seed).then_some(seed),
             ..case

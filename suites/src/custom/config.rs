@@ -49,6 +49,8 @@ pub struct Config {
     pub timeout_factor: f64,
     /// The command that prepares a machine for the tests.
     pub setup: Option<Template>,
+    /// The command that accepts the output of a failed test.
+    pub update: Option<Template>,
     /// The command that starts the server the tests need, and the number of ports it listens on.
     pub service: Option<(Template, usize)>,
     /// The timeout for each of the suite's setup commands, and for starting its service.
@@ -204,6 +206,15 @@ const SERVICE_PLACEHOLDERS: Allowed = &[
     Placeholder::Build,
     Placeholder::Port,
 ];
+const UPDATE_PLACEHOLDERS: Allowed = &[
+    Placeholder::Shell,
+    Placeholder::File,
+    Placeholder::Name,
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+    Placeholder::Build,
+];
 const PROGRAM_PLACEHOLDERS: Allowed = &[
     Placeholder::Root,
     Placeholder::Suite,
@@ -337,7 +348,10 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     // A record's judge may supply keys that the defaults lack, so records are checked after
     // merging.
     if !raw.has_records() {
-        check_contradictions(&raw.judge, of_overrides.next())?;
+        check_contradictions(
+            &raw.judge,
+            raw.judge.replace.first().or(of_overrides.next()),
+        )?;
     }
     let list_line = line_finder(text)(raw.list.as_ref().map_or(0, OneOrMany::start));
     let mut keys: toml::Table = toml::from_str(text).unwrap_or_default();
@@ -446,8 +460,14 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         .iter()
         .map(|table| read_override(text, table, stdin.as_ref()));
     let overrides = overrides.collect::<Result<_, _>>()?;
+    let mut update = None;
+    if let Some(written) = &raw.update {
+        let parsed = update.insert(parse_command(text, written, UPDATE_PLACEHOLDERS)?);
+        check_identifies_test(written, parsed, None, Placeholder::File)?;
+    }
     Ok(Config {
         kind,
+        update,
         command,
         stdin,
         fresh_dir: raw.fresh_dir,
@@ -560,10 +580,10 @@ fn read_override(
 /// Rejects keys that have no effect in combination with other keys, since the tests would be
 /// checked less strictly than their author intends.
 ///
-/// `of_override` is any one replacement from the `[[override]]` tables.
+/// `replacement` is any one of the replacements, unless a record may provide the expected text.
 fn check_contradictions(
     judge: &RawJudge,
-    of_override: Option<&RawReplacement>,
+    replacement: Option<&RawReplacement>,
 ) -> Result<(), Problem> {
     let refuse = |value: &Spanned<String>, message| Err(Problem::in_value(value, message));
     if judge.stream == RawStream::Both {
@@ -595,7 +615,7 @@ fn check_contradictions(
     let has_text = |rule: &RawComment| rule.stdout.is_some() || rule.stderr.is_some();
     if judge.expected.is_none()
         && !judge.comment.iter().any(has_text)
-        && let Some(first) = judge.replace.first().or(of_override)
+        && let Some(first) = replacement
     {
         return refuse(
             &first.pattern,

@@ -43,6 +43,14 @@ pub struct FoundTests {
     pub warnings: Vec<String>,
 }
 
+impl FoundTests {
+    fn has_source_in(&self, path: &Path) -> bool {
+        self.listed
+            .iter()
+            .any(|test| matches!(&test.source, Source::File(file) if file.starts_with(path)))
+    }
+}
+
 impl CustomOpening<'_> {
     /// Lists the suite's tests. An empty suite is an error, because the user asked for tests that
     /// are missing.
@@ -95,9 +103,15 @@ impl CustomOpening<'_> {
             CustomKind::List { list, has_records } => {
                 let command = self.list_argv(list)?;
                 if *has_records {
-                    return self.run_list_command(command, |list_command, listings| {
+                    let found = self.run_list_command(command, |list_command, listings| {
                         self.list_records(list_command, listings, filter)
-                    });
+                    })?;
+                    // Tests need not be named after their files, so the prefixes may have been
+                    // wrong.
+                    if found.is_partial && !filter.files().all(|path| found.has_source_in(path)) {
+                        return self.find(&NameFilter::default());
+                    }
+                    return Ok(found);
                 }
                 let names = self.run_list_command(command, |list_command, listings| {
                     list_command.names(listings, binary::lines)
@@ -216,7 +230,7 @@ impl CustomOpening<'_> {
                 name: name.into(),
                 file: Some(self.test_dir.arg(path)),
                 source: Source::File(self.test_dir.join(path)),
-                records: Vec::new(),
+                record: None,
             });
         };
         let enter = |prefix: &str| {
@@ -267,7 +281,7 @@ impl CustomOpening<'_> {
             name,
             file: None,
             source: Source::Text(String::new()),
-            records: Vec::new(),
+            record: None,
         };
         Ok(FoundTests {
             listed: names.into_iter().map(test).collect(),
@@ -295,8 +309,8 @@ pub struct CustomTest {
     pub file: Option<Arg>,
     /// The source that `--cat` shows.
     pub source: Source,
-    /// The test's records, one per variant. Empty unless the suite uses records.
-    pub records: Vec<RecordRef>,
+    /// The test's record, if the suite uses records. Each mode of a test is listed separately.
+    pub record: Option<RecordRef>,
 }
 
 /// By default, GoogleTest does not run tests or test suites whose names have this prefix.

@@ -82,6 +82,11 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub setup: Option<OneOrMany>,
+    /// The command with which `--update` accepts the output of one failed test, such as
+    /// `./run-tests --rebase {file}`.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "OneOrMany"))]
+    pub update: Option<OneOrMany>,
     /// A server that runs on each machine for the duration of the tests. It must listen on
     /// 127.0.0.1 at `{port}`.
     #[serde(default)]
@@ -133,15 +138,20 @@ impl SuiteToml {
 /// `suite.toml`.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields, expecting = "a JSON object")]
+#[serde(
+    rename_all = "kebab-case",
+    deny_unknown_fields,
+    expecting = "a JSON object"
+)]
 pub struct Record {
     /// The test's name within the suite.
     pub name: String,
     /// The program and its arguments. The program `{shell}` expands to the engine, and the argument
     /// `{flags}` to its flags.
     pub command: Vec<String>,
-    /// The variant. Records with the same name must have different variants.
-    pub variant: Option<String>,
+    /// The mode. Records with the same name must have different modes.
+    #[serde(alias = "variant")]
+    pub mode: Option<String>,
     /// The test's source file.
     pub file: Option<String>,
     /// Environment variables, in addition to those of the suite.
@@ -151,6 +161,10 @@ pub struct Record {
     pub cwd: Option<String>,
     /// The file to use as the test's standard input.
     pub stdin: Option<String>,
+    /// The text that the test must print to standard output.
+    pub expected_stdout: Option<String>,
+    /// The text that the test must print to standard error.
+    pub expected_stderr: Option<String>,
     /// The timeout in seconds. Not affected by timeout factors or --timeout.
     pub timeout: Option<f64>,
     /// The expected outcomes and modifiers, such as FAIL, SKIP or SLOW [default: PASS].

@@ -15,7 +15,7 @@ use super::suite::{CustomSuite, TestCommand, TestProgram};
 use super::template::{Placeholder, Template, Values, no_value_message};
 use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
-use crate::files::select::{NameFilter, Pattern};
+use crate::files::select::Pattern;
 use crate::files::{entries, read};
 use crate::kind::{Candidate, Loader, Open, OpenContext, Opened, RunFacts, TypedPath, program_at};
 use crate::kit::error::{OpenError, ReadError};
@@ -64,6 +64,57 @@ pub fn has_test_file(dir: &Path, file: &Path) -> bool {
     inside
         .and_then(Path::to_str)
         .is_some_and(|inside| config.has_test_file(inside))
+}
+
+/// What a path selects in a custom suite.
+pub enum PathMatch {
+    /// The tests that match any of these patterns.
+    Inside(Vec<Pattern>),
+    /// The path is outside the suite's `dir`, but a record may still have it as its `file`.
+    Unknown,
+    /// Nothing.
+    Outside,
+}
+
+/// Returns what an existing absolute path selects in the suite at `dir`, which need not be a custom
+/// one.
+pub fn match_path(root: &ReadRoot, dir: &Path, path: &Path) -> PathMatch {
+    // An invalid file is reported when the suite is opened.
+    let Ok((config, _)) = config(root, dir) else {
+        return PathMatch::Outside;
+    };
+    let tests = normalize(&dir.join(&config.test_dir));
+    let has_records = config.has_records();
+    let keeps_extensions = match config.kind {
+        CustomKind::Files {
+            keep_extensions, ..
+        } => keep_extensions,
+        _ if has_records => false,
+        _ => return PathMatch::Outside,
+    };
+    if tests.starts_with(path) {
+        return PathMatch::Inside(vec![Pattern::All]);
+    }
+    let Some(inside) = path.strip_prefix(&tests).ok().and_then(Path::to_slashed) else {
+        return if has_records {
+            PathMatch::Unknown
+        } else {
+            PathMatch::Outside
+        };
+    };
+    let name = if path.is_dir() || keeps_extensions {
+        &inside
+    } else {
+        stem(&inside)
+    };
+    let mut patterns = vec![Pattern::from_path(name, path.is_dir())];
+    if has_records {
+        // The name is only a guess, which lets the list command omit other tests.
+        patterns.push(Pattern::Source(path.to_owned()));
+    } else if path.is_file() && !config.has_test_file(&inside) {
+        return PathMatch::Outside;
+    }
+    PathMatch::Inside(patterns)
 }
 
 /// Returns the files under `tests` whose path is `name`, with or without an extension. Paths are
@@ -177,7 +228,6 @@ impl Loader for CustomLoader {
                 placeholder_values,
                 text,
                 has_directory: binary.is_none(),
-                found: None,
             }),
         })
     }
@@ -219,8 +269,6 @@ pub struct CustomOpening<'a> {
     /// Whether the suite has a directory of its own. A standalone GoogleTest binary does not: it is
     /// in a build directory.
     has_directory: bool,
-    /// The tests, if they were listed before the suite was opened.
-    found: Option<FoundTests>,
 }
 
 impl CustomOpening<'_> {
@@ -288,19 +336,6 @@ pub fn config(root: &ReadRoot, dir: &Path) -> Result<(Config, String), OpenError
 }
 
 impl Open for CustomOpening<'_> {
-    fn declared_variants(&mut self, filter: &NameFilter) -> Result<Vec<String>, OpenError> {
-        if !self.config.has_records() {
-            return Ok(Vec::new());
-        }
-        let found = self.found.insert(self.find(filter)?);
-        Ok(found
-            .records
-            .variants
-            .iter()
-            .map(ToString::to_string)
-            .collect())
-    }
-
     /// Finds the tests on disk or runs the program that lists them, and reads their expectations.
     fn open(mut self: Box<Self>, opening: &OpenContext<'_>) -> Result<Opened, OpenError> {
         if !self.test_dir.path().is_dir() {
@@ -312,12 +347,6 @@ impl Open for CustomOpening<'_> {
                 .program(program)
                 .map_err(|placeholder| self.no_value(placeholder))?;
             self.placeholder_values.program = program.into_path();
-        }
-        let mut found = self.found.take();
-        if let Some(found) = &mut found {
-            self.config
-                .inputs
-                .extend(std::mem::take(&mut found.records.inputs));
         }
         let (config, text, file) = (&self.config, &self.text, self.file());
         let no_value = |placeholder| self.no_value(placeholder);
@@ -366,10 +395,7 @@ impl Open for CustomOpening<'_> {
             mut records,
             is_partial,
             mut warnings,
-        } = match found {
-            Some(found) => found,
-            None => self.find(&NameFilter::default())?,
-        };
+        } = self.find(opening.filter)?;
         warnings.extend_from_slice(&config.warnings);
         if !self.run.options.extra_flags.is_empty()
             && (!config.command.has(Placeholder::Flags) || records.lacks_flags)
@@ -395,7 +421,6 @@ impl Open for CustomOpening<'_> {
         }
         let mut of_records = EntryFile::new(&file, naming());
         of_records.entries = std::mem::take(&mut records.entries);
-        of_records.resolve_variants(opening.reading.selected);
         let more = disabled
             .into_iter()
             .chain([of_records])
@@ -411,7 +436,17 @@ impl Open for CustomOpening<'_> {
             _ => commands.any(|command| command.args.has(Placeholder::Shell)),
         };
         let engine = passes_engine.then(|| self.run.engine());
+        let update = config
+            .update
+            .as_ref()
+            .map(|update| self.command(update))
+            .transpose()
+            .map_err(no_value)?;
+        self.config
+            .inputs
+            .extend(std::mem::take(&mut records.inputs));
         let suite = CustomSuite {
+            update,
             command,
             override_commands,
             engine,

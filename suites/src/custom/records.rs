@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_messages::case::{ROOT, normalize};
+use flotilla_messages::case::{ROOT, SLOPPY, normalize};
 use flotilla_messages::{Arg, ProcessSetup, Program};
 
 use super::config::{Config, JudgeConfig, check_variable, judge_of_record};
@@ -20,7 +20,7 @@ use super::loader::program_named;
 use crate::expectations::plain::{unknown_word, word};
 use crate::expectations::table::timeout_from_secs;
 use crate::expectations::{Entry, Outcomes};
-use crate::kind::{DEFAULT, RunFacts, Source, TestError, check_variant_name};
+use crate::kind::{RunFacts, Source, TestError, check_variant_name};
 use crate::kit::error::ListError;
 
 /// The placeholder for the engine in a record's command.
@@ -31,14 +31,13 @@ const SHELL: &str = "{shell}";
 pub struct Records {
     /// The raw output of the list command.
     text: Vec<u8>,
-    /// The variants that the records specify.
-    pub variants: BTreeSet<Arc<str>>,
+    /// The modes of each test that has several.
+    pub modes: HashMap<String, Vec<Option<String>>>,
     /// The resolved programs, keyed by the first element of the command.
     pub programs: HashMap<String, Program>,
     /// The files that the records need on other machines, relative to the root.
     pub inputs: BTreeSet<PathBuf>,
-    /// The expectation entries for the outcomes and groups that the records set. Their variant
-    /// names have not been resolved to indices yet.
+    /// The expectation entries for the outcomes and groups that the records set.
     pub entries: Vec<Entry>,
     /// A path outside the root that some record needs. If set, the suite can only run locally.
     pub outside: Option<String>,
@@ -49,18 +48,11 @@ pub struct Records {
 /// The parts of a record that are kept in parsed form.
 #[derive(Clone, Debug)]
 pub struct RecordRef {
-    /// The variant that the record specifies.
-    pub variant: Option<Arc<str>>,
+    /// The mode that the record specifies.
+    pub mode: Option<String>,
     /// The record's alternative judges, shared between records with identical `judge` keys.
     pub judges: Arc<[JudgeConfig]>,
     byte_range: Range<usize>,
-}
-
-impl RecordRef {
-    /// Returns the record's variant, or the default variant if it specifies none.
-    pub fn variant_or_default(&self) -> &str {
-        self.variant.as_deref().unwrap_or(DEFAULT)
-    }
 }
 
 /// How a test of a custom suite is started.
@@ -73,10 +65,13 @@ pub struct Start {
     pub process: ProcessSetup,
     /// A fixed timeout, or `None` to derive it from the run's timeout.
     pub timeout: Option<Duration>,
+    /// The expected text of each stream, if a record has it.
+    pub expected_stdout: Option<String>,
+    pub expected_stderr: Option<String>,
 }
 
 impl Records {
-    /// Reads the output of a list command. Records with the same name are the variants of one test.
+    /// Reads the output of a list command. Records with the same name are the modes of one test.
     ///
     /// # Errors
     /// The first invalid record, with its line.
@@ -101,12 +96,10 @@ impl Records {
                 added.map_err(|message| ListError::Record { line, message })?;
             }
         }
-        // If other records of the test specify a variant, a record without one applies only to the
-        // default variant.
+        // A record's outcomes don't apply to the test's other modes.
         for entry in &mut reader.records.entries {
-            let records = &reader.tests[reader.by_name[&entry.text]].records;
-            if records.iter().any(|record| record.variant.is_some()) {
-                entry.variant_name.get_or_insert_with(|| DEFAULT.into());
+            if reader.records.modes.contains_key(&entry.text) {
+                entry.mode.get_or_insert_with(|| SLOPPY.into());
             }
         }
         Ok((
@@ -155,6 +148,8 @@ impl Records {
         for (name, value) in record.env {
             start.env.insert(name, portable_text(&value, root));
         }
+        start.expected_stdout = record.expected_stdout;
+        start.expected_stderr = record.expected_stderr;
         if let Some(file) = record.stdin {
             start.process.input = Some(path_arg(root, file));
         }
@@ -214,7 +209,7 @@ struct Reader<'a> {
     run: &'a RunFacts,
     records: Records,
     tests: Vec<CustomTest>,
-    /// The index of each name in `tests`.
+    /// The first index of each name in `tests`.
     by_name: HashMap<String, usize>,
     /// A cache of validated judges, keyed by their JSON, because validation compiles regular
     /// expressions.
@@ -227,50 +222,44 @@ impl Reader<'_> {
             .map_err(|error| error.to_string().replace("line 1 column", "column"))?;
         check(&record)?;
         let judges = self.judges_of(&record)?;
+        if judges[0].expected.is_some()
+            && (record.expected_stdout.is_some() || record.expected_stderr.is_some())
+        {
+            return Err("a record with expected text cannot also have an `expected` file".into());
+        }
         self.add_entry(&record)?;
         self.add_needs(&record)?;
-        let variant = record.variant.as_deref().map(Arc::from);
-        self.records.variants.extend(variant.clone());
-        let added = RecordRef {
-            variant,
-            judges,
-            byte_range,
-        };
-
+        let root = self.run.root();
+        let file = record.file.as_ref().map(|file| path_arg(root, file));
         let index = *self
             .by_name
             .entry(record.name.clone())
             .or_insert(self.tests.len());
-        let root = self.run.root();
-        let file = record.file.as_ref().map(|file| path_arg(root, file));
-        if index == self.tests.len() {
-            self.tests.push(CustomTest {
-                file,
-                source: match record.file {
-                    Some(file) => Source::File(normalize(&root.join(file))),
-                    None => Source::Text(String::new()),
-                },
-                name: record.name,
-                records: vec![added],
-            });
-            return Ok(());
+        if let Some(first) = self.tests.get(index) {
+            let first_mode = first.record.as_ref().and_then(|first| first.mode.clone());
+            let modes = self
+                .records
+                .modes
+                .entry(record.name.clone())
+                .or_insert(vec![first_mode]);
+            if modes.contains(&record.mode) {
+                return Err(format!("the test '{}' is listed twice", record.name));
+            }
+            modes.push(record.mode.clone());
         }
-        let test = &mut self.tests[index];
-        if test
-            .records
-            .iter()
-            .any(|other| other.variant_or_default() == added.variant_or_default())
-        {
-            return Err(format!("the test '{}' is listed twice", record.name));
-        }
-        // A test has one source, from which expectations such as comments are read.
-        if file != test.file {
-            return Err(format!(
-                "the variants of the test '{}' must have the same `file`",
-                record.name
-            ));
-        }
-        test.records.push(added);
+        self.tests.push(CustomTest {
+            file,
+            source: match record.file {
+                Some(file) => Source::File(normalize(&root.join(file))),
+                None => Source::Text(String::new()),
+            },
+            name: record.name,
+            record: Some(RecordRef {
+                mode: record.mode,
+                judges,
+                byte_range,
+            }),
+        });
         Ok(())
     }
 
@@ -311,7 +300,7 @@ impl Reader<'_> {
         }
         entry.quoted = true;
         entry.reason.clone_from(&record.reason);
-        entry.variant_name.clone_from(&record.variant);
+        entry.mode.clone_from(&record.mode);
         entry.settings.group.clone_from(&record.group);
         if !entry.outcomes.is_empty() || record.group.is_some() {
             self.records.entries.push(entry);
@@ -363,8 +352,8 @@ fn check(record: &Record) -> Result<(), String> {
     if record.command.first().is_none_or(String::is_empty) {
         return Err("the command is empty".into());
     }
-    if let Some(variant) = &record.variant {
-        check_variant_name(variant)?;
+    if let Some(mode) = &record.mode {
+        check_variant_name(mode)?;
     }
     if let Some(seconds) = record.timeout {
         timeout_from_secs(seconds)?;

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use flotilla_messages::{Arg, Program, Service, SetupCommand};
 use flotilla_os::PathExt;
 
-use super::case::{CustomPrepared, absent_stdin_files, stdin_file};
+use super::case::{CustomPrepared, absent_stdin_files, files_of_record, stdin_file};
 use super::config::{Config, Override};
 use super::find::CustomTest;
-use super::records::{RecordRef, Records};
+use super::records::Records;
 use super::template::{Placeholder, Template, Values};
 use crate::files::select::NameFilter;
 use crate::kind::{
-    EMPTY_SCRIPT, Engine, Layout, LocalOnly, Needs, PreparedTest, RunFacts, Source, SuiteInfo,
-    SuiteKind, TestError, TestKey, TestRef, VariantChoice,
+    EMPTY_SCRIPT, Engine, Layout, LocalOnly, Modes, Needs, PreparedTest, RunFacts, Source,
+    SuiteInfo, SuiteKind, TestError, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::error::ReadError;
 use crate::kit::place::ArgDir;
@@ -42,6 +42,8 @@ pub struct CustomSuite {
     pub command: TestCommand,
     /// The command of each [override](Config::overrides), if it specifies one.
     pub override_commands: Vec<Option<TestCommand>>,
+    /// The command that accepts the output of a failed test.
+    pub update: Option<TestCommand>,
     /// The engine, if it is passed to another program as an argument.
     pub engine: Option<Program>,
     /// The command that prepares a machine for the tests, unless a test has its own.
@@ -242,6 +244,7 @@ impl SuiteKind for Arc<CustomSuite> {
             omits_variant: self.run.rules.layout == Layout::Plain
                 && (!self.config.uses_variants || self.run.variants.all.len() == 1),
             is_partial: self.is_partial,
+            has_records: self.config.has_records(),
             skipped: self.run.build.why_other_suites_are_skipped(),
             // A `suite.toml` may redefine one of V8's suites, which may need external data.
             may_lack_data: true,
@@ -270,25 +273,38 @@ impl SuiteKind for Arc<CustomSuite> {
         Ok(Box::new(CustomPrepared::read(self, test.key)?))
     }
 
-    fn variants_of(&self, test: TestKey) -> Option<Vec<&str>> {
-        let records = &self.test(test)?.records;
-        let names_any = records.iter().any(|record| record.variant.is_some());
-        names_any.then(|| records.iter().map(RecordRef::variant_or_default).collect())
+    fn modes(&self, test: TestKey) -> Modes<'_> {
+        let Some(CustomTest {
+            name,
+            record: Some(record),
+            ..
+        }) = self.test(test)
+        else {
+            return Modes::default();
+        };
+        let own = record.mode.as_deref();
+        let all = self.records.modes.get(name).into_iter().flatten();
+        Modes {
+            own,
+            others: all
+                .map(Option::as_deref)
+                .filter(|mode| *mode != own)
+                .collect(),
+        }
     }
 
     fn runs(&self, test: TestKey, program: &Program) -> bool {
-        let Some(test) = self.test(test).filter(|test| !test.records.is_empty()) else {
+        let Some(record) = self.test(test).and_then(|test| test.record.as_ref()) else {
             return true;
         };
-        let mut records = test
-            .records
-            .iter()
-            .flat_map(|record| self.records.get(record));
         self.engine.as_ref() == Some(program)
-            || records.any(|record| self.records.programs[&record.command[0]] == *program)
+            || self
+                .records
+                .get(record)
+                .is_ok_and(|record| self.records.programs[&record.command[0]] == *program)
     }
 
-    fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, LocalOnly> {
+    fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, LocalOnly> {
         let mut paths = Vec::new();
         // Send no directories for a standalone binary: it may have been specified outside any
         // project, so the root could be the user's home directory.
@@ -302,6 +318,22 @@ impl SuiteKind for Arc<CustomSuite> {
             ];
         }
         paths.extend_from_slice(&self.config.inputs);
+        let mut named_files = BTreeSet::new();
+        for test in self
+            .listed
+            .iter()
+            .filter(|test| filter.matches(&test.name, drop))
+        {
+            for file in files_of_record(self, test) {
+                let Arg::Path(file) = file else {
+                    return Err(LocalOnly::Argument(file.relative()));
+                };
+                if !paths.iter().any(|dir| Path::new(&file).starts_with(dir)) {
+                    named_files.insert(PathBuf::from(file));
+                }
+            }
+        }
+        paths.extend(named_files);
         self.check_portable()?;
         let engine = |program: &Program| Engine {
             program: program.clone(),

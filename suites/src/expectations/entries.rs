@@ -31,12 +31,18 @@ pub struct Subject<'a> {
     pub name: &'a str,
     /// The test's file, in suites where `a.js` and `a.mjs` are distinct tests with the same name.
     pub file: Option<&'a str>,
+    /// The mode of the test's record.
+    pub mode: Option<&'a str>,
 }
 
 impl<'a> Subject<'a> {
     /// Creates a subject that is identified by its name alone.
     pub fn named(name: &'a str) -> Self {
-        Self { name, file: None }
+        Self {
+            name,
+            file: None,
+            mode: None,
+        }
     }
 }
 
@@ -148,11 +154,12 @@ impl Entry {
     /// Returns whether the entry applies to the given variant index and mode (true: strict). With
     /// `None`, which is used before variants are known, only entries for all variants and modes
     /// apply.
-    fn applies_to(&self, variant_and_mode: Option<(usize, bool)>) -> bool {
+    fn applies_to(&self, test: Subject<'_>, variant_and_mode: Option<(usize, bool)>) -> bool {
         let Some((variant, strict)) = variant_and_mode else {
             return self.is_general();
         };
-        self.variant.is_none_or(|own| own == variant) && self.covers_mode(mode_name(strict))
+        self.variant.is_none_or(|own| own == variant)
+            && self.covers_mode(test.mode.unwrap_or(mode_name(strict)))
     }
 
     fn covers_mode(&self, mode: &str) -> bool {
@@ -560,7 +567,7 @@ impl Layer {
             _ => None,
         };
         entries
-            .filter(move |entry| entry.applies_to(variant_and_mode))
+            .filter(move |entry| entry.applies_to(test, variant_and_mode))
             .chain(unlisted)
     }
 
@@ -688,6 +695,7 @@ mod tests {
         let found = |file| {
             let entries = layer.matching(
                 Subject {
+                    mode: None,
                     name: "a",
                     file: Some(file),
                 },

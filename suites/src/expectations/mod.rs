@@ -157,14 +157,16 @@ pub(crate) fn read_user_file(
             StatusFile::read(path, text, reading).map(|file| EntryFile::from_status(&file, naming))
         }
         FileFormat::Table => table::read(path, text, naming, reading, &table::no_setup),
-        FileFormat::Plain => plain::read(path, text, naming).map(|mut file| {
-            file.resolve_variants(reading.selected);
-            EntryFile {
-                plain: name != QUICKJS_ERRORS,
-                is_imported: name == QUICKJS_ERRORS,
-                ..file
-            }
-        }),
+        FileFormat::Plain => {
+            plain::read(path, text, naming, reading.all_variants).map(|mut file| {
+                file.resolve_variants(reading.selected);
+                EntryFile {
+                    plain: name != QUICKJS_ERRORS,
+                    is_imported: name == QUICKJS_ERRORS,
+                    ..file
+                }
+            })
+        }
         FileFormat::Deno => deno::read(path, text),
         FileFormat::Jsc => jsc::read(path, text, naming).map(|file| EntryFile {
             is_imported: true,

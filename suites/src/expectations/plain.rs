@@ -24,6 +24,9 @@ use crate::syntax::python::{Diagnostic, Problem};
 
 /// The prefix that marks a name as a test262 feature rather than a test: `feature:Temporal SKIP`.
 const FEATURE: &str = "feature:";
+/// Stands for all variants in `(*, MODE)`.
+pub(super) const ANY_VARIANT: &str = "*";
+
 /// The error for a feature with any expectation other than an unconditional SKIP.
 pub(super) const ONLY_SKIP: &str =
     "the tests of a feature can only have the outcome SKIP, in all variants and modes";
@@ -73,13 +76,21 @@ pub fn written(name: &str) -> Cow<'_, str> {
     }
 }
 
-/// Reads a plain list, including both sides of any [conflict](EntryFile::conflict).
+/// Reads a plain list, including both sides of any [conflict](EntryFile::conflict). A single word
+/// in parentheses is a mode, unless it is one of the project's `variants`.
 ///
 /// # Errors
 /// A name is followed by something other than an outcome, or a line looks like part of a
 /// configuration file. The error includes the position.
-pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagnostic> {
-    read_with(path, text, naming, entry)
+pub fn read(
+    path: &Path,
+    text: &str,
+    naming: Naming,
+    variants: &[&str],
+) -> Result<EntryFile, Diagnostic> {
+    read_with(path, text, naming, |line, number| {
+        entry(line, number, variants)
+    })
 }
 
 /// Reads a skip list, which has one test, directory, pattern or feature per line.
@@ -89,7 +100,7 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
 pub fn read_skips(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagnostic> {
     let skip = |line: &str, number| {
         let Some(name) = name_in(line) else {
-            return entry(line, number);
+            return entry(line, number, &[]);
         };
         let after = line.len() - line.trim_start().len() + name.len();
         if let Some((at, _)) =
@@ -100,7 +111,7 @@ pub fn read_skips(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, 
                 "only a comment may follow the name of a test to skip",
             ));
         }
-        let named = entry(&line[..after], number)?;
+        let named = entry(&line[..after], number, &[])?;
         Ok(named.map(|named| Entry {
             outcomes: Outcomes::SKIP,
             ..named
@@ -175,7 +186,11 @@ fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// Parses the line with this 1-based number. Returns `None` if it is blank or a comment.
-pub(super) fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
+pub(super) fn entry(
+    line: &str,
+    number: usize,
+    variants: &[&str],
+) -> Result<Option<Entry>, Problem> {
     let start = line.len() - line.trim_start().len();
     if let Some(read) = unquote(&line[start..]) {
         let (name, rest) = read.map_err(|(at, message)| Problem::new(start + at, message))?;
@@ -183,7 +198,7 @@ pub(super) fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem>
             quoted: true,
             ..Entry::new(name, number, Outcomes::default())
         };
-        return with_rest(entry, line, line.len() - rest.len()).map(Some);
+        return with_rest(entry, line, line.len() - rest.len(), variants).map(Some);
     }
     let Some((at, name)) = words(line).next() else {
         return Ok(None);
@@ -192,19 +207,33 @@ pub(super) fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem>
     if let Some(name) = quickjs_error_file(name) {
         return Ok(Some(quickjs_error(name, number, &line[after..])));
     }
-    with_rest(Entry::new(name, number, Outcomes::default()), line, after).map(Some)
+    with_rest(
+        Entry::new(name, number, Outcomes::default()),
+        line,
+        after,
+        variants,
+    )
+    .map(Some)
 }
 
 /// Parses the rest of a line into `entry`. The name ends at byte offset `after`.
-fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Problem> {
+fn with_rest(
+    mut entry: Entry,
+    line: &str,
+    after: usize,
+    variants: &[&str],
+) -> Result<Entry, Problem> {
     let mut start = after;
     if let Some((variation, end)) = variation(line, after)? {
+        let variation = variation.trim();
         let (variant, mode) = match variation.split_once(',') {
-            Some((variant, mode)) => (Some(variant), mode),
-            None if [SLOPPY, STRICT].contains(&variation.trim()) => (None, variation),
-            None => (Some(variation), SLOPPY),
+            Some((variant, mode)) => (variant.trim(), mode),
+            None if variation == ANY_VARIANT || variants.contains(&variation) => {
+                (variation, SLOPPY)
+            }
+            None => (ANY_VARIANT, variation),
         };
-        entry.variant_name = variant.map(|name| name.trim().to_owned());
+        entry.variant_name = (variant != ANY_VARIANT).then(|| variant.to_owned());
         entry.mode = Some(mode.trim().to_owned());
         start = end;
     }
@@ -235,10 +264,8 @@ fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem>
     let is_well_formed = |inner: &&str| {
         let mut parts = inner.split(',').map(str::trim);
         parts.next().is_some_and(|variant| !variant.is_empty())
-            && matches!(
-                (parts.next(), parts.next()),
-                (None | Some(SLOPPY | STRICT), None)
-            )
+            && parts.next() != Some("")
+            && parts.next().is_none()
     };
     let expected = "expected a variant or a mode, as reports print them: (stress), (strict) or (stress, strict)";
     let inner = inner
@@ -373,7 +400,13 @@ mod tests {
     use crate::expectations::entries::{Layer, Subject};
 
     fn list(text: &str) -> Result<EntryFile, String> {
-        read(Path::new("list.txt"), text, Naming::Across).map_err(|e| e.to_string())
+        read(
+            Path::new("list.txt"),
+            text,
+            Naming::Across,
+            &["default", "stress"],
+        )
+        .map_err(|e| e.to_string())
     }
 
     fn shown(text: &str) -> Vec<String> {
@@ -450,7 +483,7 @@ mod tests {
             parts("\"s/a\" (default, strict) CRASH # x"),
             entry("default", STRICT.into())
         );
-        for wrong in ["s/a (stress CRASH", "s/a () CRASH", "s/a (default, odd)"] {
+        for wrong in ["s/a (stress CRASH", "s/a () CRASH", "s/a (a, b, c)"] {
             let error = list(wrong).unwrap_err();
             assert!(
                 error.starts_with("list.txt:1:5: expected a variant or a mode"),

@@ -143,8 +143,9 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
             // runner.
             ("[config]", "nostrict" | "strict" | "async" | "module", "yes")
             | ("[config]", "style", "new")
-            | ("[config]", "mode", "all" | "both")
             | ("[config]", "harnessdir" | "verbose" | "errorfile" | "reportfile", _) => {}
+            // All modes run, unless `--one-mode` is given.
+            ("[config]", "mode", _) => {}
             ("[config]", key, _) => unsupported_keys.push((key.to_owned(), number)),
             // quickjs-ng runs `!tcc` features unless it was compiled with tcc.
             ("[features]", feature, "yes" | "!tcc") => {

@@ -1,6 +1,7 @@
 //! Selection of a suite's tests by name.
 
 use std::collections::{BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::name::quote_if_ambiguous;
@@ -42,6 +43,9 @@ pub enum Pattern {
     Exact(String),
     /// All tests in this directory and below it.
     Below(String),
+    /// The tests whose source is this absolute path, or is below it. Only an open suite knows their
+    /// names.
+    Source(PathBuf),
     /// A glob pattern.
     Glob(Glob),
     /// A glob pattern for the full name, including the suite: `mjs*/array*`.
@@ -124,6 +128,7 @@ pub struct NameFilter {
     /// Directories with a trailing slash.
     below: Vec<(String, usize)>,
     globs: Vec<NameGlob>,
+    sources: HashMap<PathBuf, Vec<usize>>,
     components: Vec<(Arc<PathPattern>, usize)>,
 }
 
@@ -147,6 +152,7 @@ impl NameFilter {
         for (i, selector) in selectors {
             match &selector.pattern {
                 Pattern::All => filter.all.push(i),
+                Pattern::Source(path) => filter.sources.entry(path.clone()).or_default().push(i),
                 Pattern::Exact(name) => filter.exact.entry(name.clone()).or_default().push(i),
                 Pattern::Below(dir) => filter.below.push((format!("{dir}/"), i)),
                 Pattern::Components(pattern) => filter.components.push((Arc::clone(pattern), i)),
@@ -170,6 +176,18 @@ impl NameFilter {
             }
         }
         filter
+    }
+
+    /// Returns the paths of the [`Pattern::Source`] selectors.
+    pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        self.sources.keys()
+    }
+
+    /// Makes the selectors for a source file match the test with this name.
+    pub fn add_test_in(&mut self, file: &Path, name: &str) {
+        for selectors in file.ancestors().filter_map(|path| self.sources.get(path)) {
+            self.exact.entry(name.into()).or_default().extend(selectors);
+        }
     }
 
     /// Whether every test matches, whatever its name.

@@ -399,7 +399,7 @@ pub fn check_variant_name(name: &str) -> Result<(), String> {
         || name.contains(|c: char| c.is_whitespace() || is_harmful(c) || ",()".contains(c))
     {
         return Err(
-            "the name of a variant must not be empty, or contain whitespace, commas or parentheses"
+            "the name of a variant or mode must not be empty, or contain whitespace, commas or parentheses"
                 .into(),
         );
     }
@@ -452,16 +452,11 @@ impl Variants {
     }
 
     /// Expands a comma-separated list of names and aliases to variants, in the order in which they
-    /// run. `None` means `dev`. The list may also contain the names in `of_tests`, which only some
-    /// tests define.
+    /// run. `None` means `dev`.
     ///
     /// # Errors
     /// A name is neither a variant nor an alias, or the variants are unknown.
-    pub fn select(
-        &self,
-        list: Option<&str>,
-        of_tests: &[String],
-    ) -> Result<Vec<Variant>, OpenError> {
+    pub fn select(&self, list: Option<&str>) -> Result<Vec<Variant>, OpenError> {
         if self.are_unknown {
             return Err(OpenError::TablesNotUnderstood(self.warnings.clone()));
         }
@@ -479,8 +474,7 @@ impl Variants {
                 None => wanted.push(name),
             }
         }
-        let mut names = self.names();
-        names.extend(of_tests.iter().map(String::as_str));
+        let names = self.names();
         if let Some(unknown) = wanted.iter().find(|wanted| !names.contains(wanted)) {
             let aliases: Vec<&str> = self
                 .aliases

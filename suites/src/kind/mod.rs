@@ -27,7 +27,7 @@ pub use facts::{
     Variants, check_variant_name, program_at,
 };
 pub use suite::{
-    CaseContext, EMPTY_SCRIPT, Engine, FileError, KindFlags, LocalOnly, Needs, PreparedTest,
+    CaseContext, EMPTY_SCRIPT, Engine, FileError, KindFlags, LocalOnly, Modes, Needs, PreparedTest,
     Scoring, Source, SourceSkip, Strictness, SuiteInfo, SuiteKind, TERM_GRACE, TestError, TestFile,
     TestFlags, TestKey, TestRef, VariantChoice,
 };
@@ -91,16 +91,6 @@ pub struct TypedPath<'a> {
 
 /// Opens a suite. For most kinds, a closure is enough.
 pub trait Open {
-    /// Returns the variants that the suite's tests declare themselves. This is called first,
-    /// because expectations are read for the run's variants. Only the tests that match `filter`
-    /// need to be considered.
-    ///
-    /// # Errors
-    /// The tests cannot be listed.
-    fn declared_variants(&mut self, _filter: &NameFilter) -> Result<Vec<String>, OpenError> {
-        Ok(Vec::new())
-    }
-
     /// Opens the suite.
     ///
     /// # Errors
@@ -142,6 +132,8 @@ pub struct OpenContext<'a> {
     pub by_group: bool,
     /// Whether all tests of the suite were requested.
     pub is_whole: bool,
+    /// The selected tests. A suite may omit the others.
+    pub filter: &'a NameFilter,
     /// The index of [`Candidate::forced_variant`] among the run's variants.
     pub forced_variant: Option<usize>,
 }

@@ -42,9 +42,9 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         true
     }
 
-    /// Returns the variants that a test declares, if any. The test runs in exactly these variants.
-    fn variants_of(&self, _test: TestKey) -> Option<Vec<&str>> {
-        None
+    /// Returns the modes of a test, in a suite that lists each mode under a key of its own.
+    fn modes(&self, _test: TestKey) -> Modes<'_> {
+        Modes::default()
     }
 
     /// Returns a test's file, in a suite where files that differ only in their extension share a
@@ -117,6 +117,8 @@ pub struct SuiteInfo {
     pub skipped: Option<&'static str>,
     /// Whether tests that the user has not selected may be missing from [`SuiteKind::tests`].
     pub is_partial: bool,
+    /// Whether a program decides on the names, files and [`Modes`] of the tests.
+    pub has_records: bool,
     /// Whether any test has a setup command.
     pub has_setup: bool,
     /// Whether the tests are [serial](TestCase::serial).
@@ -159,6 +161,15 @@ pub struct TestFile<'a> {
     pub detail: Option<&'static str>,
     /// Whether another test has the same name.
     pub shares_name: bool,
+}
+
+/// The modes that a suite defines for one test. They are independent of the project's variants.
+#[derive(Debug, Default)]
+pub struct Modes<'a> {
+    /// The mode of this key, if it has a name.
+    pub own: Option<&'a str>,
+    /// The modes of the other keys with the same test name.
+    pub others: Vec<Option<&'a str>>,
 }
 
 /// A test whose source was read.
@@ -502,6 +513,8 @@ impl CaseContext<'_> {
             process: None,
             setup: None,
             service: None,
+            update: None,
+            source: None,
             variant_flags: self.variant_flags,
             random_seed: Some(self.run.options.random_seed),
         }

@@ -514,6 +514,24 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the selectors for one TESTS argument. A test is selected if any of them matches.
     pub fn selectors_of_text(&self, text: &str) -> Vec<Selector> {
+        let mut selectors = self.selectors_by_name_or_layout(text);
+        let in_other_places = self
+            .path_resolver()
+            .custom_selectors(text, &self.known_suites);
+        if !in_other_places.is_empty() {
+            selectors.retain(|selector| self.known_suites.contains(&selector.suite));
+        }
+        for selector in in_other_places {
+            if !selectors.contains(&selector) {
+                selectors.push(selector);
+            }
+        }
+        selectors
+    }
+
+    /// Returns the selectors for a TESTS argument, assuming that each suite's tests are in its
+    /// directory.
+    fn selectors_by_name_or_layout(&self, text: &str) -> Vec<Selector> {
         // The forms are tried from least to most ambiguous: a quoted name, a group, the test root,
         // a kind-specific form, a path, a pattern, and finally a name.
         //

@@ -8,6 +8,7 @@ use flotilla_messages::{
 };
 
 use super::narrow::Exclusion;
+use super::products::name_with_product;
 use super::test::Test;
 use crate::expectations::{AppliedRule, Outcomes, TestSettings};
 use crate::kind::{CaseContext, Strictness, TestError, TestFlags, UpstreamTest, Variant};
@@ -198,12 +199,13 @@ impl<'a> Instance<'a> {
 
     fn name_for(self, strictness: Strictness) -> TestName {
         let test = self.test;
+        let modes = test.suite.kind.modes(test.key);
         let detail = match (self.key.strict, self.key.is_reverse(strictness)) {
             _ if strictness == Strictness::Module => Some("module"),
             (false, false) if test.suite.info.names_sloppy_mode && self.key.variant.is_some() => {
                 Some(SLOPPY)
             }
-            (false, false) => test.suite.file(test.key).detail,
+            (false, false) => modes.own.or(test.suite.file(test.key).detail),
             (true, false) => Some(STRICT),
             (false, true) => Some("fail-phase-reverse"),
             (true, true) => Some("strict fail-phase-reverse"),
@@ -213,33 +215,26 @@ impl<'a> Instance<'a> {
             name: test.name.into(),
             variant: self.variant_name().unwrap_or_default().into(),
             detail: detail.map(String::from),
+            // The name alone would select the other modes too.
             is_only_variant: test.suite.info.omits_variant
-                && test.suite.kind.variants_of(test.key).is_none(),
+                && (modes.own.is_some() || modes.others.is_empty()),
         }
     }
 
-    /// Returns the id that is the same in all runs (V8's `procid`).
+    /// Returns the id that is the same in all runs.
     pub fn stable_id(self) -> String {
-        let mut id = self.id_up_to_variant();
-        if let Some(product) = &self.test.tree.product {
-            id.push('@');
-            id.push_str(product);
-        }
-        id
+        name_with_product(self).id()
     }
 
-    /// Returns the part of the stable id by which V8 assigns shards, such as
+    /// Returns the process id by which V8 assigns shards. It depends on the selected variants:
     /// `mjsunit/a.VariantProc-stress-1`.
-    pub fn id_up_to_variant(self) -> String {
+    pub fn v8_process_id(self) -> String {
         let test = self.test;
         let mut id = test.full_name();
         let Some(variant) = self.variant_name() else {
             return id;
         };
         id.extend([".VariantProc-", variant, "-"]);
-        if let Some(detail) = test.suite.file(test.key).detail {
-            id.extend([detail, "-"]);
-        }
         if self.key.strict {
             id.push_str("strict-");
         }

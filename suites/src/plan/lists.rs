@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::case::{ListContext, STRICT};
+use flotilla_messages::case::{ListContext, SLOPPY, STRICT};
 use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{Outcome, TestCase};
 use flotilla_os::PathExt;
@@ -186,14 +186,17 @@ impl Instance<'_> {
             context.inherited.clear();
         }
 
-        context.mode = key.strict.then(|| STRICT.to_owned());
+        let modes = test.suite.kind.modes(test.key);
+        context.mode = modes.own.or(key.strict.then_some(STRICT)).map(String::from);
+        for mode in modes.others {
+            context.other_modes.push(mode.unwrap_or(SLOPPY).into());
+        }
         if test.strictness() == Strictness::Both {
             context.other_modes.push(mode_name(!key.strict).into());
         }
         let all = test.tree.run.variants.names();
         let mut variants = all.clone();
         variants.retain(|name| test.may_run_in(name));
-        let variants = test.suite.kind.variants_of(test.key).unwrap_or(variants);
         if variants != all {
             context.variants = owned(&variants);
         }

@@ -52,7 +52,7 @@ impl Tree {
         let selection = context.select(&mut notes.warnings);
         if matches!(selection, Err(OpenError::NoSuites { .. })) {
             // V8's runner reports an unknown variant first, and with a different exit code.
-            selected_variants(&run, &[])?;
+            selected_variants(&run)?;
         }
         let Selected {
             selectors,
@@ -64,31 +64,15 @@ impl Tree {
         notes.add_unsupported(unsupported, &run);
         let mut narrowing = Narrowing::new(&run, exclusions, &context.known_suites)?;
         chosen.retain(|suite| narrowing.keep_or_drop_suite(&suite.name));
-        let mut declared_variants = Vec::new();
-        let mut with_declared_variants = Vec::new();
-        for suite in &mut chosen {
-            // If the user specifies variants, list all tests, because a variant may occur only in
-            // tests that are not selected.
-            let filter = match run.options.select.variants {
-                Some(_) => NameFilter::default(),
-                None => NameFilter::new(selectors_of(&selectors, &suite.name)),
-            };
-            let declared = suite.open.declared_variants(&filter)?;
-            if !declared.is_empty() {
-                with_declared_variants.push(suite.name.clone());
-            }
-            declared_variants.extend(declared);
-        }
-        let selected = selected_variants(&run, &declared_variants)?;
+        let selected = selected_variants(&run)?;
         if chosen.is_empty() {
             return Err(narrowing.no_suite_left(&run.options, &names(&selected)));
         }
 
         // Expectations are evaluated for each variant while they are read, so all variants of the
         // run must be known by now.
-        let variants = with_suite_variants(&selected, &chosen, &declared_variants, &run)?;
-        let mut all_variants = run.variants.names();
-        all_variants.extend(declared_variants.iter().map(String::as_str));
+        let variants = with_suite_variants(&selected, &chosen, &run)?;
+        let all_variants = run.variants.names();
         let reading = Reading {
             variables: &run.build.variables,
             all_variants: &all_variants,
@@ -138,19 +122,13 @@ impl Tree {
             .all(|selector| selector.pattern == Pattern::All);
         for file in &expectation_files {
             warnings.extend(file_warnings(file, &suites, &directories, &all_variants));
-            if are_suites_whole {
+            if are_suites_whole && !file.is_imported {
                 warnings.extend(other_suites_warning(file, &suites, &known_suites));
             }
         }
         for suite in &suites {
             let name = &suite.name;
-            if with_declared_variants.contains(name) {
-                // No warning is needed, because the suite's test records specify its variants.
-            } else if selected.is_empty() {
-                warnings.push(format!(
-                    "the suite {name} has none of the selected variants"
-                ));
-            } else if run.rules.layout == Layout::Plain
+            if run.rules.layout == Layout::Plain
                 && suite.info.variants == VariantChoice::only_default()
                 && !names(&selected).contains(&DEFAULT)
             {
@@ -237,7 +215,9 @@ impl Opener<'_> {
         notes: &mut Notes,
     ) -> Result<Option<PendingSuite>, OpenError> {
         let suite_selectors = || selectors_of(self.selectors, &name);
+        let filter = NameFilter::new(suite_selectors());
         let opened = open.open(&OpenContext {
+            filter: &filter,
             name: &name,
             dir: ArgDir::new(self.run.root(), &dir),
             reading: self.reading,
@@ -264,18 +244,19 @@ impl Opener<'_> {
             .map(Arc::new)
             .chain(self.expectation_files.iter().cloned());
         let layers = files.map(|file| Layer::new(&file, &name)).collect();
-        let suite = Suite {
+        let mut suite = Suite {
             status: Expectations {
                 base: opened.status,
                 layers,
             },
-            filter: NameFilter::new(suite_selectors()),
+            filter,
             info: kind.info(),
             kind,
             name,
             unreliable_reason: self.unreliable_reason.clone(),
             upstream_suite: None,
         };
+        suite.filter = suite.with_files_resolved(suite.filter.clone());
         Ok(Some(PendingSuite {
             suite,
             unknown: opened.unknown,
@@ -398,63 +379,43 @@ fn first_problem(problems: &[String]) -> Option<String> {
         .map(|line| format!("{line}."))
 }
 
-/// Returns the tree's selected variants, in the order they run. `declared_variants` are those
-/// that tests declare.
+/// Returns the tree's selected variants, in the order they run.
 ///
 /// # Errors
 /// Fails on an unknown variant.
-fn selected_variants(
-    run: &RunFacts,
-    declared_variants: &[String],
-) -> Result<Vec<Variant>, OpenError> {
+fn selected_variants(run: &RunFacts) -> Result<Vec<Variant>, OpenError> {
     let list = if run.build.runs_default_only {
         Some(DEFAULT)
     } else {
         run.options.select.variants.as_deref()
     };
-    run.variants.select(list, declared_variants)
+    run.variants.select(list)
 }
 
-/// Returns the selected variants, followed by those that only some suites or tests run in.
+/// Returns the selected variants, followed by those that only some suites run in.
 ///
 /// # Errors
 /// Fails if there are more variants than a case id can distinguish.
 fn with_suite_variants(
     selected: &[Variant],
     suites: &[Candidate<'_>],
-    declared_variants: &[String],
     run: &RunFacts,
 ) -> Result<Vec<Variant>, OpenError> {
     let list = run.options.select.variants.as_deref().unwrap_or(EXHAUSTIVE);
-    // A lister has already chosen the variants of its tests, so all of them run unless the user
-    // specifies some.
-    let is_wanted = |name: &&String| {
-        list.split(',')
-            .any(|wanted| [name.as_str(), EXHAUSTIVE].contains(&wanted.trim()))
-    };
     let forced_variants = suites
         .iter()
         .filter_map(|suite| suite.forced_variant.as_ref());
     let mut variants = selected.to_vec();
-    for name in forced_variants.chain(declared_variants.iter().filter(is_wanted)) {
+    for name in forced_variants {
         let known = run
             .variants
             .all
             .iter()
             .find(|variant| variant.name == *name);
-        let variant = match known {
-            Some(known) => known.clone(),
-            None if declared_variants.contains(name) => Variant {
-                name: name.clone(),
-                flags: Vec::new(),
-            },
-            None => continue,
-        };
-        if !variants.contains(&variant) {
-            variants.push(variant);
-        }
-        if variants.len() > InstanceKey::MAX_VARIANTS {
-            break;
+        if let Some(variant) = known
+            && !variants.contains(variant)
+        {
+            variants.push(variant.clone());
         }
     }
     if variants.len() > InstanceKey::MAX_VARIANTS {

@@ -8,6 +8,7 @@ use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
 
 use super::project::Project;
+use crate::custom::{self, PathMatch};
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kind::TypedPath;
 
@@ -48,6 +49,47 @@ impl PathResolver<'_> {
                 .find_map(|path| self.selector_for(&path, text))?,
         };
         Some(found.with_text(text))
+    }
+
+    /// Returns the selectors for an existing path in each of `suites` that has a `suite.toml`.
+    /// Their tests may be anywhere, and several suites may share a file.
+    pub fn custom_selectors(&self, text: &str, suites: &[String]) -> Vec<Selector> {
+        let mut paths = self
+            .here
+            .into_iter()
+            .chain([self.root])
+            .map(|base| normalize(&base.join(text)));
+        let Some(path) = paths.find(|path| path.exists()) else {
+            return Vec::new();
+        };
+        // The name of a suite or a group takes precedence over a directory with that name.
+        let is_name =
+            suites.iter().any(|suite| suite == text) || self.project.run.group(text).is_some();
+        if is_name || self.is_all(text) {
+            return Vec::new();
+        }
+        // Running a list command is slow, so a path that some suite is known to contain is not
+        // looked up in unrelated ones.
+        let mut selectors = Vec::new();
+        let mut fallbacks = Vec::new();
+        for suite in suites {
+            let selector = |pattern| Selector {
+                text: text.into(),
+                suite: suite.clone(),
+                pattern,
+                origin: Origin::Named,
+            };
+            match custom::match_path(self.project.run.root(), &self.test_root.join(suite), &path) {
+                PathMatch::Inside(patterns) => selectors.extend(patterns.into_iter().map(selector)),
+                PathMatch::Unknown => fallbacks.push(selector(Pattern::Source(path.clone()))),
+                PathMatch::Outside => {}
+            }
+        }
+        let mut loaders = self.project.loaders();
+        let is_claimed = !selectors.is_empty()
+            || self.selector(text).is_some()
+            || loaders.any(|loader| loader.selectors(text, suites).is_some());
+        if is_claimed { selectors } else { fallbacks }
     }
 
     /// Whether a path is the test root or one of its ancestors within the tree.
@@ -148,7 +190,10 @@ mod tests {
             Pattern::All => format!("{}: all", selector.suite),
             Pattern::Exact(name) => format!("{}: {name}", selector.suite),
             Pattern::Below(dir) => format!("{}: {dir}/", selector.suite),
-            Pattern::Glob(_) | Pattern::FullNameGlob(_) | Pattern::Components(_) => {
+            Pattern::Glob(_)
+            | Pattern::FullNameGlob(_)
+            | Pattern::Components(_)
+            | Pattern::Source(_) => {
                 format!("{}: glob", selector.suite)
             }
         })

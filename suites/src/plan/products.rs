@@ -576,7 +576,7 @@ fn add_to_detail(name: &mut TestName, label: Option<&str>) {
 }
 
 /// Returns an instance's names, with its product if the run has several.
-fn name_with_product(instance: Instance<'_>) -> TestName {
+pub(super) fn name_with_product(instance: Instance<'_>) -> TestName {
     let mut name = instance.name();
     add_to_detail(&mut name, instance.test.tree.product.as_deref());
     name

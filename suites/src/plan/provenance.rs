@@ -413,7 +413,7 @@ impl Explainer<'_> {
         let asked = tree
             .run
             .variants
-            .select(tree.run.options.select.variants.as_deref(), &[])
+            .select(tree.run.options.select.variants.as_deref())
             .unwrap_or_default();
         Cause::new(match is_selected {
             true if self.0.suite.upstream_suite.is_some() => {

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use flotilla_messages::{Arg, Entry, TestCase, TestName};
+use flotilla_messages::{Arg, Entry, Rounds, TestCase, TestName};
 
 /// The lowest bit of a [`CaseId`]'s product and round. The bits below it are the id within the
 /// tree.
@@ -30,6 +30,17 @@ pub enum Repeats {
 }
 
 impl Repeats {
+    /// Returns the repeats that a run's header describes.
+    pub fn from_rounds(rounds: Option<Rounds>) -> Self {
+        match rounds.map(|rounds| (rounds.count.and_then(NonZeroU32::new), rounds.seeds)) {
+            None => Self::Once,
+            Some((Some(count), false)) => Self::Same(count),
+            Some((Some(count), true)) => Self::Seeds(count),
+            Some((None, false)) => Self::EndlessSame,
+            Some((None, true)) => Self::Endless,
+        }
+    }
+
     pub(crate) fn rounds(self, products: u32) -> u32 {
         match self {
             Self::Once => 1,

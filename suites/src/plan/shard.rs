@@ -9,6 +9,7 @@ use flotilla_messages::{CaseId, Cases};
 use super::instance::{HistoryUse, Instance};
 use super::test::Test;
 use super::tree::Tree;
+use crate::kind::Layout;
 use crate::kit::options::{Shard, Sharding};
 
 impl Instance<'_> {
@@ -19,7 +20,10 @@ impl Instance<'_> {
             return true;
         };
         let deal_members = match tree.run.rules.sharding {
-            Sharding::Hash => return is_in_shard_by_hash(shard, &self.id_up_to_variant()),
+            Sharding::Hash if tree.run.rules.layout == Layout::V8 => {
+                return is_in_shard_by_hash(shard, &self.v8_process_id());
+            }
+            Sharding::Hash => return is_in_shard_by_hash(shard, &self.name().id()),
             Sharding::Tests => deal_tests,
             Sharding::Instances => deal_instances_by_suite,
             Sharding::Files => deal_instances_by_file,
@@ -34,7 +38,7 @@ impl Tree {
     /// Returns the ids of the instances that are divided among the shards.
     pub(super) fn divided_ids(&self) -> impl Iterator<Item = String> {
         let instances = self.tests().filter_map(Test::instances_to_shard).flatten();
-        instances.map(Instance::id_up_to_variant)
+        instances.map(|instance| instance.name().id())
     }
 }
 

@@ -162,12 +162,8 @@ impl<'a> Test<'a> {
     /// Returns the variants that the test runs in, as indices into those of the run.
     pub fn variants(self) -> impl Iterator<Item = usize> {
         let forced_variant = self.suite.info.variants.forced_variant;
-        let declared = self.suite.kind.variants_of(self.key);
         (0..self.tree.variants.len()).filter(move |&index| {
             let name = self.tree.variants[index].name.as_str();
-            if let Some(declared) = &declared {
-                return declared.contains(&name);
-            }
             let is_wanted =
                 index < self.tree.selected_variant_count || forced_variant == Some(index);
             is_wanted && self.may_run_in(name)

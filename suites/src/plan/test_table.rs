@@ -106,7 +106,7 @@ impl TestTable {
             warnings,
             unreadable,
         } = self;
-        let exclusions = narrowing.exclusion_filter(&suite.name);
+        let exclusions = suite.with_files_resolved(narrowing.exclusion_filter(&suite.name));
         let narrows = !narrowing.is_empty();
         let mut visit = |name: &str, key: TestKey| {
             let matches = |filter: &NameFilter, marks: &mut BTreeSet<usize>| {

@@ -353,6 +353,7 @@ impl Suite {
     pub fn subject<'a>(&'a self, name: &'a str, key: TestKey) -> Subject<'a> {
         Subject {
             name,
+            mode: self.kind.modes(key).own,
             file: self.kind.file(key).map(|file| file.path),
         }
     }
@@ -425,6 +426,22 @@ impl Suite {
         if let Err(error) = self.walk(enter, visit, &mut Vec::new()) {
             log::debug!("not all tests of {} are known: {error}", self.name);
         }
+    }
+
+    /// Makes a filter match the tests whose source files it selects, whatever their names.
+    pub fn with_files_resolved(&self, mut filter: NameFilter) -> NameFilter {
+        if filter.files().next().is_some() {
+            self.visit(&|_| true, &mut |name, key| {
+                if let Source::File(file) = self.source(TestRef {
+                    name,
+                    key,
+                    outcomes: Outcomes::empty(),
+                }) {
+                    filter.add_test_in(&file, name);
+                }
+            });
+        }
+        filter
     }
 
     /// Returns whether the suite has a test with this name, selected or not. Only walks the

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use flotilla_messages::case::{SLOPPY, STRICT};
 use flotilla_messages::nearest::{hint, nearest};
 
 use super::tree::{Suite, Tree};
@@ -62,7 +63,15 @@ pub fn file_warnings(
     let mut warnings = Vec::from_iter(file.warnings.first().cloned());
     let elsewhere = elsewhere(file, suites, directories);
     for (entry, is_elsewhere) in file.entries.iter().zip(&elsewhere) {
-        if let Some(name) = &entry.variant_name
+        // Unless records define modes, an unknown word in parentheses is a misspelt variant.
+        let has_any_modes = suites
+            .iter()
+            .any(|suite| suite.info.has_records && file.within(&suite.name, entry).is_some());
+        let unknown_mode = entry
+            .mode
+            .as_ref()
+            .filter(|mode| !has_any_modes && ![SLOPPY, STRICT].contains(&mode.as_str()));
+        if let Some(name) = unknown_mode.or(entry.variant_name.as_ref())
             && !is_elsewhere
             && !variants.contains(&name.as_str())
         {

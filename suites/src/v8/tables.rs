@@ -386,11 +386,11 @@ mod tests {
         let tables = tables.unwrap();
         assert_eq!(names(&tables.variants), ["slow", "b", "a", "default"]);
         assert_eq!(
-            names(&tables.to_variants().select(Some("most,b"), &[]).unwrap()),
+            names(&tables.to_variants().select(Some("most,b")).unwrap()),
             ["b", "a", "default"]
         );
         assert_eq!(
-            names(&tables.to_variants().select(None, &[]).unwrap()),
+            names(&tables.to_variants().select(None).unwrap()),
             ["default"]
         );
         assert_eq!(
@@ -410,12 +410,7 @@ mod tests {
         let tables = tables.unwrap();
         assert_eq!(tables.groups, None);
         assert_eq!(
-            names(
-                &tables
-                    .to_variants()
-                    .select(Some("exhaustive"), &[])
-                    .unwrap()
-            ),
+            names(&tables.to_variants().select(Some("exhaustive")).unwrap()),
             [
                 "stress",
                 "jitless",
@@ -425,13 +420,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            names(
-                &tables
-                    .to_variants()
-                    .select(Some("infra_staging"), &[])
-                    .unwrap()
-            )
-            .len(),
+            names(&tables.to_variants().select(Some("infra_staging")).unwrap()).len(),
             5
         );
     }
@@ -442,7 +431,7 @@ mod tests {
         let error = tables
             .unwrap()
             .to_variants()
-            .select(Some("stress,jitles"), &[])
+            .select(Some("stress,jitles"))
             .unwrap_err();
         let text = error.to_string();
         assert!(

@@ -95,9 +95,7 @@ pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     args.extend(selections.into_iter().map(OsString::from));
     // The default output limit and timeout suffice for the default suites in four variants. Scale
     // them up for larger selections.
-    let variants = run
-        .variants
-        .select(run.options.select.variants.as_deref(), &[]);
+    let variants = run.variants.select(run.options.select.variants.as_deref());
     let mut scale = variants.map_or(1, |variants| variants.len().div_ceil(4));
     if selectors.iter().any(|selector| selector.suite == "test262") {
         scale *= 10;
@@ -250,6 +248,9 @@ fn selection(selector: &Selector) -> Option<String> {
         Pattern::Glob(_) if selector.text.starts_with(&format!("{suite}/")) => {
             Some(selector.text.clone())
         }
-        Pattern::Glob(_) | Pattern::FullNameGlob(_) | Pattern::Components(_) => None,
+        Pattern::Glob(_)
+        | Pattern::FullNameGlob(_)
+        | Pattern::Components(_)
+        | Pattern::Source(_) => None,
     }
 }

@@ -153,7 +153,7 @@ fn a_contradicted_variant_makes_a_test_expected_to_fail() {
     })
     .unwrap();
     let cases = cases(&found);
-    let contradicted = &cases["mjsunit/a.VariantProc-jitless-0"];
+    let contradicted = &cases["mjsunit/a (jitless)"];
     assert_eq!(contradicted.expectation.outcomes, [Outcome::Fail]);
     assert_eq!(
         contradicted.expectation.reason.as_deref(),
@@ -167,15 +167,9 @@ fn a_contradicted_variant_makes_a_test_expected_to_fail() {
         480,
         "it is slow all the same"
     );
+    assert_eq!(cases["mjsunit/a (default)"].expectation.reason, None);
     assert_eq!(
-        cases["mjsunit/a.VariantProc-default-1"].expectation.reason,
-        None
-    );
-    assert_eq!(
-        cases["mjsunit/b.VariantProc-default-1"]
-            .expectation
-            .reason
-            .as_deref(),
+        cases["mjsunit/b (default)"].expectation.reason.as_deref(),
         Some("Rule 'b' (ALWAYS) in test/mjsunit/mjsunit.status:1 says FAIL.")
     );
 }
@@ -215,7 +209,7 @@ fn test262_runs_in_both_modes_as_its_frontmatter_says() {
     let both = one("both");
     assert_eq!(
         both.iter().map(|c| c.id.as_str()).collect::<Vec<_>>(),
-        ["test262/both.VariantProc-default-strict-0"; 2]
+        ["test262/both (default, strict)"; 2]
     );
     assert!(
         both[0]
@@ -246,15 +240,15 @@ fn test262_runs_in_both_modes_as_its_frontmatter_says() {
     let phase = one("phase");
     let ids: Vec<&str> = phase
         .iter()
-        .filter_map(|case| case.id.strip_prefix("test262/phase.VariantProc-"))
+        .filter_map(|case| case.id.strip_prefix("test262/phase "))
         .collect();
     assert_eq!(
         ids,
         [
-            "default-0",
-            "default-strict-0",
-            "default-0",
-            "default-strict-0-fail-phase-reverse"
+            "(default)",
+            "(default, strict)",
+            "(default)",
+            "(default, strict fail-phase-reverse)"
         ]
     );
     let inverted = |case: &TestCase| matches!(case.judge, Judge::Exception { inverted: true, .. });

@@ -30,7 +30,7 @@ fn a_test_that_cannot_be_read_is_that_tests_verdict() {
         "{}",
         unrunnable.reason
     );
-    assert_eq!(unrunnable.id, "mjsunit/a.VariantProc-default-0");
+    assert_eq!(unrunnable.id, "mjsunit/a (default)");
     assert!(results[1].is_ok());
     assert!(
         results[2]

@@ -47,7 +47,7 @@ fn slow_tests_come_first_and_suites_in_the_order_given() {
         ("b", "ALWAYS", Some("default"))
     );
     let case = found.case(skipped[0].id).unwrap();
-    assert_eq!(case.id, "mjsunit/b.VariantProc-default-0");
+    assert_eq!(case.id, "mjsunit/b (default)");
 }
 
 #[test]
@@ -142,22 +142,20 @@ fn variants_are_made_in_order_and_no_variants_means_default() {
     );
     let cases = cases(&found);
     assert!(
-        cases.contains_key("mjsunit/b.VariantProc-default-0"),
+        cases.contains_key("mjsunit/b (default)"),
         "{:?}",
         cases.keys()
     );
     assert_eq!(
-        cases["mjsunit/c.VariantProc-stress-0"].expectation.outcomes,
+        cases["mjsunit/c (stress)"].expectation.outcomes,
         [Outcome::Fail]
     );
     assert_eq!(
-        cases["mjsunit/c.VariantProc-jitless-1"]
-            .expectation
-            .outcomes,
+        cases["mjsunit/c (jitless)"].expectation.outcomes,
         [Outcome::Pass]
     );
     assert_eq!(
-        cases["mjsunit/c.VariantProc-jitless-1"].timeout.as_secs(),
+        cases["mjsunit/c (jitless)"].timeout.as_secs(),
         120,
         "--jitless takes its time"
     );

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use flotilla_judge::{FailedAttempt, without_scratch_paths};
-use flotilla_messages::judge::COMMENTS_OF;
+use flotilla_messages::judge::INLINE_TEXT_OF;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
@@ -279,7 +279,10 @@ fn difference(
     }
     let file = match &case.expected_file {
         Some(file) => file.relative(),
-        None => format!("{COMMENTS_OF}{}", case.source_file().unwrap_or("the test")),
+        None => format!(
+            "{INLINE_TEXT_OF}{}",
+            case.source_file().unwrap_or("the test")
+        ),
     };
     flotilla_judge::difference(&case.judge, output, expected, &file)
 }

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use flotilla_messages::diagnosis::MAX_STACKS_CHARS;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines, untrusted_text};
-use flotilla_messages::{Output, Stacks};
+use flotilla_messages::{Exit, Output, Stacks};
 use flotilla_os::process::{
     Hang, HangInspector, HungProcess, Launch, Launcher, Limits, ProcessError, StopSwitch, Wiring,
     Worker,
@@ -146,10 +146,10 @@ impl StackCollector<'_> {
         frames(from_first_thread).ok_or_else(|| no_frames_error(debugger, &output))
     }
 
-    /// Reruns the test in a debugger, and returns the stack at the point where `signal` kills it.
-    /// `script` is a path where a temporary file may be created.
-    pub(super) fn rerun_crash(&self, signal: &str, script: &Path) -> Stacks {
-        match self.rerun(signal, script) {
+    /// Reruns the test in a debugger, and returns the stack at the point where it crashes as `exit`
+    /// describes. `script` is a path where a temporary file may be created.
+    pub(super) fn rerun_crash(&self, exit: Exit, script: &Path) -> Stacks {
+        match self.rerun(exit, script) {
             Ok((debugger, Some(frames))) => {
                 let text = format!("The test was rerun in {debugger} and crashed here:\n{frames}");
                 stacks(&text, true)
@@ -165,10 +165,10 @@ impl StackCollector<'_> {
     /// Returns the name of the debugger, and the frames if the test crashed in it.
     fn rerun(
         &self,
-        signal: &str,
+        exit: Exit,
         script: &Path,
     ) -> Result<(&'static str, Option<String>), DebuggerError> {
-        flotilla_os::replace(script, gdb_script(signal).as_bytes())?;
+        flotilla_os::replace(script, gdb_script(exit).as_bytes())?;
         let mut for_gdb = vec!["-x".into(), script.into(), "--args".into()];
         let mut for_lldb = os_args(&["-o", "settings set target.process.stop-on-exec false"]);
         for_lldb.extend(os_args(&["-o", "run", "-k", "thread backtrace -c 40"]));
@@ -189,7 +189,16 @@ impl StackCollector<'_> {
         };
         let reports_exit =
             |line: &str| line.starts_with(process_prefix) && line.contains(" exited ");
-        if printed.lines().any(reports_exit) && !printed.contains("(lldb) thread backtrace") {
+        if exit.crash_signal_of_child().is_some() {
+            // The shell exits in any case, and only gdb follows its children.
+            if !printed.contains(STACK_BEGINS) {
+                return Err(DebuggerError::NoFrames(
+                    debugger,
+                    "it saw no child process crash".into(),
+                ));
+            }
+        } else if printed.lines().any(reports_exit) && !printed.contains("(lldb) thread backtrace")
+        {
             return Ok((debugger, None));
         }
         let last_stack = printed
@@ -250,10 +259,33 @@ impl fmt::Debug for StackCollector<'_> {
     }
 }
 
-/// Returns a gdb script that prints a stack each time the program receives `signal`, until it
-/// exits. Only the last stack belongs to the crash, because engines handle some faults themselves,
-/// as V8 does for WebAssembly.
-fn gdb_script(signal: &str) -> String {
+/// Returns a gdb script that prints a stack each time the program receives the fatal signal, until
+/// it exits. Only the last stack belongs to the crash, because engines handle some faults
+/// themselves, as V8 does for WebAssembly.
+fn gdb_script(exit: Exit) -> String {
+    if let Some(signal) = exit.crash_signal_of_child() {
+        // gdb returns to the script whenever a child exits. The loop ends with an error once the
+        // shell has exited too.
+        return format!(
+            "set disable-randomization off
+            set detach-on-fork off
+            set non-stop on
+            handle all nostop noprint pass
+            handle {signal} stop print pass
+            define hook-stop
+              if $_thread
+                echo \\n{STACK_BEGINS}\\n
+                backtrace 40
+              end
+            end
+            run
+            while 1
+              inferior 1
+              continue -a
+            end\n"
+        );
+    }
+    let signal = exit.signal_name().unwrap_or_default();
     format!(
         "set disable-randomization off
          handle all nostop noprint pass

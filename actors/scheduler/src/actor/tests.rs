@@ -112,8 +112,13 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
         let (owner, mut incoming) = mpsc::unbounded_channel();
         let listed = Arc::clone(&cases);
         let watch = DeathWatch::new("aggregator", owner.clone());
-        let aggregator =
-            ResultAggregator::new(VerdictPolicy::default(), Arc::clone(&cases), kept, watch);
+        let aggregator = ResultAggregator::new(
+            VerdictPolicy::default(),
+            Instant::now(),
+            Arc::clone(&cases),
+            kept,
+            watch,
+        );
         let aggregator = aggregator.start().recipient();
         let watch = DeathWatch::new("scheduler", owner.clone());
         let scheduler =
@@ -257,8 +262,13 @@ fn tests_that_this_machine_cannot_run_get_no_verdict() {
         });
         let (owner, mut incoming) = mpsc::unbounded_channel();
         let watch = DeathWatch::new("aggregator", owner.clone());
-        let aggregator =
-            ResultAggregator::new(VerdictPolicy::default(), Arc::clone(&cases), kept, watch);
+        let aggregator = ResultAggregator::new(
+            VerdictPolicy::default(),
+            Instant::now(),
+            Arc::clone(&cases),
+            kept,
+            watch,
+        );
         let aggregator = aggregator.start().recipient();
         let watch = DeathWatch::new("scheduler", owner.clone());
         let scheduler =

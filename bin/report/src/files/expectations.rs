@@ -12,7 +12,7 @@ use flotilla_os::Access;
 use flotilla_suites::Products;
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::expectations::update::{
-    HEADING, Results, UnmatchedLines, UpdatedList, Updater, read_list,
+    HEADING, Results, UnmatchedLines, UpdatedList, Updater,
 };
 
 use super::locking::lock_directory_of;
@@ -67,8 +67,9 @@ impl Expectations {
                 .root
                 .read(list)
                 .map_err(|source| ReportError::OtherList(PathBuf::from(list), source))?;
-            let other =
-                read_list(Path::new(list), &String::from_utf8_lossy(&bytes)).map_err(invalid)?;
+            let other = updater
+                .read_list(Path::new(list), &String::from_utf8_lossy(&bytes))
+                .map_err(invalid)?;
             if is_read {
                 updater.later.push(other);
             } else if let Some(conflict) = other.conflict {
@@ -86,7 +87,7 @@ impl Expectations {
             files.reserve_file(path)?
         };
         let initial_text = decode(path, bytes)?;
-        read_list(path, &initial_text).map_err(invalid)?;
+        updater.read_list(path, &initial_text).map_err(invalid)?;
         Ok(Self {
             file,
             initial_text,
@@ -166,7 +167,7 @@ impl Expectations {
             lines.push("These tests have no reliable result, or a SKIP, a pattern or a later list decides:".into());
             lines.extend(first_few("  ", &updated.unrecorded));
         }
-        let [old, new] = [&old_text, &updated.text].map(|text| entry_lines(text));
+        let [old, new] = [&old_text, &updated.text].map(|text| entry_lines(&self.updater, text));
         let mut added = Vec::from_iter(new.difference(&old));
         // Regressions are what a reviewer has to see.
         added.sort_by_key(|line| line.contains(" PASS"));
@@ -185,9 +186,9 @@ fn decode(path: &Path, bytes: Vec<u8>) -> Result<String, ReportError> {
 }
 
 /// Returns the lines of a valid list that are about tests.
-fn entry_lines(text: &str) -> BTreeSet<&str> {
+fn entry_lines<'a>(updater: &Updater, text: &'a str) -> BTreeSet<&'a str> {
     let lines = Vec::from_iter(text.lines());
-    let list = read_list(Path::new(""), text).unwrap_or_default();
+    let list = updater.read_list(Path::new(""), text).unwrap_or_default();
     list.entries
         .iter()
         .map(|entry| lines[entry.line - 1])

@@ -16,6 +16,7 @@ pub mod keep;
 mod locking;
 pub mod regenerate;
 pub mod tap;
+pub mod update_commands;
 pub mod wptreport;
 
 use std::fmt;

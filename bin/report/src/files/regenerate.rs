@@ -20,6 +20,7 @@ use flotilla_os::files::FileStamp;
 use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
 
 use super::delivery::Delivery;
+use super::update_commands::UpdateCommands;
 use super::{NextRun, ReportFiles, is_protected};
 use crate::results::context::Context;
 use crate::text::format::counted;
@@ -46,6 +47,8 @@ pub struct Regenerate {
     fixes: BTreeMap<PathBuf, Vec<CaseId>>,
     /// When the run began.
     started: SystemTime,
+    /// The suites' own update commands, which take the place of writing files.
+    pub commands: Option<UpdateCommands>,
     /// The contents of each file to be replaced, as of when its first test finished.
     old_contents: BTreeMap<PathBuf, Vec<u8>>,
 }
@@ -95,6 +98,7 @@ impl Regenerate {
             unwritable: BTreeMap::new(),
             fixes: BTreeMap::new(),
             started: SystemTime::now(),
+            commands: None,
             old_contents: BTreeMap::new(),
         }
     }
@@ -110,6 +114,11 @@ impl Regenerate {
     }
 
     fn note(&mut self, report: &TestReport) {
+        if let Some(commands) = &mut self.commands
+            && let Some(command) = report.case.as_ref().and_then(|case| case.update.as_ref())
+        {
+            return commands.note(command, report);
+        }
         let Some(file) = report
             .case
             .as_ref()
@@ -118,7 +127,7 @@ impl Regenerate {
             if !report.as_expected && report.difference.is_some() {
                 self.skip_update(
                     &report.name,
-                    "--update doesn't rewrite expectations inside a test, such as comments",
+                    "comments and records are only rewritten by a suite's `update` command",
                 );
             }
             return;
@@ -210,13 +219,11 @@ impl Regenerate {
     /// Whether a file changed during the run. Also compares the contents, since Windows preserves
     /// timestamps on rename.
     fn was_edited(&self, path: &Path) -> bool {
-        let Ok(metadata) = path.metadata() else {
+        if !path.exists() {
             return false;
-        };
-        let nanoseconds = FileStamp::from(&metadata).changed.try_into();
-        let changed_at = UNIX_EPOCH + Duration::from_nanos(nanoseconds.unwrap_or_default());
+        }
         let content = self.context.root.read(path).unwrap_or_default();
-        (self.started..SystemTime::now()).contains(&changed_at)
+        has_changed_since(path, self.started)
             || content != *self.old_contents.get(path).unwrap_or(&Vec::new())
     }
 
@@ -254,6 +261,17 @@ impl Regenerate {
                 Err(error) => self.delivery.fail(&path, error),
             }
         }
+        if let Some(commands) = &self.commands {
+            let updated = commands.run_all(&mut self.console, |file| {
+                has_changed_since(&self.context.root.join(file), self.started)
+            });
+            if !updated.is_empty() {
+                self.delivery.note_updated(&updated);
+                return self
+                    .console
+                    .line("Review the changes, and run the tests again.");
+            }
+        }
         if changed_count == 0 {
             self.console.line("No expected files changed.");
         } else {
@@ -278,6 +296,15 @@ impl Reporter for Regenerate {
             _ => {}
         }
     }
+}
+
+fn has_changed_since(path: &Path, time: SystemTime) -> bool {
+    let Ok(metadata) = path.metadata() else {
+        return false;
+    };
+    let nanoseconds = FileStamp::from(&metadata).changed.try_into();
+    let changed_at = UNIX_EPOCH + Duration::from_nanos(nanoseconds.unwrap_or_default());
+    (time..SystemTime::now()).contains(&changed_at)
 }
 
 /// Decides how to update a test's expected-output file. `old` is its current contents.
@@ -620,7 +647,6 @@ mod tests {
             google_test: None,
             tap: None,
             alternatives: Vec::new(),
-            is_known_failure: false,
         }))
     }
 

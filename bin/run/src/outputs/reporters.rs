@@ -10,8 +10,8 @@ use flotilla_report::record::Encoder;
 use flotilla_report::{
     Commands, Conformance, Console, Context, DEFAULT_SLOW_TESTS_CUTOFF, Expectations, Footer,
     Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter, ProgressStyle,
-    Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Scorer, Tap, Times, WithoutOutput,
-    WptReport,
+    Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Scorer, Tap, Times, UpdateCommands,
+    WithoutOutput, WptReport,
 };
 use flotilla_suites::{Products, Repeats, proposed};
 
@@ -239,7 +239,7 @@ impl<'a> Reporters<'a> {
     }
 
     /// Adds the reporters that write per-test files, for `--keep-compiled` and `--update`.
-    pub(crate) fn add_test_files(&mut self, subject: &Subject) {
+    pub(crate) fn add_test_files(&mut self, subject: &Subject, commands: UpdateCommands) {
         let context = self.context;
         if let Some(dir) = &context.kept {
             let keep = Keep::new(self.console(), context.clone(), dir.clone());
@@ -249,10 +249,10 @@ impl<'a> Reporters<'a> {
         }
         if self.outputs.updates_expected {
             let test_root = subject.suites.test_root.clone();
-            self.add(
-                Stage::Update,
-                Regenerate::new(self.console(), context.clone(), test_root, &self.files),
-            );
+            let mut update =
+                Regenerate::new(self.console(), context.clone(), test_root, &self.files);
+            update.commands = Some(commands);
+            self.add(Stage::Update, update);
         }
     }
 

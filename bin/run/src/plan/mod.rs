@@ -165,10 +165,7 @@ impl Plan {
             options: setup.options,
             cases: Arc::<Products>::clone(&products),
             names: PrintedNames::new(&selectors),
-            rerun: snapshot
-                .rerun
-                .as_ref()
-                .map(|last| rerun::with_current_ids(last, &products)),
+            rerun: snapshot.rerun.clone(),
             products,
             selectors,
             snapshot,

@@ -23,7 +23,7 @@ use crate::request::IdParts;
 /// How long the first test may be delayed to wait for the history.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the first test may be delayed to wait for the listing. Tests that are discovered later
-/// are sorted separately while the others run.
+/// are not sorted, because slots would be idle until the listing ends.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of previous failures to look up by name. Each lookup reads the test's source,
 /// so the rest wait for the listing.
@@ -70,7 +70,6 @@ pub struct OrderedCases {
     /// The other entries that were discovered before the deadline, and whether those are all of
     /// them.
     first: OnceLock<(Vec<Entry>, bool)>,
-    rest: OnceLock<Vec<Entry>>,
 }
 
 /// An entry with the data that determines its position.
@@ -103,7 +102,6 @@ impl OrderedCases {
             is_sorted: OnceLock::new(),
             failed: OnceLock::new(),
             first: OnceLock::new(),
-            rest: OnceLock::new(),
         }
     }
 
@@ -149,11 +147,15 @@ impl OrderedCases {
     }
 
     /// Returns [`Self::others`] in start order.
-    fn sorted_others(&self) -> impl Iterator<Item = &Entry> {
-        let (first, is_all) = self.first.get_or_init(|| self.find_first());
-        let find_rest = || self.sorted(self.others().skip(first.len()).collect());
-        let rest = (!is_all).then(|| once_with(move || self.rest.get_or_init(find_rest)));
-        first.iter().chain(rest.into_iter().flatten().flatten())
+    fn sorted_others(&self) -> impl Iterator<Item = Entry> {
+        let mut others = self.others();
+        let mut consumed_count = 0;
+        let (first, is_all) = self
+            .first
+            .get_or_init(|| self.find_first(others.by_ref().inspect(|_| consumed_count += 1)));
+        // Only the first iteration has already listed the sorted entries.
+        let rest = (!is_all).then(|| others.skip(first.len() - consumed_count));
+        first.iter().copied().chain(rest.into_iter().flatten())
     }
 
     fn has_failed(&self, history_key: u64) -> bool {
@@ -164,10 +166,10 @@ impl OrderedCases {
 
     /// Returns the entries that are discovered before the deadline, and whether those are all of
     /// them.
-    fn find_first(&self) -> (Vec<Entry>, bool) {
+    fn find_first(&self, others: impl Iterator<Item = Entry>) -> (Vec<Entry>, bool) {
         let deadline = Instant::now() + self.limit(LISTING_TIMEOUT);
         let mut found = Vec::new();
-        for entry in self.others() {
+        for entry in others {
             found.push(entry);
             if Instant::now() > deadline {
                 log::info!(
@@ -275,7 +277,7 @@ impl Cases for OrderedCases {
             return self.cases.entries();
         }
         let others = once_with(|| self.sorted_others()).flatten();
-        Box::new(self.failed().iter().chain(others).copied())
+        Box::new(self.failed().iter().copied().chain(others))
     }
 
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {

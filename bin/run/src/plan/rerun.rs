@@ -1,6 +1,6 @@
 //! `--rerun-failed`: running only the tests that failed before.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use flotilla_messages::{
 use flotilla_report::Console;
 use flotilla_report::format::counted;
 use flotilla_report::record::RunReader;
-use flotilla_suites::Products;
+use flotilla_suites::{Products, Repeats};
 
 use super::error::PlanError;
 use crate::request::{IdParts, LastRun};
@@ -116,12 +116,15 @@ fn warn_of_missing(missing: Vec<IdParts<'_>>, products: &Products) {
     let (unselected, gone): (Vec<_>, Vec<_>) = missing.into_iter().partition(|name| {
         paths.contains(name.path)
             && !name.variant.is_empty()
-            && !selected.contains(&name.plain_variant())
+            && !selected.iter().any(|variant| variant == name.variant)
     });
     for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
         notice!("runner: warning: {path} failed last time, but is no longer among the tests");
     }
-    let needed: BTreeSet<String> = unselected.iter().map(IdParts::plain_variant).collect();
+    let needed: BTreeSet<String> = unselected
+        .iter()
+        .map(|name| name.variant.to_owned())
+        .collect();
     let all = selected
         .into_iter()
         .chain(needed)
@@ -131,48 +134,8 @@ fn warn_of_missing(missing: Vec<IdParts<'_>>, products: &Products) {
         notice!(
             "runner: warning: {} ({}) failed last time, but its variant is not selected\nhelp: add --variants {all}",
             name.path,
-            name.variation()
+            name.variant
         );
-    }
-}
-
-/// Translates the ids from a recorded run to the ids in this tree, since an id depends on which
-/// variants are selected. Ids from the history are left unchanged, because only a result with the
-/// same id clears a failure there.
-pub fn with_current_ids(last: &LastRun, products: &Products) -> LastRun {
-    if !last.is_from_record {
-        return last.clone();
-    }
-    let ids: Vec<String> = products
-        .listing()
-        .filter_map(|listed| products.stable_id(listed.id))
-        .collect();
-    let exact: HashSet<&String> = ids.iter().collect();
-    let by_name: BTreeMap<IdParts<'_>, &String> =
-        ids.iter().map(|id| (IdParts::new(id), id)).collect();
-    let current = |id: &String| {
-        exact
-            .get(id)
-            .or_else(|| by_name.get(&IdParts::new(id)))
-            .map_or_else(|| id.clone(), |id| (*id).clone())
-    };
-    let was_in_flight = |id: &&String| {
-        let name = IdParts::new(id);
-        last.unfinished
-            .contains(&(name.path.to_owned(), name.plain_variant()))
-    };
-    let failed: BTreeSet<String> = last.failed.iter().map(current).collect();
-    let unrun: BTreeSet<String> = last
-        .unrun
-        .iter()
-        .chain(ids.iter().filter(was_in_flight))
-        .map(current)
-        .collect();
-    LastRun {
-        unrun: Vec::from_iter(&unrun - &failed),
-        failed: Vec::from_iter(failed),
-        is_from_record: true,
-        ..LastRun::default()
     }
 }
 
@@ -203,8 +166,7 @@ pub fn tests_to_rerun(mut reader: RunReader) -> Result<LastRun, PlanError> {
                 }
             }
             EventKind::RunFinished(end) => {
-                // The log's last lines provide ids for the tests that did not run. Keep only the
-                // in-flight tests for which the log has no id; they are matched by name later.
+                // The last lines of a log have the ids of the tests that did not run.
                 in_flight.retain(|test| cases.stable_id(*test).is_none());
                 unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
                 lists_all_unrun =
@@ -215,14 +177,14 @@ pub fn tests_to_rerun(mut reader: RunReader) -> Result<LastRun, PlanError> {
     }
     reader.check_ended()?;
     reader.check_valid()?;
-    let unfinished = in_flight
-        .into_iter()
-        .map(|test| cases.name(test))
-        .map(|name| (name.path(), name.variant));
+    // The run was killed while these tests were running.
+    let repeats = Repeats::from_rounds(reader.header().rounds);
+    for test in in_flight {
+        unrun.insert(repeats.shared_name(&cases.name(test)).id());
+    }
     let last = LastRun {
-        unrun: Vec::from_iter(unrun),
+        unrun: Vec::from_iter(&unrun - &failed),
         failed: Vec::from_iter(failed),
-        unfinished: unfinished.collect(),
         is_from_record: true,
     };
     if !lists_all_unrun {

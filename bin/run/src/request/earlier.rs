@@ -29,9 +29,6 @@ pub struct LastRun {
     pub failed: Vec<String>,
     /// The other tests that did not run because a run stopped early, and have not run since.
     pub unrun: Vec<String>,
-    /// The path and variant of each test that was in flight when its run was killed. The log has no
-    /// ids for these.
-    pub unfinished: BTreeSet<(String, String)>,
     /// Whether this was read from a run record rather than from the history.
     pub is_from_record: bool,
 }
@@ -39,21 +36,16 @@ pub struct LastRun {
 impl LastRun {
     /// Whether there is nothing to rerun, because all tests ran and none failed.
     pub fn is_empty(&self) -> bool {
-        self.failed.is_empty() && self.unrun.is_empty() && self.unfinished.is_empty()
+        self.failed.is_empty() && self.unrun.is_empty()
     }
 
     /// The full names (`suite/name`) of all tests, without duplicates.
     pub fn names(&self) -> Vec<String> {
-        let unfinished = self.unfinished.iter().map(|(path, _)| path.as_str());
-        let names: BTreeSet<&str> = self
-            .ids()
-            .map(|id| IdParts::new(id).path)
-            .chain(unfinished)
-            .collect();
+        let names: BTreeSet<&str> = self.ids().map(|id| IdParts::new(id).path).collect();
         names.into_iter().map(String::from).collect()
     }
 
-    /// The history keys of the tests that have ids, which excludes `unfinished`.
+    /// The history keys of the tests.
     pub fn keys(&self) -> HashSet<u64> {
         self.ids().map(|id| history_key(id)).collect()
     }
@@ -63,64 +55,21 @@ impl LastRun {
     }
 }
 
-/// The suffixes that can follow the variant in an id: test262's strict mode, and Node's `.mjs`
-/// sibling of a script.
-const DETAILS: [&str; 2] = ["strict", "mjs"];
-
-/// The parts of a stable id such as `mjsunit/a.VariantProc-stress-0`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The parts of a [test's id](flotilla_messages::TestName::id).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IdParts<'a> {
     /// `mjsunit/a`
     pub path: &'a str,
-    /// The variant, with a detail such as `-strict`.
+    /// The variant, as it is passed to `--variants`.
     pub variant: &'a str,
-    /// The text after the variant, or an empty string.
-    pub suffix: &'a str,
 }
 
 impl<'a> IdParts<'a> {
     /// Splits an id into its parts.
     pub fn new(id: &'a str) -> Self {
-        let Some((path, rest)) = id.rsplit_once(".VariantProc-") else {
-            return Self {
-                path: id,
-                variant: "",
-                suffix: "",
-            };
-        };
-        let (variant, suffix) = rest.split_once('.').unwrap_or((rest, ""));
-        // Strip the variant's index within the run.
-        let variant = variant
-            .rsplit_once('-')
-            .map_or(variant, |(variant, _)| variant);
-        Self {
-            path,
-            variant,
-            suffix,
-        }
-    }
-
-    /// The variant as it is passed to `--variants`, without a detail.
-    pub fn plain_variant(&self) -> String {
-        let is_name = |part: &&str| !DETAILS.contains(part) && part.parse::<u32>().is_err();
-        self.variant
-            .split('-')
-            .take_while(is_name)
-            .collect::<Vec<_>>()
-            .join("-")
-    }
-
-    /// The parenthesised part of the printed name, such as `stress` or `default, strict`, as far as
-    /// the id contains it.
-    pub fn variation(&self) -> String {
-        match self
-            .variant
-            .rsplit_once('-')
-            .filter(|(_, detail)| DETAILS.contains(detail))
-        {
-            Some((variant, detail)) => format!("{variant}, {detail}"),
-            None => self.variant.to_owned(),
-        }
+        let (path, rest) = id.rsplit_once(" (").unwrap_or((id, ""));
+        let variant = rest.split([',', ')']).next().unwrap_or_default();
+        Self { path, variant }
     }
 }
 

@@ -52,50 +52,20 @@ impl RunContext {
     }
 
     /// Like [`plan()`], but runs on another thread so that a signal interrupts the wait
-    /// immediately. Listing tests can take a long time, or hang if their server is gone. After a
-    /// signal, the thread is abandoned until the process exits.
+    /// immediately. Listing tests can take a long time, or hang if their server is gone.
     ///
     /// # Errors
     /// Returns the signal that was received, or the planning error.
     pub fn plan(&self, request: &Request, intent: Intent) -> Result<Plan, Stop> {
-        self.signals()?;
+        let signals = self.signals()?;
         request
             .environment
             .program
             .path()
             .map_err(RunError::Program)?;
-        if let Some(reason) = self.signal() {
-            return Err(Stop::Signal(reason));
-        }
-        let (sender, receiver) = mpsc::channel();
         let request = request.clone();
-        let planner = std::thread::Builder::new()
-            .name("plan".into())
-            .stack_size(STACK_BYTES)
-            .spawn(move || {
-                // After a signal, the receiver is gone.
-                let _ = sender.send(plan(&request, intent));
-            })
-            .map_err(RunError::Thread)?;
-        loop {
-            let received = receiver.recv_timeout(POLL_INTERVAL);
-            // Check for a signal first: Ctrl-C also kills a command that lists tests, and the
-            // resulting error is only a side effect.
-            if let Some(reason) = self.signal() {
-                return Err(Stop::Signal(reason));
-            }
-            match received {
-                Ok(planned) => return Ok(planned.map_err(RunError::Plan)?),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => {
-                    // The panic hook has already printed the message.
-                    let _ = planner.join();
-                    return Err(
-                        RunError::Actors(flotilla_actors::RunError::Died("planning")).into(),
-                    );
-                }
-            }
-        }
+        let planned = interruptible(&signals, "planning", move || plan(&request, intent))?;
+        Ok(planned.map_err(RunError::Plan)?)
     }
 
     /// Returns the signal watch, or the error if the process had no descriptor or thread left to
@@ -111,6 +81,44 @@ impl RunContext {
                 return reason;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Does some work on a thread with this name. After a signal, the thread is abandoned until the
+/// process exits.
+pub(super) fn interruptible<T: Send + 'static>(
+    signals: &InterruptWatch,
+    name: &'static str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Stop> {
+    if let Some(reason) = signals.reason() {
+        return Err(Stop::Signal(reason));
+    }
+    let (sender, receiver) = mpsc::channel();
+    let thread = std::thread::Builder::new()
+        .name(name.into())
+        .stack_size(STACK_BYTES)
+        .spawn(move || {
+            // After a signal, the receiver is gone.
+            let _ = sender.send(work());
+        })
+        .map_err(RunError::Thread)?;
+    loop {
+        let received = receiver.recv_timeout(POLL_INTERVAL);
+        // Check for a signal first: Ctrl-C also kills a running command, and the resulting error is
+        // only a side effect.
+        if let Some(reason) = signals.reason() {
+            return Err(Stop::Signal(reason));
+        }
+        match received {
+            Ok(result) => return Ok(result),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => {
+                // The panic hook has already printed the message.
+                let _ = thread.join();
+                return Err(RunError::Actors(flotilla_actors::RunError::Died(name)).into());
+            }
         }
     }
 }

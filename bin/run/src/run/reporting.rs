@@ -6,12 +6,14 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use flotilla_messages::{Cases, Event, EventKind, Reporter, TestReport};
+use flotilla_messages::{Cases, Event, EventKind, ListCommand, Reporter, TestReport};
 use flotilla_report::record::{Encoder, RunInfo};
-use flotilla_report::{Context, FailedFiles, ProgressStyle, ReportError, Rerun, Scorer};
+use flotilla_report::{
+    Context, FailedFiles, ProgressStyle, ReportError, Rerun, Scorer, UpdateCommands,
+};
 use flotilla_suites::{Layout, Products, Scoring, Shard, Tree, Warming, has_suite, is_test262};
 
-use super::context::RunContext;
+use super::context::{RunContext, interruptible};
 use super::versions::versions;
 use crate::helper_commands;
 use crate::history::{self, History};
@@ -161,7 +163,7 @@ impl<'a> Reporting<'a> {
         let mut reporters = Reporters::new(outputs, context, cases, report_files(request));
         let known = plan.for_run.history.as_ref().map(History::known);
         reporters.add_progress(products.repeats(), known.unwrap_or_default());
-        reporters.add_test_files(&request.subject);
+        reporters.add_test_files(&request.subject, self.update_commands(shared));
         if let Some(scorer) = self.scorer() {
             reporters.add_conformance(scorer);
         }
@@ -204,6 +206,26 @@ impl<'a> Reporting<'a> {
         }
         reporters.add_recording(recording, || self.encoder());
         Ok(reporters)
+    }
+
+    /// Returns the collector of the suites' update commands, which run like their list commands.
+    fn update_commands(&self, shared: &RunContext) -> UpdateCommands {
+        /// The number of bytes that such a command may print on each stream.
+        const MAX_OUTPUT: usize = 16 << 20;
+        let runner = self.plan.options.listings.runner.clone();
+        let signals = shared.signals().ok();
+        let Context { root, builtin, .. } = self.context.clone();
+        UpdateCommands::new(Box::new(move |command| {
+            let runner = runner.clone()?;
+            let command = ListCommand {
+                argv: command.argv(&root, &builtin),
+                env: command.env.clone(),
+                unset_env: command.unset_env.clone(),
+                timeout: command.timeout,
+                max_output: MAX_OUTPUT,
+            };
+            interruptible(signals.as_ref()?, "update", move || runner.run(&command)).ok()
+        }))
     }
 
     /// Returns the command that reruns the failed tests. It requires the history, which records

@@ -3,13 +3,12 @@
 //! Only this command line selects reporters and output files. The log is untrusted, and is only
 //! ever displayed.
 
-use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{ArgGroup, Args};
 use flotilla_history::KnownResults;
-use flotilla_messages::{Cases, EventKind, ExitCode, Rounds};
+use flotilla_messages::{Cases, EventKind, ExitCode};
 use flotilla_options::heading;
 use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{RecordError, RunReader, RunRef};
@@ -106,7 +105,7 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     if args.verbose {
         preload_cases(records.open(&run)?, &reader)?;
     }
-    let repeats = repeats(reader.header().rounds);
+    let repeats = Repeats::from_rounds(reader.header().rounds);
     let (shows, reported) = shown(&args.console(), repeats, args.write_expectations.is_some());
     let mut context = Context {
         shows,
@@ -323,15 +322,5 @@ impl ReplayArgs {
             ),
             ..Outputs::default()
         }
-    }
-}
-
-fn repeats(rounds: Option<Rounds>) -> Repeats {
-    match rounds.map(|rounds| (rounds.count.and_then(NonZeroU32::new), rounds.seeds)) {
-        None => Repeats::Once,
-        Some((Some(count), false)) => Repeats::Same(count),
-        Some((Some(count), true)) => Repeats::Seeds(count),
-        Some((None, false)) => Repeats::EndlessSame,
-        Some((None, true)) => Repeats::Endless,
     }
 }

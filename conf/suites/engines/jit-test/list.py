@@ -25,5 +25,5 @@ for path in jittests.find_tests():
         if test.expect_error:
             judges = {**skip, "exit-code": 3, "stderr": re.escape(test.expect_error)}
         command = test.command([shell, "-f", f"{jittests.LIB_DIR}prologue.js"], jittests.LIB_DIR, jittests.MODULE_DIR, "")
-        record = {"name": name, "variant": variant if len(variants) > 1 and variant else None, "file": path, "command": command, "judge": judges}
+        record = {"name": name, "mode": variant if len(variants) > 1 and variant else None, "file": path, "command": command, "judge": judges}
         print(json.dumps({**record, "outcomes": "SKIP", "reason": "marked slow"} if test.slow else record))

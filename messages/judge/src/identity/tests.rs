@@ -324,7 +324,6 @@ fn a_golden_test_is_known_by_all_that_differs_from_its_file() {
         google_test: None,
         tap: None,
         alternatives: Vec::new(),
-        is_known_failure: false,
     });
     let filler = "ok\n".repeat(2 * LAST_LINES);
     let expected_file = format!("1\n{filler}2\n{filler}");

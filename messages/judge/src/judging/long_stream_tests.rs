@@ -112,7 +112,6 @@ fn checks() -> impl Strategy<Value = Judge> {
                 google_test: None,
                 tap: None,
                 alternatives: Vec::new(),
-                is_known_failure: false,
             })
         },
     )
@@ -265,7 +264,6 @@ fn stdout_checks(required: &str, forbidden: &str) -> Judge {
         google_test: None,
         tap: None,
         alternatives: Vec::new(),
-        is_known_failure: false,
     })
 }
 

@@ -50,6 +50,10 @@ pub(super) fn judge(
         let why = "the file has more subtests than can be kept";
         return (because(Outcome::Fail, why), None);
     }
+    if records.uses_braces {
+        let why = "TAP with subtests in braces is not supported; use a flat reporter, such as vitest's tap-flat";
+        return (because(Outcome::Fail, why), None);
+    }
     if records.is_damaged {
         let why = "the output has a damaged record of a subtest";
         return (because(Outcome::Fail, why), None);

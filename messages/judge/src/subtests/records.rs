@@ -52,6 +52,8 @@ pub struct Records {
     pub rejections: Vec<Subtest>,
     /// Whether a record could not be read, so that results may be missing.
     pub is_damaged: bool,
+    /// Whether the output is TAP with subtests in braces, which would get the wrong names.
+    pub uses_braces: bool,
     /// The reason why the driver skipped the test, if it did.
     pub skip_reason: Option<String>,
     /// Whether the subtests exceeded a size limit.

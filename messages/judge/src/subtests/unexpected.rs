@@ -52,7 +52,7 @@ impl UnexpectedSubtest<'_> {
 impl fmt::Display for UnexpectedSubtest<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let label = untrusted_text(&self.label, SHORT);
-        let message = untrusted_text(self.message, SHORT);
+        let message = untrusted_text(self.message.replace('\n', " "), SHORT);
         match self.status {
             None | Some(SubtestStatus::Pass) => write!(f, "{label} {message}"),
             Some(status) if message.is_empty() => write!(f, "{label} is {status}"),

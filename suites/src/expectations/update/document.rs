@@ -25,7 +25,7 @@ pub struct Document {
 type SortKey = (String, Topic, Option<String>, Option<String>);
 
 fn sort_key(line: &str) -> Option<SortKey> {
-    let entry = plain::entry(line, 0).ok()??;
+    let entry = plain::entry(line, 0, &[]).ok()??;
     if !entry.is_test_name() {
         return None;
     }

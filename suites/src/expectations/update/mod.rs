@@ -68,23 +68,25 @@ pub struct UpdatedList {
     pub unrecorded: Vec<String>,
 }
 
-/// Parses a plain list, which may have a [conflict](EntryFile::conflict).
-///
-/// # Errors
-/// The text is not a plain list.
-pub fn read_list(path: &Path, text: &str) -> Result<EntryFile, UpdateError> {
-    Ok(plain::read(
-        path,
-        without_byte_order_mark(text),
-        Naming::Across,
-    )?)
-}
-
 fn without_byte_order_mark(text: &str) -> &str {
     text.trim_start_matches('\u{feff}')
 }
 
 impl Updater {
+    /// Parses a plain list, which may have a [conflict](EntryFile::conflict).
+    ///
+    /// # Errors
+    /// The text is not a plain list.
+    pub fn read_list(&self, path: &Path, text: &str) -> Result<EntryFile, UpdateError> {
+        let variants = Vec::from_iter(self.variants.iter().map(String::as_str));
+        Ok(plain::read(
+            path,
+            without_byte_order_mark(text),
+            Naming::Across,
+            &variants,
+        )?)
+    }
+
     /// Updates the list at `path`, which has this text.
     ///
     /// # Errors
@@ -97,7 +99,7 @@ impl Updater {
         find_unmatched: impl FnOnce(&Arc<EntryFile>) -> UnmatchedLines,
     ) -> Result<UpdatedList, UpdateError> {
         let mut lists = self.earlier.clone();
-        lists.push(read_list(path, text)?);
+        lists.push(self.read_list(path, text)?);
         lists.extend_from_slice(&self.later);
         let lists = resolve_paths(lists, results);
         let target = self.earlier.len();

@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::case::{ListContext, SLOPPY};
+use flotilla_messages::case::{ListContext, SLOPPY, STRICT};
 use flotilla_messages::name::quote;
 use flotilla_messages::subtests::{ERROR_PREFIX, HARNESS_WORD};
 use flotilla_messages::{Outcome, SubtestStatus};
@@ -17,7 +17,7 @@ use super::document::Document;
 use super::keywords::{Keyword, Keywords, Topic, is_flaky, is_handwritten, keywords_of, spelled};
 use super::results::{InstanceResult, TestId};
 use crate::expectations::entries::Layer;
-use crate::expectations::plain::{with_new_outcomes, written};
+use crate::expectations::plain::{ANY_VARIANT, with_new_outcomes, written};
 use crate::expectations::subtests::SEPARATOR;
 use crate::expectations::{Entry, Subject};
 
@@ -100,10 +100,20 @@ impl<'a> OneTest<'a> {
         &self.results[0].context
     }
 
+    fn is_variant(&self, name: &str) -> bool {
+        self.variants.iter().any(|variant| variant == name)
+    }
+
+    fn has_mode(&self, name: &str) -> bool {
+        let context = self.context();
+        context.mode() == name || context.other_modes.iter().any(|mode| mode == name)
+    }
+
     /// Returns the lines with outcomes for the test in increasing precedence, each with the index
     /// of its list.
     fn entries(&self) -> Vec<(usize, &'a Entry)> {
         let subject = Subject {
+            mode: None,
             name: &self.id.name,
             file: self.id.file.as_deref(),
         };
@@ -282,10 +292,11 @@ impl<'a> OneTest<'a> {
         for entry in own {
             let scope = Scope::of(entry);
             let is_first = present.insert(scope);
-            // Another branch or build may have a variant that this one lacks.
-            let is_foreign = entry.variant_name.as_ref().is_some_and(|name| {
-                !self.variants.contains(name) && !self.context().variants.contains(name)
-            });
+            // Another branch or build may have a variant or a mode that this one lacks.
+            let is_foreign = scope.variant.is_some_and(|name| !self.is_variant(name))
+                || scope
+                    .mode
+                    .is_some_and(|mode| ![SLOPPY, STRICT].contains(&mode) && !self.has_mode(mode));
             match wanted.get(&scope) {
                 Some(keywords) if is_first || is_handwritten(entry) => {
                     if *keywords != keywords_of(entry)
@@ -318,13 +329,20 @@ impl<'a> OneTest<'a> {
             }
             (name, _) => name.into_owned(),
         };
-        match (scope.variant, scope.mode) {
-            (Some(variant), Some(SLOPPY)) if self.context().other_modes.is_empty() => {
-                line += &format!(" ({variant})");
-            }
-            (Some(variant), Some(mode)) => line += &format!(" ({variant}, {mode})"),
-            (None, Some(mode)) => line += &format!(" ({mode})"),
-            (_, None) => {}
+        if let Some(mode) = scope.mode {
+            let variant = match (scope.variant, self.variants) {
+                (Some(variant), _) => variant,
+                (None, [only]) => only,
+                (None, _) => ANY_VARIANT,
+            };
+            // As in printed names, the mode `sloppy` is only mentioned in contrast to `strict`.
+            line += &if mode == SLOPPY && !self.has_mode(STRICT) {
+                format!(" ({variant})")
+            } else if scope.variant.is_none() && !self.is_variant(mode) {
+                format!(" ({mode})")
+            } else {
+                format!(" ({variant}, {mode})")
+            };
         }
         if let Topic::Subtest(name) = topic {
             line += &format!(" {SEPARATOR} {}", label(name.as_deref()));

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flotilla_judge::is_ambiguous_exit;
 use flotilla_messages::case::ListContext;
 use flotilla_messages::{Outcome, TestCase, TestReport};
 
@@ -131,19 +130,16 @@ impl InstanceResult {
     }
 
     fn add(&mut self, attempt: &TestReport, case: &TestCase) {
-        let Some(output) = &attempt.output else {
+        if attempt.output.is_none() {
             return;
-        };
+        }
         self.attempt_count += 1;
         let Some(subtests) = attempt.subtests() else {
-            let is_crash_once_listed =
-                attempt.outcome == Outcome::Fail && is_ambiguous_exit(&case.judge, output.exit);
-            let outcome = if is_crash_once_listed {
-                Outcome::Crash
-            } else {
-                attempt.outcome
-            };
-            self.observe(Topic::Test, Keyword::Test(outcome), attempt.as_expected);
+            self.observe(
+                Topic::Test,
+                Keyword::Test(attempt.outcome),
+                attempt.as_expected,
+            );
             return;
         };
         let process = subtests.process;

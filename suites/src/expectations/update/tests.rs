@@ -31,7 +31,7 @@ fn expected(lists: &[&str], name: &str, instance: usize) -> Vec<Outcome> {
 }
 
 fn list(text: &str) -> EntryFile {
-    read_list(Path::new("list.txt"), text).unwrap()
+    plain::read(Path::new("list.txt"), text, Naming::Across, &VARIANTS).unwrap()
 }
 
 /// Updates the second of three lists. In a complete run, all other tests have been deleted.

@@ -5,7 +5,9 @@ use std::error::Error;
 
 use flotilla_judge::has_native_stack;
 use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::{Comparison, Judgement, Output, Stacks, Streams, TestCase};
+use flotilla_messages::{
+    Comparison, CrashRule, Exit, Judgement, Output, Stacks, Streams, TestCase,
+};
 use flotilla_os::process::{Launch, Limits, Worker};
 
 use super::process::{checked, until_judged};
@@ -112,16 +114,15 @@ impl<'a> Attempt<'a> {
 
     /// Reruns a crashed test in a debugger.
     fn debug_crash(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks> {
-        let signal = crash.exit.signal_name()?;
-        self.rerun_in_debugger(case, signal)
+        self.rerun_in_debugger(case, crash.exit)
             .inspect_err(|error| log::warn!("no stacks: {error}"))
             .ok()
     }
 
-    fn rerun_in_debugger(&mut self, case: &TestCase, signal: &str) -> Result<Stacks, ScratchError> {
+    fn rerun_in_debugger(&mut self, case: &TestCase, exit: Exit) -> Result<Stacks, ScratchError> {
         let process = self.prepare_again(case)?;
         let script = self.scratch_dir.slot_file("debugger")?;
-        Ok(self.collector(&process).rerun_crash(signal, &script))
+        Ok(self.collector(&process).rerun_crash(exit, &script))
     }
 
     /// Prepares another process for the test, first cleaning up what the previous one left behind,
@@ -185,7 +186,9 @@ fn can_debug(case: &TestCase, output: &Output) -> bool {
     // The debugger cannot provide a terminal to a test that needs one.
     let process = case.process.as_ref();
     let needs_terminal = process.is_some_and(|process| process.streams == Streams::Terminal);
-    CRASH_SIGNALS.contains(&signal)
+    let has_child_crashed =
+        case.judge.crash_rule() != CrashRule::V8 && output.exit.crash_signal_of_child().is_some();
+    (CRASH_SIGNALS.contains(&signal) || has_child_crashed)
         && !output.timed_out
         && !needs_terminal
         && !has_native_stack(output)

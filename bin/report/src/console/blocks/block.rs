@@ -4,11 +4,11 @@ use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use flotilla_judge::{UnexpectedSubtest, hunk_lines, is_about_stderr};
-use flotilla_messages::judge::COMMENTS_OF;
+use flotilla_messages::judge::INLINE_TEXT_OF;
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
 use flotilla_messages::{
-    Exit, Judge, Outcome, Reason, SourceExcerpt, SourceLine, TestName, TestReport,
+    Exit, Judge, Outcome, Reason, SourceExcerpt, SourceLine, SubtestStatus, TestName, TestReport,
 };
 
 use super::printed::{Printed, relative};
@@ -232,6 +232,11 @@ impl Block {
         let shows_all = context.shows.blocks == BlockCount::All && context.shows.failed;
         let (first, others) = subtests.split_at(subtests.len().min(1));
         lines.add_subtests(first, 1);
+        if first.iter().any(|subtest| {
+            subtest.status == Some(SubtestStatus::Fail) && !subtest.message.is_empty()
+        }) {
+            printed.drop_tap();
+        }
         let is_in_expected =
             |place: &SourceLine| difference.map(expected_file) == Some(&place.file);
         let (expected_place, place) = match place {
@@ -375,8 +380,12 @@ fn notes(attempt: &TestReport) -> Vec<String> {
 /// Whether a test failed only because its output differs from its expected-output file, which
 /// `--update` can rewrite.
 fn only_differs_from_file(attempt: &TestReport) -> bool {
+    let has_update_command = attempt
+        .case
+        .as_ref()
+        .is_some_and(|case| case.update.is_some());
     attempt.outcome == Outcome::Fail
-        && attempt.difference.as_deref().is_some_and(is_from_file)
+        && (has_update_command || attempt.difference.as_deref().is_some_and(is_from_file))
         && attempt
             .reason()
             .is_some_and(|reason| is_about_lines(&reason.message))
@@ -411,7 +420,7 @@ fn expected_file(difference: &str) -> &str {
 /// Whether a diff is against an expected-output file, which `--update` can rewrite, rather than
 /// inline comments.
 fn is_from_file(difference: &str) -> bool {
-    !expected_file(difference).starts_with(COMMENTS_OF)
+    !expected_file(difference).starts_with(INLINE_TEXT_OF)
 }
 
 /// The lines below the heading of a block.

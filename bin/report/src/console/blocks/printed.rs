@@ -152,6 +152,13 @@ impl<'a> Printed<'a> {
         self.frames().any(|frame| frame.place.is_some())
     }
 
+    /// Discards stdout if it is TAP, which is mostly about the subtests that passed.
+    pub(super) fn drop_tap(&mut self) {
+        if self.stdout.contains("not ok") {
+            self.stdout.clear();
+        }
+    }
+
     /// Discards the streams that a diff already covers: stdout, or only stderr if `is_stderr`. With
     /// `is_both`, a diff of stdout covers stderr too.
     pub(super) fn drop_diffed_streams(&mut self, is_stderr: bool, is_both: bool) {

@@ -739,6 +739,8 @@ forms! {
         random_seed: Option<i64>,
         /// What `runs replay --write-expectations` needs to know about the test.
         list_context: ListContextForm,
+        /// The test's source file, in a project's own suites.
+        source: Option<String>,
     }
 
     /// How plain lists refer to a test, and what other sources expect of it.
@@ -808,6 +810,8 @@ impl From<TestCase> for CaseForm {
             process,
             warm: _,
             service: _,
+            update: _,
+            source,
             reason_patterns: _,
             earlier_attempts: _,
             serial,
@@ -838,6 +842,7 @@ impl From<TestCase> for CaseForm {
         } = expectation;
         let mut form = Self {
             prefix_words: prefix.len(),
+            source: source.map(|file| file.relative()),
             list_context: (*list_context).into(),
             argv: prefix,
             relative_paths,
@@ -985,6 +990,7 @@ impl CaseForm {
                 })
             }),
             serial: self.serial,
+            source: self.source.map(Arg::Path),
             marked_flaky: self.marked_flaky.then_some(MarkedFlaky { tolerated }),
             ..TestCase::new(name, program, Duration::from_nanos(self.timeout_ns))
         }

@@ -2,24 +2,29 @@
 //! (<https://testanything.org/tap-version-14-specification.html>).
 //!
 //! Each test point is a subtest. Nested test points are indented by four spaces, come before their
-//! parent, and are named `parent > child`. Lines that are not TAP are ignored.
+//! parent, and are named `parent > child`. Lines that are not TAP are ignored, unless they follow a
+//! failure.
+
+mod diagnostics;
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Checks, Exit, ExitRule, SubtestStatus};
 use regex::{Captures, Regex};
 
-use super::records::Records;
+use self::diagnostics::Diagnostics;
+use super::records::{MAX_ERRORS, Records};
 use crate::checks::exit_failure;
 use crate::crash::is_abnormal_exit;
 use crate::text::constant_regex;
 
-/// A test point. A `#` begins a directive only after whitespace. node-tap appends the duration,
-/// which must not become part of the name.
+/// A test point. A `#` begins a directive only after whitespace. node-tap, brittle and bats append
+/// the duration, which must not become part of the name.
 static TEST_POINT: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
-        r"^(?<not>not )?ok(?:\s+(?<number>[0-9]+))?(?:\s+-)?(?<name>\s.*?)??(?:\s+#\s*(?<directive>(?i:skip|todo\b).*)|\s+# time=\S+)?$",
+        r"^(?<not>not )?ok(?:\s+(?<number>[0-9]+))?(?:\s+-)?(?<name>\s.*?)??(?: in [0-9]+m?s(?:ec)?)?(?:\s+#\s*(?<directive>(?i:skip|todo\b).*)|\s+# (?:time ?= ?\S+|in [0-9]+ ms))?$",
     )
 });
 /// The directives that make a failure acceptable. After `ok`, TAP also allows variants such as
@@ -30,9 +35,6 @@ static FAILURE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\s*(?:not ok\b|(?i:bail out!))"));
 static PLAN: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^1\.\.(?<count>[0-9]+)\s*(?:#\s*(?<reason>.*))?$"));
-/// Matches the YAML key that explains a failure. A multi-line value starts with `|` or `>`.
-static MESSAGE: LazyLock<Regex> =
-    LazyLock::new(|| constant_regex(r"^(?:error|message):\s*(?:[|>]-?$)?(?<text>.*)"));
 static ESCAPE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\\([\\#])"));
 
 /// The number of spaces for each level of nesting.
@@ -42,14 +44,6 @@ const MAX_DEPTH: usize = 100;
 
 /// An error in the output as a whole: the status for the harness, and a message.
 type TapError = (SubtestStatus, String);
-
-/// An unclosed YAML block is an error, because it may have swallowed failures.
-fn unclosed_yaml() -> TapError {
-    (
-        SubtestStatus::Error,
-        "a YAML block is missing its closing `...`".into(),
-    )
-}
 
 /// A line-by-line TAP parser.
 #[derive(Debug)]
@@ -61,8 +55,15 @@ pub struct TapReader {
     documents: Vec<Document>,
     /// The indentation of the YAML block that is open.
     yaml_indent: Option<usize>,
-    /// Whether continuation lines of the current YAML key belong to the message.
-    is_in_message: bool,
+    /// The lines in that block that look like failures. They count if it is never closed.
+    failures_in_yaml: Vec<String>,
+    /// The indentation of the previous line, if that is a test point.
+    point_indent: Option<usize>,
+    /// The message of the last test point, if that has failed.
+    diagnostics: Option<Diagnostics>,
+    /// Whether a test point has ended in an opening brace.
+    has_open_brace: bool,
+    has_bailed_out: bool,
     /// The current 1-based line number.
     line_number: usize,
 }
@@ -75,16 +76,27 @@ struct Document {
     plan: Option<usize>,
     /// Whether the plan came after test points, so that no more may follow.
     is_closed: bool,
+    count: usize,
+    /// The numbers of the test points that passed. mocha gives a failed hook the number of another
+    /// test.
     numbers: BTreeSet<usize>,
 }
 
 impl Document {
     /// Checks that the test points are exactly those of the plan.
     fn check_plan(&self) -> Result<(), TapError> {
-        let count = self.numbers.len();
+        let count = self.count;
         let why = match self.plan {
             None => "the TAP output has no plan".into(),
-            Some(plan) if self.numbers.iter().copied().eq(1..=plan) => return Ok(()),
+            Some(plan)
+                if count == plan
+                    && self
+                        .numbers
+                        .iter()
+                        .all(|number| (1..=plan).contains(number)) =>
+            {
+                return Ok(());
+            }
             Some(plan) => {
                 format!("the plan is 1..{plan}, but the {count} test points do not match it")
             }
@@ -101,62 +113,98 @@ impl TapReader {
             exit_rule: checks.exit,
             documents: vec![Document::default()],
             yaml_indent: None,
-            is_in_message: false,
+            failures_in_yaml: Vec::new(),
+            point_indent: None,
+            diagnostics: None,
+            has_open_brace: false,
+            has_bailed_out: false,
             line_number: 0,
         })
     }
 
-    /// Parses a line, without its terminator. Everything after the first error is ignored.
+    /// Parses a line, without its terminator. Reading continues after an error, because that error
+    /// may be a known failure.
     pub fn read_line(&mut self, line: &str, records: &mut Records) {
         self.line_number += 1;
         let text = line.trim_start_matches(' ');
         let indent = line.len() - text.len();
-        if records.harness.is_some() || records.exceeds_limits || text.is_empty() {
+        if self.has_bailed_out || records.exceeds_limits {
             return;
         }
-        let read = match self.yaml_indent {
-            Some(block) if indent < block => Err(unclosed_yaml()),
-            Some(block) => {
-                if indent == block && text == "..." {
-                    self.yaml_indent = None;
-                } else {
-                    self.read_yaml(text, indent > block, records);
-                }
-                Ok(())
+        match self.yaml_indent {
+            Some(block) if indent < block && !text.is_empty() => self.end_unclosed_yaml(records),
+            Some(block) if indent == block && text == "..." => {
+                self.yaml_indent = None;
+                self.failures_in_yaml.clear();
+                return;
             }
-            None if text == "---" && indent % INDENT == 2 => {
-                self.yaml_indent = Some(indent);
-                Ok(())
+            Some(_) => return self.read_yaml(text, indent),
+            None => {}
+        }
+
+        // vitest indents its blocks by four spaces instead of two.
+        let is_below_point = self.point_indent.take().is_some_and(|point| indent > point);
+        let is_tap = indent.is_multiple_of(INDENT)
+            && indent / INDENT <= MAX_DEPTH
+            && !text.starts_with('\t');
+        records.uses_braces |= self.has_open_brace && is_tap && text == "}";
+        if text == "---" && (is_below_point || indent % INDENT == 2) {
+            self.yaml_indent = Some(indent);
+        } else if is_tap {
+            if let Err(error) = self.read_tap(text, indent / INDENT, records) {
+                self.add_error(error, records);
             }
-            None if indent.is_multiple_of(INDENT)
-                && indent / INDENT <= MAX_DEPTH
-                && !text.starts_with('\t') =>
-            {
-                self.read_tap(text, indent / INDENT, records)
-            }
-            None if FAILURE.is_match(text) => Err((
-                SubtestStatus::Error,
-                format!(
-                    "line is not indented by a multiple of {INDENT} spaces: {}",
-                    text.trim()
-                ),
-            )),
-            None => Ok(()),
-        };
-        if let Err((status, why)) = read {
-            let why = format!("{why} (line {} of the output)", self.line_number);
-            records.add_error(why.clone());
-            records.harness = Some((status, why));
+        } else if FAILURE.is_match(text) {
+            let why = format!(
+                "line is not indented by a multiple of {INDENT} spaces: {}",
+                text.trim()
+            );
+            self.add_error((SubtestStatus::Error, why), records);
+        } else if let Some(diagnostics) = &mut self.diagnostics {
+            diagnostics.read_text(text);
         }
     }
 
-    fn read_yaml(&mut self, text: &str, is_nested: bool, records: &mut Records) {
-        if !is_nested {
-            let message = MESSAGE.captures(text);
-            self.is_in_message = message.is_some();
-            records.append_to_last_message(message.as_ref().map_or("", |found| &found["text"]));
-        } else if self.is_in_message {
-            records.append_to_last_message(&format!("{text} "));
+    fn add_error(&self, (status, why): TapError, records: &mut Records) {
+        let why = format!("{why} (line {} of the output)", self.line_number);
+        records.add_error(why.clone());
+        records.harness.get_or_insert((status, why));
+    }
+
+    fn read_yaml(&mut self, text: &str, indent: usize) {
+        if FAILURE.is_match(text) && self.failures_in_yaml.len() <= MAX_ERRORS {
+            self.failures_in_yaml.push(untrusted_text(text, SHORT));
+        }
+        if let Some(diagnostics) = &mut self.diagnostics {
+            diagnostics.read_yaml(text, indent);
+        }
+    }
+
+    fn end_unclosed_yaml(&mut self, records: &mut Records) {
+        self.yaml_indent = None;
+        self.add_error(
+            (
+                SubtestStatus::Error,
+                "a YAML block is missing its closing `...`".into(),
+            ),
+            records,
+        );
+        for line in self.failures_in_yaml.drain(..) {
+            records.add_error(line);
+        }
+    }
+
+    /// Gives the last test point its message. A parent that only repeats its children's failure is
+    /// dropped, because a line for it would hide an error of its own.
+    fn end_diagnostics(&mut self, records: &mut Records) {
+        let Some(diagnostics) = self.diagnostics.take() else {
+            return;
+        };
+        match diagnostics.into_message() {
+            Some(message) => records.append_to_last_message(&message),
+            None => {
+                records.subtests.pop();
+            }
         }
     }
 
@@ -167,15 +215,20 @@ impl TapReader {
         records: &mut Records,
     ) -> Result<(), TapError> {
         if text.to_ascii_lowercase().starts_with("bail out!") {
+            self.has_bailed_out = true;
             return Err((SubtestStatus::Error, text.into()));
         }
         if let Some(point) = TEST_POINT.captures(text) {
+            self.end_diagnostics(records);
+            self.point_indent = Some(depth * INDENT);
+            self.has_open_brace |= text.ends_with(" {");
             return self.read_test_point(&point, depth, records);
         }
         if let Some(plan) = PLAN.captures(text) {
+            self.end_diagnostics(records);
             let count = plan["count"].parse().unwrap_or(usize::MAX);
             let document = self.get_or_open_document(depth, records);
-            document.is_closed = !document.numbers.is_empty();
+            document.is_closed = document.count > 0;
             if document.plan.replace(count).is_some() {
                 return Err((SubtestStatus::Error, "the TAP output has two plans".into()));
             }
@@ -184,6 +237,8 @@ impl TapReader {
             if (count, depth) == (0, 0) {
                 records.skip_reason = plan.name("reason").map(|reason| reason.as_str().into());
             }
+        } else if let Some(diagnostics) = &mut self.diagnostics {
+            diagnostics.read_text(text);
         }
         Ok(())
     }
@@ -196,17 +251,26 @@ impl TapReader {
     ) -> Result<(), TapError> {
         let part = |name| point.name(name).map_or("", |part| part.as_str().trim());
         let document = self.get_or_open_document(depth, records);
+        document.count += 1;
+        let number = part("number").parse().unwrap_or(document.count);
+        let is_repeated = part("not").is_empty() && !document.numbers.insert(number);
         if document.is_closed {
-            let why = "the plan is in the middle of the test points";
-            return Err((SubtestStatus::Error, why.into()));
+            self.add_error(
+                (
+                    SubtestStatus::Error,
+                    "the plan is in the middle of the test points".into(),
+                ),
+                records,
+            );
         }
-        let numbers = &mut document.numbers;
-        let number = part("number").parse().unwrap_or(numbers.len() + 1);
-        if !numbers.insert(number) {
-            return Err((
-                SubtestStatus::Error,
-                format!("test point {number} appears twice"),
-            ));
+        if is_repeated {
+            self.add_error(
+                (
+                    SubtestStatus::Error,
+                    format!("test point {number} appears twice"),
+                ),
+                records,
+            );
         }
         let name = match part("name") {
             "" => number.to_string(),
@@ -233,10 +297,20 @@ impl TapReader {
                 }
             }
         }
+        if status == SubtestStatus::Fail {
+            let diagnostics = self.diagnostics.insert(Diagnostics::default());
+            diagnostics.has_failed_child = records.subtests[start..]
+                .iter()
+                .any(|child| child.status == SubtestStatus::Fail);
+        }
         records.add(status, name, directive.into());
-        // If the parent did not pass, its children are allowed to be incomplete.
+        // If the parent did not pass, its children are allowed to be incomplete. brittle gives them
+        // no plan.
         if status == SubtestStatus::Pass {
-            nested.iter().try_for_each(Document::check_plan)?;
+            nested
+                .iter()
+                .filter(|document| document.plan.is_some())
+                .try_for_each(Document::check_plan)?;
         }
         Ok(())
     }
@@ -253,11 +327,12 @@ impl TapReader {
     }
 
     /// Sets the harness's result. Returns whether `exit` is consistent with the subtests.
-    pub fn finish(self, records: &mut Records, exit: Exit) -> bool {
-        let ended = match self.yaml_indent {
-            Some(_) => Err(unclosed_yaml()),
-            None => self.documents.iter().try_for_each(Document::check_plan),
-        };
+    pub fn finish(mut self, records: &mut Records, exit: Exit) -> bool {
+        if self.yaml_indent.is_some() {
+            self.end_unclosed_yaml(records);
+        }
+        self.end_diagnostics(records);
+        let ended = self.documents.iter().try_for_each(Document::check_plan);
         let harness = ended.err().unwrap_or((SubtestStatus::Pass, String::new()));
         let (status, _) = records.harness.get_or_insert(harness);
         // Most frameworks also report failed subtests through their exit code, so accept any normal

@@ -62,14 +62,7 @@ fn each_test_point_is_a_subtest() {
 fn nested_subtests_are_named_after_their_parents() {
     let tap = "# Subtest: a\n        not ok 1 - c\n        1..1\n    not ok 1 - b\n    ok 2 - d\n    1..2\nnot ok 1 - a\n    \
                not ok 1 - f\n    1..1\nnot ok 2 - e # TODO\n1..2\n";
-    let expected = [
-        "a > b > c=FAIL",
-        "a > b=FAIL",
-        "a > d=PASS",
-        "a=FAIL",
-        "e > f=SKIP",
-        "e=SKIP",
-    ];
+    let expected = ["a > b > c=FAIL", "a > d=PASS", "e > f=SKIP", "e=SKIP"];
     assert_eq!(judged(tap, 1, &[]).1, expected);
 }
 
@@ -161,5 +154,76 @@ fn no_failure_is_overlooked_in_odd_output() {
     ] {
         let (outcome, _) = judged(tap, 0, &[]);
         assert!(outcome.starts_with("FAIL"), "{tap}: {outcome}");
+    }
+}
+
+/// The fixtures are the output of Node 24.24, tape 5.12, libtap 1.4, mocha 12.0, QUnit 3.0, Deno
+/// 2.9, AVA 7.0, vitest 4.1, brittle 4.1, bats 1.13, Perl 5.36 and GLib 2.74. In each, `sum` gets
+/// the wrong value 987654.
+#[test]
+fn real_producers_have_stable_names_and_useful_messages() {
+    let read = |name: &str| {
+        std::fs::read_to_string(format!(
+            "{}/src/subtests/tap/fixtures/{name}.tap",
+            env!("CARGO_MANIFEST_DIR")
+        ))
+        .unwrap()
+    };
+    for (producer, failed) in [
+        ("ava", &["sum"][..]),
+        ("bats", &["sum"]),
+        ("brittle", &["maths > sum"]),
+        ("deno", &["maths > sum"]),
+        ("glib", &["/sum"]),
+        ("libtap", &["maths > sum"]),
+        (
+            "mocha",
+            &["maths sum", "dates \"before all\" hook for \"formats\""],
+        ),
+        ("node", &["maths > sum"]),
+        ("perl", &["maths > sum"]),
+        ("qunit", &["maths > sum"]),
+        ("tape", &["sum"]),
+        ("vitest", &["v.test.mjs > maths > sum"]),
+    ] {
+        let tap = read(producer);
+        let (why, _) = judged(&tap, 1, &[]);
+        // GLib prints its message before the test point.
+        assert_eq!(
+            why.contains("987654"),
+            producer != "glib",
+            "{producer}: {why}"
+        );
+        assert_eq!(judged(&tap, 1, failed).0, "PASS ", "{producer}");
+
+        let (before, after) = tap.rsplit_once("\nok").unwrap();
+        let (why, _) = judged(&format!("{before}\nnot ok{after}"), 1, failed);
+        assert!(why.contains("last\" is FAIL"), "{producer}: {why}");
+    }
+    assert!(
+        judged(&read("vitest-braces"), 1, &[])
+            .0
+            .contains("tap-flat")
+    );
+
+    let own_error = read("node").replace("1 subtest failed", "a new error");
+    assert_eq!(
+        judged(&own_error, 1, &["maths > sum"]).0,
+        "FAIL \"maths\" is FAIL: a new error"
+    );
+}
+
+#[test]
+fn reading_continues_after_a_protocol_error() {
+    for start in [
+        "ok 1\nok 1",
+        "1..1\n1..1",
+        "ok\n1..1",
+        "ok\n  ---",
+        "  not ok",
+        "    1..2\nok",
+    ] {
+        let (_, subtests) = judged(&format!("{start}\nnot ok new"), 1, &[]);
+        assert_eq!(subtests.last().unwrap(), "new=FAIL", "{start}");
     }
 }

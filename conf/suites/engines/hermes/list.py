@@ -1,4 +1,4 @@
-"""Prints the tests of a lit suite as records. Each command is the script that lit itself would run in bash."""
+"""Prints Hermes' lit tests as records. Each command is the script that lit itself would run in bash."""
 import json, os, re, sys
 lit_dir, test_dir, *params = sys.argv[1:]
 sys.path.insert(0, lit_dir)
