@@ -6,8 +6,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::case::SLOPPY;
 use crate::untrusted::is_harmful;
+
+/// The mode of a test262 test that runs as written. Lists treat a test without modes as sloppy too.
+pub const SLOPPY: &str = "sloppy";
+/// The strict mode of a test262 test.
+pub const STRICT: &str = "strict";
 
 /// A test's name, as used in reports and on the command line.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -43,6 +47,9 @@ impl TestName {
             ..
         } = self;
         match detail {
+            // A test that is skipped as a whole has no variant.
+            None if variant.is_empty() => self.path(),
+            Some(detail) if variant.is_empty() => format!("{suite}/{name} ({detail})"),
             Some(detail) => format!("{suite}/{name} ({variant}, {detail})"),
             None => format!("{suite}/{name} ({variant})"),
         }

@@ -277,7 +277,7 @@ fn the_counts_and_the_notes_of_a_shard_are_its_own() {
         let text = "/*---\nflags: [noStrict]\n---*/\n";
         tree.file(&format!("test/intl402/{number}.js"), text);
     }
-    let ran = in_pipe(&tree, &["--shard=1/2"]);
+    let ran = in_pipe(&tree, &["--shard=2/2"]);
     says(
         &ran,
         0,

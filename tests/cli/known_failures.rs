@@ -237,7 +237,10 @@ fn the_top_cause_is_on_the_last_screen() {
     }
     tree.file("known.txt", "s/ FAIL");
     let mut terminal = Terminal::new(80);
-    let script = format!("cd {} && exec \"$@\" --show-known", tree.root().display());
+    let script = format!(
+        "cd {} && exec \"$@\" --show-known --color=never",
+        tree.root().display()
+    );
     let mut child = terminal.start(&[], &script, &tree.in_environment(support::runner_path()));
     assert_eq!(terminal.wait(&mut child), Some(0));
     let screen = terminal.text();

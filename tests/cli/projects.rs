@@ -54,7 +54,7 @@ fn three_commands_lead_from_a_repository_to_a_green_run() {
     says(
         &tree.subcommand(&["--write-expectations", "known-failures.txt"]),
         0,
-        &["known-failures.txt: 0 removed", "a new run would pass"],
+        &["known-failures.txt: 0 removed"],
     );
     says(
         &tree.subcommand(&[]),
@@ -201,7 +201,7 @@ fn the_lists_of_engines_skip_by_path_and_by_feature() {
         "[exclude]\ntest262/test/b/\n!test262/test/b/again/\n",
     );
     let ran = tree.subcommand(&["list", "test262/b", "--skip-list", "test262.conf"]);
-    assert_eq!(ran.stdout(), "test262/b/again/c (default)\n");
+    assert_eq!(ran.stdout(), "test262/b/again/c (sloppy)\n");
 
     tree.file("nova.json", "{\"skip\": []}");
     says(

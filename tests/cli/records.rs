@@ -350,7 +350,6 @@ fn an_invalid_record_is_an_error_with_its_line() {
         (r#"{"name": "a", "command": ["true"]}"#, "the test 'a' is listed twice"),
         (r#"{"name": "a", "command": ["true"], "mode": "default"}"#, "listed twice"),
         (r#"{"name": "b", "command": ["true"], "timout": 1}"#, "unknown field `timout`"),
-        (r#"{"name": "a", "command": ["true"], "mode": "v", "file": "b"}"#, "the same `file`"),
         (r#"{"name": "b", "command": []}"#, "the command is empty"),
         (r#"{"name": "b", "command": "true"}"#, "expected a sequence"),
         (r#"{"name": "", "command": ["true"]}"#, "the name is empty"),

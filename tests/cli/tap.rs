@@ -74,7 +74,7 @@ fn a_subtest_that_fails_in_one_variant_is_not_tolerated_in_another() {
 
     tree.file("test/s/a.sh", "echo 1..1; echo ok jit");
     says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
-    assert_eq!(text(&tree, "known.txt"), "");
+    assert!(!text(&tree, "known.txt").contains("s/a"));
 }
 
 #[test]

@@ -108,7 +108,7 @@ fn an_unexpected_warm_result_runs_again_cold() {
         ran.all()
     );
     assert_eq!(
-        json(&tree.path("results"))["warm"]["default"]["test262/own"]
+        json(&tree.path("results"))["warm"]["sloppy"]["test262/own"]
             .as_array()
             .unwrap()
             .len(),
@@ -267,7 +267,7 @@ fn one_difference_ends_warm_running() {
     );
     assert!(
         ran.stdout()
-            .contains("test262/own/t1 (default) gave the expected result only in a warm engine"),
+            .contains("test262/own/t1 (sloppy) gave the expected result only in a warm engine"),
         "{}",
         ran.all()
     );
@@ -306,7 +306,7 @@ fn a_known_failure_counts_if_the_warm_engine_names_its_error() {
         5,
         &[
             "confirmation of the warm results",
-            "test262/own/t3 (default) gave the expected result only in a warm engine",
+            "test262/own/t3 (sloppy) gave the expected result only in a warm engine",
             "1 passed unexpectedly",
         ],
     );

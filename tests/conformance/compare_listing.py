@@ -30,7 +30,7 @@ class Reading:
         """Converts V8's process id to the form of our ids."""
         found = INDEX.search(id)
         if not found:
-            return id.partition(' (')[0] if re.search(r' \((\)|,)', id) else id
+            return id
         mode = ' '.join(part.strip('-') for part in found.groups()[1:] if part)
         return f"{id[:found.start()]} ({', '.join(filter(None, [found[1], mode]))})"
 

@@ -11,8 +11,9 @@ use flotilla_report::record::RunRef;
 use flotilla_run::request::Environment;
 
 use super::error::CommandError;
+use super::error::INCOMPLETE;
 use super::output::print;
-use super::runs::{INCOMPLETE, RecordLocationArgs, Records};
+use super::runs::{RecordLocationArgs, Records};
 use crate::runner::args::from_matches;
 
 const AFTER_HELP: &str = "\

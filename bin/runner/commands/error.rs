@@ -16,6 +16,10 @@ use flotilla_suites::{OpenError, UpstreamRunnerError};
 use crate::manual::PagesError;
 use crate::runner::resolve::{Refusal, ResolveError};
 
+/// The exit code when a comparison or a merged run is missing tests: the same as for an interrupted
+/// run.
+pub const INCOMPLETE: ExitCode = ExitCode::Interrupted;
+
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandError {
@@ -151,7 +155,7 @@ impl CommandError {
             | Self::ListNotNamed
             | Self::NoSuites(_)
             | Self::NothingFound => ExitCode::Usage,
-            Self::NotStarted(_) => super::runs::INCOMPLETE,
+            Self::NotStarted(_) => INCOMPLETE,
         }
     }
 }

@@ -97,6 +97,7 @@ impl FailedAttempt<'_> {
         let exit = self.output.exit;
         let is_ordinary_exit = matches!(exit, Exit::Code(1..128));
         if is_ordinary_exit
+            && matches!(self.case.judge, Judge::Checks(_))
             && self.why.starts_with(&exit.description())
             && let Some(line) = informative_line(printed)
         {

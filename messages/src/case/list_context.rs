@@ -1,12 +1,8 @@
 //! The facts about a test that are needed to update a list of known failures. They travel with its
 //! result, so that a list can be updated from the event log of another machine.
 
+use crate::name::SLOPPY;
 use crate::outcome::Outcome;
-
-/// The mode of a test262 test that runs as written. Lists treat a test without modes as sloppy too.
-pub const SLOPPY: &str = "sloppy";
-/// The strict mode of a test262 test.
-pub const STRICT: &str = "strict";
 
 /// How plain lists refer to a test in one variant and mode, and what other sources expect of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

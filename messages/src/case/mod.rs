@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::list_context::{ListContext, SLOPPY, STRICT};
+pub use self::list_context::ListContext;
 use self::service::Service;
 use self::warm::WarmRun;
 use crate::judge::Judge;

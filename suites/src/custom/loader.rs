@@ -17,7 +17,9 @@ use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
 use crate::files::select::Pattern;
 use crate::files::{entries, read};
-use crate::kind::{Candidate, Loader, Open, OpenContext, Opened, RunFacts, TypedPath, program_at};
+use crate::kind::{
+    Candidate, Loader, Open, OpenContext, Opened, PathMatch, RunFacts, TypedPath, program_at,
+};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::ArgDir;
 use crate::kit::{text_arg, unique};
@@ -64,16 +66,6 @@ pub fn has_test_file(dir: &Path, file: &Path) -> bool {
     inside
         .and_then(Path::to_str)
         .is_some_and(|inside| config.has_test_file(inside))
-}
-
-/// What a path selects in a custom suite.
-pub enum PathMatch {
-    /// The tests that match any of these patterns.
-    Inside(Vec<Pattern>),
-    /// The path is outside the suite's `dir`, but a record may still have it as its `file`.
-    Unknown,
-    /// Nothing.
-    Outside,
 }
 
 /// Returns what an existing absolute path selects in the suite at `dir`, which need not be a custom

@@ -22,4 +22,4 @@ pub mod template;
 pub use binary::is_google_test;
 pub use config::{Config, CustomKind};
 pub use keys::RawAbort;
-pub(crate) use loader::{CustomLoader, FILE, PathMatch, has_test_file, is_suite, match_path};
+pub(crate) use loader::{CustomLoader, FILE, has_test_file, is_suite, match_path};

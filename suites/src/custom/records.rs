@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_messages::case::{ROOT, SLOPPY, normalize};
+use flotilla_messages::case::{ROOT, normalize};
+use flotilla_messages::name::SLOPPY;
 use flotilla_messages::{Arg, ProcessSetup, Program};
 
 use super::config::{Config, JudgeConfig, check_variable, judge_of_record};
@@ -20,6 +21,7 @@ use super::loader::program_named;
 use crate::expectations::plain::{unknown_word, word};
 use crate::expectations::table::timeout_from_secs;
 use crate::expectations::{Entry, Outcomes};
+use crate::kind::DEFAULT;
 use crate::kind::{RunFacts, Source, TestError, check_variant_name};
 use crate::kit::error::ListError;
 
@@ -242,7 +244,12 @@ impl Reader<'_> {
                 .modes
                 .entry(record.name.clone())
                 .or_insert(vec![first_mode]);
-            if modes.contains(&record.mode) {
+            // Lists of known failures cannot distinguish these spellings.
+            let is_default =
+                |mode: &Option<String>| matches!(mode.as_deref(), None | Some(DEFAULT | SLOPPY));
+            if modes.contains(&record.mode)
+                || is_default(&record.mode) && modes.iter().any(is_default)
+            {
                 return Err(format!("the test '{}' is listed twice", record.name));
             }
             modes.push(record.mode.clone());

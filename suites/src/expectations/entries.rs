@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::SubtestRule;
-use flotilla_messages::case::{SLOPPY, STRICT};
+use flotilla_messages::name::{SLOPPY, STRICT};
 use flotilla_messages::subtests::WPT;
 
 use super::file::StatusFile;

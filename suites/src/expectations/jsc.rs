@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use flotilla_messages::case::{SLOPPY, STRICT};
+use flotilla_messages::name::{SLOPPY, STRICT};
 use saphyr_parser::{Event, Parser};
 
 use super::entries::{Entry, EntryFile, Naming};

@@ -11,7 +11,7 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use flotilla_messages::case::{SLOPPY, STRICT};
+use flotilla_messages::name::{SLOPPY, STRICT};
 use flotilla_messages::name::{quote, unquote};
 use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::untrusted::is_harmful;

@@ -89,6 +89,16 @@ pub struct TypedPath<'a> {
     pub is_name: bool,
 }
 
+/// What a path selects in a custom suite.
+pub enum PathMatch {
+    /// The tests that match any of these patterns.
+    Inside(Vec<Pattern>),
+    /// The path is outside the suite's `dir`, but a record may still have it as its `file`.
+    Unknown,
+    /// Nothing.
+    Outside,
+}
+
 /// Opens a suite. For most kinds, a closure is enough.
 pub trait Open {
     /// Opens the suite.

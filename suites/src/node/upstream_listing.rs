@@ -135,7 +135,7 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
     args.extend(
         options
             .timeout
-            .map(|seconds| option("--timeout", seconds.to_string())),
+            .map(|seconds| option("--timeout", seconds.ceil().to_string())),
     );
     args.extend(
         node.node_args

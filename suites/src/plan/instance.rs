@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_messages::case::{SLOPPY, STRICT};
+use flotilla_messages::name::{SLOPPY, STRICT};
 use flotilla_messages::{
     CaseId, Entry, Expectation, Outcome, Skip, TestCase, TestName, Unrunnable, history_key,
 };

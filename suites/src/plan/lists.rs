@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::case::{ListContext, SLOPPY, STRICT};
+use flotilla_messages::case::ListContext;
+use flotilla_messages::name::{SLOPPY, STRICT};
 use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{Outcome, TestCase};
 use flotilla_os::PathExt;

@@ -8,9 +8,8 @@ use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
 
 use super::project::Project;
-use crate::custom::{self, PathMatch};
 use crate::files::select::{Origin, Pattern, Selector};
-use crate::kind::TypedPath;
+use crate::kind::{PathMatch, TypedPath};
 
 /// The directories that paths can be relative to, and the kinds that interpret paths.
 pub struct PathResolver<'a> {
@@ -79,7 +78,7 @@ impl PathResolver<'_> {
                 pattern,
                 origin: Origin::Named,
             };
-            match custom::match_path(self.project.run.root(), &self.test_root.join(suite), &path) {
+            match self.project.match_path(suite, &path) {
                 PathMatch::Inside(patterns) => selectors.extend(patterns.into_iter().map(selector)),
                 PathMatch::Unknown => fallbacks.push(selector(Pattern::Source(path.clone()))),
                 PathMatch::Outside => {}

@@ -11,7 +11,7 @@ use flotilla_messages::case::normalize;
 
 use super::layout::{Checkout, default_test_root};
 use crate::custom::{self, CustomLoader};
-use crate::kind::{Layout, Loader, RunFacts};
+use crate::kind::{Layout, Loader, PathMatch, RunFacts};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::test262::{self, Test262Loader};
@@ -139,6 +139,11 @@ impl Project {
     /// Returns the loader that recognizes a directory as the suite called `name`.
     pub fn loader(&self, dir: &Path, name: &str) -> Option<&dyn Loader> {
         self.loaders().find(|loader| loader.recognizes(dir, name))
+    }
+
+    /// Returns what an existing absolute path selects in a suite, if that has a `suite.toml`.
+    pub fn match_path(&self, suite: &str, path: &Path) -> PathMatch {
+        custom::match_path(self.run.root(), &self.run.test_root.join(suite), path)
     }
 
     /// Whether all suites come from a `suite.toml` or from `--gtest`.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flotilla_messages::case::{SLOPPY, STRICT};
+use flotilla_messages::name::{SLOPPY, STRICT};
 use flotilla_messages::nearest::{hint, nearest};
 
 use super::tree::{Suite, Tree};

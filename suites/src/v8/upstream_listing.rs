@@ -207,7 +207,7 @@ fn options(run: &RunFacts) -> Vec<OsString> {
     args.extend(
         options
             .timeout
-            .map(|seconds| option("--timeout", seconds.to_string())),
+            .map(|seconds| option("--timeout", seconds.ceil().to_string())),
     );
     args.extend(
         options

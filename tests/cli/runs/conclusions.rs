@@ -268,7 +268,8 @@ impl Ended {
     fn diff(&self) -> Seen {
         let words = "diff green.ndjson r.ndjson";
         let ran = Ran(command(&self.tree, words).output().unwrap());
-        let has_gaps = ran.stdout().contains("the newer run is incomplete");
+        let has_gaps = ran.stdout().contains("the newer run is incomplete")
+            || ran.stderr().contains("could not start");
         assert!(!has_gaps || ran.code() != Some(0), "{}", ran.all());
         // An unexpected pass is listed, but is no new failure.
         Seen::of(

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
-use flotilla_messages::case::SLOPPY;
 use flotilla_messages::hash::hash;
+use flotilla_messages::name::SLOPPY;
 use flotilla_messages::recipe::harness_path;
 use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{Recipe, TestCase};

@@ -18,12 +18,9 @@ use serde_json::{Value, json};
 pub use self::records::{RecordLocationArgs, Records};
 use self::replay::{ReplayArgs, replay};
 use super::error::CommandError;
+use super::error::INCOMPLETE;
 use super::output::print;
 use crate::runner::args::from_matches;
-
-/// The exit code when a comparison or a merged run is missing tests: the same as for an interrupted
-/// run.
-pub const INCOMPLETE: ExitCode = ExitCode::Interrupted;
 
 const AFTER_HELP: &str = "\
 RUN can be

@@ -7,8 +7,9 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::case::{ListContext, SLOPPY, STRICT};
+use flotilla_messages::case::ListContext;
 use flotilla_messages::name::quote;
+use flotilla_messages::name::{SLOPPY, STRICT};
 use flotilla_messages::subtests::{ERROR_PREFIX, HARNESS_WORD};
 use flotilla_messages::{Outcome, SubtestStatus};
 

@@ -318,7 +318,7 @@ fn skipped_tests_are_listed_once_whatever_the_number_of_variants() {
         "rule 'never' (mode == debug), test/mjsunit/mjsunit.status:1"
     );
     assert_eq!(
-        id, "mjsunit/never@x64.debug",
+        id, "mjsunit/never (x64.debug)",
         "it is skipped in every variant"
     );
     assert!(products.named_but_skipped().is_empty());
