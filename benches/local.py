@@ -1,6 +1,7 @@
 """Benchmarks on one machine. Each takes the options and an empty directory, and yields rows."""
 
 import json
+import os
 import re
 import shlex
 import shutil
@@ -113,6 +114,36 @@ def mjsunit(options, work):
     yield Row(f"{what}: peak memory", kibibytes / 1024, "MiB", target=60)
 
 
+def query(options, work):
+    """a V8 checkout whose runner is not recognized, and is therefore queried"""
+    original = need(options.v8, "--v8")[-1]
+    tree = work / "tree"
+    for name in ("include", "test", "tools"):
+        shutil.copytree(original / name, tree / name, symlinks=True)
+    with open(tree / "tools/testrunner/standard_runner.py", "a") as runner:
+        runner.write("# Edited.\n")
+    out = stub_build(original, tree / "out/build")
+    test = "mjsunit/array-sort"
+    theirs = [trees.python_of(tree), "-B", "tools/run-tests.py", "--outdir", out, test]
+    for what, root, name in [("recognized", original, test), ("queried", tree, test), ("queried", tree, "array-sort")]:
+        ours = on_tree(options.runner, root, "--outdir", out, name)
+        yield ratio(f"{v8_name(tree)}, {what}: CPU time of `runner {name}`, against one test with `run-tests.py`",
+                    options.runs(3), lambda: cpu_time(ours, root), lambda: cpu_time(theirs, tree), target=0.2)
+
+    mark = work / "mark"
+    install_marking_engine(out, mark)
+    delay = until_marked(on_tree(options.runner, tree, "--outdir", out, "mjsunit"), mark)
+    yield Row(f"{v8_name(tree)}, queried: until the first test of mjsunit starts", delay, "s")
+
+
+def cpu_time(command, cwd):
+    """Returns the CPU seconds of a command and its children."""
+    before = os.times()
+    run(command, cwd=cwd)
+    after = os.times()
+    return after.children_user + after.children_system - before.children_user - before.children_system
+
+
 def start(options, work):
     """an empty run, and the time until the first test in each V8 tree"""
     tree = need(options.v8, "--v8")[-1]
@@ -201,4 +232,4 @@ def test262(options, _work):
     yield Row(what, median(1, lambda: seconds(command, SOME_FAIL)), "s")
 
 
-BENCHMARKS = [mjsunit, start, list_v8, list_test262, list_node, one_node_test, test262]
+BENCHMARKS = [mjsunit, query, start, list_v8, list_test262, list_node, one_node_test, test262]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flotilla_suites::expectations::entries::{Layer, Subject};
 use flotilla_suites::expectations::{
-    EntryFile, Naming, Reading, Syntax, Variables, Vocabulary, jsc, jsc_config, plain, skips, table,
+    EntryFile, Naming, Reading, Variables, Vocabulary, jsc, jsc_config, plain, skips, table,
 };
 use flotilla_suites::syntax::python::Diagnostic;
 use libfuzzer_sys::fuzz_target;
@@ -23,7 +23,6 @@ fuzz_target!(|bytes: &[u8]| {
         all_variants: &["stress", "default"],
         selected: &["default"],
         vocabulary: Vocabulary::Modern,
-        syntax: Syntax::Python,
         keywords: None,
     };
     check(plain::read(

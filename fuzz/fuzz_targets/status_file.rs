@@ -1,5 +1,5 @@
 //! Feeds any bytes to the reader of status files, as those of a modern tree, of one newer than the
-//! known versions, of a classic one and of one from 2012: it must accept or reject them without a
+//! known versions and of a classic one: it must accept or reject them without a
 //! panic and in bounded stack. Whatever is valid in a known tree is valid in a newer one, with the
 //! same meaning.
 
@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use flotilla_suites::expectations::{Outcomes, Reading, StatusFile, Syntax, Variables, Vocabulary};
+use flotilla_suites::expectations::{Outcomes, Reading, StatusFile, Variables, Vocabulary};
 use flotilla_suites::syntax::python::Diagnostic;
 use libfuzzer_sys::fuzz_target;
 
@@ -24,12 +24,7 @@ fuzz_target!(|bytes: &[u8]| {
     variables.set("system", "linux");
     variables.set("asan", false);
     variables.set("has_webassembly", true);
-    let kinds = [
-        (Vocabulary::Modern, Syntax::Python),
-        (Vocabulary::Classic, Syntax::Python),
-        (Vocabulary::Classic, Syntax::Lines),
-    ];
-    for (vocabulary, syntax) in kinds {
+    for vocabulary in [Vocabulary::Modern, Vocabulary::Classic] {
         let keywords = None;
         let selected = &VARIANTS[1..];
         let reading = |variables| Reading {
@@ -37,7 +32,6 @@ fuzz_target!(|bytes: &[u8]| {
             all_variants: &VARIANTS,
             selected,
             vocabulary,
-            syntax,
             keywords,
         };
         let read =

@@ -1,9 +1,9 @@
-//! End-to-end tests of V8 3 to 5 trees and the options specific to them.
+//! End-to-end tests of V8 5 trees and the options specific to them.
 
 use std::collections::BTreeSet;
 
 use insta::assert_snapshot;
-use support::{Fixture, Ran};
+use support::{Fixture, Ran, says};
 
 /// Creates a tree of V8 5 on the built-in shell.
 fn classic() -> Fixture {
@@ -31,7 +31,6 @@ fn classic() -> Fixture {
         "# The exit code does not count.\nsaid\n",
     );
     tree.file("test/preparser/preparser.status", "[]");
-    tree.file("test/preparser/t.pyt", "for ok in ['1', '2']:\n  Test('right-' + ok, 'var x = ' + ok, None)\nTest('wrong', 'var =', 'error')\n");
     tree
 }
 
@@ -47,6 +46,40 @@ fn a_classic_tree_runs_green_on_the_built_in_shell() {
     // A tree without a build is tested for this machine's architecture.
     let transcript = tree.transcript(&ran).replace("arm64.", "x64.");
     assert_snapshot!("classic_run", transcript);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn templates_run_on_python() {
+    let tree = classic();
+    tree.file("test/preparser/t.pyt", "for ok in ['1', '2']:\n  Test('right-' + ok, 'var x = ' + ok, None)\nTest('wrong', 'var =', 'error')\n");
+    says(
+        &tree.run(&["--shell=builtin", "preparser"]),
+        0,
+        &["3 passed"],
+    );
+
+    tree.file(
+        "test/preparser/t.pyt",
+        r"Test('escape', '\u0061\x61\\u', None)",
+    );
+    says(&tree.run(&["--cat", "preparser"]), 0, &[r"\u0061a\u"]);
+
+    tree.file("test/preparser/t.pyt", "x = 1\nTest(x)\n");
+    says(&tree.run(&["--list"]), 5, &["t.pyt\", line 2"]);
+}
+
+#[test]
+fn only_the_preparser_suite_needs_python() {
+    let tree = classic();
+    tree.file("test/preparser/t.pyt", "Test('a', '', None)");
+    let mut command = tree.command(&["--shell=builtin"]);
+    let ran = Ran(command.env("PATH", tree.root()).output().unwrap());
+    says(
+        &ran,
+        5,
+        &["the suite preparser is not run: python3", "3 passed"],
+    );
 }
 
 #[test]
@@ -76,7 +109,7 @@ fn architecture_and_mode_choose_a_build_in_one_option() {
         "{}",
         refused.stderr()
     );
-    assert!(listed(&tree.run(&["--list", "--arch-and-mode=x64.debug"])).len() > 4);
+    assert!(listed(&tree.run(&["--list", "--arch-and-mode=x64.debug"])).len() > 3);
     let odd = tree.run(&["--list", "--arch-and-mode=x64"]);
     assert_eq!(odd.code(), Some(2));
     assert!(odd.stderr().contains("--arch-and-mode"), "{}", odd.stderr());

@@ -2,7 +2,7 @@
 """Compares a listing of `runner --list-format=json` with one of V8's classic runner (list_classic.py).
 
 usage: compare_classic.py OURS THEIRS TREE
-Tests are matched by suite, name and command line, since V8's variants of 2012 have no names and test names may repeat.
+Tests are matched by suite, name and command line, since test names may repeat.
 Prints: compared, missing, extra, different in expectation or timeout; exit code 1 if anything differs.
 """
 import collections
@@ -11,7 +11,7 @@ import sys
 
 ours_file, theirs_file, tree = sys.argv[1:4]
 OUTCOMES = {"PASS", "FAIL", "CRASH", "TIMEOUT"}
-MODE_FLAGS = {"--nobreak-on-abort", "--nohard-abort", "--nodead-code-elimination", "--nofold-constants"}
+MODE_FLAGS = {"--nohard-abort", "--nodead-code-elimination", "--nofold-constants"}
 
 
 def relative(word):
@@ -63,8 +63,7 @@ extra = [key for key in a if len(b.get(key, [])) < len(a[key])]
 different = []
 for key in set(a) & set(b):
     for ours, v8 in zip(sorted(a[key], key=by_variant), sorted(b[key], key=by_variant)):
-        # V8's 2012 variants have no names.
-        if ours[:3] != v8[:3] or v8[3] is not None and ours[3] != v8[3]:
+        if ours != v8:
             different.append((key, ours, v8))
 for what, some in (("missing", missing), ("extra", extra), ("different", different)):
     for item in some[:5]:

@@ -15,7 +15,7 @@ OUTDIR has v8_build_config.json and a stub shell (tests/conformance/builds.py TR
 one; a small program that passes V8's flags on to a node of the right version is enough for webkit, message and most of
 mjsunit.
 
---classic: TREE is one of V8 3.14 to 6.3, whose build is in OUTDIR/x64.release. Outcomes that V8's runner reports as
+--classic: TREE is one of V8 5.0 to 6.3, whose build is in OUTDIR/x64.release. Outcomes that V8's runner reports as
 unexpected are compared by test and variant; where it does not report the variant (before about V8 3.19), by test and
 number of unexpected variants.
 

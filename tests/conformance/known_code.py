@@ -37,10 +37,8 @@ def describe(tree):
         return SOURCES / "node/known_code.txt", version, {file: fnv(tree, [file]) for file in NODE_RUNNER}
     hashes = {config.parent.name: fnv(tree, [config]) for config in tree.glob("test/*/testcfg.py")}
     hashes.update({f"outproc/{judge.stem}": fnv(tree, [judge]) for judge in tree.glob("tools/testrunner/outproc/[a-z]*.py")})
-    tables = ["tools/testrunner/local/variants.py"]
-    if not (tree / "tools/testrunner/standard_runner.py").exists():
-        tables.append("tools/run-tests.py")
-    hashes.update({file: fnv(tree, [file]) for file in tables})
+    variants = "tools/testrunner/local/variants.py"
+    hashes[variants] = fnv(tree, [variants])
     return SOURCES / "v8/known_code.txt", trees.version(tree), {"testrunner": fnv(tree, V8_RUNNER), **hashes}
 
 

@@ -1,4 +1,4 @@
-# Lists what V8's classic runner (2012-2017) would run, as JSON lines: runs the tree's own run-tests.py, observed from
+# Lists what V8's classic runner (5.0 to 6.6) would run, as JSON lines: runs the tree's own run-tests.py, observed from
 # outside. Starts no test.
 # usage: python2.7 list_classic.py ROOT OUT.jsonl -- run-tests.py options
 import imp
@@ -26,18 +26,8 @@ def instructions(runner, t):
   if hasattr(t, 'get_command'):
     command = t.get_command(runner.context)
     return [command.shell] + [c for c in command.args if c != ''], command.timeout
-  if hasattr(execution, '_GetInstructions'):
-    found = execution._GetInstructions(t, runner.context)
-    return [c for c in found.command if c != ''], found.timeout
-  if hasattr(runner, '_GetJob'):
-    job = runner._GetJob(t)
-    return [c for c in job.command if c != ''], job.timeout
-  # 2012 and 2013: in the middle of a method.
-  timeout = runner.context.timeout
-  if '--stress-opt' in t.flags or '--stress-opt' in runner.context.mode_flags or \
-     '--stress-opt' in runner.context.extra_flags:
-    timeout *= 4
-  return [c for c in runner.GetCommand(t) if c != ''], timeout
+  found = execution._GetInstructions(t, runner.context)
+  return [c for c in found.command if c != ''], found.timeout
 
 
 def run(self, jobs):

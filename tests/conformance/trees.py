@@ -25,12 +25,9 @@ def runner():
 def version(tree):
     """(major, minor) of V8, from its version header."""
     header = pathlib.Path(tree) / "include" / "v8-version.h"
-    if not header.exists():
-        # Until V8 4.2
-        header = pathlib.Path(tree) / "src" / "version.cc"
     try:
         text = header.read_text()
-        numbers = [re.search(rf"#define (?:V8_)?{name}_VERSION +(\d+)", text) for name in ("MAJOR", "MINOR")]
+        numbers = [re.search(rf"#define V8_{name}_VERSION +(\d+)", text) for name in ("MAJOR", "MINOR")]
         return tuple(int(number.group(1)) for number in numbers)
     except (OSError, AttributeError) as error:
         sys.exit(f"cannot tell the version of {tree}: {error}")

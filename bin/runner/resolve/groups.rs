@@ -5,7 +5,6 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::System;
-use flotilla_options::Seconds;
 use flotilla_options::Values;
 use flotilla_report::{GithubStep, ProgressStyle};
 use flotilla_run::request::{
@@ -22,10 +21,6 @@ use super::locate::Located;
 use super::mode::Mode;
 use crate::runner::args::settings::Settings;
 use crate::runner::args::{Args, SUBCOMMANDS};
-
-/// The upstream runner's timeout for `runner verify`. It is long because that runner lists only
-/// about a thousand tests per second.
-const VERIFY_TIMEOUT: Seconds = Seconds::new(3600);
 
 /// Everything that a request is built from.
 #[derive(Clone, Copy)]
@@ -263,9 +258,6 @@ impl ResolveInputs<'_> {
             Mode::UntilFail => policy.cut_off = CutOff::Fails,
             // A changed engine starts a new run instead.
             Mode::Watch => policy.changing_inputs = None,
-            Mode::Verify => {
-                policy.list_timeout.get_or_insert(VERIFY_TIMEOUT);
-            }
             _ => {}
         }
         policy

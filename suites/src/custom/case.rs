@@ -20,8 +20,7 @@ use super::suite::{CustomSuite, TestCommand, TestProgram};
 use super::template::{Placeholder, Template, Values, no_value_message};
 use crate::expectations::Outcomes;
 use crate::kind::{
-    CaseContext, FileError, KindFlags, PreparedTest, Source, SuiteKind, TestError, TestFlags,
-    TestKey,
+    CaseContext, FileError, KindFlags, PreparedTest, Source, TestError, TestFlags, TestKey,
 };
 use crate::kit::error::ReadError;
 use crate::syntax::frontmatter;

@@ -14,7 +14,7 @@ use super::find::{FoundTests, stem};
 use super::suite::{CustomSuite, TestCommand, TestProgram};
 use super::template::{Placeholder, Template, Values, no_value_message};
 use crate::expectations::table::OneOrMany;
-use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
+use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Vocabulary, table};
 use crate::files::select::Pattern;
 use crate::files::{entries, read};
 use crate::kind::{
@@ -534,7 +534,6 @@ impl CustomOpening<'_> {
         let path = self.dir.join(format!("{}.status", self.name));
         let reading = Reading {
             vocabulary: Vocabulary::Modern,
-            syntax: Syntax::Python,
             keywords: None,
             ..reading
         };

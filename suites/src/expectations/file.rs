@@ -292,7 +292,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::expectations::{Reading, Syntax, Variables, Vocabulary};
+    use crate::expectations::{Reading, Variables, Vocabulary};
     use crate::syntax::python::Diagnostic;
 
     const VARIANTS: [&str; 3] = ["stress", "jitless", "default"];
@@ -323,7 +323,6 @@ mod tests {
             all_variants: &VARIANTS,
             selected,
             vocabulary,
-            syntax: Syntax::Python,
             keywords: None,
         };
         StatusFile::read(Path::new("t.status"), text, reading)

@@ -336,7 +336,7 @@ mod tests {
 
     use super::*;
     use crate::expectations::entries::{EntryFile, Naming};
-    use crate::expectations::{Reading, Syntax, Variables, Vocabulary};
+    use crate::expectations::{Reading, Variables, Vocabulary};
 
     fn expectations(status: &str, layers: &[Vec<Entry>]) -> Expectations {
         let mut variables = Variables::default();
@@ -346,7 +346,6 @@ mod tests {
             all_variants: &["stress", "default"],
             selected: &["stress", "default"],
             vocabulary: Vocabulary::Modern,
-            syntax: Syntax::Python,
             keywords: None,
         };
         let own = StatusFile::read(Path::new("s.status"), status, reading).unwrap();

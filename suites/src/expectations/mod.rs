@@ -4,7 +4,7 @@
 //! The primary source is a suite's status file, a Python literal that lists `[condition, {rule:
 //! outcomes}]` sections. [`condition`] evaluates the conditions against the run's [`Variables`],
 //! [`file`](mod@file) holds the merged rules, and [`outcomes`] defines the keywords that a rule can
-//! set. Until 2012, status files used a line-based syntax ([`lines`]).
+//! set.
 //!
 //! Files passed to `--expectations` may also be in other formats ([`table`], [`plain`], [`jsc`],
 //! [`deno`], [`skips`]). All of them are converted to [`entries`], which may carry
@@ -23,7 +23,6 @@ pub mod file;
 pub mod jsc;
 pub mod jsc_config;
 pub mod layers;
-pub mod lines;
 pub mod outcomes;
 pub mod plain;
 mod reader;
@@ -37,7 +36,7 @@ pub use entries::{Entry, EntryFile, Naming, Subject};
 pub use file::{Rule, SourceRule, StatusFile};
 pub use layers::{AppliedRule, Expectations};
 pub use outcomes::{Outcomes, Vocabulary};
-pub use reader::{Reading, Syntax};
+pub use reader::Reading;
 pub use table::TestSettings;
 
 /// The format of an expectations file.
@@ -219,7 +218,6 @@ mod tests {
             all_variants: &["default"],
             selected: &["default"],
             vocabulary: Vocabulary::Modern,
-            syntax: Syntax::Python,
             keywords: None,
         };
         let file = read_user_file(
@@ -248,7 +246,6 @@ mod tests {
             all_variants: &["default"],
             selected: &["default"],
             vocabulary: Vocabulary::Modern,
-            syntax: Syntax::Python,
             keywords: None,
         };
         let naming = |name: &str, text: &str| {

@@ -37,21 +37,24 @@ bitflags::bitflags! {
         const OKAY = 1 << 11;
         /// The test runs only in the variants `default` and `turbofan`, with special flags.
         const FAST_VARIANTS = 1 << 12;
-        /// The test is unreliable (V8 3.19 to 5.1, Node.js and Deno). See `--flaky-tests`.
+        /// The test is unreliable (V8 until 5.1, Node.js and Deno). See `--flaky-tests`.
         const FLAKY = 1 << 13;
         /// The number fuzzer should rarely choose the test (V8 13.8). Informational only.
         const FUZZ_RARE = 1 << 14;
+        /// The test does not run in the variant `ignition` (V8 5.2 to 5.4).
+        const NO_IGNITION = 1 << 15;
     }
 }
 
 /// The keywords that exist in only one vocabulary, each with the V8 versions to mention in
 /// messages, if any.
-const VERSION_SPECIFIC: [(&str, Vocabulary, Option<&str>); 8] = [
+const VERSION_SPECIFIC: [(&str, Vocabulary, Option<&str>); 9] = [
     ("FAIL_PHASE_ONLY", Vocabulary::Modern, None),
     ("FAST_VARIANTS", Vocabulary::Classic, Some("V8 until 6.5")),
-    ("FLAKY", Vocabulary::Classic, Some("V8 3.19 to 5.1")),
+    ("FLAKY", Vocabulary::Classic, Some("V8 until 5.1")),
     ("FUZZ_RARE", Vocabulary::Modern, Some("V8 13.8 and later")),
     ("HEAVY", Vocabulary::Modern, Some("V8 9.3 and later")),
+    ("NO_IGNITION", Vocabulary::Classic, Some("V8 5.2 to 5.4")),
     ("OKAY", Vocabulary::Classic, Some("V8 until 6.5")),
     ("PASS_OR_FAIL", Vocabulary::Classic, Some("V8 until 6.5")),
     ("TIMEOUT", Vocabulary::Classic, Some("V8 until 6.5")),
@@ -60,10 +63,10 @@ const VERSION_SPECIFIC: [(&str, Vocabulary, Option<&str>); 8] = [
 /// The vocabulary of a tree's status files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Vocabulary {
-    /// The keywords of V8 6 and later.
+    /// The keywords of V8 6.6 and later.
     Modern,
-    /// The keywords of V8 3 to 5. TIMEOUT is a valid expected outcome, and FAIL_OK and PASS_OR_FAIL
-    /// each expand to two keywords.
+    /// The keywords of V8 until 6.5. TIMEOUT is a valid expected outcome, and FAIL_OK and
+    /// PASS_OR_FAIL each expand to two keywords.
     Classic,
 }
 

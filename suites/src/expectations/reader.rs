@@ -7,7 +7,6 @@ use flotilla_messages::nearest::{hint, nearest};
 
 use super::condition::{Truth, Variables};
 use super::file::{Rule, Rules, RulesByVariant, SourceRule, StatusFile};
-use super::lines;
 use super::outcomes::{Outcomes, Vocabulary};
 use super::skips::line_finder;
 use crate::syntax::python::{Diagnostic, Expr, Kind, Problem, parse};
@@ -422,19 +421,16 @@ impl StatusFile {
             uncertain: no_rules,
             ..Self::default()
         };
-        let result = match reading.syntax {
-            Syntax::Python => {
-                let mut reader = Reader {
-                    text,
-                    reading,
-                    line_of: &line_finder(text),
-                    file,
-                };
-                reader.read().map(|()| reader.file)
-            }
-            Syntax::Lines => lines::read(file, text, reading),
+        let mut reader = Reader {
+            text,
+            reading,
+            line_of: &line_finder(text),
+            file,
         };
-        result.map_err(|problem| problem.located(path, text))
+        reader
+            .read()
+            .map_err(|problem| problem.located(path, text))?;
+        Ok(reader.file)
     }
 }
 
@@ -452,8 +448,6 @@ pub struct Reading<'a> {
     pub selected: &'a [&'a str],
     /// The keywords that the tree's version accepts.
     pub vocabulary: Vocabulary,
-    /// The syntax that the version uses for its status files.
-    pub syntax: Syntax,
     /// The keywords that the upstream runner accepts, if the tree declares them. They take
     /// precedence over `vocabulary` when a keyword is validated.
     pub keywords: Option<&'a [String]>,
@@ -479,13 +473,4 @@ impl Reading<'_> {
         };
         format!("unknown outcome '{word}'{}", hint(nearest(word, words)))
     }
-}
-
-/// The syntax of status files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Syntax {
-    /// A Python literal.
-    Python,
-    /// Lines `[ CONDITION ]` and `TEST: OUTCOMES`, as V8 used until 2012: [`lines`](super::lines).
-    Lines,
 }

@@ -435,7 +435,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::expectations::{Syntax, Variables, Vocabulary};
+    use crate::expectations::{Variables, Vocabulary};
 
     fn file(text: &str) -> Result<EntryFile, String> {
         let mut variables = Variables::default();
@@ -446,7 +446,6 @@ mod tests {
             all_variants: &["stress", "jitless", "default"],
             selected: &["stress", "default"],
             vocabulary: Vocabulary::Modern,
-            syntax: Syntax::Python,
             keywords: None,
         };
         read(
@@ -469,7 +468,6 @@ mod tests {
             all_variants: &["stress", "default"],
             selected: &["stress"],
             vocabulary: Vocabulary::Modern,
-            syntax: Syntax::Python,
             keywords: None,
         };
         for when in ["brand_new", "variant == stress and brand_new"] {

@@ -259,7 +259,6 @@ mod tests {
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
     use std::sync::Arc;
-    use std::time::Duration;
 
     use flotilla_messages::for_tests::PlainListRunner;
     use flotilla_messages::{Exit, ListRunner};
@@ -410,8 +409,9 @@ mod tests {
         let error = |output: ListOutput| {
             let listings = ListingContext {
                 runner: Some(Arc::new(Fixed(output))),
-                timeout: Duration::from_secs(60),
+
                 end: None,
+                ..ListingContext::default()
             };
             list(Path::new("x"), Format::Words, &[], &[], &listings)
                 .unwrap_err()

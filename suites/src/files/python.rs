@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ListCommand, ListOutput, System};
@@ -29,8 +29,8 @@ pub struct PythonScript {
     pub source: &'static str,
     /// The output limit in bytes.
     pub max_output: usize,
-    /// The script's timeout, as a multiple of the listing timeout.
-    pub timeout_factor: u32,
+    /// The timeout if `list-timeout` is not set.
+    pub default_timeout: Duration,
 }
 
 impl PythonScript {
@@ -59,11 +59,11 @@ impl PythonScript {
             .to_vec();
         argv.extend(args);
         let env = BTreeMap::from([(SOURCE_VARIABLE.into(), self.source.into())]);
-        let scaled = ListingContext {
-            timeout: listings.timeout.saturating_mul(self.timeout_factor),
+        let listings = ListingContext {
+            timeout: listings.timeout.or(Some(self.default_timeout)),
             ..listings.clone()
         };
-        let (timeout, timeout_description) = scaled.limit(Instant::now());
+        let (timeout, timeout_description) = listings.limit(Instant::now());
         let command = ListCommand {
             argv,
             env,
@@ -88,7 +88,7 @@ pub fn check(listings: &ListingContext) -> Result<(), ListError> {
         purpose: "checks that this is Python 3",
         source: "import sys; sys.exit(sys.version_info[0] < 3)",
         max_output: 1 << 20,
-        timeout_factor: 1,
+        default_timeout: ListingContext::DEFAULT_TIMEOUT,
     };
     script.run(Vec::new(), listings).map(drop)
 }

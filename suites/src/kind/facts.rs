@@ -10,7 +10,7 @@ use flotilla_messages::{Arg, CrashRule, Program, System};
 use flotilla_os::ReadRoot;
 
 use super::LocalOnly;
-use crate::expectations::{Syntax, Variables, Vocabulary};
+use crate::expectations::{Variables, Vocabulary};
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Sharding, Shell, split_option};
 use crate::kit::{owned, text_arg};
@@ -245,14 +245,10 @@ pub struct TreeRules {
     pub sharding: Sharding,
     /// The keywords of status files.
     pub vocabulary: Vocabulary,
-    /// The syntax of status files.
-    pub syntax: Syntax,
     /// Whether a test marked HEAVY is also treated as SLOW.
     pub heavy_is_slow: bool,
     /// Whether HEAVY tests run before SLOW ones.
     pub heavy_first: bool,
-    /// Whether SLOW tests are skipped.
-    pub skips_slow: bool,
     /// Whether outcomes filter tests before variants are applied as well as after.
     pub filters_before_variants: bool,
     /// Whether the tree contains V8's runner, which requires a build and ignores directories that
@@ -278,10 +274,8 @@ impl TreeRules {
             crashes: CrashRule::Strict,
             sharding: Sharding::Hash,
             vocabulary: Vocabulary::Modern,
-            syntax: Syntax::Python,
             heavy_is_slow: false,
             heavy_first: false,
-            skips_slow: false,
             filters_before_variants: true,
             has_v8_runner: false,
             has_product: false,

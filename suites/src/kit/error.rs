@@ -46,6 +46,12 @@ pub enum OpenError {
         /// The suites of the tree.
         known: Vec<String>,
     },
+    /// The tree is a version of V8 whose rules are not implemented.
+    #[error("V8 before 5.0 is not supported")]
+    V8TooOld,
+    /// The preparser suite's tests cannot be generated.
+    #[error("python3 cannot generate its tests: {0}")]
+    Templates(#[source] ListError),
     /// The directory exists, but it is not a known suite.
     #[error("unsupported suite '{name}': add a suite.toml to its directory to describe how to run its tests\n    suites here: {}", .known.join(" "))]
     UnsupportedSuite {
@@ -321,6 +327,8 @@ impl OpenError {
             | Self::List { .. }
             | Self::ListCommand { .. }
             | Self::Suite { .. }
+            | Self::V8TooOld
+            | Self::Templates(_)
             | Self::Syntax(_)
             | Self::Table { .. }
             | Self::TablesNotUnderstood(_)

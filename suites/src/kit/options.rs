@@ -169,13 +169,18 @@ pub struct ListingContext {
     /// Runs the commands. With `None`, suites that need a command to list their tests cannot be
     /// opened.
     pub runner: Option<Arc<dyn ListRunner>>,
-    /// The timeout for one command, across all attempts (`list-timeout`).
-    pub timeout: Duration,
+    /// The timeout for one command, across all attempts (`list-timeout`), if the user set one.
+    pub timeout: Option<Duration>,
     /// The deadline for the whole run (`--total-timeout-sec`), if there is one.
     pub end: Option<Instant>,
+    /// Tells the user what a slow command is doing.
+    pub show_progress: fn(&str),
 }
 
 impl ListingContext {
+    /// The timeout for most commands if `list-timeout` is not set.
+    pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+
     /// Runs a command.
     pub(crate) fn run(&self, command: &ListCommand) -> Result<ListOutput, ListError> {
         let runner = self
@@ -188,17 +193,18 @@ impl ListingContext {
     /// Returns the timeout for a command that starts at `now`, and a description of it that
     /// mentions the option that sets it.
     pub fn limit(&self, now: Instant) -> (Duration, String) {
+        let timeout = self.timeout.unwrap_or(Self::DEFAULT_TIMEOUT);
         let left = self.end.map(|end| end.saturating_duration_since(now));
-        match left.filter(|left| *left < self.timeout) {
+        match left.filter(|left| *left < timeout) {
             Some(left) => (
                 left,
                 "before the run timed out (--total-timeout-sec)".into(),
             ),
             None => (
-                self.timeout,
+                timeout,
                 format!(
                     "within {} s (list-timeout in runner.toml)",
-                    self.timeout.as_secs()
+                    timeout.as_secs()
                 ),
             ),
         }
@@ -209,8 +215,9 @@ impl Default for ListingContext {
     fn default() -> Self {
         Self {
             runner: None,
-            timeout: Duration::from_secs(60),
+            timeout: None,
             end: None,
+            show_progress: |_| (),
         }
     }
 }
@@ -279,7 +286,7 @@ pub enum Sharding {
     Hash,
     /// Round-robin by test; a test's variants stay together (V8 6 and 7).
     Tests,
-    /// Round-robin by test instance, suite by suite (V8 3 to 5).
+    /// Round-robin by test instance, suite by suite (V8 until 6.5).
     Instances,
     /// Round-robin by the path of the file (Node).
     Files,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
+use std::time::Duration;
 
 use clap::ValueEnum;
 use flotilla_messages::Program;
@@ -18,7 +19,7 @@ const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/test.py what it would run",
     source: include_str!("upstream_listing.py"),
     max_output: PythonScript::MAX_LISTING,
-    timeout_factor: 1,
+    default_timeout: Duration::MAX,
 };
 
 /// The maximum number of tests per suite to pass to the upstream runner by name. That runner lists

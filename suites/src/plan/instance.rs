@@ -317,7 +317,7 @@ impl<'a> Instance<'a> {
             reason @ (SkipReason::Rule | SkipReason::Feature) => {
                 let rule = match reason {
                     SkipReason::Feature => test.feature_rule(),
-                    _ => self.rule_with(test.tree.skip_outcomes()),
+                    _ => self.rule_with(Outcomes::SKIP),
                 };
                 if let Some(rule) = rule {
                     skip.rule = rule.rule.into();

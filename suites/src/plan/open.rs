@@ -78,7 +78,6 @@ impl Tree {
             all_variants: &all_variants,
             selected: &names(&variants),
             vocabulary: run.rules.vocabulary,
-            syntax: run.rules.syntax,
             keywords: run.keywords.as_deref(),
         };
         let expectation_files = expectations(&context, reading)?;

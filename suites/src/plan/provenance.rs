@@ -398,7 +398,7 @@ impl Explainer<'_> {
     fn why_not_in(&self, variant: &str) -> Cause {
         let tree = self.0.tree;
         if !self.0.may_run_in(variant) {
-            let modifiers = Outcomes::NO_VARIANTS | Outcomes::FAST_VARIANTS;
+            let modifiers = Outcomes::NO_VARIANTS | Outcomes::FAST_VARIANTS | Outcomes::NO_IGNITION;
             return match self.0.whole().rule_with(modifiers) {
                 Some(by) => Cause::new(format!("rule '{}' says {}", by.rule, by.outcomes))
                     .at(by.file, by.line),

@@ -152,6 +152,8 @@ impl<'a> Test<'a> {
         let only = &self.suite.info.variants.only;
         if self.outcomes.has(Outcomes::NO_VARIANTS) {
             variant == DEFAULT
+        } else if self.outcomes.has(Outcomes::NO_IGNITION) && variant == "ignition" {
+            false
         } else if !only.is_empty() {
             only.iter().any(|only| only == variant)
         } else {

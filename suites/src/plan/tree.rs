@@ -239,7 +239,7 @@ impl Tree {
     /// Returns why a test with these outcomes is skipped (V8's `StatusFileFilterProc`), if it is.
     pub(super) fn skip_reason(&self, outcomes: Outcomes) -> Option<SkipReason> {
         let options = &self.run.options;
-        if outcomes.has(self.skip_outcomes()) && !options.select.run_skipped {
+        if outcomes.has(Outcomes::SKIP) && !options.select.run_skipped {
             Some(SkipReason::Rule)
         } else if options.select.slow().excludes(self.is_slow(outcomes)) {
             Some(SkipReason::Slow)
@@ -255,15 +255,6 @@ impl Tree {
             Some(SkipReason::Flaky)
         } else {
             None
-        }
-    }
-
-    /// Returns the outcomes that skip a test.
-    pub(super) fn skip_outcomes(&self) -> Outcomes {
-        if self.run.rules.skips_slow {
-            Outcomes::SKIP | Outcomes::SLOW
-        } else {
-            Outcomes::SKIP
         }
     }
 

@@ -6,6 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 
@@ -18,10 +21,8 @@ use crate::kind::{RunFacts, RunnerQuery, TestKey, UpstreamTest};
 use crate::kit::error::ListError;
 use crate::kit::map_in_parallel;
 
-/// How many suites to query concurrently per processor, each in a separate process. With more,
-/// healthy queries would time out. With fewer, a runner that hangs on every suite would cost many
-/// consecutive timeouts.
-const QUERIES_PER_PROCESSOR: usize = 4;
+/// How long a query runs before the user is told about it.
+const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 
 /// The selected tests of one suite, as the upstream runner would run them.
 #[derive(Debug, Default)]
@@ -155,6 +156,20 @@ impl UpstreamQuerier<'_> {
         if suites.is_empty() {
             return Vec::new();
         }
+        let show_progress = self.run.options.listings.show_progress;
+        thread::scope(|scope| {
+            // The channel closes when the query returns.
+            let (_running, finished) = mpsc::channel::<()>();
+            scope.spawn(move || {
+                if finished.recv_timeout(PROGRESS_DELAY) == Err(RecvTimeoutError::Timeout) {
+                    show_progress("listing the tests with the checkout's own runner...");
+                }
+            });
+            self.query_with_fallback(suites)
+        })
+    }
+
+    fn query_with_fallback(&self, suites: &[&Suite]) -> Vec<Result<UpstreamSuite, QueryError>> {
         let for_all = |error: QueryError| suites.iter().map(|_| Err(error.clone())).collect();
         let error = match self.query_together(suites) {
             Ok(upstream_suites) => return upstream_suites,
@@ -171,9 +186,8 @@ impl UpstreamQuerier<'_> {
         }
         // One process for all suites is faster, but one broken suite must not fail the others, so
         // retry each separately.
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let concurrency = QUERIES_PER_PROCESSOR * processors;
-        let alone = map_in_parallel(suites, concurrency, |_, suite| {
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let alone = map_in_parallel(suites, processors, |_, suite| {
             self.query_together(&[suite])
                 .unwrap_or_else(|error| vec![Err(error)])
         });

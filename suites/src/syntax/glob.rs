@@ -4,6 +4,7 @@
 /// `[a-z]` and `[!a]` one character of a set. A `[` without a closing bracket is literal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Glob {
+    text: String,
     parts: Vec<GlobPart>,
 }
 
@@ -54,7 +55,10 @@ impl Glob {
             };
             parts.push(part);
         }
-        Self { parts }
+        Self {
+            text: pattern.to_owned(),
+            parts,
+        }
     }
 
     /// Returns whether the whole of `text` matches.
@@ -93,6 +97,21 @@ impl Glob {
             part = *from;
             rest = start.clone();
         }
+    }
+
+    /// Returns the patterns for what may follow `prefix` in a match. For `*b*` and the prefix `a/`,
+    /// that is `*b*`.
+    pub fn remainders(&self, prefix: &str) -> Vec<&str> {
+        let mut remainders = Vec::new();
+        for (index, last) in self.text.char_indices() {
+            let end = index + last.len_utf8();
+            if Self::new(&self.text[..end]).matches(prefix) {
+                // A `*` can match on both sides of the prefix's end.
+                let start = if last == '*' { index } else { end };
+                remainders.push(&self.text[start..]);
+            }
+        }
+        remainders
     }
 
     /// Returns the prefix that every match starts with.
@@ -191,6 +210,20 @@ mod tests {
             let glob = Glob::new(&format!("{before}*{after}"));
             let text = format!("{before}{middle}{after}");
             prop_assert!(glob.matches(&text), "{} {}", before, after);
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_remainders_match_what_follows_the_prefix(
+            pattern in r"([ab/*?]|\[ab\]){0,5}",
+            prefix in "[ab]{1,2}/",
+            rest in "[ab/]{0,3}",
+        ) {
+            let glob = Glob::new(&pattern);
+            let mut remainders = glob.remainders(&prefix).into_iter().map(Glob::new);
+            let is_match = remainders.any(|remainder| remainder.matches(&rest));
+            assert_eq!(is_match, glob.matches(&(prefix + &rest)));
         }
     }
 }

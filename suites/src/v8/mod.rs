@@ -1,4 +1,4 @@
-//! Runs the tests of V8 trees from version 3.14 on, following the rules of the upstream runner,
+//! Runs the tests of V8 trees from version 5.0 on, following the rules of the upstream runner,
 //! `tools/run-tests.py`.
 //!
 //! [`V8Tree::read`] is the entry point. It detects the tree's version, whose rules form a

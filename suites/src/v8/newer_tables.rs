@@ -21,6 +21,7 @@ use super::tables::{
 use crate::files::python::PythonScript;
 use crate::kind::{Mode, Variant};
 use crate::kit::error::ListError;
+use crate::kit::options::ListingContext;
 use crate::kit::options::Options;
 use crate::kit::owned;
 use crate::syntax::python::{Module, ModuleValue};
@@ -30,7 +31,7 @@ const SCRIPT: PythonScript = PythonScript {
     purpose: "reads the tables of tools/testrunner",
     source: include_str!("newer_tables.py"),
     max_output: 16 << 20,
-    timeout_factor: 1,
+    default_timeout: ListingContext::DEFAULT_TIMEOUT,
 };
 
 /// The files that define tables.

@@ -33,12 +33,6 @@ pub(super) const VARIANTS: Shape<Vec<Variant>> = Shape {
     convert: variants,
 };
 
-/// `VARIANT_FLAGS` of trees before 2015: flags by name; in 2012, lists of flags without names.
-pub(super) const CLASSIC_VARIANTS: Shape<Vec<Variant>> = Shape {
-    description: "a dictionary from variants to lists of flags, or a list of lists of flags",
-    convert: classic_variants,
-};
-
 /// A Python file of the tree; empty if the file does not exist.
 pub(super) struct TableFile {
     path: PathBuf,
@@ -107,28 +101,6 @@ fn variants(value: &ModuleValue) -> Option<Vec<Variant>> {
             .or_else(|| flags.items()?.first()?.strings())
     };
     value.entries(first_flags).map(into_variants)
-}
-
-/// Reads [`CLASSIC_VARIANTS`]. The variants in a list have no names, so each is named after its
-/// first flag.
-fn classic_variants(value: &ModuleValue) -> Option<Vec<Variant>> {
-    let Some(lists) = value.items() else {
-        return value.entries(ModuleValue::strings).map(into_variants);
-    };
-    let mut variants = Vec::new();
-    for flags in lists {
-        let flags = flags.strings()?;
-        let name = match flags.first().map(|flag| flag.trim_start_matches('-')) {
-            None => "default",
-            Some("stress-opt") => "stress",
-            Some(first) => first,
-        };
-        variants.push(Variant {
-            name: name.into(),
-            flags,
-        });
-    }
-    Some(variants)
 }
 
 /// Returns the strings of a list whose elements are strings and lists of strings.

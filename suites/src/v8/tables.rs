@@ -8,7 +8,7 @@ use flotilla_os::ReadRoot;
 use super::dialect::{Dialect, Layout, Part};
 use super::runner_source;
 use super::runner_source::StatusVocabulary;
-use super::table_file::{CLASSIC_VARIANTS, Shape, TableFile, VARIANTS};
+use super::table_file::{Shape, TableFile, VARIANTS};
 use crate::kind::{Lists, Variant, Variants};
 use crate::kit::error::OpenError;
 use crate::kit::{owned, owned_pairs};
@@ -86,7 +86,7 @@ const RANDOM_GC_STRESS_FLAGS: &[&str] =
 pub(super) const BUILD_CONFIG: &str = "tools/testrunner/build_config.py";
 /// The runner of classic trees.
 const RUN_TESTS: &str = "tools/run-tests.py";
-/// Where classic trees of 2014 to early 2016 keep their variants.
+/// Where trees until early V8 5.4 keep their variants.
 const TEST_SUITE: &str = "tools/testrunner/local/testsuite.py";
 
 impl Tables {
@@ -168,8 +168,8 @@ impl Tables {
         })
     }
 
-    /// Reads the tables of a tree of V8 3 to 6.5. They are in `run-tests.py`. Variants are in
-    /// `testsuite.py` from 2014 on, and in `variants.py` from 2016 on.
+    /// Reads the tables of a tree of V8 5.0 to 6.5. They are in `run-tests.py`. Variants are in
+    /// `testsuite.py`, and in `variants.py` from 5.4 on.
     fn read_classic(root: &ReadRoot, dialect: &Dialect) -> Result<Self, OpenError> {
         let variants_file = match TableFile::open(root, VARIANTS_FILE)? {
             file if file.exists => file,
@@ -181,17 +181,9 @@ impl Tables {
             _ => TableFile::open(root, RUN_TESTS)?,
         };
 
-        // Each table moved or changed its form several times in those years. Try the newest
-        // location first, then the older ones, and finally the dialect.
-        let all = match variants_file.table("ALL_VARIANT_FLAGS", &VARIANTS)? {
-            Some(all) => all,
-            None => match variants_file.table("VARIANT_FLAGS", &CLASSIC_VARIANTS)? {
-                Some(table) => table,
-                None => runner
-                    .table("VARIANT_FLAGS", &CLASSIC_VARIANTS)?
-                    .unwrap_or_else(|| dialect_variants(dialect)),
-            },
-        };
+        let all = variants_file
+            .table("ALL_VARIANT_FLAGS", &VARIANTS)?
+            .unwrap_or_else(|| dialect_variants(dialect));
         let names = || -> Vec<String> { all.iter().map(|variant| variant.name.clone()).collect() };
         let mut aliases = match runner.lists("VARIANT_ALIASES")? {
             Some(aliases) => aliases,
@@ -208,43 +200,20 @@ impl Tables {
             None => base.strings(name),
             found => Ok(found),
         };
-        let modes = runner
-            .lists("MODE_FLAGS")
-            .ok()
-            .flatten()
-            .unwrap_or_default();
-        let of_mode = |mode: &str| {
-            modes
-                .iter()
-                .find(|(name, _)| name == mode)
-                .map(|(_, flags)| flags.clone())
-        };
-        let debug = runner_or_base("DEBUG_FLAGS")?.or_else(|| of_mode("debug"));
-        let release = runner_or_base("RELEASE_FLAGS")?.or_else(|| of_mode("release"));
-        let default_group = runner
-            .strings("DEFAULT_TESTS")?
-            .map(|suites| vec![("default".into(), suites)]);
         Ok(Self {
-            // In 2015 this table was computed by code and cannot be read. Ignoring the error is
-            // safe, because its flags were the same as those of the variants.
             fast: variants_file
-                .table("FAST_VARIANT_FLAGS", &VARIANTS)
-                .ok()
-                .flatten()
+                .table("FAST_VARIANT_FLAGS", &VARIANTS)?
                 .unwrap_or_default(),
             variants: in_order(all, &owned(dialect.slow_variants), &owned(&["default"])),
             aliases,
-            groups: runner
-                .lists("TEST_MAP")?
-                .or(base.lists("TEST_MAP")?)
-                .or(default_group),
+            groups: runner.lists("TEST_MAP")?.or(base.lists("TEST_MAP")?),
             gc_stress_flags: or(runner.strings("GC_STRESS_FLAGS")?, dialect.gc_stress_flags),
             random_gc_stress_flags: or(
                 runner.strings("RANDOM_GC_STRESS_FLAGS")?,
                 RANDOM_GC_STRESS_FLAGS,
             ),
-            debug_flags: or(debug, dialect.debug_flags),
-            release_flags: or(release, dialect.release_flags),
+            debug_flags: or(runner_or_base("DEBUG_FLAGS")?, dialect.debug_flags),
+            release_flags: or(runner_or_base("RELEASE_FLAGS")?, dialect.release_flags),
             slow_archs: or(runner.strings("SLOW_ARCHS")?, dialect.timeouts.slow_archs),
             factors: dialect_factors(dialect),
             order: dialect.order.to_vec(),

@@ -64,7 +64,7 @@ impl V8Tree {
         } else {
             config_of(&options)
         };
-        let detected = detect(root, config.as_deref());
+        let detected = detect(root, config.as_deref())?;
         let dialect = &detected.dialect;
         let build = V8Build::read(&options, dialect, detected.newer)?;
         let tables = if detected.newer && has_v8_runner {
@@ -224,8 +224,7 @@ fn rules(detected: &Detected, build: &V8Build, has_v8_runner: bool) -> TreeRules
     // A tree without any sign of V8, such as the demo, is read by V8's rules but does not adopt its
     // conventions for seeds, flaky tests and timeouts.
     let is_v8 = has_v8_runner || detected.version.is_some() || build.config.is_some();
-    let mut conventions = Conventions::empty();
-    conventions.set(Conventions::PASSES_SEED, dialect.passes_seed);
+    let mut conventions = Conventions::PASSES_SEED;
     conventions.set(Conventions::FLAKY_FAILS, is_v8 && dialect.flaky_fails);
     conventions.set(
         Conventions::NEW_SEED_EACH_RUN | Conventions::TOTAL_TIMEOUT_PASSES,
@@ -243,10 +242,8 @@ fn rules(detected: &Detected, build: &V8Build, has_v8_runner: bool) -> TreeRules
         },
         sharding: dialect.sharding,
         vocabulary: dialect.vocabulary,
-        syntax: dialect.status_syntax,
         heavy_is_slow: dialect.heavy_is_slow,
         heavy_first: dialect.heavy_first,
-        skips_slow: dialect.skips_slow,
         filters_before_variants: dialect.filters_before_variants,
         has_v8_runner,
         has_product: is_v8,

@@ -11,6 +11,9 @@ if sys.version_info[0] < 3:
   sys.exit('python3 is Python %d.%d' % sys.version_info[:2])
 
 import collections
+import contextlib
+import copy
+import functools
 import importlib.util
 import inspect
 import json
@@ -57,6 +60,8 @@ JUDGE = {
     '_async': 'expected report of completion',
 }
 EXPECTED_FILES = ['_expected_filename', '_expected_path', '_js_file']
+# The errors from optimizing a runner whose internals have changed. Its listing is then slower, but still correct.
+CHANGED_INTERFACE = (AttributeError, KeyError, TypeError)
 
 
 def word(value):
@@ -148,10 +153,51 @@ class NoProgress(base.TestProcObserver):
     pass
 
 
+def skip_unselected(suite, selection):
+  """Makes a suite's loader filter by name before it constructs a test, which reads the test's source."""
+  loader = suite._test_loader
+  # A loader that constructs tests in its own way may not name them after their files.
+  if loader._create_test.__qualname__ != 'TestLoader._create_test':
+    return
+  is_excluded = loader._should_filter_by_name
+  to_name = loader._filename_to_testname
+  name_filter = standard_runner.NameFilterProc(selection)
+
+  def is_unselected(name):
+    return name_filter._filter(types.SimpleNamespace(suite=suite, name=str(name).replace(os.sep, '/')))
+
+  # If the filter needs more than a name, fail before the loader is changed.
+  is_unselected('')
+  loader._should_filter_by_name = lambda file: is_excluded(file) or is_unselected(to_name(file))
+
+
+def speed_up_loading(selection):
+  """Makes suites load only the selected tests, and only once. V8 loads all of them three times."""
+  testsuite = sys.modules['testrunner.local.testsuite']
+  list_tests = testsuite.TestSuite.ListTests
+  loaded = {}
+
+  def list_once(suite):
+    if suite not in loaded:
+      with contextlib.suppress(*CHANGED_INTERFACE):
+        skip_unselected(suite, selection)
+      loaded[suite] = list(list_tests(suite))
+    return map(copy.copy, loaded[suite])
+
+  if len(inspect.signature(list_tests).parameters) == 1:
+    testsuite.TestSuite.ListTests = list_once
+
+  # A loader also walks its directories just to count the files.
+  walk = testsuite.GenericTestLoader._list_test_filenames
+  testsuite.GenericTestLoader._list_test_filenames = functools.lru_cache(None)(lambda *args: tuple(walk(*args)))
+
+
 class Runner(standard_runner.StandardTestRunner):
 
-  def _args_to_suite_names(self, *args):
-    return [name for name in super()._args_to_suite_names(*args) if name not in LEFT_OUT]
+  def _args_to_suite_names(self, selection, *args):
+    with contextlib.suppress(*CHANGED_INTERFACE):
+      speed_up_loading(selection)
+    return [name for name in super()._args_to_suite_names(selection, *args) if name not in LEFT_OUT]
 
   def _create_progress_indicators(self, *_):
     return []

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::V8Tree;
 use super::tables::{STANDARD_RUNNER, VARIANTS_FILE};
@@ -15,7 +16,7 @@ const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/run-tests.py what it would run",
     source: include_str!("upstream_listing.py"),
     max_output: PythonScript::MAX_LISTING,
-    timeout_factor: 1,
+    default_timeout: Duration::MAX,
 };
 const RUNNER: &str = "tools/run-tests.py";
 /// The modules of `tools/testrunner` that determine the tests of all suites.
@@ -83,29 +84,16 @@ pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     let run = &tree.run;
     let mut selections = BTreeSet::new();
     for selector in selectors {
-        let exact = if selectors.len() <= MAX_NAMED {
-            selection(selector)
+        if selectors.len() > MAX_NAMED {
+            selections.insert(format!("{}/*", selector.suite));
         } else {
-            None
-        };
-        selections.insert(exact.unwrap_or_else(|| format!("{}/*", selector.suite)));
+            selections.extend(covering_selections(selector));
+        }
     }
     let mut args = vec![OsString::new()];
     args.extend(options(run));
     args.extend(selections.into_iter().map(OsString::from));
-    // The default output limit and timeout suffice for the default suites in four variants. Scale
-    // them up for larger selections.
-    let variants = run.variants.select(run.options.select.variants.as_deref());
-    let mut scale = variants.map_or(1, |variants| variants.len().div_ceil(4));
-    if selectors.iter().any(|selector| selector.suite == "test262") {
-        scale *= 10;
-    }
     RunnerQuery {
-        script: PythonScript {
-            max_output: PythonScript::MAX_SMALL_LISTING.saturating_mul(scale),
-            timeout_factor: scale.try_into().unwrap_or(u32::MAX),
-            ..SCRIPT
-        },
         args,
         ..query(tree, &[])
     }
@@ -122,14 +110,10 @@ fn known_code(tree: &V8Tree) -> KnownCode {
     }
 }
 
-/// Whether the suite with this `testcfg.py` has an upstream runner.
-fn has_upstream_runner(tree: &V8Tree, config_file: &Path) -> bool {
-    let module = if tree.detected.needs_python2() {
-        "tools/testrunner/local/testsuite.py"
-    } else {
-        STANDARD_RUNNER
-    };
-    tree.run.root().join(module).is_file() && config_file.is_file()
+/// Whether the suite with this `testcfg.py` has an upstream runner whose code is compared with the
+/// known versions. The runners until V8 6.3 are not: they changed little and cannot be queried.
+fn has_checked_runner(tree: &V8Tree, config_file: &Path) -> bool {
+    tree.run.root().join(STANDARD_RUNNER).is_file() && config_file.is_file()
 }
 
 /// Whether a suite's `testcfg.py` is that of a known version.
@@ -140,7 +124,7 @@ pub fn is_known_config(tree: &V8Tree, suite: &str, config_file: &Path) -> bool {
 /// Returns the path of a module that judges the output of a suite's tests and matches no known
 /// version, if any.
 pub fn unknown_judging(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<String> {
-    if !has_upstream_runner(tree, config_file) {
+    if !has_checked_runner(tree, config_file) {
         return None;
     }
     let root = tree.run.root();
@@ -156,7 +140,7 @@ pub fn unknown_judging(tree: &V8Tree, suite: &str, config_file: &Path) -> Option
 
 /// Returns the path of any unknown Python code that determines a suite's tests.
 pub fn unknown_code(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<PathBuf> {
-    if !has_upstream_runner(tree, config_file) {
+    if !has_checked_runner(tree, config_file) {
         return None;
     }
     let root = tree.run.root();
@@ -168,16 +152,11 @@ pub fn unknown_code(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<Pa
     if !known.has("testrunner", root, &files) {
         return Some("tools/testrunner".into());
     }
-    let mut table_files = Vec::new();
     // The variants of a newer tree are computed by Python, so they need no check.
-    if !tree.detected.newer {
-        table_files.push(VARIANTS_FILE);
+    if !tree.detected.newer && !known.has(VARIANTS_FILE, root, &[VARIANTS_FILE]) {
+        return Some(VARIANTS_FILE.into());
     }
-    if !root.join(STANDARD_RUNNER).is_file() {
-        table_files.push(RUNNER);
-    }
-    let is_unknown = |file: &&str| !known.has(file, root, &[file]);
-    table_files.into_iter().find(is_unknown).map(PathBuf::from)
+    None
 }
 
 /// Returns the options that make V8's runner use the same commands and expectations as this run.
@@ -252,5 +231,19 @@ fn selection(selector: &Selector) -> Option<String> {
         | Pattern::FullNameGlob(_)
         | Pattern::Components(_)
         | Pattern::Source(_) => None,
+    }
+}
+
+/// Returns arguments that make V8's runner select at least the tests of a selector.
+fn covering_selections(selector: &Selector) -> Vec<String> {
+    let prefix = format!("{}/", selector.suite);
+    match &selector.pattern {
+        // V8 treats an argument as a pattern only if it contains `*`.
+        Pattern::FullNameGlob(glob) => glob
+            .remainders(&prefix)
+            .iter()
+            .map(|rest| format!("{prefix}{rest}*"))
+            .collect(),
+        _ => vec![selection(selector).unwrap_or(prefix + "*")],
     }
 }

@@ -1,4 +1,4 @@
-//! Trees of V8 3 to 5.
+//! Trees of V8 5.0 to 6.3.
 
 use std::fs;
 
@@ -169,6 +169,7 @@ fn message_tests_run_in_preparser_too_and_their_exit_code_does_not_count() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn the_preparser_suite_is_generated() {
     let files = [
         (
@@ -208,61 +209,53 @@ fn the_preparser_suite_is_generated() {
 }
 
 #[test]
-fn a_tree_of_2012_has_status_files_in_lines_and_skips_what_is_slow() {
-    let files = [
+fn versions_before_5_0_are_rejected() {
+    for file in [
+        ("src/version.cc", "#define MAJOR_VERSION 3\n"),
         (
-            "tools/run-tests.py",
-            "VARIANT_FLAGS = [[], ['--stress-opt', '--always-opt'], ['--nocrankshaft']]\n",
+            "include/v8-version.h",
+            "#define V8_MAJOR_VERSION 4\n#define V8_MINOR_VERSION 9\n",
         ),
+    ] {
+        let root = tree(&[
+            file,
+            ("tools/testrunner/local/execution.py", ""),
+            ("test/mjsunit/mjsunit.status", "prefix mjsunit"),
+        ]);
+        let opened = Tree::open(options(&root, &["mjsunit"]));
+        assert!(matches!(opened, Err(OpenError::V8TooOld)));
+    }
+}
+
+#[test]
+fn any_commit_from_the_introduction_of_ignition_is_understood() {
+    let root = tree(&[
+        (
+            "include/v8-version.h",
+            "#define V8_MAJOR_VERSION 5\n#define V8_MINOR_VERSION 4\n",
+        ),
+        ("tools/run-tests.py", "VARIANTS = ['default', 'ignition']"),
         ("tools/testrunner/local/execution.py", ""),
-        ("tools/testrunner/local/old_statusfile.py", ""),
+        ("tools/testrunner/local/testsuite.py", "# Any commit."),
+        ("out/x64.release/d8", ""),
+        ("test/mjsunit/testcfg.py", "# Any commit."),
         (
             "test/mjsunit/mjsunit.status",
-            "prefix mjsunit\nb: SLOW\n[ $arch == x64 ]\na: FAIL || TIMEOUT\n",
+            "[[ALWAYS, {'a': [NO_IGNITION]}], ['ignition or ignition_turbofan', {'b': [SKIP]}]]",
         ),
-        ("test/mjsunit/a.js", "// Flags: --flag\n"),
+        ("test/mjsunit/a.js", ""),
         ("test/mjsunit/b.js", ""),
-        ("test/preparser/preparser.status", "prefix preparser\n"),
-        ("test/preparser/t.pyt", "Test('c', 'var c', None)\n"),
-    ];
-    let root = tree(&files);
-    fs::create_dir_all(root.path().join("out/x64.release")).unwrap();
-    let only = Options {
-        select: SelectOptions {
-            variants: Some("stress".into()),
-            ..options(&root, &["mjsunit", "preparser"]).select
-        },
-        ..options(&root, &["mjsunit", "preparser"])
-    };
-    assert_eq!(
-        running(&Tree::open(only).unwrap()),
-        ["mjsunit/a stress", "preparser/t/c default"]
-    );
+    ]);
     let found = Tree::open(options(&root, &["mjsunit"])).unwrap();
     assert_eq!(
         running(&found),
         [
-            "mjsunit/a stress",
-            "mjsunit/a nocrankshaft",
-            "mjsunit/a default"
+            "mjsunit/a default",
+            "mjsunit/b ignition",
+            "mjsunit/b default"
         ]
     );
-    let first = found
-        .entries()
-        .next()
-        .and_then(|entry| found.case(entry.id).ok())
-        .unwrap();
-    assert_eq!(
-        argv(&first),
-        "out/x64.release/d8 --test --stress-opt --always-opt --flag --nobreak-on-abort --nodead-code-elimination \
-         test/mjsunit/mjsunit.js test/mjsunit/a.js"
-    );
-    assert_eq!(
-        first.expectation.outcomes,
-        [Outcome::Fail, Outcome::Timeout]
-    );
-    let skipped = found.listing().find_map(|listed| listed.skipped).unwrap();
-    assert_eq!(skipped.rule, "b");
+    assert!(found.warnings().is_empty(), "{:?}", found.warnings());
 }
 
 #[test]

@@ -73,3 +73,29 @@ fn the_runner_gives_the_commands_and_overrules_a_skip() {
     let doubt = "test/mjsunit/testcfg.py matches no known version, and was not queried";
     assert!(ran.stderr().contains(doubt), "{}", ran.all());
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn only_the_selected_tests_are_loaded_and_only_once() {
+    const TEST_SUITE: &str = "tools/testrunner/local/testsuite.py";
+    let tree = with_own_config();
+    tree.test("array-sort", "# // CHECK: hello\necho hello");
+    append(
+        &tree,
+        TEST_SUITE,
+        "def on_load(name): print(name, file=open('loads', 'a'))",
+    );
+    let loads = |words: &[&str]| {
+        tree.file("loads", "");
+        says(&tree.subcommand(words), 0, &["mjsunit/array-sort"]);
+        std::fs::read_to_string(tree.path("loads")).unwrap()
+    };
+    assert_eq!(loads(&["list", "mjsunit/array-sort"]), "array-sort\n");
+    assert_eq!(loads(&["list", "ay-sor"]), "array-sort\n");
+    assert_eq!(loads(&["why", "mjsunit/array-sort"]), "array-sort\n");
+
+    // A loader without the expected methods still works.
+    let code = std::fs::read_to_string(tree.path(TEST_SUITE)).unwrap();
+    tree.file(TEST_SUITE, code.replace("_should_filter_by_name", "_skips"));
+    assert!(loads(&["list", "mjsunit/array-sort"]).contains("plain\n"));
+}

@@ -353,9 +353,10 @@ impl Ran {
         String::from_utf8_lossy(&self.0.stdout).into_owned()
     }
 
-    /// Returns the standard error.
+    /// Returns the standard error, without the progress message that only a slow machine shows.
     pub fn stderr(&self) -> String {
-        String::from_utf8_lossy(&self.0.stderr).into_owned()
+        const PROGRESS: &str = "runner: listing the tests with the checkout's own runner...\n";
+        String::from_utf8_lossy(&self.0.stderr).replace(PROGRESS, "")
     }
 
     /// Returns the status and both streams, for messages of assertions.

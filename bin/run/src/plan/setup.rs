@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_os::ReadRoot;
+use flotilla_report::notice;
 use flotilla_suites::{
     Description, ListingContext, NodeContext, Options, Products, Repeats, Shell, Tree, Warming,
 };
@@ -77,11 +78,9 @@ impl TreeSetup {
         let env = environment::for_tests(request, environment::LISTING_RULES);
         options.listings = ListingContext {
             runner: Some(command_runner(request, env).into()),
-            timeout: request
-                .policy
-                .list_timeout
-                .map_or(options.listings.timeout, |timeout| timeout.0),
+            timeout: request.policy.list_timeout.map(|timeout| timeout.0),
             end: None,
+            show_progress: |message| notice!("runner: {message}"),
         };
         Ok(setup)
     }

@@ -16,7 +16,8 @@ pub const DEFAULT_MAX_FAILURES: u64 = 100;
 option_group! {
     /// How many times and in which order tests run, when a run stops, and what makes it fail.
     pub struct Policy {
-        /// Timeout for each command that lists tests, in seconds [default: 60].
+        /// Timeout for each command that lists tests, in seconds [default: 60, or none for V8's and
+        /// Node's own runners].
         #[arg(skip)]
         pub list_timeout: Option<Seconds> [key_only],
 

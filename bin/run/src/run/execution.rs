@@ -147,9 +147,7 @@ impl Execution<'_> {
                 Console::monochrome().line(&random_order(seed));
             }
         } else if products.repeats().varies_seed() && !products.follows(Conventions::PASSES_SEED) {
-            notice!(
-                "runner: warning: checkouts this old pass no seed to tests, so all runs are the same"
-            );
+            notice!("runner: warning: these tests take no seed, so all runs are the same");
         }
         let parts = HeaderParts {
             rules: console.verbose || console.report,

@@ -11,7 +11,7 @@ use flotilla_suites::Layout;
 
 use crate::request::Invocation;
 
-/// V8's script that runs a command under Valgrind and fails on leaks (V8 3 to 6).
+/// V8's script that runs a command under Valgrind and fails on leaks (V8 5 and 6).
 const RUN_VALGRIND: &str = "tools/run-valgrind.py";
 
 /// Why an option cannot be used on this machine.

@@ -35,7 +35,7 @@ pub fn command() -> Command {
             "Supports V8 9.8 and later (tools/run-tests.py) and Node.js (tools/test.py), using python3 from PATH. No tests are run. \
              Compares names, variants, arguments, environment, timeouts and expected outcomes, but not the code that judges \
              output. Other run options are also accepted, such as --gc-stress or --node-args. \
-             The upstream runner times out after an hour, or after list-timeout in runner.toml.\n\n\
+             The upstream runner has no timeout, unless runner.toml sets list-timeout.\n\n\
              Exit codes:\n  0  the runners agree, apart from intended differences\n  1  they do not\n  \
              2  an invalid option, or no checkout\n  5  the checkout cannot be read, or the upstream runner cannot be queried",
         )

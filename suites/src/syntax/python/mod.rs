@@ -2,21 +2,17 @@
 //! operators, and conditions.
 //!
 //! A status file is one literal whose strings contain conditions. `variants.py` and similar files
-//! are modules, of which only the literal assignments are read. The preparser suite's templates are
-//! small programs ([`script`]), the only code that is executed. All of them share one tokenizer and
+//! are modules, of which only the literal assignments are read. Both share one tokenizer and
 //! one expression parser. Nesting is limited ([`expr::MAX_DEPTH`]), and every error has a position.
 
 use std::path::{Path, PathBuf};
 
 pub mod expr;
 pub mod module;
-pub mod script;
-mod statement;
 pub mod token;
 
 pub use expr::{Expr, Kind, parse};
 pub use module::{Module, ModuleValue};
-pub use script::{Generated, generate};
 
 /// The number of characters to show on either side of the error position in a long line.
 const SHOWN: usize = 70;

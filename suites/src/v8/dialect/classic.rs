@@ -1,15 +1,15 @@
-//! The rules of V8 3.14 to 6.5, whose runner has no test processors.
+//! The rules of V8 5.0 to 6.5, whose runner has no test processors.
 
 use super::older::{DEBUGGER_7_6, INSPECTOR_7_6, INTL_7_1, MESSAGE_7_6, PREPARSER, V7_0};
 use super::versions::{
-    BENCHMARKS, CCTEST, FUZZER, INSPECTOR, MESSAGE, MJSUNIT, MKGROKDUMP, MOZILLA, ONLY_FLAGS,
-    SUITE, TEST262, UNITTESTS, WASM_SPEC_TESTS, WEBKIT, hidden_key, inverted, key,
+    BENCHMARKS, CCTEST, FUZZER, INSPECTOR, MJSUNIT, MKGROKDUMP, MOZILLA, ONLY_FLAGS, SUITE,
+    TEST262, UNITTESTS, WASM_SPEC_TESTS, WEBKIT, hidden_key, inverted, key,
 };
 use super::{
     BuildRules, ConfigKey, ConfigKeys, Dchecks, Dialect, Directives, Judging, Layout, Listing,
     NamedBy, Part, Predictable, Simulator, Since, SuiteRules, SuiteVariants, Suites, Timeouts,
 };
-use crate::expectations::{Syntax, Vocabulary};
+use crate::expectations::Vocabulary;
 use crate::kit::options::Sharding;
 
 /// The argument order for most suites: flags from the status file, the variant, the suite, the mode
@@ -56,7 +56,6 @@ const CLASSIC: SuiteRules = SuiteRules {
 const MJSUNIT_5: SuiteRules = SuiteRules {
     excluded_files: &["mjsunit.js"],
     directives: Directives {
-        env: false,
         module: true,
         ..MJSUNIT.directives
     },
@@ -75,16 +74,6 @@ const PREPARSER_5: SuiteRules = SuiteRules {
     extensions: JS,
     order: NO_MODE,
     ..PREPARSER
-};
-
-/// Until V8 5.0, the preparser suite also contains plain test files with expectations.
-const PREPARSER_4: SuiteRules = SuiteRules {
-    listing: Listing::Templates {
-        throws_arg: "--throws",
-        passes_error_name: false,
-        with_files: true,
-    },
-    ..PREPARSER_5
 };
 
 const FUZZER_5: SuiteRules = SuiteRules {
@@ -177,8 +166,8 @@ const INTL_5: SuiteRules = SuiteRules {
     ..INTL_7_1
 };
 
-/// The intl suite until V8 5.0.
-const INTL_4: SuiteRules = SuiteRules {
+/// The intl suite until early V8 5.1.
+const INTL_5_0: SuiteRules = SuiteRules {
     before: &["assert.js", "utils.js"],
     after: &[],
     ..INTL_5
@@ -255,7 +244,7 @@ const SUITES_5_4: Suites = Suites::new(&[
 ]);
 
 const SUITES_6: Suites = Suites::with(&SUITES_5_4, &[INSPECTOR_6]);
-const SUITES_4: Suites = Suites::with(&SUITES_5_4, &[INTL_4, PREPARSER_4]);
+const SUITES_5_0: Suites = Suites::with(&SUITES_5_4, &[INTL_5_0]);
 
 const WEBKIT_5: SuiteRules = SuiteRules {
     extensions: JS,
@@ -291,46 +280,6 @@ const INSPECTOR_5: SuiteRules = SuiteRules {
     ..INSPECTOR_6
 };
 
-const MJSUNIT_3: SuiteRules = SuiteRules {
-    directives: Directives {
-        env: false,
-        ..MJSUNIT.directives
-    },
-    harness_optional: false,
-    order: SOURCE_BEFORE_MODE,
-    ..MJSUNIT_5
-};
-
-const SUITES_3_14: Suites = Suites::new(&[
-    MJSUNIT_3,
-    SuiteRules {
-        directives: MESSAGE.directives,
-        variants: SuiteVariants::All,
-        removed_flags: &[],
-        ..MESSAGE_5
-    },
-    SuiteRules {
-        shell: "preparser",
-        shell_flags: &[],
-        listing: Listing::Templates {
-            throws_arg: "throws",
-            passes_error_name: true,
-            with_files: true,
-        },
-        ..PREPARSER_5
-    },
-    CCTEST_5,
-    WEBKIT_5,
-]);
-
-const SUITES_3_20: Suites = Suites::with(
-    &SUITES_3_14,
-    &[SuiteRules {
-        order: ORDER,
-        ..MJSUNIT_3
-    }],
-);
-
 const CONFIG_5_4: &[ConfigKey] = &[
     key("is_asan", "asan"),
     key("dcheck_always_on", "dcheck_always_on"),
@@ -343,21 +292,14 @@ const CONFIG_5_4: &[ConfigKey] = &[
 
 /// The versions at which the rules changed.
 pub(super) const VERSIONS: &[Since] = &[
-    Since::new(3, 21, &V3_25),
-    Since::new(3, 26, &V3_31),
-    Since::new(4, 0, &V5_0),
-    Since::new(5, 1, &V5_2),
-    Since::new(5, 3, &V5_4),
+    Since::new(5, 0, &V5_0),
+    Since::new(5, 1, &V5_3),
+    Since::new(5, 4, &V5_4),
     Since::new(6, 0, &V6_3),
     Since::new(6, 5, &V6_5),
 ];
 
-/// The versions at which the rules changed, for trees with line-based status files.
-pub(super) const VERSIONS_IN_LINES: &[Since] =
-    &[Since::new(3, 14, &V3_14), Since::new(3, 15, &V3_20)];
-
-/// V8 5.3 to 5.9, and the base for all versions between the introduction of Python status files
-/// (2013) and of test processors (2017).
+/// V8 5.4 to 5.9, and the base for the other versions without test processors.
 pub const V5_4: Dialect = Dialect {
     name: "V8 5.4",
     order: ORDER,
@@ -465,76 +407,17 @@ pub const V6_5: Dialect = Dialect {
     ..V6_3
 };
 
-/// V8 5.1 and 5.2: Ignition may be an option rather than a variant.
-pub const V5_2: Dialect = Dialect {
-    name: "V8 5.2",
-    false_variables: &["ignition"],
+/// V8 5.1 to early 5.4. In conditions, the names of the Ignition variants refer to options of the
+/// runner.
+pub const V5_3: Dialect = Dialect {
+    name: "V8 5.3",
+    false_variables: &["ignition", "ignition_turbofan"],
     ..V5_4
 };
 
-/// V8 4 and 5.0.
+/// V8 5.0 and early 5.1.
 pub const V5_0: Dialect = Dialect {
     name: "V8 5.0",
-    suites: &SUITES_4,
-    ..V5_2
-};
-
-/// V8 3.26 to 3.31: SLOW tests get no extra time.
-pub const V3_31: Dialect = Dialect {
-    name: "V8 3.31",
-    timeouts: Timeouts {
-        slow_factor: 1.0,
-        ..V5_4.timeouts
-    },
-    ..V5_0
-};
-
-/// V8 3.21 to 3.25: no random seed is passed.
-pub const V3_25: Dialect = Dialect {
-    name: "V8 3.25",
-    passes_seed: false,
-    ..V3_31
-};
-
-/// V8 3.14 and adjacent versions (2012): status files use a line-based syntax.
-pub const V3_14: Dialect = Dialect {
-    name: "V8 3.14",
-    order: SOURCE_BEFORE_MODE,
-    debug_flags: &[
-        "--nobreak-on-abort",
-        "--nodead-code-elimination",
-        "--enable-slow-asserts",
-        "--debug-code",
-        "--verify-heap",
-    ],
-    release_flags: &["--nobreak-on-abort", "--nodead-code-elimination"],
-    gc_stress_flags: &[],
-    timeouts: Timeouts {
-        slow_archs: &["android_arm", "android_ia32", "arm", "mipsel", "mips"],
-        arg_factors: &[("--stress-opt", 4.0)],
-        slow_factor: 1.0,
-        ..V5_4.timeouts
-    },
-    suites: &SUITES_3_14,
-    variants: &[
-        ("default", &[]),
-        ("stress", &["--stress-opt", "--always-opt"]),
-        ("nocrankshaft", &["--nocrankshaft"]),
-    ],
-    aliases: &[
-        ("dev", &["default", "stress", "nocrankshaft"]),
-        ("exhaustive", &["default", "stress", "nocrankshaft"]),
-    ],
-    status_syntax: Syntax::Lines,
-    skips_slow: true,
-    passes_seed: false,
-    always_runs_default_only_suites: true,
-    ..V5_4
-};
-
-/// V8 3.15 to 3.20.
-pub const V3_20: Dialect = Dialect {
-    name: "V8 3.20",
-    suites: &SUITES_3_20,
-    ..V3_14
+    suites: &SUITES_5_0,
+    ..V5_3
 };

@@ -8,6 +8,7 @@ use super::newer::NEWEST_VERIFIED;
 use super::recent::{NEWEST_NUMBERED, NEWEST_NUMBERED_DIALECT};
 use super::versions::V9_2;
 use super::{Dialect, classic, newer, older, recent, versions};
+use crate::kit::error::OpenError;
 
 /// The rules for a tree, and its version if that is known.
 #[derive(Clone, Debug)]
@@ -90,25 +91,31 @@ impl fmt::Display for Detected {
 /// - Otherwise the version is inferred from the files of the upstream runner, if there is one.
 /// - Otherwise it is inferred from the key names in `config`. Without a build, the rules of V8 13.8
 ///   apply.
-pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
+///
+/// # Errors
+/// The tree is older than V8 5.0.
+pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Result<Detected, OpenError> {
+    let header = root.text("include/v8-version.h").unwrap_or_default();
+    let version = Version::defined_in(&header);
+    let is_too_old = match version {
+        Some(version) => version.major < 5,
+        // Before V8 4.2, the version was defined here.
+        None => root
+            .text("src/version.cc")
+            .is_some_and(|text| text.contains("#define MAJOR_VERSION")),
+    };
+    if is_too_old {
+        return Err(OpenError::V8TooOld);
+    }
+    Ok(detect_rules(root, version, config))
+}
+
+fn detect_rules(root: &ReadRoot, version: Option<Version>, config: Option<&[u8]>) -> Detected {
     let runner = root.join("tools/testrunner");
-    let version_in = |name: &str| Version::defined_in(&root.text(name)?);
-    let version = version_in("include/v8-version.h");
     if runner.join("local/execution.py").is_file() && !runner.join("testproc").is_dir() {
-        let (versions, fallback) = if runner.join("local/old_statusfile.py").is_file() {
-            (classic::VERSIONS_IN_LINES, &classic::V3_14)
-        } else {
-            (classic::VERSIONS, &classic::V5_4)
-        };
-        let version = version.or_else(|| version_in("src/version.cc"));
-        let mut dialect = version
-            .and_then(|version| Since::find([versions], version))
-            .unwrap_or(fallback);
-        // Some branches of 3.14, such as the PowerPC one, adopted the runner of 3.15.
-        let testcfg = root.text("test/mjsunit/testcfg.py").unwrap_or_default();
-        if dialect.name == classic::V3_14.name && testcfg.contains("[] + context.mode_flags") {
-            dialect = &classic::V3_20;
-        }
+        let dialect = version
+            .and_then(|version| classic_rules(root, version))
+            .unwrap_or(&classic::V5_4);
         return Detected {
             version,
             ..Detected::new(dialect)
@@ -149,6 +156,17 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
     })
 }
 
+/// Returns the rules for a runner without test processors. Twice, they changed a month into a
+/// version, in a commit that also added a file.
+fn classic_rules(root: &ReadRoot, version: Version) -> Option<&'static Dialect> {
+    let lacks = |file| !root.join(file).is_file();
+    match (version.major, version.minor) {
+        (5, 1) if lacks("test/intl/regexp-prepare.js") => Some(&classic::V5_0),
+        (5, 4) if lacks("tools/testrunner/local/variants.py") => Some(&classic::V5_3),
+        _ => Since::find([classic::VERSIONS], version),
+    }
+}
+
 /// Infers the rules from a build's key names, which until V8 11.4 are GN's.
 fn by_keys(config: Option<&[u8]>) -> &'static Dialect {
     let named_by_gn = |config: &[u8]| {
@@ -178,7 +196,7 @@ impl Version {
         Self { major, minor }
     }
 
-    /// Reads the version from the text of `include/v8-version.h` (or `src/version.cc`, until V8 4).
+    /// Reads the version from the text of `include/v8-version.h`.
     /// `None` if it defines no version.
     pub fn defined_in(header: &str) -> Option<Self> {
         let number = |name: &str| {
@@ -189,13 +207,9 @@ impl Version {
                     .flatten()
             })
         };
-        // V8 3 does not use the `V8_` prefix.
-        let either = |kind: &str| {
-            number(&format!("V8_{kind}_VERSION")).or_else(|| number(&format!("{kind}_VERSION")))
-        };
         Some(Self {
-            major: either("MAJOR")?,
-            minor: either("MINOR")?,
+            major: number("V8_MAJOR_VERSION")?,
+            minor: number("V8_MINOR_VERSION")?,
         })
     }
 }
@@ -237,7 +251,7 @@ impl Since {
 mod tests {
     use std::fs;
 
-    use super::classic::{V3_14, V3_20, V3_25, V3_31, V5_0, V5_2, V5_4, V6_3, V6_5};
+    use super::classic::{V5_0, V5_3, V5_4, V6_3, V6_5};
     use super::older::{V6_8, V7_0, V7_3, V7_9, V8_4, V8_6, V9_1};
     use super::*;
 
@@ -248,7 +262,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        detect(&root.path().into(), config.map(str::as_bytes))
+        detect(&root.path().into(), config.map(str::as_bytes)).unwrap()
     }
 
     fn tree(files: &[(&str, &str)]) -> &'static str {
@@ -286,11 +300,7 @@ mod tests {
     #[test]
     fn eras_follow_one_another_without_a_gap() {
         let all = [older::VERSIONS, versions::VERSIONS, recent::VERSIONS].concat();
-        for table in [
-            all.as_slice(),
-            classic::VERSIONS,
-            classic::VERSIONS_IN_LINES,
-        ] {
+        for table in [all.as_slice(), classic::VERSIONS] {
             assert!(table.windows(2).all(|two| two[0].0 < two[1].0));
         }
         for Since(version, dialect) in all {
@@ -316,20 +326,15 @@ mod tests {
             V5_4.name
         );
         assert_eq!(
-            tree(&[execution, ("tools/testrunner/local/old_statusfile.py", "")]),
-            V3_14.name
-        );
-        assert_eq!(
             tree(&[execution, ("tools/testrunner/testproc/base.py", "")]),
             V7_0.name
         );
         for (major, minor, name) in [
-            (3, 22, V3_25.name),
-            (3, 29, V3_31.name),
-            (4, 5, V5_0.name),
             (5, 0, V5_0.name),
-            (5, 2, V5_2.name),
-            (5, 3, V5_4.name),
+            (5, 1, V5_0.name),
+            (5, 2, V5_3.name),
+            (5, 4, V5_3.name),
+            (5, 5, V5_4.name),
             (6, 3, V6_3.name),
             (6, 5, V6_5.name),
         ] {
@@ -340,12 +345,6 @@ mod tests {
                 "{major}.{minor}"
             );
         }
-        let lines = ("tools/testrunner/local/old_statusfile.py", "");
-        let header = "#define MAJOR_VERSION 3\n#define MINOR_VERSION 18\n";
-        assert_eq!(
-            tree(&[execution, lines, ("src/version.cc", header)]),
-            V3_20.name
-        );
     }
 
     #[test]
@@ -408,11 +407,9 @@ mod tests {
     }
 
     #[test]
-    fn headers_of_both_kinds_define_a_version() {
+    fn the_header_defines_a_version() {
         let v8 = "// x\n#define V8_MAJOR_VERSION 13\n#define V8_MINOR_VERSION 8\n#define V8_BUILD_NUMBER 1\n";
         assert_eq!(Version::defined_in(v8), Some(Version::new(13, 8)));
-        let old = "#define MAJOR_VERSION    3\n#define MINOR_VERSION    14\n";
-        assert_eq!(Version::defined_in(old), Some(Version::new(3, 14)));
         assert_eq!(Version::defined_in("#define V8_MAJOR_VERSION 13\n"), None);
     }
 }

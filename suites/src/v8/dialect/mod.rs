@@ -2,7 +2,7 @@
 //! changed a rule.
 //!
 //! Each of these files covers a range of versions, and lists the versions at which the rules
-//! changed: `classic` (V8 3.14 to 6.5), `older` (6.6 to 9.1), `versions` (9.2, the base of all
+//! changed: `classic` (V8 5.0 to 6.5), `older` (6.6 to 9.1), `versions` (9.2, the base of all
 //! others) and `recent` (9.3 to 13.8). For later trees, `newer` detects the rules from the source
 //! of their runner. No other module compares versions.
 //!

@@ -65,11 +65,7 @@ pub(super) const INSPECTOR_7_6: SuiteRules = SuiteRules {
 /// The preparser suite. Tests generated from its templates run without a seed or the mode's flags.
 pub(super) const PREPARSER: SuiteRules = SuiteRules {
     name: "preparser",
-    listing: Listing::Templates {
-        throws_arg: "--throws",
-        passes_error_name: false,
-        with_files: false,
-    },
+    listing: Listing::Templates,
     variants: SuiteVariants::Default,
     order: &[Part::Extra, Part::Files, Part::Variant, Part::Status],
     ..SUITE

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_messages::Arg;
 
 use super::suite_rules::{Part, Suites};
-use crate::expectations::{Syntax, Vocabulary};
+use crate::expectations::Vocabulary;
 use crate::kit::options::Sharding;
 
 /// The rules of one version.
@@ -112,10 +112,6 @@ pub struct Dialect {
     pub layout: Layout,
     /// The keywords of status files, for trees whose `statusfile.py` does not list them.
     pub vocabulary: Vocabulary,
-    /// The syntax of status files.
-    pub status_syntax: Syntax,
-    /// Whether SLOW tests are skipped.
-    pub skips_slow: bool,
     /// Whether flags in sources support shell quoting.
     pub quoted_flags: bool,
     /// Whether flags from `--extra-flags` are kept even if they are in
@@ -123,11 +119,6 @@ pub struct Dialect {
     pub keeps_extra_flags: bool,
     /// How tests are divided among shards.
     pub sharding: Sharding,
-    /// Whether `--random-seed=` is passed to tests.
-    pub passes_seed: bool,
-    /// Whether suites that run only in the `default` variant run even if that variant is not
-    /// selected.
-    pub always_runs_default_only_suites: bool,
     /// test262: flags by feature, for trees whose `testcfg.py` has no such table.
     pub feature_flags: &'static [(&'static str, &'static str)],
     /// Whether a flaky test, which fails and then passes on a rerun, fails the run (V8 12.0

@@ -120,16 +120,9 @@ pub struct SuiteRules {
 pub enum Listing {
     /// Each file is a test.
     Files,
-    /// `*.pyt` files in the suite's directory generate the tests.
-    Templates {
-        /// The argument that makes the shell expect an error.
-        throws_arg: &'static str,
-        /// Whether the error's name follows that argument (V8 3).
-        passes_error_name: bool,
-        /// Whether each `*.js` in the directory is a test as well, whose error may be in
-        /// `preparser.expectation` (until V8 5.0).
-        with_files: bool,
-    },
+    /// `*.pyt` files in the suite's directory generate the tests. Until V8 5.1, its `*.js` files
+    /// are tests too.
+    Templates,
     /// Each file below certain directories is a test, run by a shell that is named after the
     /// directory.
     Fuzzer {

@@ -7,7 +7,7 @@ use super::{
     SANITIZED, Simulator, Since, SuiteRules, SuiteVariants, Suites, Templates, Test262Rules,
     Timeouts,
 };
-use crate::expectations::{Syntax, Vocabulary};
+use crate::expectations::Vocabulary;
 use crate::files::binary::Format;
 use crate::kit::options::Sharding;
 
@@ -618,12 +618,8 @@ pub const V9_2: Dialect = Dialect {
     },
     layout: Layout::Configured,
     vocabulary: Vocabulary::Modern,
-    status_syntax: Syntax::Python,
-    skips_slow: false,
     quoted_flags: true,
     keeps_extra_flags: false,
-    passes_seed: true,
-    always_runs_default_only_suites: false,
     sharding: Sharding::Hash,
     feature_flags: &[
         (

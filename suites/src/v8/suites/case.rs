@@ -208,11 +208,7 @@ impl V8Test {
             variant.push("--use-strict".into());
         }
         CommandFlags {
-            seed: if tree.dialect().passes_seed {
-                vec![format!("--random-seed={}", context.run.options.random_seed)]
-            } else {
-                Vec::new()
-            },
+            seed: vec![format!("--random-seed={}", context.run.options.random_seed)],
             mode: tree.mode_flags.clone(),
             extra,
             variant,

@@ -1,12 +1,11 @@
 //! Lists the suites whose tests are not plain files: templates, test binaries and fuzzer data.
 
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Arg, Program};
 use flotilla_os::ReadRoot;
 
-use super::walk_rules;
+use super::{templates, walk_rules};
 use crate::files::binary::Format;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::files::{binary, read_text};
@@ -14,7 +13,6 @@ use crate::kind::{RunFacts, Source};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::ArgDir;
 use crate::kit::{owned, text_arg};
-use crate::syntax::python::generate;
 use crate::syntax::shlex;
 use crate::v8::dialect::{Listing, NamedBy, SuiteRules};
 use crate::v8::runner_source::SuiteConfig;
@@ -56,17 +54,7 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
     match rules.listing {
         // Files are walked later.
         Listing::Files | Listing::Nothing => Ok(Vec::new()),
-        Listing::Templates {
-            throws_arg,
-            passes_error_name,
-            with_files,
-        } => templates(
-            dir,
-            throws_arg,
-            passes_error_name,
-            with_files,
-            inputs.run.root(),
-        ),
+        Listing::Templates => preparser(inputs.run, dir),
         Listing::Fuzzer { dirs, named_by } => {
             let configured = inputs.config.sub_tests.clone();
             let dirs = configured.unwrap_or_else(|| owned(dirs));
@@ -243,91 +231,39 @@ fn files(root: &ReadRoot, dir: &Path) -> Result<Vec<String>, OpenError> {
     Ok(names)
 }
 
-/// Lists the tests of preparser: V8 5.4 and, with `passes_error_name`, V8 3.14
-/// `test/preparser/testcfg.py`.
-fn templates(
-    dir: &ArgDir,
-    throws_arg: &'static str,
-    passes_error_name: bool,
-    with_files: bool,
-    root: &ReadRoot,
-) -> Result<Vec<ListedTest>, OpenError> {
-    let names = files(root, dir.path())?;
+/// Lists the tests of preparser (V8 5.0 `test/preparser/testcfg.py`).
+fn preparser(run: &RunFacts, dir: &ArgDir) -> Result<Vec<ListedTest>, OpenError> {
+    const THROWS: &str = "--throws";
+    // This file has a line `NAME:ERROR` for each script that must be rejected.
+    let errors = run
+        .root()
+        .text(dir.join("preparser.expectation"))
+        .unwrap_or_default();
     let mut tests = Vec::new();
-    let throwing = |error: &str| {
-        let mut args = vec![text_arg(throws_arg)];
-        if passes_error_name {
-            args.push(text_arg(error));
-        }
-        args
-    };
-    if with_files {
-        let expected = expectations(root, &dir.join("preparser.expectation"))?;
-        for name in names.iter().filter_map(|name| name.strip_suffix(".js")) {
-            let file = format!("{name}.js");
+    let mut template_files = Vec::new();
+    for file in files(run.root(), dir.path())? {
+        let path = dir.join(&file);
+        if let Some(name) = file.strip_suffix(".js") {
             let mut args = vec![dir.arg(&file)];
-            args.extend(
-                expected
-                    .get(name)
-                    .filter(|error| !error.is_empty())
-                    .into_iter()
-                    .flat_map(|e| throwing(e)),
-            );
-            tests.push(plain(name, args, Source::File(dir.join(file))));
+            let prefix = format!("{name}:");
+            if errors.lines().any(|line| line.starts_with(&prefix)) {
+                args.push(text_arg(THROWS));
+            }
+            tests.push(plain(name, args, Source::File(path)));
+        } else if file.ends_with(".pyt") {
+            template_files.push(path.into());
         }
     }
-    for name in names.iter().filter_map(|name| name.strip_suffix(".pyt")) {
-        let path = dir.join(format!("{name}.pyt"));
-        let text = read_text(root, &path)?;
-        let shown = path.strip_prefix(root).unwrap_or(&path);
-        for test in generate(shown, &text)? {
-            // The preparser reads a single line, so join the source's lines.
-            let line = test.source.replace('\n', " ");
-            let mut args = vec![text_arg("-e"), Arg::Text(line)];
-            args.extend(test.expectation.iter().flat_map(|error| throwing(error)));
-            args.extend(test.extra_flags.into_iter().map(Arg::Text));
-            tests.push(plain(
-                format!("{name}/{}", test.name),
-                args,
-                Source::Text(test.source),
-            ));
+    let generated = templates::generate(template_files, &run.options.listings);
+    for test in generated.map_err(OpenError::Templates)? {
+        let mut args = vec![text_arg("-e"), Arg::Text(test.source.replace('\n', " "))];
+        if test.throws {
+            args.push(text_arg(THROWS));
         }
+        args.extend(test.flags.into_iter().map(Arg::Text));
+        tests.push(plain(test.name, args, Source::Text(test.source)));
     }
     Ok(tests)
-}
-
-/// Reads a file with lines `NAME`, `NAME:ERROR` or `NAME:ERROR:BEGIN,END`. Maps each name to the
-/// remaining fields, joined with spaces as the shell expects them.
-fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>, OpenError> {
-    let text = match read_text(root, path) {
-        Err(error) if error.source.kind() == std::io::ErrorKind::NotFound => String::new(),
-        read => read?,
-    };
-    let is_word = |word: &str| {
-        !word.is_empty()
-            && word
-                .chars()
-                .all(|c| c.is_alphanumeric() || c == '_' || c == '-')
-    };
-    let is_number = |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_digit());
-    let mut found = HashMap::new();
-    for line in text.lines() {
-        let line = line.split('#').next().unwrap_or_default().trim();
-        let parts: Vec<&str> = line.split(':').collect();
-        let (name, error_args) = match parts.as_slice() {
-            [name] if is_word(name) => (name, String::new()),
-            [name, error] if is_word(name) && is_word(error) => (name, (*error).to_owned()),
-            [name, error, span] if is_word(name) && is_word(error) => match span.split_once(',') {
-                Some((begin, end)) if is_number(begin) && is_number(end) => {
-                    (name, format!("{error} {begin} {end}"))
-                }
-                _ => continue,
-            },
-            _ => continue,
-        };
-        found.insert((*name).to_owned(), error_args);
-    }
-    Ok(found)
 }
 
 /// Lists every file below the directories `kinds` (V8 9.2 to 13.8 `test/fuzzer/testcfg.py`).
@@ -521,69 +457,21 @@ mod tests {
     }
 
     #[test]
-    fn templates_are_tests_in_the_order_of_their_files() {
-        let files = [
-            (
-                "b.pyt",
-                "Test('x', 'a\\nb', 'e')\nTest('x', 'c', None, ['--f'])",
-            ),
-            ("a.pyt", "Template('$k', 'v $k')({'k': 'w'}, None)"),
-            ("d.js", ""),
-        ];
-        let (root, dir) = tree(&files);
-        let listing = Listing::Templates {
-            throws_arg: "--throws",
-            passes_error_name: false,
-            with_files: false,
-        };
-        let found = listed(root.path(), &dir, listing).unwrap();
-        assert_eq!(
-            shown(&found),
-            ["a/w: -e v w", "b/x: -e a b --throws", "b/x: -e c --f"]
-        );
-        assert_eq!(found[1].source, Source::Text("a\nb".into()));
-    }
-
-    #[test]
-    fn the_old_preparser_has_files_with_expectations_too() {
-        let expectation = "# c\na:strict_octal:1,2\nb\nc:x\nodd line\n";
-        let files = [
-            ("preparser.expectation", expectation),
+    fn the_old_preparser_has_files_with_expectations() {
+        let (root, dir) = tree(&[
+            ("preparser.expectation", "# b:x\nab:strict_octal:1,2\nb\n"),
             ("a.js", ""),
+            ("ab.js", ""),
             ("b.js", ""),
-            ("c.js", ""),
-            ("t.pyt", "Test('x', 'y', 'e')"),
-        ];
-        let (root, dir) = tree(&files);
-        let listing = Listing::Templates {
-            throws_arg: "throws",
-            passes_error_name: true,
-            with_files: true,
-        };
-        let found = listed(root.path(), &dir, listing).unwrap();
+        ]);
+        let found = listed(root.path(), &dir, Listing::Templates).unwrap();
         assert_eq!(
             shown(&found),
             [
-                "a: test/s/a.js throws strict_octal 1 2",
-                "b: test/s/b.js",
-                "c: test/s/c.js throws x",
-                "t/x: -e y throws e"
+                "a: test/s/a.js",
+                "ab: test/s/ab.js --throws",
+                "b: test/s/b.js"
             ]
-        );
-    }
-
-    #[test]
-    fn a_broken_template_is_named_with_its_place() {
-        let (root, dir) = tree(&[("b.pyt", "x = 1\nTest(x)\n")]);
-        let listing = Listing::Templates {
-            throws_arg: "--throws",
-            passes_error_name: false,
-            with_files: false,
-        };
-        let error = listed(root.path(), &dir, listing).unwrap_err().to_string();
-        assert!(
-            error.starts_with("test/s/b.pyt:2:1: expected a string"),
-            "{error}"
         );
     }
 

@@ -33,12 +33,8 @@ impl V8Tree {
 
     /// Returns the variant that a suite runs in even if it is not selected.
     fn forced_variant(&self, rules: &SuiteRules, dir: &Path) -> Option<String> {
-        let name = match rules.variants {
-            SuiteVariants::And(name) => name,
-            SuiteVariants::Default if self.dialect().always_runs_default_only_suites => {
-                return Some(DEFAULT.into());
-            }
-            _ => return None,
+        let SuiteVariants::And(name) = rules.variants else {
+            return None;
         };
         let config = self.run.root().read(dir.join("testcfg.py")).ok()?;
         let is_named = memchr::memmem::find(&config, format!("\"{name}\"").as_bytes()).is_some();
@@ -130,15 +126,22 @@ impl SuiteOpener<'_> {
                 file.display()
             ));
         }
-        let mut listed = list(
-            rules,
-            &ListingInputs {
-                run,
-                dir,
-                program: &program,
-                config: &config,
-            },
-        )?;
+        let inputs = ListingInputs {
+            run,
+            dir,
+            program: &program,
+            config: &config,
+        };
+        let mut listed = match list(rules, &inputs) {
+            // The other suites need no Python.
+            Err(error @ OpenError::Templates(_)) => {
+                return Ok(Opened {
+                    refused: Some(format!("the suite {name} is not run: {error}")),
+                    ..Opened::default()
+                });
+            }
+            listed => listed?,
+        };
         let missing = if *by_group {
             self.remove_unbuilt(&mut listed)
         } else {

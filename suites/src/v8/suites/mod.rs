@@ -37,6 +37,7 @@ mod from_upstream;
 mod listed;
 mod loader;
 mod prepare;
+mod templates;
 mod test262;
 mod wasm;
 

@@ -1,13 +1,23 @@
 import argparse
 import fnmatch
-import os
+import types
 
 from testrunner import base_runner
+from testrunner.local.testsuite import TestSuite
 from testrunner.objects.testcase import TestCase
 
 VARIANT_ALIASES = {'dev': ['default']}
 GC_STRESS_FLAGS = ['--gc-interval=7']
 ExecutionProc = None
+
+
+class NameFilterProc:
+
+  def __init__(self, patterns):
+    self.patterns = patterns
+
+  def _filter(self, test):
+    return not any(fnmatch.fnmatch('mjsunit/' + test.name, pattern) for pattern in self.patterns)
 
 
 class StandardTestRunner:
@@ -25,10 +35,11 @@ class StandardTestRunner:
     patterns = options.tests or [suite + '/*' for suite in base_runner.TEST_MAP['default']]
     assert self._args_to_suite_names(patterns) == ['mjsunit'], 'cannot load the suites'
     execution = ExecutionProc('context')
-    for file in sorted(os.listdir(os.path.join(options.test_root, 'mjsunit'))):
-      name, extension = os.path.splitext(file)
-      is_test = extension == '.js' and name != 'mjsunit'
-      if is_test and any(fnmatch.fnmatch('mjsunit/' + name, pattern) for pattern in patterns):
+    suite = TestSuite(options.test_root)
+    # Like V8, go over the tests more than once.
+    list(suite.ListTests())
+    for name in suite.ListTests():
+      if not NameFilterProc(patterns)._filter(types.SimpleNamespace(name=name)):
         for variant in options.variants.split(','):
           execution.next_test(TestCase(name, variant, options))
     execution.run()
