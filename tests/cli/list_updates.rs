@@ -46,9 +46,39 @@ fn only_a_complete_live_run_removes_the_lines_of_deleted_files() {
     says(
         &tree.subcommand(&["--write-expectations"]),
         0,
-        &["Kept 4 lines", "known-failures.txt: 1 removed, 0 added"],
+        &[
+            "is gone:\n  s/gone",
+            "Kept 4 lines",
+            "known-failures.txt: 1 removed, 0 added",
+        ],
     );
     assert_eq!(entries(&tree, LIST), list.replace("s/gone; ", ""));
+}
+
+#[test]
+fn a_new_list_overrides_an_imported_one_in_the_next_run_too() {
+    let tree = project(&[]);
+    tree.file("imported.status", "[[ALWAYS, {'s/good': [FAIL]}]]");
+    runner(&tree, "--expectations imported.status", 1);
+    runner(
+        &tree,
+        "--expectations imported.status --write-expectations",
+        0,
+    );
+    runner(&tree, "--expectations imported.status", 0);
+}
+
+#[test]
+fn several_conflicting_lists_are_repaired_in_order() {
+    let tree = project(&["a", "b"]);
+    tree.file(LIST, "s/a PASS\ns/a FAIL\n");
+    tree.file("arm.txt", "s/b PASS\ns/b FAIL\n");
+    for list in [LIST, "arm.txt"] {
+        let repair = format!("--write-expectations {list}");
+        says(&tree.subcommand(&["--expectations=arm.txt"]), 5, &[&repair]);
+        runner(&tree, &format!("--expectations arm.txt {repair}"), 0);
+    }
+    runner(&tree, "--expectations arm.txt", 0);
 }
 
 #[test]

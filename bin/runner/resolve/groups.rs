@@ -94,7 +94,10 @@ impl ResolveInputs<'_> {
             .iter()
             .any(|path| path.ends_with(KNOWN_FAILURES));
         if !are_configured && !is_named && !self.args.tree.no_config && list.is_file() {
-            suites.expectations.insert(0, list);
+            // The list overrides imported ones, and a platform's list overrides it in turn.
+            let lists = &mut suites.expectations;
+            let first_plain = lists.iter().position(|list| may_be_plain_list(list));
+            lists.insert(first_plain.unwrap_or(lists.len()), list);
         }
         suites
     }

@@ -154,14 +154,14 @@ fn pattern_failure(
     let what = stream.name();
     let patterns = patterns(checks, stream);
     let unusable =
-        |pattern: &String, why| Some(format!("cannot use the pattern {pattern:?}: {why}"));
+        |pattern: &String, why| Some(format!("cannot use the pattern \"{pattern}\": {why}"));
     for pattern in &patterns.required {
         match compile(pattern, regexes) {
             Ok(regex) if printed.matches(&regex)? => {}
             Ok(_) => {
                 let line = informative_line(&[printed.bytes().unwrap_or_default().into()]);
                 let line = line.map(|line| format!(": {line}")).unwrap_or_default();
-                return Ok(Some(format!("{what} does not match {pattern:?}{line}")));
+                return Ok(Some(format!("{what} does not match \"{pattern}\"{line}")));
             }
             Err(why) => return Ok(unusable(pattern, why)),
         }
@@ -174,7 +174,7 @@ fn pattern_failure(
                 let found = found.map(|found| quoted(found.captures.get_match().as_str()));
                 let found = found.unwrap_or_else(|| "a long string".into());
                 return Ok(Some(format!(
-                    "{what} contains {found}, which {pattern:?} forbids"
+                    "{what} contains {found}, which \"{pattern}\" forbids"
                 )));
             }
             Ok(_) => {}
@@ -218,7 +218,7 @@ pub(super) fn skip_reason<'t>(
                     .flatten()
                     .and_then(|found| skip_message(&found));
                 return Ok(Some(
-                    found.unwrap_or_else(|| format!("its output matches {pattern:?}")),
+                    found.unwrap_or_else(|| format!("its output matches \"{pattern}\"")),
                 ));
             }
         }
@@ -441,7 +441,7 @@ mod tests {
         );
         assert_eq!(
             why("ok\n", 0, &checks).unwrap(),
-            "stdout does not match \"^ok \\\\d+$\": ok"
+            "stdout does not match \"^ok \\d+$\": ok"
         );
         assert_eq!(
             why("ok 1\nnot ok 2\n", 0, &checks).unwrap(),

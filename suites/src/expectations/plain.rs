@@ -380,7 +380,14 @@ fn quickjs_error(name: &str, number: usize, rest: &str) -> Entry {
     }
     // The paths of modules depend on how a runner loads them.
     let message = message.split("test262/").next().unwrap_or_default();
-    let is_printed = !["", "expected error", "TypeError: $DONE() not called"].contains(&message);
+    // The last of these comes from the harness, which some hosts omit if a test must not parse.
+    let unprinted = [
+        "",
+        "expected error",
+        "TypeError: $DONE() not called",
+        "Test262: This statement should not be evaluated.",
+    ];
+    let is_printed = !unprinted.contains(&message);
     Entry {
         mode: Some(mode_name(in_strict_mode.is_some()).into()),
         message: is_printed.then(|| message.to_owned()),

@@ -132,7 +132,7 @@ impl Tree {
                 && !names(&selected).contains(&DEFAULT)
             {
                 warnings.push(format!(
-                    "the suite {name} runs only in the variant default, which is not selected"
+                    "the suite {name} runs only in the variant default, which is not selected; to change that, set `variants = true` in its suite.toml"
                 ));
             }
             not_understood.extend_from_slice(&suite.status.base.not_understood);
@@ -455,6 +455,7 @@ fn expectations(
     let skip_lists = skip_list
         .iter()
         .map(|path| (path, "--skip-list", Purpose::Skips));
+    let mut has_reached_updated = false;
     for (path, option, purpose) in expectations.chain(skip_lists) {
         let path = run.root().join(path);
         let unreadable = |source| OpenError::OptionFile {
@@ -464,6 +465,7 @@ fn expectations(
         };
         let is_updated =
             run.options.updated_list.as_deref() == Some(run.root().destination(&path).path());
+        has_reached_updated |= is_updated;
         let bytes = if is_updated && !path.exists() {
             Vec::new()
         } else {
@@ -477,7 +479,8 @@ fn expectations(
             purpose,
         )?;
         match file.conflict.take() {
-            Some(_) if is_updated => {}
+            // Lists are repaired in order, so a later one must not block this update.
+            Some(_) if has_reached_updated && file.plain => {}
             Some(conflict) if file.plain => return Err(OpenError::ListConflict(conflict)),
             Some(conflict) => return Err(conflict.into()),
             None => {}

@@ -106,16 +106,15 @@ fn keys_of_newer_builds_are_status_variables() {
 }
 
 #[test]
-fn variants_of_2015_stand_beside_the_suites() {
-    let header = header(4, 7);
+fn variants_of_5_0_stand_beside_the_suites() {
+    let header = header(5, 0);
     let files = [
         ("include/v8-version.h", header.as_str()),
         ("tools/testrunner/local/execution.py", ""),
         ("tools/run-tests.py", "VARIANTS = ['default', 'turbofan']\n"),
         (
             "tools/testrunner/local/testsuite.py",
-            "ALL_VARIANT_FLAGS = {'default': [[]], 'turbofan': [['--turbo', '--always-opt']]}\n\
-             FAST_VARIANT_FLAGS = [f for v, f in X.iteritems()]\n",
+            "ALL_VARIANT_FLAGS = {'default': [[]], 'turbofan': [['--turbo', '--always-opt']]}\n",
         ),
         (
             "test/mjsunit/mjsunit.status",
@@ -135,7 +134,7 @@ fn variants_of_2015_stand_beside_the_suites() {
     let found = found.unwrap();
     let case = found.case(found.entries().next().unwrap().id).unwrap();
     assert_eq!(case.variant_flags, ["--turbo", "--always-opt"]);
-    assert_eq!(found.description().version.unwrap(), "V8 5.0 (for 4.7)");
+    assert_eq!(found.description().version.unwrap(), "V8 5.0");
 }
 
 #[test]

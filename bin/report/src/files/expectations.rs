@@ -152,6 +152,14 @@ impl Expectations {
         let (old_text, updated) = self.write(end)?;
 
         let mut lines = Vec::new();
+        // In a partial checkout, these removals must not be mistaken for fixes.
+        if !updated.pruned.is_empty() {
+            lines.push(format!(
+                "Removed {} whose test file is gone:",
+                counted(updated.pruned.len(), "line")
+            ));
+            lines.extend(first_few("  ", &updated.pruned));
+        }
         if !updated.unmatched.is_empty() {
             lines.push(format!(
                 "Kept {} without a matching test:",

@@ -265,7 +265,7 @@ impl Regenerate {
             let updated = commands.run_all(&mut self.console, |file| {
                 has_changed_since(&self.context.root.join(file), self.started)
             });
-            if !updated.is_empty() {
+            if let Some(updated) = updated {
                 self.delivery.note_updated(&updated);
                 return self
                     .console

@@ -54,13 +54,15 @@ impl UpdateCommands {
         file.obstacle = file.obstacle.or(report.attempts().find_map(obstacle));
     }
 
-    /// Runs the command of each failed file in turn. Returns the tests whose command succeeded.
+    /// Runs the command of each failed file in turn. Returns the tests whose command succeeded, or
+    /// `None` if no command ran.
     pub(super) fn run_all(
         &self,
         console: &mut Console,
         was_edited: impl Fn(&Path) -> bool,
-    ) -> Vec<CaseId> {
+    ) -> Option<Vec<CaseId>> {
         let mut updated = Vec::new();
+        let mut has_run_any = false;
         for (command, file) in self
             .files
             .iter()
@@ -75,6 +77,8 @@ impl UpdateCommands {
                 console.line(&format!("Not updated: {name} {obstacle}."));
                 continue;
             }
+            // Even a command that fails may have changed files. lit does that.
+            has_run_any = true;
             let problem = match (self.run)(command) {
                 None => {
                     console.line("Interrupted: the remaining tests were not updated.");
@@ -93,11 +97,11 @@ impl UpdateCommands {
                 }
             };
             console.line(&format!(
-                "Not updated: {name}: the update command {}",
+                "{name}: the update command {}",
                 problem.trim_end()
             ));
         }
-        updated
+        has_run_any.then_some(updated)
     }
 }
 

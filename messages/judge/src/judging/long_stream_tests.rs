@@ -236,7 +236,11 @@ proptest! {
         let mut judging = Judging::new(&judge_, Some(&expected));
         let stdout = pass(&mut judging.stdout, &stdout, &lengths);
         let stderr = pass(&mut judging.stderr, &stderr, &lengths);
-        prop_assert_eq!(judging.judge(&ended(code, stdout, stderr), &RegexCache::default()), Some(kept));
+        let streamed = judging.judge(&ended(code, stdout, stderr), &RegexCache::default()).unwrap();
+        prop_assert_eq!(streamed.outcome, kept.outcome);
+        // A line can only be quoted from a stream that was kept.
+        let (short, full) = (streamed.why.unwrap_or_default(), kept.why.unwrap_or_default());
+        prop_assert!(short == full || full.starts_with(&format!("{short}: ")), "{short}\n{full}");
     }
 }
 
@@ -324,7 +328,7 @@ fn word_boundaries_are_found_between_any_characters() {
     );
     assert_eq!(
         why(&stdout_checks("", r"\bTypeError.*"), b"", &text).unwrap(),
-        r#"stdout contains "TypeError: é", which "\\bTypeError.*" forbids"#
+        r#"stdout contains "TypeError: é", which "\bTypeError.*" forbids"#
     );
     assert!(why(&stdout_checks(r"\bError\b", ""), b"", &text).is_some());
 }

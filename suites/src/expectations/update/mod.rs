@@ -32,7 +32,7 @@ pub enum UpdateError {
     Syntax(#[from] Diagnostic),
     /// The line with this number and text is in a conflict, and the run has no result for it.
     #[error(
-        "line {0} is in a conflict, and this run has no result for it\n    {1}\nhelp: run that test too, or edit the line by hand"
+        "line {0} is in a conflict, and this run has no result for it\n    {1}\nhelp: run that test too; if it is skipped or deleted, resolve this conflict by hand"
     )]
     Unsettled(usize, String),
 }
@@ -64,6 +64,8 @@ pub struct UpdatedList {
     pub text: String,
     /// The lines that match no test, but were kept.
     pub unmatched: Vec<String>,
+    /// The lines that were removed because their test's file is gone.
+    pub pruned: Vec<String>,
     /// The full names of the tests whose unexpected results were not recorded.
     pub unrecorded: Vec<String>,
 }
@@ -138,8 +140,9 @@ impl Updater {
         }
 
         let unmatched = find_unmatched(&lists[target]);
+        let mut pruned = Vec::new();
         for line in unmatched.deleted.intersection(&generated) {
-            document.lines.remove(line);
+            pruned.extend(document.lines.remove(line));
             document.disputed.remove(line);
         }
         if let Some(&number) = document.disputed.first() {
@@ -151,6 +154,7 @@ impl Updater {
             .iter()
             .filter_map(|line| document.lines.get(line));
         Ok(UpdatedList {
+            pruned,
             unmatched: unmatched.cloned().collect(),
             unrecorded: unrecorded
                 .iter()
