@@ -126,3 +126,12 @@ fn the_test_runner_of_node_needs_no_script() {
     );
     says(&tree.subcommand(&[]), 1, &["FAIL \"sum > passes #1\""]);
 }
+
+#[test]
+fn a_skipped_subtest_keeps_its_line() {
+    let tree = project("echo 1..2; echo ok a; echo 'ok b # SKIP'");
+    let list = "s/a :: \"b\" FAIL\n";
+    tree.file("known.txt", list);
+    says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
+    assert_eq!(text(&tree, "known.txt"), list);
+}
