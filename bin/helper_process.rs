@@ -21,7 +21,7 @@ pub fn run(args: &[OsString]) -> Option<ExitCode> {
         helper_commands::JOB_PROCESS => Some(flotilla_sandbox::job_process::main(rest)),
         preparation::OPTION => Some(preparation::main(rest)),
         #[cfg(all(feature = "remote", target_os = "linux"))]
-        flotilla_remote::wrapper::OPTION => Some(flotilla_remote::wrapper::main(rest)),
+        flotilla_reapi::wrapper::OPTION => Some(flotilla_reapi::wrapper::main(rest)),
         _ => None,
     }
 }

@@ -22,7 +22,7 @@
 
 #[cfg(test)]
 #[cfg(all(feature = "peerd", target_os = "linux"))]
-mod documents;
+mod tests;
 #[macro_use(notice)]
 extern crate flotilla_report;
 #[macro_use]

@@ -12,11 +12,11 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
 use flotilla_messages::port::local::{Answer, Question};
 use flotilla_messages::{ExitCode, Fingerprint};
 use flotilla_net::Endpoint;
 use flotilla_net::trust::identity::{Home, HomeError, Identity, Ports};
+use flotilla_proxy::daemon_client::{AskError, Client, ConnectError};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 

@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_cluster::daemon_client::{AskError, ConnectError};
 use flotilla_daemon::{StartError, port_help};
 use flotilla_messages::fingerprint::FingerprintError;
 use flotilla_messages::{ExitCode, Fingerprint};
 use flotilla_net::trust::Refusal;
 use flotilla_net::trust::identity::{ClaimError, HomeError};
+use flotilla_proxy::daemon_client::{AskError, ConnectError};
 use flotilla_store::blobs::BlobError;
 use flotilla_store::workspace::WorkspaceError;
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_cluster::daemon_client::{AskError, Client};
-use flotilla_cluster::proxy::PeerNames;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::{FingerprintError, MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::{Answer, Overview, PeerView, Question};
 use flotilla_net::Endpoint;
 use flotilla_net::trust::identity::{Home, Identity};
+use flotilla_proxy::daemon_client::{AskError, Client};
+use flotilla_proxy::proxy::PeerNames;
 
 use crate::peerd::error::CommandError;
 use crate::peerd::trust::TrustOutcome;

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
 
-use flotilla_cluster::daemon_client::{AskError, Client};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::MIN_DIGITS;
 use flotilla_messages::port::local::{
@@ -12,6 +11,7 @@ use flotilla_messages::port::local::{
 };
 use flotilla_messages::port::status::STATUS_PORT;
 use flotilla_net::trust::identity::Home;
+use flotilla_proxy::daemon_client::{AskError, Client};
 use flotilla_report::format::counted;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;

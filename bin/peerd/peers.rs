@@ -1,9 +1,9 @@
 //! The output of `peerd peers`: what is known about other machines.
 
-use flotilla_cluster::proxy::shown_address;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView, RunRefusal};
 use flotilla_messages::port::status::Load;
+use flotilla_proxy::proxy::shown_address;
 use flotilla_report::format::{clause, counted, date};
 use serde::Serialize;
 

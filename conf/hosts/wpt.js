@@ -33,7 +33,7 @@
     }
   }
 
-  // Prints records in the format that messages/judge/src/subtests/records.rs parses.
+  // Prints records in the format that lib/judge/src/subtests/records.rs parses.
   var mark = "@" + Math.random().toString(36).slice(2) + Math.random().toString(36).slice(2);
   var SUBTEST = ["PASS", "FAIL", "TIMEOUT", "NOTRUN", "PRECONDITION_FAILED"];
   var HARNESS = ["PASS", "ERROR", "TIMEOUT", "PRECONDITION_FAILED"];

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::rc::Rc;
 
-use flotilla_actors::RunOptions;
 use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place, Why};
+use flotilla_run::drive::RunOptions;
 use flotilla_scheduler::CheckPolicy;
 use serde_json::json;
 

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use flotilla_execution::executor::ExecutorEventKind;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Extent, Judge, Outcome, TemplateRules};
+use flotilla_pool::executor::ExecutorEventKind;
 use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{JobOwner, JobProcess, JobSetup};
 

@@ -6,17 +6,17 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use flotilla_cluster::daemon_client::Client;
+use flotilla_daemon::discovery::{Interfaces, Network};
 use flotilla_daemon::registry::{GetPeers, PeerSnapshot};
 use flotilla_daemon::work::WorkSettings;
 use flotilla_daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
 use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_messages::port::local::{LinkView, PeerView};
 use flotilla_messages::{Extent, Fingerprint};
-use flotilla_net::discovery::{Interfaces, Network};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::{Home, Identity};
 use flotilla_net::trust::{Command, CommandError, CommandOutcome, GetTrustSnapshot};
+use flotilla_proxy::daemon_client::Client;
 
 use crate::cables::{Cable, Cables};
 

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_cluster::proxy::{Reach, Target};
 use flotilla_messages::judge::Judgement;
 use flotilla_messages::port::work::{
     JudgedRun, LeaseUpdate, MAX_UPDATES_PER_BATCH, RemoteEnding, WorkMessage,
@@ -24,6 +23,7 @@ use flotilla_net::link::{
     listen,
 };
 use flotilla_net::trust::TrustedKeys;
+use flotilla_proxy::proxy::{Reach, Target};
 use flotilla_scheduler::CheckPolicy;
 use flotilla_suites::Tree;
 use support::Fixture;

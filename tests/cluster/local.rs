@@ -1,10 +1,10 @@
 //! The Local port, which serves requests from runners and commands on the same machine.
 
-use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
 use flotilla_daemon::DaemonEvent;
 use flotilla_messages::port::local::{
     Answer, Consequence, LocalMessage, MAX_ANSWER_ITEMS, Question,
 };
+use flotilla_proxy::daemon_client::{AskError, Client, ConnectError};
 
 use crate::harness::{Cluster, Polls, linked};
 use crate::visitor::{Visitor, name, stranger};

@@ -4,9 +4,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use flotilla_cluster::daemon_client::DaemonSession;
 use flotilla_daemon::Daemon;
 use flotilla_messages::{EventKind, TestReport};
+use flotilla_proxy::daemon_client::DaemonSession;
 
 use crate::cables::Cable;
 use crate::harness::Cluster;
@@ -37,7 +37,7 @@ async fn a_peer_whose_link_was_cut_is_used_again() {
     let mut peers = peers(&cluster, &tree, &[1]);
     let work = cluster.daemon(1).addresses().work;
     cluster.cables.status_port(1, work.port());
-    peers.peers[0].reach = flotilla_cluster::proxy::Reach::Port(cluster.cables.lead(0, work));
+    peers.peers[0].reach = flotilla_proxy::proxy::Reach::Port(cluster.cables.lead(0, work));
     let options = options(&fixture.root(), 1, Some(peers));
     let cables = Rc::clone(&cluster.cables);
     let mut cut = false;

@@ -8,15 +8,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_actors::{RunError, RunOptions, StopSource, drive};
-use flotilla_cluster::peers::PeersOptions;
-use flotilla_cluster::proxy::{Platform, Reach, Target};
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::{
     Counts, Event, EventKind, ExecSettings, Reporter, RunEnd, Summary, TestCase, TestReport,
 };
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Ports;
+use flotilla_proxy::peers::PeersOptions;
+use flotilla_proxy::proxy::{Platform, Reach, Target};
+use flotilla_run::drive::{RunError, RunOptions, StopSource, drive};
 use flotilla_scheduler::{CheckPolicy, StopRequest};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Options, SelectOptions, Tree};

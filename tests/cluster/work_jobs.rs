@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_cluster::daemon_client;
 use flotilla_daemon::Settings;
 use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::inputs::Digest;
@@ -11,6 +10,7 @@ use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::port::local::{Answer, Question};
 use flotilla_messages::port::work::{JudgedRun, LeaseUpdate, RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Exit, Judge, LineRules, Outcome, Program};
+use flotilla_proxy::daemon_client;
 
 use crate::cables::Cable;
 use crate::harness::{Cluster, Polls, serial};

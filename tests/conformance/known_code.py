@@ -13,8 +13,8 @@ import sys
 
 import trees
 
-SOURCES = trees.HERE.parents[1] / "suites" / "src"
-# These lists are also in suites/src/node/tree.rs and suites/src/v8/upstream_listing.rs.
+SOURCES = trees.HERE.parents[1] / "lib" / "suites" / "src"
+# These lists are also in lib/suites/src/node/tree.rs and lib/suites/src/v8/upstream_listing.rs.
 NODE_RUNNER = ["tools/test.py", "test/testpy/__init__.py"]
 V8_RUNNER = [f"tools/testrunner/{name}.py" for name in
              "base_runner standard_runner build_config local/statusfile local/testsuite objects/testcase testproc/variant".split()]

@@ -18,6 +18,7 @@
 //! - `local` serves runners and `peerd` commands on this machine.
 //! - [`status`] maintains the links between daemons, which carry trust statements.
 //! - [`work`] runs tests for trusted peers.
+//! - [`discovery`] signs this machine's UDP announcements, and verifies those of others.
 //! - [`registry`] combines discovery and trust to decide which peers to dial.
 //! - `pairing` lets users establish trust between two machines by comparing a code.
 //!
@@ -33,6 +34,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+pub mod discovery;
 mod lifecycle;
 mod local;
 mod observer;

@@ -3,10 +3,10 @@
 use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use crate::discovery::Network;
 use flotilla_messages::port::status::STATUS_PORT;
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::wire::{SUPPORTED_VERSIONS, Versions};
-use flotilla_net::discovery::Network;
 use flotilla_net::link::{Quotas, Timing};
 use flotilla_net::trust::Policy;
 

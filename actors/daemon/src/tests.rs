@@ -3,11 +3,11 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use crate::discovery::{Interfaces, Network};
 use actix::Actor;
 use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::{SignedStatement, Statement};
-use flotilla_net::discovery::{Interfaces, Network};
 use flotilla_net::trust::identity::Home;
 use flotilla_net::trust::{Command, GetStatements, GetTrustSnapshot, StopTrustStore, TrustInput};
 use flotilla_os::unix_seconds;

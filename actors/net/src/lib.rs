@@ -1,16 +1,14 @@
-//! The networking layer shared by `peerd` and `runner`: finds peers, decides which ones to trust,
+//! The networking layer shared by `peerd` and `runner`: decides which peers to trust,
 //! and exchanges messages with them.
 //!
 //! The main modules, in the order in which they are involved when two machines meet:
 //!
-//! 1. [`discovery`] owns the UDP sockets. It signs this machine's announcements and verifies those
-//!    of others.
-//! 2. [`trust`] decides which keys are trusted, from approvals and signed statements.
-//! 3. [`link`] connects to a peer over TLS, in which the peer proves its key, and carries messages.
+//! 1. [`trust`] decides which keys are trusted, from approvals and signed statements.
+//! 2. [`link`] connects to a peer over TLS, in which the peer proves its key, and carries messages.
 //!
-//! A worker needs neither of the first two to [`join`] a run, only an address and a secret.
+//! A worker needs no trust to [`join`] a run, only an address and a secret.
 //!
-//! Threads: discovery has its own arbiter. Links live on the arbiter that opened them.
+//! Threads: links live on the arbiter that opened them.
 //!
 //! Invariants: everything read from a peer is bounded by a predefined limit. An untrusted key
 //! cannot open a link, except to send one small message to a port that accepts any key.
@@ -19,7 +17,6 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-pub mod discovery;
 pub mod host;
 pub mod join;
 pub mod link;

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::time::{Duration, Instant};
 
-use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::{Exit, ListCommand, ListOutput, ListRunner};
 use flotilla_os::process::Launcher;
+use flotilla_pool::listing::ListProcesses;
 
 fn listed(script: &str, timeout: Duration) -> ListOutput {
     let env = vec![("PATH".into(), "/usr/bin:/bin".into())];

@@ -13,10 +13,10 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::{
     ExecutionPolicy, FileNode, Platform, SymlinkNode, platform,
 };
 use bazel_remote_apis::google::protobuf;
-use flotilla_cluster::proxy::GatewayEvent;
 use flotilla_messages::Captured;
 use flotilla_messages::inputs::{Digest as LocalDigest, Directory as LocalDirectory, EntryKind};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
+use flotilla_proxy::proxy::GatewayEvent;
 use flotilla_store::inputs::Tree;
 use prost::Message;
 use tokio::sync::Mutex;

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use flotilla_execution::executor::LeaseResult;
-use flotilla_execution::pool::{RunEvidence, SetupError, expected_output, smoke_test_failure};
 use flotilla_judge::{Judging, RegexCache};
 use flotilla_messages::packet::VersionAnswer;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Judgement, Outcome, Output, SmokeTest, TestCase};
+use flotilla_pool::executor::LeaseResult;
+use flotilla_pool::pool::{RunEvidence, SetupError, expected_output, smoke_test_failure};
 use flotilla_sandbox::job_process::probe_failure;
 use tokio::sync::OnceCell;
 

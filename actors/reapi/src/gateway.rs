@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_cluster::launch::{own_platform, program_for};
-use flotilla_cluster::proxy::{Gateway, GatewayError, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::Engine;
 use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, RemoteLease, WorkMessage};
+use flotilla_proxy::launch::{own_platform, program_for};
+use flotilla_proxy::proxy::{Gateway, GatewayError, GatewayEvent, GatewayJob};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::runtime::{Builder, Runtime};

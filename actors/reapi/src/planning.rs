@@ -6,12 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use flotilla_execution::environment::guest_environment;
-use flotilla_execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 use flotilla_messages::TestCase;
 use flotilla_messages::packet::{Engine, EngineFingerprint, WorkPacket, resolve_command};
 use flotilla_messages::recipe::harness_path;
 use flotilla_os::ReadRoot;
+use flotilla_pool::environment::guest_environment;
+use flotilla_pool::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 
 use crate::action::{ActionSpec, RUNNER, TREE};
 use crate::wrapper::{GENERATED, Plan, ROOT, Report, Step, TMP};

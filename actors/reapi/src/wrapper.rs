@@ -18,8 +18,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use flotilla_execution::executor::LeaseId;
-use flotilla_execution::pool::{LaunchSite, ScratchDir, TestLaunch};
 use flotilla_messages::{Exit, LeftBehind, Output, ProcessSetup};
 use flotilla_os::process::preparation::PrepareStep;
 use flotilla_os::process::reaper::{self, ReaperGuard};
@@ -28,6 +26,8 @@ use flotilla_os::process::{
 };
 use flotilla_os::terminal::TypedKeys;
 use flotilla_os::{PathExt, ReadRoot};
+use flotilla_pool::executor::LeaseId;
+use flotilla_pool::pool::{LaunchSite, ScratchDir, TestLaunch};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 

@@ -34,6 +34,7 @@
 //!   none of it.
 //! - [`mod@plan`] selects and orders the tests.
 //! - [`outputs`] creates the reporters and makes sure that they all report the same conclusion.
+//! - [`drive`] starts and supervises the actors.
 //! - `run` connects a plan to the actors and the outputs.
 
 #![cfg_attr(
@@ -52,6 +53,7 @@
 #[macro_use(notice)]
 extern crate flotilla_report;
 
+pub mod drive;
 mod engine_version;
 pub mod helper_commands;
 pub mod history;

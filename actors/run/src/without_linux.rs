@@ -8,8 +8,8 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_execution::pool::Permits;
 use flotilla_messages::{PeerUpdate, Reporter};
+use flotilla_pool::pool::Permits;
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 

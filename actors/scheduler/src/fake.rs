@@ -9,8 +9,8 @@
 
 use std::time::Duration;
 
-use flotilla_execution::executor::{ExecutorEventKind, LeaseId};
 use flotilla_messages::{Arg, CaseId, Cases, Entry, Program, TestCase, TestName, Unrunnable};
+use flotilla_pool::executor::{ExecutorEventKind, LeaseId};
 
 /// Returns a case that runs `argv`. The first element is the program: an absolute path, or a name
 /// to be found in PATH.

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use actix::{Message, Recipient};
-use flotilla_execution::executor::panic_text;
 use flotilla_messages::{Cases, Entry, Priority};
+use flotilla_pool::executor::panic_text;
 
 /// Maximum number of tests in one message.
 const BATCH: usize = 1024;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use actix::{Addr, Message, Recipient};
-use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::{Cases, ExecSettings};
+use flotilla_pool::executor::ExecutorId;
 
 use crate::Scheduler;
 use crate::aggregator::ResultAggregator;

@@ -9,7 +9,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::str::FromStr;
 use std::time::Duration;
 
-use flotilla_net::discovery::{Interfaces, Network};
+use flotilla_daemon::discovery::{Interfaces, Network};
 use flotilla_net::host;
 use flotilla_net::trust::identity::Home;
 use flotilla_options::all;

@@ -40,7 +40,7 @@ pub use metrics::table_of_metrics;
 const HTML: &str = "text/html; charset=utf-8";
 const TEXT: &str = "text/plain; charset=utf-8";
 const STYLE: &str = concat!(
-    include_str!("../../assets/base.css"),
+    include_str!("../../../lib/report/assets/base.css"),
     include_str!("page.css")
 );
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \

@@ -1,10 +1,10 @@
 //! `--debugger`: runs a single test in a debugger.
 
-use flotilla_execution::pool::{DebuggingError, debug};
 use flotilla_messages::{CaseId, Cases, ExitCode, System, Unrunnable};
 use flotilla_os::ReadRoot;
 use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::process::Launcher;
+use flotilla_pool::pool::{DebuggingError, debug};
 use flotilla_report::Console;
 use flotilla_run::helper_commands::{reaper_command, shell_command};
 use flotilla_run::tree::environment;

@@ -8,27 +8,31 @@ use self::imports::{import_cycles, imports_of};
 mod imports;
 
 /// The code of a local run, which must work on other systems with nothing but another `os` crate.
-const PORTABLE: [&str; 9] = [
-    "actors/execution",
-    "actors/history",
+const PORTABLE: [&str; 13] = [
+    "actors/pool",
+    "actors/run",
     "actors/runtime",
     "actors/scheduler",
-    "actors/src",
-    "actors/store",
     "bin",
+    "lib/history",
+    "lib/judge",
+    "lib/options",
+    "lib/report",
+    "lib/shell",
+    "lib/store",
+    "lib/suites",
     "messages",
-    "suites",
 ];
 
 /// The parts of those folders that only Linux has.
 const LINUX_ONLY: [&str; 8] = [
-    "actors/store/src/blobs",
-    "actors/store/src/cleaning.rs",
-    "actors/store/src/workspace",
+    "lib/store/src/blobs",
+    "lib/store/src/cleaning.rs",
+    "lib/store/src/workspace",
     // This file starts the job process, among others.
     "bin/helper_process.rs",
     "bin/peerd",
-    "bin/run/src/linux",
+    "actors/run/src/linux",
     "bin/runner/commands/worker/serve.rs",
     "bin/work.rs",
 ];
@@ -68,6 +72,32 @@ fn manifest(folder: &str) -> toml::Value {
     toml::from_str(&text).unwrap()
 }
 
+/// Returns the folder of each crate in the workspace.
+fn crates() -> Vec<String> {
+    let mut folders = vec![".".to_owned(), "messages".to_owned()];
+    for parent in ["actors", "lib", "tests"] {
+        for entry in fs::read_dir(root().join(parent)).unwrap() {
+            let entry = entry.unwrap();
+            if entry.path().join("Cargo.toml").is_file() {
+                folders.push(format!("{parent}/{}", entry.file_name().display()));
+            }
+        }
+    }
+    folders
+}
+
+#[test]
+fn no_library_depends_on_an_actor() {
+    let crates = crates();
+    let actors = crates
+        .iter()
+        .filter_map(|folder| folder.strip_prefix("actors/"));
+    let names = Vec::from_iter(actors.map(|name| format!("flotilla_{name}::")));
+    let mut words = Vec::from_iter(names.iter().map(String::as_str));
+    words.push("actix::");
+    assert_eq!(uses(&["lib", "messages"], &words, &[]), [""; 0]);
+}
+
 #[test]
 fn a_local_run_reaches_the_system_through_the_os_crate() {
     let words = [
@@ -84,10 +114,10 @@ fn a_local_run_reaches_the_system_through_the_os_crate() {
 #[test]
 fn runner_names_the_crates_for_linux_in_one_folder() {
     let words = [
-        "flotilla_cluster",
+        "flotilla_proxy",
         "flotilla_daemon",
         "flotilla_net",
-        "flotilla_remote",
+        "flotilla_reapi",
         "flotilla_sandbox",
     ];
     assert_eq!(uses(&PORTABLE, &words, &LINUX_ONLY), [""; 0]);
@@ -95,7 +125,7 @@ fn runner_names_the_crates_for_linux_in_one_folder() {
 
 #[test]
 fn only_the_project_and_its_layout_name_the_kinds_of_suites() {
-    let folders = ["suites/src/kind", "suites/src/plan"];
+    let folders = ["lib/suites/src/kind", "lib/suites/src/plan"];
     let words = [
         "crate::custom",
         "crate::node",
@@ -106,15 +136,18 @@ fn only_the_project_and_its_layout_name_the_kinds_of_suites() {
         "\"d8\"",
         "\"infra_staging\"",
     ];
-    let allowed = ["suites/src/plan/layout.rs", "suites/src/plan/project.rs"];
+    let allowed = [
+        "lib/suites/src/plan/layout.rs",
+        "lib/suites/src/plan/project.rs",
+    ];
     assert_eq!(uses(&folders, &words, &allowed), [""; 0]);
 }
 
 #[test]
 fn only_the_detection_of_layouts_imports_v8() {
     let words = ["crate::v8", " v8,", " v8}"];
-    let allowed = ["suites/src/v8", "suites/src/plan/layout.rs"];
-    assert_eq!(uses(&["suites/src"], &words, &allowed), [""; 0]);
+    let allowed = ["lib/suites/src/v8", "lib/suites/src/plan/layout.rs"];
+    assert_eq!(uses(&["lib/suites/src"], &words, &allowed), [""; 0]);
 }
 
 #[test]
@@ -130,16 +163,14 @@ fn unsafe_code_is_forbidden_in_all_crates_but_one() {
         workspace["lints"]["rust"]["unsafe_code"].as_str(),
         Some("forbid")
     );
-    let members = workspace["members"].as_array().unwrap();
-    let mut folders: Vec<&str> = members.iter().map(|it| it.as_str().unwrap()).collect();
-    folders.push(".");
+    let mut folders = crates();
     folders.retain(|folder| manifest(folder)["lints"].get("workspace").is_none());
-    assert_eq!(folders, ["os"]);
+    assert_eq!(folders, ["lib/os"]);
 }
 
 #[test]
 fn the_crate_that_runs_a_request_reads_no_settings_and_knows_no_loop_of_its_callers() {
-    let manifest = fs::read_to_string(root().join("bin/run/Cargo.toml")).unwrap();
+    let manifest = fs::read_to_string(root().join("actors/run/Cargo.toml")).unwrap();
     let names: Vec<&str> = manifest
         .lines()
         .filter_map(|line| line.split(['.', ' ']).next())
@@ -147,9 +178,10 @@ fn the_crate_that_runs_a_request_reads_no_settings_and_knows_no_loop_of_its_call
     assert!(names.contains(&"serde") && !names.contains(&"toml"));
     assert_eq!(
         uses(
-            &["bin/run"],
+            &["actors/run"],
             &["watch", "until_fail", "until-fail", "env::var"],
-            &[]
+            // This watches for inputs that change during a run.
+            &["actors/run/src/drive/supervise.rs"]
         ),
         [""; 0]
     );
@@ -158,31 +190,35 @@ fn the_crate_that_runs_a_request_reads_no_settings_and_knows_no_loop_of_its_call
 #[test]
 fn options_settings_and_requests_are_never_lent_for_change() {
     let words = ["&mut Args", "&mut Settings", "&mut Request"];
-    assert_eq!(uses(&["bin/run", "bin/runner"], &words, &[]), [""; 0]);
+    assert_eq!(uses(&["actors/run", "bin/runner"], &words, &[]), [""; 0]);
 }
 
 #[test]
 fn only_main_parses_a_command_line() {
     let words = ["parse_from", "get_matches", "::parse()"];
     assert_eq!(
-        uses(&["bin/run", "bin/runner"], &words, &["bin/runner/mod.rs"]),
+        uses(
+            &["actors/run", "bin/runner"],
+            &words,
+            &["bin/runner/mod.rs"]
+        ),
         [""; 0]
     );
 }
 
 #[test]
 fn only_help_and_documents_read_a_heading() {
-    let allowed = ["bin/runner/args/help.rs", "bin/documents", "bin/manual.rs"];
+    let allowed = ["bin/runner/args/help.rs", "bin/manual.rs"];
     assert_eq!(uses(&["bin"], &["get_help_heading"], &allowed), [""; 0]);
 }
 
 #[test]
 fn the_modules_between_the_command_line_and_a_run_import_each_other_in_one_direction() {
     for (folder, prefix) in [
-        ("bin/run/src", "crate::"),
-        ("bin/run/src/outputs", "crate::outputs::"),
-        ("bin/run/src/plan", "crate::plan::"),
-        ("bin/run/src/run", "crate::run::"),
+        ("actors/run/src", "crate::"),
+        ("actors/run/src/outputs", "crate::outputs::"),
+        ("actors/run/src/plan", "crate::plan::"),
+        ("actors/run/src/run", "crate::run::"),
         ("bin/runner", "crate::runner::"),
         ("bin/runner/commands", "crate::runner::commands::"),
         ("bin/runner/resolve", "crate::runner::resolve::"),
@@ -198,12 +234,12 @@ fn the_modules_between_the_command_line_and_a_run_import_each_other_in_one_direc
 #[test]
 fn the_modules_of_the_reports_the_pool_and_the_messages_import_each_other_in_one_direction() {
     for (folder, prefix) in [
-        ("actors/execution/src", "crate::"),
-        ("actors/execution/src/pool", "crate::pool::"),
-        ("bin/report/src", "crate::"),
-        ("bin/report/src/console", "crate::console::"),
-        ("bin/report/src/results", "crate::results::"),
-        ("bin/report/src/text", "crate::text::"),
+        ("actors/pool/src", "crate::"),
+        ("actors/pool/src/pool", "crate::pool::"),
+        ("lib/report/src", "crate::"),
+        ("lib/report/src/console", "crate::console::"),
+        ("lib/report/src/results", "crate::results::"),
+        ("lib/report/src/text", "crate::text::"),
         ("messages/src", "crate::"),
     ] {
         let cycles = import_cycles(&root().join(folder), prefix);
@@ -213,7 +249,7 @@ fn the_modules_of_the_reports_the_pool_and_the_messages_import_each_other_in_one
 
 #[test]
 fn the_console_the_report_files_and_the_record_are_separate() {
-    let imports = |module| imports_of(module, &root().join("bin/report/src"), "crate::");
+    let imports = |module| imports_of(module, &root().join("lib/report/src"), "crate::");
     assert_eq!(imports("record"), ["text"]);
     assert_eq!(imports("console"), ["record", "results", "text"]);
     assert_eq!(imports("files"), ["record", "results", "text"]);
@@ -224,12 +260,18 @@ fn only_the_launch_of_a_test_prepares_its_process() {
     let words = ["fresh_dir", "preparation::command(", "Wiring::Terminal"];
     // A record only notes that a test needs such a preparation.
     let allowed = [
-        "actors/execution/src/pool/launch.rs",
-        "bin/report/src/record/form/test.rs",
+        "actors/pool/src/pool/launch.rs",
+        "lib/report/src/record/form/test.rs",
     ];
     assert_eq!(
         uses(
-            &["actors/execution", "actors/remote", "bin"],
+            &[
+                "actors/pool",
+                "actors/reapi",
+                "actors/run",
+                "bin",
+                "lib/report"
+            ],
             &words,
             &allowed
         ),

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use crate::discovery::{Discovery, GetStats, Heard};
 use actix::fut::wrap_future;
 use actix::{
     Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
@@ -19,7 +20,6 @@ use actix::{
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{DiscoveryStats, PeerView};
 use flotilla_messages::port::status::STATUS_PORT;
-use flotilla_net::discovery::{Discovery, GetStats, Heard};
 use flotilla_net::host;
 use flotilla_net::trust::identity::{AddressBook, Home};
 use flotilla_net::trust::{

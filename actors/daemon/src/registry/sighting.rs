@@ -6,9 +6,9 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use crate::discovery::Heard;
 use flotilla_messages::Presence;
 use flotilla_messages::wire::Versions;
-use flotilla_net::discovery::Heard;
 use flotilla_net::{canonical, is_link_local};
 
 /// A peer is considered gone after this many missed announcement intervals.

@@ -2,13 +2,13 @@
 
 use std::net::{SocketAddr, TcpListener};
 
+use crate::discovery::{Heard, OwnState};
 use actix::{Actor, Addr, AsyncContext, Context, Handler};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
 use flotilla_messages::port::status::Load;
 use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
-use flotilla_net::discovery::{Heard, OwnState};
 use flotilla_net::trust::identity::Home;
 use flotilla_net::trust::{
     Command, GetTrustSnapshot, PersistentTrust, Policy, TrustOrder, TrustStore, TrustedKeys,

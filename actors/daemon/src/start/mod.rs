@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
+use crate::discovery::{
+    Announced, Discovery, DiscoverySetup, GetStats, Heard, OwnState, StopDiscovery,
+};
 use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Recipient};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::hint::Hint;
 use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Fingerprint, MachineName};
-use flotilla_net::discovery::{
-    Announced, Discovery, DiscoverySetup, GetStats, Heard, OwnState, StopDiscovery,
-};
 use flotilla_net::link::OpenConnections;
 use flotilla_net::trust::identity::Home;
 use flotilla_net::trust::{PersistentTrust, StopTrustStore, TrustStore, TrustedKeys};

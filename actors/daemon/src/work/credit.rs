@@ -9,7 +9,7 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use flotilla_execution::pool::LocalPool;
+use flotilla_pool::pool::LocalPool;
 
 /// The minimum length of the queue in seconds. Covers several batches of results, each of which
 /// takes a round trip.
@@ -82,11 +82,11 @@ mod tests {
     use std::collections::{BTreeMap, BinaryHeap, VecDeque};
     use std::time::Instant;
 
-    use flotilla_execution::executor::{Judged, LeaseResult};
     use flotilla_messages::port::work::{
         LeaseUpdate, MAX_LEASES, RemoteEnding, RemoteLease, WorkMessage,
     };
     use flotilla_messages::{Judgement, Outcome, Output};
+    use flotilla_pool::executor::{Judged, LeaseResult};
 
     use super::*;
     use crate::work::admission::tests::{case, key, packet, policy};

@@ -15,11 +15,6 @@ use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
     MessageResult, Recipient, ResponseActFuture, SpawnHandle,
 };
-use flotilla_execution::environment::guest_environment;
-use flotilla_execution::executor::{
-    ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
-};
-use flotilla_execution::pool::ClientPaths;
 use flotilla_messages::inputs::{DifferencePiece, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::activity::{JobActivity, Subject};
@@ -31,6 +26,9 @@ use flotilla_net::link::{Close, LinkEvent, LinkUpdate, SendMessage};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::process::RunId;
 use flotilla_os::unix_seconds;
+use flotilla_pool::environment::guest_environment;
+use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
+use flotilla_pool::pool::ClientPaths;
 use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
 use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{BestConfinement, JobOwner, JobProcess, JobSetup, detect};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
-use flotilla_execution::pool::Permits;
 use flotilla_messages::port::activity::{RunProgress, Subject};
 use flotilla_messages::port::local::{Answer, Exclusion, MAX_TEXT_LENGTH, PeerView, Question};
 use flotilla_messages::untrusted::untrusted_text;
 use flotilla_messages::{Event, EventKind, Fingerprint, Place, Reporter, RunStats, RunStatus};
+use flotilla_pool::pool::Permits;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
 

@@ -10,13 +10,13 @@ use actix::{
     Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, ResponseFuture,
     WrapFuture,
 };
-use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Cases, EventKind, ExecSettings, PeerRole, PeerUpdate, Stacks};
 use flotilla_net::link;
 use flotilla_os::linux::time_zone::{is_utc, zone_file};
 use flotilla_os::starting_threads;
+use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use flotilla_runtime::{reactor_now, run_later};
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::InputWatch;

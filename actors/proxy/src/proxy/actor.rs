@@ -10,7 +10,6 @@ use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
     SpawnHandle, WrapFuture,
 };
-use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::WorkMessage;
@@ -19,6 +18,7 @@ use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_messages::{ChangedInputs, Extent, Fingerprint, Place};
 use flotilla_net::link::{Close, Link, LinkEvent, LinkUpdate, SendMessage, WaitForCapacity};
 use flotilla_net::trust::identity::Identity;
+use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use flotilla_runtime::{CoreActor, reactor_now, run_later};
 use flotilla_scheduler::changes::SentChanges;
 use flotilla_scheduler::{Join, Scheduler};

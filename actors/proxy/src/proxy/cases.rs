@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, Handler, Message, Recipient, SyncArbiter, SyncContext};
-use flotilla_execution::executor::{Lease, LeaseId};
 use flotilla_messages::packet::Elsewhere;
 use flotilla_messages::{
     Arg, Cases, ChangedInputs, Checks, Judge, Part, Program, SetupCommand, SubtestRule, TestCase,
     TestName,
 };
 use flotilla_os::starting_threads;
+use flotilla_pool::executor::{Lease, LeaseId};
 use flotilla_scheduler::changes::{InputWatch, SentChanges};
 
 use super::core::Made;

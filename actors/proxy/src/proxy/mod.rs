@@ -1,5 +1,5 @@
 //! Presents a peer as an executor. [`PeerProxy`] accepts the same orders from the scheduler as
-//! [`LocalPool`](flotilla_execution::pool::LocalPool), and forwards them to the peer.
+//! [`LocalPool`](flotilla_pool::pool::LocalPool), and forwards them to the peer.
 //!
 //! ```text
 //!  Scheduler ──Order──▶ PeerProxy ──SendMessage──▶ Link ◀──▶ the peer's Work port

@@ -18,7 +18,6 @@ use std::time::Duration;
 use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value::{
     self, Blake3, Md5, Sha256, Sha512,
 };
-use flotilla_cluster::proxy::{Gateway, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::{Engine, Native, WorkPacket};
 use flotilla_messages::port::work::{
     JudgedRun, LeaseUpdate, RemoteEnding, RemoteLease, WorkMessage,
@@ -26,7 +25,8 @@ use flotilla_messages::port::work::{
 use flotilla_messages::{
     Arg, Exit, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams, TestCase,
 };
-use flotilla_remote::{CacheUse, RemoteGateway, RemoteSettings};
+use flotilla_proxy::proxy::{Gateway, GatewayEvent, GatewayJob};
+use flotilla_reapi::{CacheUse, RemoteGateway, RemoteSettings};
 use flotilla_store::inputs::{Selection, StatCache, scan};
 use tokio::sync::mpsc::unbounded_channel;
 use tonic::Code;

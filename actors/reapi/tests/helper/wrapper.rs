@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use flotilla_os::process::preparation;
-use flotilla_remote::wrapper;
+use flotilla_reapi::wrapper;
 
 fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().skip(1).collect();

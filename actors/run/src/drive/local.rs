@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
-use flotilla_execution::executor::{ExecutorId, Order};
-use flotilla_execution::pool::{Control, LocalPool, Setup};
 use flotilla_messages::{CaseId, Place};
 use flotilla_os::process::reaper::{ReaperError, ReaperGuard};
 use flotilla_os::process::{Orphans, RunId};
+use flotilla_pool::executor::{ExecutorId, Order};
+use flotilla_pool::pool::{Control, LocalPool, Setup};
 use flotilla_scheduler::Join;
 use flotilla_scheduler::peers::RunParts;
 
-use crate::options::RunOptions;
+use super::options::RunOptions;
 
 /// The executor number of this machine.
 pub(super) const LOCAL: ExecutorId = ExecutorId(0);

@@ -4,18 +4,18 @@
 //! handles signals and key presses until the run finishes, and ensures that no process is left
 //! behind.
 //!
-//! A local run must not depend on anything Linux-specific, so this crate only sees peers through
+//! A local run must not depend on anything Linux-specific, so this module only sees peers through
 //! the [`PeerSource`](flotilla_scheduler::peers::PeerSource) trait, which the caller supplies in
 //! [`RunOptions`].
 
-mod drive;
 mod local;
 mod options;
 mod stop;
+mod supervise;
 mod terminal;
 #[cfg(test)]
 mod tests;
 
-pub use drive::{drive, run};
 pub use options::{RunError, RunOptions};
 pub use stop::StopSource;
+pub use supervise::{drive, run};

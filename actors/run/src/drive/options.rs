@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_execution::pool::Permits;
 use flotilla_history::KnownResults;
 use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerUpdate, RunHeader};
 use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
+use flotilla_pool::pool::Permits;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{CheckPolicy, Reruns};

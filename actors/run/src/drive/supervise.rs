@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr};
-use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind};
-use flotilla_execution::pool::Setup;
 use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
 use flotilla_os::process::{Launcher, Orphans, RunId, keep_child_status, scratch};
+use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind};
+use flotilla_pool::pool::Setup;
 use flotilla_runtime::DeathWatch;
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator, VerdictPolicy};
 use flotilla_scheduler::changes::InputWatch;

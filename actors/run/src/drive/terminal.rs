@@ -9,7 +9,7 @@ use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_scheduler::aggregator::{AggregatorMsg, Pause, ResultAggregator};
 use tokio::sync::oneshot;
 
-use crate::local::LocalExecutor;
+use super::local::LocalExecutor;
 
 /// How often the terminal is polled.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -4,10 +4,10 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use flotilla_cluster::launch::{Launchers, WorkerStart};
-use flotilla_cluster::peers::PeersOptions;
-use flotilla_cluster::proxy::{Reach, Target, check_port};
 use flotilla_messages::{PeerRole, PeerUpdate};
+use flotilla_proxy::launch::{Launchers, WorkerStart};
+use flotilla_proxy::peers::PeersOptions;
+use flotilla_proxy::proxy::{Reach, Target, check_port};
 use flotilla_report::format::counted;
 
 use super::executors::ExecutorsError;

@@ -4,12 +4,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_cluster::launch::{
-    JoinListener, LaunchOptions, SlurmOptions, SshOptions, WorkerStart,
-};
-use flotilla_cluster::proxy::{Gateway, Reach, Target, unused_name};
 use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_net::join::{JoinKeys, JoinSecret, SecretError};
+use flotilla_proxy::launch::{JoinListener, LaunchOptions, SlurmOptions, SshOptions, WorkerStart};
+use flotilla_proxy::proxy::{Gateway, Reach, Target, unused_name};
 
 use crate::request::{LaunchTable, Machines, RemoteTable, RemoteUrl, Request, expanded};
 
@@ -209,7 +207,7 @@ fn gateway(
 ) -> Result<Arc<dyn Gateway>, ExecutorsError> {
     use std::num::NonZeroU16;
 
-    use flotilla_remote::{CacheUse, RemoteGateway, RemoteSettings};
+    use flotilla_reapi::{CacheUse, RemoteGateway, RemoteSettings};
 
     use crate::request::CacheMode;
 

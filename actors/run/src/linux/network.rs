@@ -6,12 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::daemon_client::{
-    AskError, Client, ConnectError, DaemonSession, ProgressReporter,
-};
-use flotilla_cluster::peers::PeersOptions;
-use flotilla_cluster::proxy::{PeerNames, Platform, Reach, Target};
-use flotilla_execution::pool::Permits;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{PeerView, Question};
 use flotilla_messages::port::work::WORK_PORT;
@@ -25,6 +19,12 @@ use flotilla_options::Seconds;
 use flotilla_os::linux::time_zone::system_zone;
 use flotilla_os::machine::raise_open_file_limit;
 use flotilla_os::{ReadRoot, unix_seconds};
+use flotilla_pool::pool::Permits;
+use flotilla_proxy::daemon_client::{
+    AskError, Client, ConnectError, DaemonSession, ProgressReporter,
+};
+use flotilla_proxy::peers::PeersOptions;
+use flotilla_proxy::proxy::{PeerNames, Platform, Reach, Target};
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::ASSUMED_SLOTS;
 use flotilla_scheduler::peers::PeerSource;

@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
-use flotilla_execution::executor::panic_text;
 use flotilla_messages::{Event, EventKind, Reporter, RunEnd, RunStats, RunStatus};
+use flotilla_pool::executor::panic_text;
 
 /// When a reporter receives the final event. The stages run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_execution::pool::BUILTIN_ENGINE;
 use flotilla_messages::{Baseline, Program};
 use flotilla_os::files::has_execute_bit;
+use flotilla_pool::pool::BUILTIN_ENGINE;
 use flotilla_suites::Products;
 
 use crate::request::BaselinePolicy;

@@ -2,9 +2,9 @@
 
 use std::ffi::OsString;
 
-use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::ListRunner;
 use flotilla_os::process::Launcher;
+use flotilla_pool::listing::ListProcesses;
 
 use crate::helper_commands::reaper_command;
 use crate::request::Request;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use flotilla_actors::{RunOptions, StopSource, drive};
+use crate::drive::{RunOptions, StopSource, drive};
 use flotilla_messages::{
     Cases, ExecSettings, OutputViewer, Reporter, RunEnd, RunHeader, StopReason,
 };

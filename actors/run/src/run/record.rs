@@ -78,7 +78,7 @@ pub enum RunError {
     NoExecutors(#[from] NoExecutors),
     /// The actors aborted the run.
     #[error(transparent)]
-    Actors(#[from] flotilla_actors::RunError),
+    Actors(#[from] crate::drive::RunError),
 }
 
 impl RunError {

@@ -19,12 +19,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
-use flotilla_actors::{RunOptions, StopSource, drive};
 use flotilla_messages::{
     Arg, CaseId, Cases, Entry, Event, EventKind, Program, Reporter, TestCase, TestName, Unrunnable,
 };
 use flotilla_os::process::reaper;
 use flotilla_os::terminal::TypedKeys;
+use flotilla_run::drive::{RunOptions, StopSource, drive};
 use tokio::sync::Notify;
 
 type Error = Box<dyn std::error::Error>;

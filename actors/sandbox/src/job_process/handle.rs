@@ -13,12 +13,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use flotilla_execution::executor::{ExecutorEventKind, LeaseId, LeaseResult};
-use flotilla_execution::pool::LocalPool;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::wire::Codec;
 use flotilla_messages::{Extent, TestCase, untrusted_lines};
+use flotilla_pool::executor::{ExecutorEventKind, LeaseId, LeaseResult};
+use flotilla_pool::pool::LocalPool;
 use serde::Serialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;

@@ -29,11 +29,11 @@ use std::io::{self, Read};
 use std::num::NonZeroUsize;
 
 use bytes::BytesMut;
-use flotilla_execution::pool::ClientPaths;
 use flotilla_messages::ExecSettings;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, Limits};
 use flotilla_os::process::RunId;
+use flotilla_pool::pool::ClientPaths;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

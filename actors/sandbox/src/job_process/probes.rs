@@ -5,13 +5,13 @@ use std::ffi::{OsStr, OsString};
 use std::io;
 use std::time::{Duration, Instant};
 
-use flotilla_execution::executor::LeaseId;
 use flotilla_messages::packet::{VersionAnswer, resolve_command};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::{Exit, Output};
 use flotilla_os::ReadRoot;
 use flotilla_os::linux::time_zone::zone_file;
 use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
+use flotilla_pool::executor::LeaseId;
 use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::JobSetup;
@@ -149,8 +149,8 @@ mod tests {
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
-    use flotilla_execution::pool::ClientPaths;
     use flotilla_messages::Extent;
+    use flotilla_pool::pool::ClientPaths;
 
     use super::*;
     use crate::confine::Confinement;

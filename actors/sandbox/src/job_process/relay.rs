@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use flotilla_execution::executor::{ExecutorEventKind, LeaseId, LeaseResult};
-use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Review, Setup};
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::DiskSpace;
 use flotilla_os::process::{Launcher, Orphans};
+use flotilla_pool::executor::{ExecutorEventKind, LeaseId, LeaseResult};
+use flotilla_pool::pool::{LeasedTest, PoolThreads, QueuedTest, Review, Setup};
 use tokio::sync::Notify;
 
 use super::{EVENT_LIMITS, JobEvent, JobOrder, JobSetup, PIPE_CAPACITY, read_frame};

@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient};
-use flotilla_execution::executor::{ExecutorEvent, ExecutorId, Order};
 use flotilla_messages::{Cases, EventKind, Place, StopReason};
+use flotilla_pool::executor::{ExecutorEvent, ExecutorId, Order};
 use flotilla_runtime::DeathWatch;
 
 use crate::RunEvent;
@@ -21,7 +21,7 @@ use crate::options::SchedulerOptions;
 const TICK: Duration = Duration::from_millis(100);
 
 /// Adds an executor to the run. The executor can change its credit later with
-/// [`ExecutorEventKind::Ready`](flotilla_execution::executor::ExecutorEventKind::Ready).
+/// [`ExecutorEventKind::Ready`](flotilla_pool::executor::ExecutorEventKind::Ready).
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Join {

@@ -5,10 +5,10 @@ use std::env;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 
-use flotilla_execution::executor::{ExecutorEventKind, Judged, Lease, LeaseResult};
-use flotilla_execution::pool::{LocalPool, Setup};
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, Summary, TestReport};
 use flotilla_os::process::Launcher;
+use flotilla_pool::executor::{ExecutorEventKind, Judged, Lease, LeaseResult};
+use flotilla_pool::pool::{LocalPool, Setup};
 use flotilla_runtime::DeathWatch;
 use tokio::sync::mpsc;
 

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use flotilla_execution::executor::LeaseResult;
 use flotilla_messages::{
     Asked, Captured, CaseId, Counts, CrossCheck, Event, EventKind, ExitCode, InfraError, Moment,
     Omission, Outcome, Progress, RunEnd, RunStatus, StopReason, Summary, TestReport,
 };
+use flotilla_pool::executor::LeaseResult;
 
 use super::{AggregatorMsg, Attempt};
 
@@ -307,7 +307,7 @@ mod tests {
             at: moment.at + since,
         }
     }
-    use flotilla_execution::executor::{Failed, Judged};
+    use flotilla_pool::executor::{Failed, Judged};
 
     use crate::fake;
 

@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Message, WrapFuture};
-use flotilla_execution::executor::{LeaseResult, panic_text};
 use flotilla_messages::confinement::denial;
 use flotilla_messages::{
     CaseId, Cases, Comparison, CrashRule, CrossCheck, Event, EventKind, InfraError, Moment,
     Outcome, Place, Reporter, RunStatus, Times,
 };
+use flotilla_pool::executor::{LeaseResult, panic_text};
 use flotilla_runtime::DeathWatch;
 use tokio::sync::oneshot;
 

@@ -18,13 +18,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::Recipient;
-use flotilla_execution::executor::LeaseResult;
 use flotilla_messages::case::named_files;
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{
     CaseId, Cases, ChangedInputs, Program, StopReason, TestCase, untrusted_text,
 };
 use flotilla_os::{PathExt, unix_nanos};
+use flotilla_pool::executor::LeaseResult;
 use flotilla_store::inputs::{ScannedFile, WatchedFile};
 
 use self::engines::WatchedEngines;

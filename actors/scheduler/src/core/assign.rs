@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use flotilla_execution::executor::{ExecutorId, Lease, LeaseId};
 use flotilla_messages::{EventKind, Place, Placement, Why};
+use flotilla_pool::executor::{ExecutorId, Lease, LeaseId};
 
 use super::executors::Executor;
 use super::further::{Reason, Section};

@@ -9,10 +9,10 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use flotilla_execution::executor::{BaselineCheck, LeaseResult};
 use flotilla_messages::{
     Baseline, CaseId, Comparison, CrossCheck, Finding, Outcome, Program, StopReason,
 };
+use flotilla_pool::executor::{BaselineCheck, LeaseResult};
 
 use super::SchedulerCore;
 use super::effect::Effect;

@@ -10,8 +10,8 @@
 
 use std::time::Instant;
 
-use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::{CrossCheck, Finding, Place};
+use flotilla_pool::executor::ExecutorId;
 
 use super::SchedulerCore;
 use super::assign::taken_back;

@@ -1,7 +1,7 @@
 //! The inputs and effects of the scheduler's core.
 
-use flotilla_execution::executor::{ExecutorEvent, ExecutorId, Lease, LeaseId};
 use flotilla_messages::{Entry, EventKind, Place, StopReason};
+use flotilla_pool::executor::{ExecutorEvent, ExecutorId, Lease, LeaseId};
 
 use super::executor_errors::Candidates;
 use crate::aggregator::AggregatorMsg;

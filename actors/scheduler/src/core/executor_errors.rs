@@ -22,7 +22,7 @@ use super::leases::Leased;
 use super::table::Index;
 
 /// A peer is quarantined after this many consecutive leases end in
-/// [`ExecutorError`](flotilla_execution::executor::LeaseResult::ExecutorError).
+/// [`ExecutorError`](flotilla_pool::executor::LeaseResult::ExecutorError).
 const MAX_EXECUTOR_ERRORS: u32 = 3;
 /// A peer is quarantined if a test cannot be sent to it while more than this many wait to be
 /// reassigned. It then costs more than it saves, since each peer is offered every one of them.

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::Place;
+use flotilla_pool::executor::ExecutorId;
 
 use super::leases::{Leases, Overlap};
 use super::table::Constraint;

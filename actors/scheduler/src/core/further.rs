@@ -6,8 +6,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use flotilla_execution::executor::{ExecutorId, LeaseId};
 use flotilla_messages::{CrossCheck, Finding, InfraError, Why};
+use flotilla_pool::executor::{ExecutorId, LeaseId};
 
 use super::SchedulerCore;
 use super::check::{ORIGINAL, Stage};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use flotilla_execution::executor::{ExecutorId, LeaseId};
 use flotilla_messages::TestGroup;
+use flotilla_pool::executor::{ExecutorId, LeaseId};
 
 use super::table::Index;
 

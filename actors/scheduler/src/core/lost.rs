@@ -6,8 +6,8 @@
 
 use std::time::Instant;
 
-use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place, Why};
+use flotilla_pool::executor::ExecutorId;
 
 use super::SchedulerCore;
 use super::assign::taken_back;

@@ -37,10 +37,10 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
-use flotilla_execution::executor::{
+use flotilla_messages::{EventKind, TestName, Times};
+use flotilla_pool::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
-use flotilla_messages::{EventKind, TestName, Times};
 
 use self::assign::{Outbox, Sweeps, taken_back};
 use self::baseline_ok::{BaselineOk, PendingVerdict};

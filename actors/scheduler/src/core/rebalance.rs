@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::{Duration, Instant};
 
-use flotilla_execution::executor::{ExecutorId, LeaseId};
 use flotilla_messages::{Place, Why};
+use flotilla_pool::executor::{ExecutorId, LeaseId};
 
 use super::SchedulerCore;
 use super::assign::taken_back;

@@ -19,8 +19,8 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_execution::executor::{ExecutorId, LeaseResult};
 use flotilla_messages::{Finding, Place};
+use flotilla_pool::executor::{ExecutorId, LeaseResult};
 
 use super::SchedulerCore;
 use super::effect::Effect;

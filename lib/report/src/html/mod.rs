@@ -661,7 +661,7 @@ fn printed_variation(name: &TestName) -> String {
 }
 
 const STYLE: &str = concat!(
-    include_str!("../../../assets/base.css"),
+    include_str!("../../assets/base.css"),
     include_str!("page/report.css")
 );
 

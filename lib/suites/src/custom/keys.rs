@@ -472,7 +472,7 @@ mod tests {
                 schemars::schema_for!(Record),
             ),
         ] {
-            let file = format!("../conf/schemas/{name}.schema.json");
+            let file = format!("../../conf/schemas/{name}.schema.json");
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
             let mut schema = serde_json::to_value(schema).unwrap();
             without_null(&mut schema);

@@ -23,15 +23,15 @@ use crate::syntax::glob::Glob;
 const KINDS: [(&str, &str); 3] = [
     (
         "node",
-        include_str!("../../../conf/hosts/node-tests/node.toml"),
+        include_str!("../../../../conf/hosts/node-tests/node.toml"),
     ),
     (
         "bun",
-        include_str!("../../../conf/hosts/node-tests/bun.toml"),
+        include_str!("../../../../conf/hosts/node-tests/bun.toml"),
     ),
     (
         "deno",
-        include_str!("../../../conf/hosts/node-tests/deno.toml"),
+        include_str!("../../../../conf/hosts/node-tests/deno.toml"),
     ),
 ];
 

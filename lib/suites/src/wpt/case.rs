@@ -23,7 +23,7 @@ use crate::kit::error::ReadError;
 use crate::test262::Scope;
 
 /// The driver: a JavaScript function that takes the host's functions and a test's plan.
-const DRIVER: &str = include_str!("../../../conf/hosts/wpt.js");
+const DRIVER: &str = include_str!("../../../../conf/hosts/wpt.js");
 /// The timeout in seconds, and its factor for `timeout=long`, as in testharness.js.
 const TIMEOUT: f64 = 10.0;
 const LONG_FACTOR: f64 = 6.0;

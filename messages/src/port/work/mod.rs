@@ -246,5 +246,4 @@ impl WorkMessage {
 }
 
 #[cfg(test)]
-#[path = "work_tests.rs"]
 mod tests;

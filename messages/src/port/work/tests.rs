@@ -136,7 +136,7 @@ fn messages() -> Vec<WorkMessage> {
 }
 
 /// The CBOR of these messages, a line each. To change a line takes a new protocol version.
-const VERSION_1: &str = include_str!("work_messages.hex");
+const VERSION_1: &str = include_str!("../work_messages.hex");
 
 #[test]
 fn each_message_has_the_bytes_of_protocol_version_1() {

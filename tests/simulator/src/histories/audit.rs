@@ -3,11 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_execution::executor::{
-    ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
-};
 use flotilla_messages::{CaseId, Finding, Outcome, Place, RunEnd, StopReason, TestReport};
 use flotilla_net::trust::TrustedKeys;
+use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
 use flotilla_scheduler::{CheckPolicy, Effect, Input};
 
 use super::plan::{ANCHOR, FaultKind, MILLI, Micros, Nature, key};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_daemon::discovery::OwnState;
 use flotilla_daemon::registry::{self, Viewpoint, view};
 use flotilla_daemon::status::{self};
 use flotilla_daemon::work::queue;
@@ -12,7 +13,6 @@ use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::statement::SignedStatement;
 use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_messages::{Datagram, DatagramKind, Presence};
-use flotilla_net::discovery::OwnState;
 use flotilla_net::link::{Admission, LinkId};
 use flotilla_net::trust::{
     self, Decision, TrustInput, TrustOrder, TrustRecord, TrustStatus, TrustedKeys,

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::sync::LazyLock;
 
 use flotilla_daemon::Settings;
+use flotilla_daemon::discovery::Heard;
 use flotilla_daemon::registry;
 use flotilla_messages::Datagram;
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::wire::{CloseReason, Hello};
-use flotilla_net::discovery::Heard;
 use flotilla_net::link::{
     Admission, Allowance, Effect, End, Input, LinkCore, LinkId, Timing, TlsFailure,
 };

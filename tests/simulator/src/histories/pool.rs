@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use flotilla_execution::executor::{ExecutorEventKind, Judged, LeaseId, LeaseResult};
 use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output, TestCase};
+use flotilla_pool::executor::{ExecutorEventKind, Judged, LeaseId, LeaseResult};
 
 use super::plan::{ANCHOR, MILLI, Nature, Test};
 use super::room::Room;

@@ -4,13 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::time::{Duration, SystemTime};
 
-use flotilla_cluster::daemon_client::{KnownPeers, PeerChange};
-use flotilla_cluster::launch::WorkerStart;
-use flotilla_cluster::peers;
-use flotilla_cluster::proxy::{self, PeerLimits, PeerNames, Reach, Target};
 use flotilla_daemon::status;
-use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
-use flotilla_execution::pool::LocalPool;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
@@ -18,6 +12,12 @@ use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerUpdate, Place};
 use flotilla_net::link::{Admission, LinkId};
 use flotilla_net::trust::TrustedKeys;
+use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
+use flotilla_pool::pool::LocalPool;
+use flotilla_proxy::daemon_client::{KnownPeers, PeerChange};
+use flotilla_proxy::launch::WorkerStart;
+use flotilla_proxy::peers;
+use flotilla_proxy::proxy::{self, PeerLimits, PeerNames, Reach, Target};
 use flotilla_scheduler::aggregator::{self, AggregatorMsg, VerdictPolicy};
 use flotilla_scheduler::{self as scheduler, FailureLimit, Reruns, SchedulerOptions};
 

@@ -1,15 +1,15 @@
 //! The events of a simulation, and how each is formatted in a trace.
 
-use flotilla_cluster::{peers, proxy};
 use flotilla_daemon::work::{queue, session, sharing};
 use flotilla_daemon::{registry, status};
-use flotilla_execution::executor::{ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint};
 use flotilla_net::link::{self, Allowance, End};
 use flotilla_net::trust;
+use flotilla_pool::executor::{ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult};
+use flotilla_proxy::{peers, proxy};
 use flotilla_scheduler as scheduler;
 use flotilla_scheduler::aggregator::AggregatorMsg;
 

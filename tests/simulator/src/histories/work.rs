@@ -8,13 +8,13 @@ use flotilla_daemon::work::queue::{self, ClientQueue};
 use flotilla_daemon::work::session::{Effect, Input, Session};
 use flotilla_daemon::work::sharing::{self, Demand, Sharing};
 use flotilla_daemon::work::{AdmissionPolicy, ClientTimeouts};
-use flotilla_execution::executor::{ExecutorEventKind, LeaseId};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::status::Load;
 use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::CloseReason;
 use flotilla_net::link::LinkId;
 use flotilla_net::trust::TrustedKeys;
+use flotilla_pool::executor::{ExecutorEventKind, LeaseId};
 
 use super::audit::GRACE;
 use super::network::exporter;

@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
+use crate::discovery::Heard;
 use flotilla_messages::DatagramKind;
-use flotilla_net::discovery::Heard;
 
 use super::{Effect, RegistryCore};
 use crate::registry::PeerRecord;

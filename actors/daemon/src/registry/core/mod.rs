@@ -6,12 +6,12 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
+use crate::discovery::{Heard, OwnState};
 use actix::Message;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::HintMessage;
 use flotilla_messages::wire::Versions;
-use flotilla_net::discovery::{Heard, OwnState};
 use flotilla_net::trust::Decision;
 use flotilla_net::trust::identity::AddressBook;
 

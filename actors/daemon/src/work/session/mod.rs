@@ -14,7 +14,6 @@ use std::mem;
 use std::time::{Duration, Instant};
 
 use actix::Message;
-use flotilla_execution::executor::LeaseResult;
 use flotilla_messages::inputs::{DifferencePiece, Digest, Pack};
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobStage, TestTally};
@@ -25,6 +24,7 @@ use flotilla_messages::port::work::{
 };
 use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Outcome, TestCase, TestName};
+use flotilla_pool::executor::LeaseResult;
 
 use super::admission::{AdmissionPolicy, admit, check_case};
 use super::credit::CreditEstimator;

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use flotilla_execution::executor::{Judged, LeaseResult};
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{
     JudgedRun, LeaseUpdate, MAX_LEASES, MAX_UPDATE_BYTES, MAX_UPDATE_DELAY, MAX_UPDATES_PER_BATCH,
@@ -12,6 +11,7 @@ use flotilla_messages::port::work::{
 use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Arg, Captured, Judgement, Outcome, Output};
 use flotilla_net::link::LinkId;
+use flotilla_pool::executor::{Judged, LeaseResult};
 use proptest::prelude::*;
 
 use crate::work::admission::tests::{case, key, packet, policy};

@@ -15,9 +15,6 @@ use std::mem;
 use std::time::Duration;
 
 use actix::Message;
-use flotilla_execution::executor::{
-    ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult,
-};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
 use flotilla_messages::output::MAX_LEFT_BEHIND;
@@ -28,6 +25,7 @@ use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Outcome, TestCase};
 use flotilla_net::link::End;
+use flotilla_pool::executor::{ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult};
 
 use super::cases::wire_size;
 use super::stall::{Awaited, StallWatch};

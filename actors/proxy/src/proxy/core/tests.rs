@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flotilla_execution::executor::{ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{LeaseUpdate, MAX_LEASES, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::{Codec, Limits};
 use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output};
 use flotilla_net::link::End;
+use flotilla_pool::executor::{ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
 use flotilla_scheduler::fake;
 use proptest::prelude::*;
 

@@ -1,7 +1,7 @@
 //! `--baseline-ok`: the baseline check, and the verdicts that wait for it.
 
-use flotilla_execution::executor::BaselineCheck;
 use flotilla_messages::Comparison;
+use flotilla_pool::executor::BaselineCheck;
 
 use super::*;
 

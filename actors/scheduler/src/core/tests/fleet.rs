@@ -6,8 +6,8 @@ use std::collections::{BTreeSet, BinaryHeap, VecDeque};
 use std::num::NonZeroUsize;
 
 use fastrand::Rng;
-use flotilla_execution::pool::LocalPool;
 use flotilla_messages::{PeerRole, PeerUpdate};
+use flotilla_pool::pool::LocalPool;
 
 use super::*;
 

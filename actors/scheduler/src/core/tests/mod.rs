@@ -20,10 +20,10 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::ops::Deref;
 
-use flotilla_execution::executor::{Failed, Judged, Lease};
 use flotilla_messages::{
     CaseId, Entry, Finding, Judgement, Outcome, Output, Place, Placement, StopReason, TestGroup,
 };
+use flotilla_pool::executor::{Failed, Judged, Lease};
 
 use super::*;
 use crate::{CheckPolicy, FailureLimit, Reruns, fake};

@@ -17,7 +17,7 @@ use crate::text::stream::{Console, Style};
 
 /// The page's stylesheet.
 const STYLE: &str = concat!(
-    include_str!("../../../../assets/base.css"),
+    include_str!("../../../assets/base.css"),
     include_str!("page.css")
 );
 /// The directory depth on the page, where directories are collapsible.

@@ -29,8 +29,8 @@ macro_rules! kind {
     ($kind:literal) => {
         (
             $kind,
-            include_str!(concat!("../../../conf/hosts/", $kind, ".toml")),
-            include_str!(concat!("../../../conf/hosts/", $kind, ".js")),
+            include_str!(concat!("../../../../../conf/hosts/", $kind, ".toml")),
+            include_str!(concat!("../../../../../conf/hosts/", $kind, ".js")),
         )
     };
 }
@@ -40,15 +40,23 @@ const KINDS: &[(&str, &str, &str)] = &[
     kind!("boa"),
     (
         BUILTIN,
-        include_str!("../../../conf/hosts/builtin.toml"),
+        include_str!("../../../../../conf/hosts/builtin.toml"),
         "",
     ),
-    ("bun", include_str!("../../../conf/hosts/bun.toml"), ""),
+    (
+        "bun",
+        include_str!("../../../../../conf/hosts/bun.toml"),
+        "",
+    ),
     kind!("d8"),
-    ("deno", include_str!("../../../conf/hosts/deno.toml"), ""),
+    (
+        "deno",
+        include_str!("../../../../../conf/hosts/deno.toml"),
+        "",
+    ),
     (
         "engine262",
-        include_str!("../../../conf/hosts/engine262.toml"),
+        include_str!("../../../../../conf/hosts/engine262.toml"),
         "",
     ),
     kind!("hermes"),
@@ -57,13 +65,13 @@ const KINDS: &[(&str, &str, &str)] = &[
     kind!("qjs"),
     (
         "quickjs-warm",
-        include_str!("../../../conf/hosts/quickjs-warm.toml"),
+        include_str!("../../../../../conf/hosts/quickjs-warm.toml"),
         "",
     ),
     kind!("rhino"),
     (
         "run-test262",
-        include_str!("../../../conf/hosts/run-test262.toml"),
+        include_str!("../../../../../conf/hosts/run-test262.toml"),
         "",
     ),
     kind!("sm"),

@@ -41,7 +41,7 @@ const COMPILED: &str = "test/compiled.js";
 /// The preludes to try. The last two are for immature engines that lack closures, with and without
 /// a working `print`.
 const PRELUDES: [&str; 3] = [
-    include_str!("../../../conf/hosts/probed.js"),
+    include_str!("../../../../../conf/hosts/probed.js"),
     "var $262 = {};\n",
     "var $262 = {};\nfunction print(text) { console.log(text); }\n",
 ];
@@ -183,7 +183,7 @@ impl Draft {
     /// Returns the host file.
     fn text(&self) -> String {
         let mut text = format!(
-            include_str!("../../../conf/hosts/probed.toml.in"),
+            include_str!("../../../../../conf/hosts/probed.toml.in"),
             can_block = !self.has("cannot-block"),
             error = self.error_pattern,
             error_type = match self.error_type {

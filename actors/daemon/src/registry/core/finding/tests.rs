@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use crate::discovery::OwnState;
 use ed25519_dalek::SigningKey;
 use flotilla_messages::hint::Hint;
 use flotilla_messages::port::local::LinkView;
 use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
-use flotilla_net::discovery::OwnState;
 use flotilla_net::trust::Decision;
 
 use super::*;
