@@ -240,15 +240,16 @@ pub enum ConfigError {
         /// What is wrong.
         source: SettingError,
     },
-    /// The path of a program or a host file is not UTF-8.
+    /// A path is not UTF-8.
     #[error("invalid path {path} for --{option}: not UTF-8")]
     Path {
         /// The option's name.
-        option: &'static str,
+        option: String,
         /// The path, with invalid bytes escaped.
         path: String,
     },
-    /// The command-line options cannot be serialized as TOML because a number is out of range.
+    /// The command-line options cannot be serialized as TOML because a number is out of range, or a
+    /// path is not UTF-8.
     #[error("cannot use the options: {0}")]
     Options(#[from] toml::ser::Error),
     /// The layers cannot be merged.

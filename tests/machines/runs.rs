@@ -292,7 +292,7 @@ fn peers_leave_the_descriptors_that_local_tests_need() {
         .output()
         .unwrap());
     assert!(
-        ran.code() == Some(0) && ran.stderr().contains("too low for 30 peers: using 11"),
+        ran.code() == Some(0) && ran.stderr().contains("too low for 30 peers"),
         "{}",
         ran.all()
     );

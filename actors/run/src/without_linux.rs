@@ -27,13 +27,9 @@ pub type NoExecutors = Infallible;
 #[error("{0} works only on Linux: on this system, all tests run on this machine")]
 pub struct ExecutorsError(pub &'static str);
 
-#[derive(Default)]
-pub struct Network {
-    pub why_no_peers: Option<NoPeers>,
-    pub unusable: Vec<PeerUpdate>,
-}
+pub struct NetworkSetup;
 
-impl Network {
+impl NetworkSetup {
     /// Rejects the first setting that requests other machines. `--no-network` overrides such
     /// settings in a shared `runner.toml`.
     pub fn new(needs: &NetworkNeeds<'_>) -> Result<Self, ExecutorsError> {
@@ -53,7 +49,7 @@ impl Network {
         ];
         match options.into_iter().find(|(is_set, _)| *is_set) {
             Some((_, option)) if !machines.no_network => Err(ExecutorsError(option)),
-            _ => Ok(Self::default()),
+            _ => Ok(Self),
         }
     }
 
@@ -61,16 +57,27 @@ impl Network {
         Ok(())
     }
 
-    pub fn foreign_build_numbers(&self) -> Vec<u32> {
-        Vec::new()
-    }
-
     pub fn uses_cache(&self, _: &Machines) -> bool {
         false
     }
 
-    pub async fn find_and_check(&mut self, _: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
-        Ok(())
+    pub async fn connect(self, _: &NetworkNeeds<'_>) -> Result<Network, NoExecutors> {
+        Ok(Network::default())
+    }
+}
+
+#[derive(Default)]
+pub struct Network {
+    pub unusable: Vec<PeerUpdate>,
+}
+
+impl Network {
+    pub fn why_no_peers(&self) -> Option<&NoPeers> {
+        None
+    }
+
+    pub fn foreign_build_numbers(&self) -> Vec<u32> {
+        Vec::new()
     }
 
     pub fn peer_source(&self) -> Option<Box<dyn PeerSource>> {

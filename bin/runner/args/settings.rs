@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use clap::Args;
 use flotilla_options::Seconds;
-use flotilla_options::paths::AsText;
 use flotilla_options::{heading, options};
 use flotilla_run::request::{
     Builds, ConsoleOutput, Invocation, LaunchTable, LiveOptions, Machines, Policy, RemoteTable,
@@ -60,7 +59,6 @@ options! {
         /// Record this run's results in a list of known failures [default FILE: the last plain list
         /// in --expectations, or known-failures.txt].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        #[serde(with = "AsText::<Option<Option<PathBuf>>>")]
         pub write_expectations: Option<Option<PathBuf>> [command_line_only],
 
         /// Disable GitHub Actions annotations and the job summary.

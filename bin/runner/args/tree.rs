@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use flotilla_options::paths::OnePath;
 use flotilla_options::{heading, options};
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +13,6 @@ options! {
     pub struct TreeArgs {
         /// Root of the checkout [default: found by searching upwards from the current directory].
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
-        #[serde(with = "OnePath")]
         pub root: Option<PathBuf>,
 
         /// Ignore both the project and user runner.toml files.

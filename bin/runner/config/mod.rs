@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{System, with_bytes_shown};
-use flotilla_options::{Declares, all, paths};
+use flotilla_options::{Declares, all};
 use flotilla_os::PathExt;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
 use flotilla_suites::{SETTINGS_FILE, guide_topic};
@@ -92,6 +92,8 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         None => None,
     };
     let (variables, warnings) = variable_layers(sources.variables)?;
+    // Settings are text, and many of them are relative to the root.
+    text("root", sources.root.into())?;
     let mut layers = if sources.reads_files {
         file_layers(sources, profile.as_deref())?
     } else {
@@ -301,7 +303,7 @@ fn layer_of(
         if option.rule.path
             && let Some(value) = table.get_mut(&option.key())
         {
-            make_absolute(value);
+            make_absolute(&option.key(), value)?;
         }
     }
     Ok(section(table))
@@ -310,15 +312,17 @@ fn layer_of(
 /// Makes the paths in a value absolute. Paths from the command line and the environment are
 /// relative to the current directory. Paths in `runner.toml` are relative to the root, as
 /// `--outdir` always is.
-fn make_absolute(value: &mut Value) {
+fn make_absolute(option: &str, value: &mut Value) -> Result<(), ConfigError> {
     match value {
-        Value::Array(values) => values.iter_mut().for_each(make_absolute),
-        Value::String(text) => {
-            let path = paths::path(text.clone()).unwrap_or_default();
-            *text = paths::text(&absolute(path));
+        Value::Array(values) => {
+            for value in values {
+                make_absolute(option, value)?;
+            }
         }
+        Value::String(path) => *path = text(option, absolute(path.as_str().into()))?,
         _ => {}
     }
+    Ok(())
 }
 
 /// Whether this value means that the option was passed: a command-line flag cannot be false, and an
@@ -373,11 +377,11 @@ fn resolve_from_cwd(mut settings: Settings) -> Result<Settings, ConfigError> {
     Ok(settings)
 }
 
-fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
+fn text(option: &str, path: PathBuf) -> Result<String, ConfigError> {
     path.into_os_string()
         .into_string()
         .map_err(|path| ConfigError::Path {
-            option,
+            option: option.into(),
             path: with_bytes_shown(path.as_encoded_bytes()).into_owned(),
         })
 }
@@ -418,7 +422,7 @@ fn drop_remote_of_other_servers(layers: &mut [Table]) {
 mod tests {
     use clap::Parser;
     use flotilla_report::ProgressStyle;
-    use flotilla_run::request::{Builds, ConsoleOutput, Machines};
+    use flotilla_run::request::{Builds, ConsoleOutput};
     use flotilla_suites::Filter;
 
     use super::*;
@@ -608,24 +612,18 @@ mod tests {
     }
 
     #[test]
-    fn a_path_of_the_command_line_keeps_its_bytes() {
+    fn a_path_that_is_not_text_is_rejected() {
         use std::ffi::OsStr;
         use std::os::unix::ffi::OsStrExt;
         let odd = PathBuf::from(OsStr::from_bytes(b"/a\xff b"));
         let options = Settings {
             builds: Builds {
-                outdir: Some(odd.clone()),
+                outdir: Some(odd),
                 ..Builds::default()
-            },
-            machines: Machines {
-                inputs: vec![odd.clone()],
-                ..Machines::default()
             },
             ..Settings::default()
         };
         let root = tempfile::tempdir().unwrap();
-        // With a file there is a layer below, so that the path goes through one.
-        std::fs::write(root.path().join(SETTINGS_FILE), "jobs = 1\n").unwrap();
         let sources = Sources {
             root: root.path(),
             trusts_any_owner: true,
@@ -635,11 +633,8 @@ mod tests {
             variables: &[],
             options,
         };
-        let settings = load(&sources).unwrap().settings;
-        assert_eq!(
-            (settings.builds.outdir, settings.machines.inputs),
-            (Some(odd.clone()), vec![odd])
-        );
+        let error = load(&sources).err().unwrap().to_string();
+        assert!(error.contains("UTF-8"), "{error}");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{Declared, Declares, Rule, all, paths};
+use crate::{Declared, Declares, Rule, all};
 
 /// Options with their values, in the order of their declaration.
 #[derive(Clone, Debug, Default)]
@@ -122,10 +122,7 @@ pub fn args_for_option(key: &str, value: &Value, here: Option<&Path>) -> Vec<OsS
     for value in each(value) {
         let typed = match value {
             Value::Bool(_) => None,
-            Value::String(text) => {
-                let path = paths::path(text.clone()).unwrap_or_default();
-                Some(shortened(&path, here).into())
-            }
+            Value::String(text) => Some(shortened(text.as_ref(), here).into()),
             number => Some(number.to_string().into()),
         };
         args.extend(long_option_args(key, typed));
@@ -164,7 +161,6 @@ pub fn shortened(path: &Path, here: Option<&Path>) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::paths::OnePath;
 
     crate::options! {
         #[derive(Default, Serialize)]
@@ -175,9 +171,7 @@ mod tests {
             isolates: bool,
             jobs: Option<u32>,
             secret: Option<u32> [key_only],
-            #[serde(with = "OnePath")]
             list: Option<PathBuf> [path],
-            #[serde(with = "OnePath")]
             outdir: Option<PathBuf>,
         }
     }

@@ -47,7 +47,9 @@ mod wpt;
 pub use custom::is_google_test;
 pub use files::select::Unmatched;
 pub use kind::UpstreamTest;
-pub use kind::{Conventions, DEFAULT as DEFAULT_VARIANT, Layout, LocalOnly, Missing, Scoring};
+pub use kind::{
+    Conventions, DEFAULT as DEFAULT_VARIANT, Fact, Layout, LocalOnly, Missing, Scoring,
+};
 pub use kit::cause::Cause;
 pub use kit::error::{
     EngineError, HostError, OpenError, ProbeError, ReadError, UpstreamRunnerError,

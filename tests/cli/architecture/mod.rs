@@ -232,7 +232,7 @@ fn the_modules_between_the_command_line_and_a_run_import_each_other_in_one_direc
 }
 
 #[test]
-fn the_modules_of_the_reports_the_pool_and_the_messages_import_each_other_in_one_direction() {
+fn the_modules_of_the_pool_and_the_libraries_import_each_other_in_one_direction() {
     for (folder, prefix) in [
         ("actors/pool/src", "crate::"),
         ("actors/pool/src/pool", "crate::pool::"),
@@ -240,6 +240,7 @@ fn the_modules_of_the_reports_the_pool_and_the_messages_import_each_other_in_one
         ("lib/report/src/console", "crate::console::"),
         ("lib/report/src/results", "crate::results::"),
         ("lib/report/src/text", "crate::text::"),
+        ("lib/suites/src", "crate::"),
         ("messages/src", "crate::"),
     ] {
         let cycles = import_cycles(&root().join(folder), prefix);

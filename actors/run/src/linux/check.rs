@@ -11,7 +11,7 @@ use flotilla_proxy::proxy::{Reach, Target, check_port};
 use flotilla_report::format::counted;
 
 use super::executors::ExecutorsError;
-use super::network::Network;
+use super::network::NetworkSetup;
 use crate::machines::{ExecutorRow, MachineReport, NetworkNeeds};
 
 impl ExecutorRow {
@@ -32,29 +32,26 @@ impl ExecutorRow {
 /// # Errors
 /// Fails if the settings are invalid.
 pub fn check_machines(needs: &NetworkNeeds<'_>) -> Result<MachineReport, ExecutorsError> {
-    let network = Network::new(needs)?;
-    Ok(actix_rt::System::new().block_on(check_network(network, needs)))
+    let setup = NetworkSetup::new(needs)?;
+    Ok(actix_rt::System::new().block_on(check_network(setup, needs)))
 }
 
-async fn check_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineReport {
+async fn check_network(setup: NetworkSetup, needs: &NetworkNeeds<'_>) -> MachineReport {
     let jobs = counted(needs.slots, "job");
-    let jobs = match network.foreign.as_slice() {
+    let jobs = match setup.foreign.as_slice() {
         _ if needs.slots == 0 => Err("--local-jobs=0".to_owned()),
         [] => Ok(jobs),
-        [first, ..] if network.can_run_no_build(needs) => Err(first.to_string()),
+        [first, ..] if setup.can_run_no_build(needs) => Err(first.to_string()),
         [first, ..] => Ok(format!("{jobs}, but not for all builds: {first}")),
     };
     let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
-    network.find(needs).await;
-    let peer_rows = match network.peers.take() {
-        Some(peers) => check_all(peers).await,
-        None => Vec::new(),
+    let mut network = setup.find(needs).await;
+    let peer_rows = match &network.peers {
+        Ok(peers) => check_all(peers.clone()).await,
+        Err(_) => Vec::new(),
     };
     let has_unusable = peer_rows.iter().any(|row| !row.is_used)
-        || network
-            .why_no_peers
-            .as_ref()
-            .is_some_and(|why| !why.is_expected);
+        || network.why_no_peers().is_some_and(|why| !why.is_expected);
     rows.extend(peer_rows);
     if let Some(address) = &needs.request.machines.launch.join.listen {
         let details = format!("those that join at {} during a run", address.text);
@@ -69,7 +66,7 @@ async fn check_network(mut network: Network, needs: &NetworkNeeds<'_>) -> Machin
             rows.push(ExecutorRow::new(&peer, "peerd", Err(reason)));
         }
     }
-    if let Some(why) = &network.why_no_peers {
+    if let Some(why) = network.why_no_peers() {
         rows.push(ExecutorRow::new("other machines", "", Err(why)));
     } else if let Some(why) = &network.why_no_daemons
         && !why.is_expected

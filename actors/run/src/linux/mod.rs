@@ -3,17 +3,20 @@
 //!
 //! The rest of the crate uses only what this file exports:
 //!
-//! - [`Network`] finds a run's peers, workers and gateway, and holds the session with the local
+//! - [`NetworkSetup`] finds a run's peers, workers and gateway. The resulting [`Network`] also holds the session with the local
 //!   daemon.
 //! - [`check_machines`] checks whether the machines in a request are usable, for `runner peers`.
 
 mod check;
+mod daemons;
 mod executors;
 mod fingerprint;
 mod foreign;
 mod network;
+mod no_peers;
 mod outside_files;
+mod peer_inputs;
 
 pub use check::check_machines;
 pub use executors::ExecutorsError;
-pub use network::{Network, NoExecutors};
+pub use network::{Network, NetworkSetup, NoExecutors};

@@ -4,7 +4,6 @@
 use std::path::PathBuf;
 
 use flotilla_options::Seconds;
-use flotilla_options::paths::OnePath;
 use flotilla_options::{Values, heading, option_group};
 use flotilla_suites::{NodeOptions, Test262Options, V8Options};
 
@@ -42,7 +41,6 @@ option_group! {
         /// Directory in which tests create their temporary files [default: NODE_TEST_DIR, falling
         /// back to TMPDIR].
         #[arg(long, value_name = "DIR", help_heading = heading::NODE)]
-        #[serde(with = "OnePath")]
         pub temp_dir: Option<PathBuf> [below_root path],
 
         /// Options for test262.

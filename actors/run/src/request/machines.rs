@@ -8,7 +8,7 @@ use std::str::FromStr;
 use clap::Args;
 use flotilla_messages::SshHost;
 use flotilla_options::Seconds;
-use flotilla_options::paths::{OnePath, PathList};
+use flotilla_options::paths::path_list;
 use flotilla_options::{heading, option_group, options};
 use flotilla_suites::split_words;
 use flotilla_suites::syntax::shlex::SplitError;
@@ -79,7 +79,7 @@ option_group! {
         /// An additional file or directory that the tests need. It is sent to peers. If it is
         /// outside the checkout, symlinks in the checkout may point to it. Can be repeated.
         #[arg(long, value_name = "PATH")]
-        #[serde(with = "PathList")]
+        #[serde(deserialize_with = "path_list")]
         pub inputs: Vec<PathBuf> [secret append],
 
         /// Also pass this environment variable to tests on peers. Can be
@@ -90,7 +90,6 @@ option_group! {
         /// Directory containing this machine's identity (see peerd) [default: FLOTILLA_HOME, or
         /// flotilla in the user's data directory].
         #[arg(long, value_name = "DIR")]
-        #[serde(with = "OnePath")]
         pub home: Option<PathBuf> [command_line_only],
 
         /// The options for ssh, Slurm and Remote Execution, as they were typed.
@@ -157,7 +156,6 @@ options! {
 
         /// Read the secret for --listen from this file instead. It must have mode 0600.
         #[arg(long, value_name = "FILE")]
-        #[serde(with = "OnePath")]
         pub join_secret_file: Option<PathBuf>,
 
         /// Also run tests on this Remote Execution API server. Further settings go in the

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use flotilla_options::paths::{OnePath, PathList};
+use flotilla_options::paths::path_list;
 use flotilla_options::{heading, option_group};
 use flotilla_report::terminal::Color;
 use flotilla_report::{GithubStep, ProgressStyle, ShowOutput};
@@ -104,12 +104,12 @@ option_group! {
     pub struct ReportOptions {
         /// Write results to this file as JSON, in V8's format.
         #[arg(long, visible_alias = "json-test-results", value_name = "FILE")]
-        #[serde(alias = "json-test-results", with = "OnePath")]
+        #[serde(alias = "json-test-results")]
         pub json_report: Option<PathBuf> [below_root],
 
         /// Write a JUnit XML report to this file.
         #[arg(long, visible_alias = "junitout", value_name = "FILE")]
-        #[serde(alias = "junitout", with = "OnePath")]
+        #[serde(alias = "junitout")]
         pub junit: Option<PathBuf> [below_root],
 
         /// Name of the test suite in the JUnit report [default: the project's directory name,
@@ -119,7 +119,6 @@ option_group! {
 
         /// Write results to this file in TAP format while the tests run.
         #[arg(long, value_name = "FILE")]
-        #[serde(with = "OnePath")]
         pub logfile: Option<PathBuf> [below_root],
 
         /// Number of slowest tests to list in --time and --json-report [default: 100].
@@ -128,14 +127,13 @@ option_group! {
 
         /// Write Web Platform Tests results to this file in the JSON format used by wpt.fyi.
         #[arg(long, value_name = "FILE")]
-        #[serde(with = "OnePath")]
         pub wptreport: Option<PathBuf> [command_line_only],
 
         /// Write a conformance report to this file. It counts passing tests by directory, feature
         /// and edition, or by module for Node.js. The extension selects the format: .html for a
         /// page, .svg for a badge, .json for JSON, and anything else for Markdown. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::TEST262)]
-        #[serde(with = "PathList")]
+        #[serde(deserialize_with = "path_list")]
         pub conformance: Vec<PathBuf> [command_line_only],
 
         /// The list in which to record the tests that did not pass (`--write-expectations`).
@@ -151,13 +149,11 @@ option_group! {
     pub struct LiveOptions {
         /// Write an HTML report to this file. It is self-contained and works offline.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
-        #[serde(with = "OnePath")]
         pub html: Option<PathBuf> [command_line_only],
 
         /// Stream run events to this file, one JSON object per line. If FILE is '-', events go to
         /// standard output and all other output goes to standard error.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
-        #[serde(with = "OnePath")]
         pub events: Option<PathBuf> [command_line_only],
 
         /// Label for this run in the matrix that 'runner runs merge' produces [default: its
@@ -168,7 +164,6 @@ option_group! {
         /// Save the source that the engine runs for each test to this directory, with the harness
         /// prepended.
         #[arg(long, value_name = "DIR", help_heading = heading::TEST262)]
-        #[serde(with = "OnePath")]
         pub keep_compiled: Option<PathBuf> [command_line_only],
     }
 }

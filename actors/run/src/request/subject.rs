@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use flotilla_options::paths::OnePath;
 use flotilla_options::{Values, heading, option_group};
 use flotilla_report::record::OptionValues;
 use flotilla_suites::{Layout, SETTINGS_FILE, SuiteOptions};
@@ -43,7 +42,6 @@ option_group! {
         /// Build directory. For V8, v8_build_config.json must be in DIR or DIR/build. For Node.js,
         /// node must be in DIR or DIR/Release. Accepts a comma-separated list [default: out].
         #[arg(long, value_name = "DIR")]
-        #[serde(with = "OnePath")]
         pub outdir: Option<PathBuf>,
 
         /// Target architecture. Must match the build. If there is no build, this option determines

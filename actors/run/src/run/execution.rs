@@ -22,7 +22,7 @@ use super::record::{RunError, RunRecord, Stop, print_error};
 use super::reporting::{Reporting, Verdicts, outputs_for_tree, report_context};
 use crate::helper_commands::{reaper_command, shell_command};
 use crate::history::History;
-use crate::linux::Network;
+use crate::linux::{Network, NetworkSetup};
 use crate::machines::NetworkNeeds;
 use crate::outputs::{Reporters, Stage, keys};
 use crate::plan::{HeaderParts, Plan, header, keeps_order};
@@ -167,8 +167,8 @@ impl Execution<'_> {
             slots,
             program,
         };
-        let mut network = Network::new(&needs)?;
-        if network.uses_cache(&request.machines)
+        let mut setup = NetworkSetup::new(&needs)?;
+        if setup.uses_cache(&request.machines)
             && plan.products.follows(Conventions::NEW_SEED_EACH_RUN)
             && request.invocation.random_seed.is_none()
         {
@@ -176,8 +176,8 @@ impl Execution<'_> {
                 "runner: warning: --remote-cache never hits without --random-seed: each run has a new seed"
             );
         }
-        network.listen()?;
-        network.find_and_check(&needs).await?;
+        setup.listen()?;
+        let network = setup.connect(&needs).await?;
         Ok(Executors { slots, network })
     }
 
@@ -319,7 +319,7 @@ impl Execution<'_> {
             peers: network.peer_source(),
             unusable_peers: std::mem::take(&mut network.unusable),
             header: RunHeader {
-                local_only: network.why_no_peers.take().map(|why| why.to_string()),
+                local_only: network.why_no_peers().map(ToString::to_string),
                 ..header
             },
         }

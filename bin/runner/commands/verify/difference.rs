@@ -10,19 +10,12 @@ use flotilla_messages::{Judge, Streams, TestCase};
 use flotilla_report::format::command_line;
 use flotilla_run::request::{Request, SANITIZER_OPTIONS};
 use flotilla_run::tree::environment;
-use flotilla_suites::{Options, Shell, UpstreamTest, adapted_sanitizer_options};
+use flotilla_suites::{Fact, Options, Shell, UpstreamTest, adapted_sanitizer_options};
 use serde_json::{Value, json};
 
 /// The placeholder for a variable that is only set when a test starts. The scripts that query the
 /// upstream runners use the same value.
 const SUPPLIED: &str = "supplied";
-/// The key of the expected outcomes in [`UpstreamTest::facts`].
-const OUTCOMES: &str = "expected outcomes";
-/// The key of the expected-output file in [`UpstreamTest::facts`]. Every test whose judge is known
-/// has this key.
-pub const EXPECTED_FILE: &str = "expected file";
-/// The key of the timeout, in seconds, in [`UpstreamTest::facts`].
-const TIMEOUT: &str = "timeout";
 
 /// One way in which a test differs.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,7 +39,7 @@ pub enum TestDifference {
     },
     /// One of [`UpstreamTest::facts`] differs.
     Fact {
-        name: String,
+        name: Fact,
         ours: Value,
         theirs: Value,
     },
@@ -61,7 +54,11 @@ impl TestDifference {
             Self::Repeated => "run only once by runner".into(),
             Self::Arguments { ours, theirs } => cause_of_arguments(ours, theirs),
             Self::Variable { name, .. } => format!("different value of {name}"),
-            Self::Fact { name, ours, theirs } if name == OUTCOMES => {
+            Self::Fact {
+                name: Fact::Outcomes,
+                ours,
+                theirs,
+            } => {
                 format!("{} is expected instead of {}", shown(ours), shown(theirs))
             }
             Self::Fact { name, .. } => format!("different {name}"),
@@ -78,9 +75,11 @@ impl TestDifference {
             Self::Variable { ours, theirs, .. } => {
                 [ours, theirs].map(|value| value.clone().unwrap_or_else(|| "not set".into()))
             }
-            Self::Fact { name, ours, theirs } if name == TIMEOUT => {
-                [ours, theirs].map(|seconds| format!("{seconds} s"))
-            }
+            Self::Fact {
+                name: Fact::Timeout,
+                ours,
+                theirs,
+            } => [ours, theirs].map(|seconds| format!("{seconds} s")),
             Self::Fact { ours, theirs, .. } => [shown(ours), shown(theirs)],
         }
     }
@@ -198,9 +197,9 @@ impl<'a> Conditions<'a> {
         // Each runner only reports the facts that apply to this kind of test, so compare only those
         // that both report.
         for (name, ours) in self.facts(case) {
-            if let Some(theirs) = upstream.facts.get(name).filter(|theirs| **theirs != ours) {
+            if let Some(theirs) = upstream.facts.get(&name).filter(|theirs| **theirs != ours) {
                 found.push(TestDifference::Fact {
-                    name: name.into(),
+                    name,
                     ours,
                     theirs: theirs.clone(),
                 });
@@ -224,16 +223,16 @@ impl<'a> Conditions<'a> {
     }
 
     /// Returns the equivalent of [`UpstreamTest::facts`] for one of our cases.
-    fn facts(&self, case: &TestCase) -> Vec<(&'static str, Value)> {
+    fn facts(&self, case: &TestCase) -> Vec<(Fact, Value)> {
         let mut outcomes = case.expectation.outcome_names();
         outcomes.sort_unstable();
         let mut facts = vec![
-            (TIMEOUT, json!(case.timeout.as_secs_f64())),
-            (OUTCOMES, json!(outcomes)),
-            ("mark SLOW", json!(case.slow)),
-            ("mark HEAVY", json!(case.heavy)),
-            ("mark FLAKY", json!(case.marked_flaky.is_some())),
-            ("serial execution", json!(case.serial)),
+            (Fact::Timeout, json!(case.timeout.as_secs_f64())),
+            (Fact::Outcomes, json!(outcomes)),
+            (Fact::Slow, json!(case.slow)),
+            (Fact::Heavy, json!(case.heavy)),
+            (Fact::Flaky, json!(case.marked_flaky.is_some())),
+            (Fact::Serial, json!(case.serial)),
         ];
         let mut is_inverted = false;
         match &case.judge {
@@ -241,10 +240,10 @@ impl<'a> Conditions<'a> {
             // so the listed judges cannot be compared.
             Judge::Allocations { .. } => return facts,
             Judge::Template { fails, .. } => {
-                facts.push(("expected exit with an error", json!(fails)));
+                facts.push((Fact::MustFail, json!(fails)));
             }
             Judge::FileCheck { fails, .. } => {
-                facts.push(("expected exit with an error", json!(fails)));
+                facts.push((Fact::MustFail, json!(fails)));
             }
             Judge::Exception {
                 expected,
@@ -252,8 +251,8 @@ impl<'a> Conditions<'a> {
                 must_complete,
             } => {
                 is_inverted = *inverted;
-                facts.push(("expected exception", json!(expected)));
-                facts.push(("expected report of completion", json!(must_complete)));
+                facts.push((Fact::Exception, json!(expected)));
+                facts.push((Fact::MustComplete, json!(must_complete)));
             }
             Judge::Node(judge) => is_inverted = judge.negative,
             _ => {}
@@ -262,14 +261,14 @@ impl<'a> Conditions<'a> {
             .expected_file
             .as_ref()
             .map(|file| text(file.resolve(self.root)));
-        facts.push((EXPECTED_FILE, json!(expected_file)));
-        facts.push(("inverted outcome", json!(is_inverted)));
+        facts.push((Fact::ExpectedFile, json!(expected_file)));
+        facts.push((Fact::Inverted, json!(is_inverted)));
         if let Some(process) = &case.process {
             facts.extend([
-                ("terminal", json!(process.streams == Streams::Terminal)),
-                ("input", json!(case.input().is_some())),
-                ("address space", json!(process.address_space)),
-                ("core dumps disabled", json!(process.no_core)),
+                (Fact::Terminal, json!(process.streams == Streams::Terminal)),
+                (Fact::Input, json!(case.input().is_some())),
+                (Fact::AddressSpace, json!(process.address_space)),
+                (Fact::NoCore, json!(process.no_core)),
             ]);
         }
         facts
@@ -320,10 +319,10 @@ pub fn intended_reason(
             _ => None,
         },
         TestDifference::Fact {
-            name: fact,
+            name: Fact::Outcomes,
             ours,
             theirs,
-        } if fact == OUTCOMES => {
+        } => {
             if *theirs == json!([]) && *ours == json!(["PASS"]) {
                 return Some("a test for which no outcome is expected must pass");
             }

@@ -10,9 +10,11 @@ use flotilla_messages::{Cases, ExitCode};
 use flotilla_options::heading;
 use flotilla_report::Console;
 use flotilla_run::{Intent, Request, plan};
-use flotilla_suites::{Listed, Options, Tree, UpstreamListing, UpstreamRunnerError, UpstreamTest};
+use flotilla_suites::{
+    Fact, Listed, Options, Tree, UpstreamListing, UpstreamRunnerError, UpstreamTest,
+};
 
-use self::difference::{Conditions, EXPECTED_FILE, TestDifference, intended_reason};
+use self::difference::{Conditions, TestDifference, intended_reason};
 use super::error::CommandError;
 use crate::runner::args::Args;
 use crate::runner::args::help::shown_under;
@@ -118,7 +120,7 @@ impl Comparison<'_> {
         }
         for upstream in listing.tests() {
             let upstream = upstream?;
-            self.findings.unjudged += u64::from(!upstream.facts.contains_key(EXPECTED_FILE));
+            self.findings.unjudged += u64::from(!upstream.facts.contains_key(&Fact::ExpectedFile));
             let mut key = (upstream.name.clone(), upstream.variant.clone());
             // A test that is skipped before variants are expanded is listed without a variant.
             if !ours.contains_key(&key) {

@@ -226,6 +226,101 @@ impl CustomPrepared {
         }))
     }
 
+    /// Returns the values of the placeholders in the test's command.
+    fn values(&self, test: &CustomTest, context: &CaseContext<'_>) -> Values {
+        let suite = &self.suite;
+        let named_file = |file: &String| suite.test_dir.arg_normalized(suite.run.root(), file);
+        Values {
+            flags: self.flags(context).into_iter().map(Arg::Text).collect(),
+            files: self.directives.files.iter().map(named_file).collect(),
+            seed: context.run.options.random_seed.to_string(),
+            ..suite.placeholder_values.of_test(test)
+        }
+    }
+
+    /// Returns the test's judges. The first is the main one, and any others are alternatives.
+    fn judges<'a>(&'a self, test: &'a CustomTest) -> &'a [JudgeConfig] {
+        match &test.record {
+            Some(record) => &record.judges,
+            None => std::slice::from_ref(&self.suite.config.judge),
+        }
+    }
+
+    /// Returns how the test starts: as its record says, or else with `command`.
+    fn start(
+        &self,
+        test: &CustomTest,
+        command: &TestCommand,
+        values: &Values,
+    ) -> Result<Start, TestError> {
+        let suite = &self.suite;
+        let config = &suite.config;
+        let judge = &self.judges(test)[0];
+        let mut start = Start {
+            program: Program::Builtin,
+            args: Vec::new(),
+            takes_flags: command.args.has(Placeholder::Flags),
+            env: config.env.clone(),
+            process: ProcessSetup {
+                input: stdin_file(suite, test),
+                fresh_dir: config.fresh_dir,
+                ..ProcessSetup::default()
+            },
+            timeout: config.timeout,
+            expected_stdout: None,
+            expected_stderr: None,
+        };
+        start.env.extend(self.directives.env.clone());
+        match &test.record {
+            Some(record) => suite
+                .records
+                .apply(record, &values.flags, &suite.run, &mut start)?,
+            None => {
+                start.program = values.program(command)?;
+                start.args = command.args.fill(values).map_err(no_value_message)?;
+            }
+        }
+        start.process.streams = judge.streams;
+        if judge.crashes.unwrap_or(suite.run.rules.crashes) != CrashRule::V8 {
+            for (name, value) in &mut start.env {
+                if let Some(strict) = strict_sanitizer_options(name, value) {
+                    *value = strict;
+                }
+            }
+        }
+        Ok(start)
+    }
+
+    /// Returns how the test's output is judged, and which outcome is expected.
+    fn judging(
+        &self,
+        test: &CustomTest,
+        start: &Start,
+        replacements: Vec<Replacement>,
+        context: &CaseContext<'_>,
+    ) -> Result<(Judge, Expectation), TestError> {
+        let judges = self.judges(test);
+        let judge = &judges[0];
+        let mut expectation = self.expectation(context);
+        let mut checks = self.checks(test, judge)?;
+        checks.replacements.extend(replacements);
+        checks.inline.stdout = start.expected_stdout.clone().or(checks.inline.stdout);
+        checks.inline.stderr = start.expected_stderr.clone().or(checks.inline.stderr);
+        for other in &judges[1..] {
+            checks.alternatives.push(self.checks(test, other)?);
+        }
+        if judge.is_tap {
+            checks.tap = Some(Box::new(Tap {
+                expected: context.expect_subtests(&mut expectation),
+                root: self.suite.run.root().join("").display().to_string(),
+            }));
+        }
+        if self.suite.config.is_google_test() {
+            checks = flotilla_judge::with_google_test(checks, &test.name);
+        }
+        Ok((Judge::Checks(checks), expectation))
+    }
+
     /// Returns the checks of one judge, including those specified in the test's source.
     fn checks(&self, test: &CustomTest, judge: &JudgeConfig) -> Result<Checks, TestError> {
         if judge.reads_source() && test.file.is_none() {
@@ -293,77 +388,19 @@ impl PreparedTest for CustomPrepared {
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let suite = &self.suite;
         let config = &suite.config;
-        let root = suite.run.root();
         let test = suite.test(self.key).ok_or(FileError::NoSuchTest)?;
-        let record = test.record.as_ref();
-        let named_file = |file: &String| suite.test_dir.arg_normalized(root, file);
-        let seed = context.run.options.random_seed;
-        let values = Values {
-            flags: self.flags(&context).into_iter().map(Arg::Text).collect(),
-            files: self.directives.files.iter().map(named_file).collect(),
-            seed: seed.to_string(),
-            ..suite.placeholder_values.of_test(test)
-        };
+        let values = self.values(test, &context);
         let (command, replacements) = self.overridden(test);
-        let mut start = Start {
-            program: Program::Builtin,
-            args: Vec::new(),
-            takes_flags: command.args.has(Placeholder::Flags),
-            env: config.env.clone(),
-            process: ProcessSetup {
-                input: stdin_file(suite, test),
-                fresh_dir: config.fresh_dir,
-                ..ProcessSetup::default()
-            },
-            timeout: config.timeout,
-            expected_stdout: None,
-            expected_stderr: None,
-        };
-        start.env.extend(self.directives.env.clone());
-        match record {
-            Some(record) => suite
-                .records
-                .apply(record, &values.flags, &suite.run, &mut start)?,
-            None => {
-                start.program = values.program(command)?;
-                start.args = command.args.fill(&values).map_err(no_value_message)?;
-            }
-        }
+        let start = self.start(test, command, &values)?;
         if !start.takes_flags && !context.variant_flags.is_empty() {
             return Err(
                 "its command has no {flags}, so the variant's flags cannot be passed".into(),
             );
         }
+        let (judge, expectation) = self.judging(test, &start, replacements, &context)?;
+        let judge_config = &self.judges(test)[0];
 
-        let judges = record.map_or(std::slice::from_ref(&config.judge), |record| &record.judges);
-        let judge = &judges[0];
-        let mut expectation = self.expectation(&context);
-        let mut checks = self.checks(test, judge)?;
-        checks.replacements.extend(replacements);
-        checks.inline.stdout = start.expected_stdout.or(checks.inline.stdout);
-        checks.inline.stderr = start.expected_stderr.or(checks.inline.stderr);
-        for other in &judges[1..] {
-            checks.alternatives.push(self.checks(test, other)?);
-        }
-        if judge.is_tap {
-            checks.tap = Some(Box::new(Tap {
-                expected: context.expect_subtests(&mut expectation),
-                root: root.join("").display().to_string(),
-            }));
-        }
-        if config.is_google_test() {
-            checks = flotilla_judge::with_google_test(checks, &test.name);
-        }
-        let expected_file = values.expected_file(judge)?;
-        start.process.streams = judge.streams;
-        if checks.crashes != CrashRule::V8 {
-            for (name, value) in &mut start.env {
-                if let Some(strict) = strict_sanitizer_options(name, value) {
-                    *value = strict;
-                }
-            }
-        }
-
+        let seed = context.run.options.random_seed;
         let slow = context.outcomes.has(Outcomes::SLOW);
         let mut timeout_factor = config.timeout_factor;
         if slow {
@@ -373,16 +410,16 @@ impl PreparedTest for CustomPrepared {
             start.program,
             start.args,
             timeout_factor,
-            Judge::Checks(checks),
+            judge,
             expectation,
         );
         Ok(TestCase {
             timeout: start.timeout.unwrap_or(case.timeout),
             env: start.env,
             unset_env: config.unset_env.clone(),
-            expected_file,
+            expected_file: values.expected_file(judge_config)?,
             process: (start.process != ProcessSetup::default()).then(|| Box::new(start.process)),
-            reason_patterns: judge.reason_patterns.clone(),
+            reason_patterns: judge_config.reason_patterns.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),
             update: values.update_command(suite),

@@ -31,7 +31,7 @@ pub use suite::{
     Scoring, Source, SourceSkip, Strictness, SuiteInfo, SuiteKind, TERM_GRACE, TestError, TestFile,
     TestFlags, TestKey, TestRef, VariantChoice,
 };
-pub use upstream_test::{UpstreamTest, portable_arg};
+pub use upstream_test::{Fact, UpstreamTest, portable_arg};
 
 /// Recognises the suites of one kind by their directories, and prepares them for opening.
 pub trait Loader: fmt::Debug + Send + Sync {

@@ -1,6 +1,7 @@
 //! A test as the upstream runner would run it.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -23,9 +24,8 @@ pub struct UpstreamTest {
     pub argv: Vec<String>,
     /// The variables that differ from the inherited ones; `None` for one that is removed.
     pub env: BTreeMap<String, Option<String>>,
-    /// Everything else that `runner verify` compares, keyed by user-facing names: `timeout` in
-    /// seconds, `expected outcomes` in alphabetical order, and others.
-    pub facts: BTreeMap<String, Value>,
+    /// The other properties that apply to this kind of test.
+    pub facts: BTreeMap<Fact, Value>,
     /// The test's source, if it has one.
     pub file: Option<PathBuf>,
     /// An identifier for the code that judges the test's output, unless the runner failed to create
@@ -43,42 +43,97 @@ pub struct UpstreamTest {
     pub reverse: bool,
 }
 
+/// A property of a test that upstream runners report, and `runner verify` compares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Fact {
+    /// The timeout in seconds.
+    Timeout,
+    /// The names of the expected outcomes, in alphabetical order.
+    Outcomes,
+    /// Whether the test is marked SLOW.
+    Slow,
+    /// Whether it is marked HEAVY.
+    Heavy,
+    /// Whether it is marked FLAKY.
+    Flaky,
+    /// Whether it must run alone.
+    Serial,
+    /// Whether pass and failure are swapped.
+    Inverted,
+    /// Whether the engine must exit with an error.
+    MustFail,
+    /// The name of the exception that the test must throw, or null.
+    Exception,
+    /// Whether the test must report that it has completed.
+    MustComplete,
+    /// The path of the expected output, or null. Every test whose judge is known has this fact.
+    ExpectedFile,
+    /// Whether the test runs on a terminal.
+    Terminal,
+    /// Whether it has standard input.
+    Input,
+    /// The limit of its address space in bytes, or null.
+    AddressSpace,
+    /// Whether core dumps are disabled.
+    NoCore,
+}
+
+impl fmt::Display for Fact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Timeout => "timeout",
+            Self::Outcomes => "expected outcomes",
+            Self::Slow => "mark SLOW",
+            Self::Heavy => "mark HEAVY",
+            Self::Flaky => "mark FLAKY",
+            Self::Serial => "serial execution",
+            Self::Inverted => "inverted outcome",
+            Self::MustFail => "expected exit with an error",
+            Self::Exception => "expected exception",
+            Self::MustComplete => "expected report of completion",
+            Self::ExpectedFile => "expected file",
+            Self::Terminal => "terminal",
+            Self::Input => "input",
+            Self::AddressSpace => "address space",
+            Self::NoCore => "core dumps disabled",
+        })
+    }
+}
+
 impl UpstreamTest {
     /// Returns a boolean fact, if the runner reported it.
-    pub fn boolean(&self, fact: &str) -> Option<bool> {
-        self.facts.get(fact)?.as_bool()
+    pub fn boolean(&self, fact: Fact) -> Option<bool> {
+        self.facts.get(&fact)?.as_bool()
     }
 
     /// Whether the runner reported this fact as true.
-    pub fn is_true(&self, fact: &str) -> bool {
+    pub fn is_true(&self, fact: Fact) -> bool {
         self.boolean(fact) == Some(true)
     }
 
     /// Returns a string fact.
-    pub fn text(&self, fact: &str) -> Option<&str> {
-        self.facts.get(fact)?.as_str()
+    pub fn text(&self, fact: Fact) -> Option<&str> {
+        self.facts.get(&fact)?.as_str()
     }
 
     /// Returns the expected outcomes and the marks, as status file keywords.
     pub fn outcomes(&self) -> Outcomes {
-        let expected = self
-            .facts
-            .get("expected outcomes")
-            .and_then(Value::as_array);
+        let expected = self.facts.get(&Fact::Outcomes).and_then(Value::as_array);
         let mut outcomes = Outcomes::default();
         for word in expected.into_iter().flatten().filter_map(Value::as_str) {
             outcomes |= Outcomes::from_name(word).unwrap_or_default();
         }
-        outcomes.set(Outcomes::SLOW, self.is_true("mark SLOW"));
-        outcomes.set(Outcomes::HEAVY, self.is_true("mark HEAVY"));
-        outcomes.set(Outcomes::FLAKY, self.is_true("mark FLAKY"));
+        outcomes.set(Outcomes::SLOW, self.is_true(Fact::Slow));
+        outcomes.set(Outcomes::HEAVY, self.is_true(Fact::Heavy));
+        outcomes.set(Outcomes::FLAKY, self.is_true(Fact::Flaky));
         outcomes
     }
 
     /// Overrides the timeout, environment variables and expected file of `case` with those of this
     /// test.
     pub fn applied_to(&self, mut case: TestCase, root: &Path) -> TestCase {
-        let seconds = self.facts.get("timeout").and_then(Value::as_f64);
+        let seconds = self.facts.get(&Fact::Timeout).and_then(Value::as_f64);
         if let Some(seconds) = seconds {
             case.timeout = Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX);
         }
@@ -93,7 +148,7 @@ impl UpstreamTest {
                 None => case.unset_env.push(name.clone()),
             }
         }
-        if let Some(file) = self.text("expected file") {
+        if let Some(file) = self.text(Fact::ExpectedFile) {
             case.expected_file = Some(Arg::below(root, file.as_ref()));
         }
         case

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::ValueEnum;
-use flotilla_options::paths::{OnePath, PathList};
+use flotilla_options::paths::path_list;
 use flotilla_options::{Values, heading, option_group};
 use serde::{Deserialize, Serialize};
 
@@ -16,25 +16,22 @@ option_group! {
     pub struct SuiteOptions {
         /// Directory that contains the suites [default: test/ or tests/ in the project root].
         #[arg(long, value_name = "DIR")]
-        #[serde(with = "OnePath")]
         pub test_root: Option<PathBuf> [path],
 
         /// Path to a test262 checkout, which is run as the test262 suite. A project's runner.toml
         /// may only specify a checkout inside the project. If your user-level runner.toml specifies
         /// a checkout, it is used for projects that have no other suites.
         #[arg(long, value_name = "DIR")]
-        #[serde(with = "OnePath")]
         pub test262: Option<PathBuf> [below_root path],
 
         /// Path to a full or partial Web Platform Tests checkout, which is run as the wpt suite. A
         /// project's runner.toml may only specify a checkout inside the project.
         #[arg(long, value_name = "DIR")]
-        #[serde(with = "OnePath")]
         pub wpt: Option<PathBuf> [below_root path],
 
         /// GoogleTest binary to run as a suite, named after the file. Can be repeated.
         #[arg(long, value_name = "PATH")]
-        #[serde(with = "PathList")]
+        #[serde(deserialize_with = "path_list")]
         pub gtest: Vec<PathBuf> [append path],
 
         /// How to run test262 and Node.js tests on the engine. Takes the name of a built-in host
@@ -45,19 +42,18 @@ option_group! {
 
         /// Directory containing the engine's binaries [default: the build directory].
         #[arg(long, value_name = "DIR")]
-        #[serde(with = "OnePath")]
         pub shell_dir: Option<PathBuf> [path],
 
         /// Override the checkout's expectations with those in this file: a status file, TOML or a
         /// plain list. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
-        #[serde(with = "PathList")]
+        #[serde(deserialize_with = "path_list")]
         pub expectations: Vec<PathBuf> [append path],
 
         /// Skip the paths and features in this file: a plain list, or a QuickJS, JavaScriptCore,
         /// Boa or Hermes skip list. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
-        #[serde(with = "PathList")]
+        #[serde(deserialize_with = "path_list")]
         pub skip_list: Vec<PathBuf> [append path],
     }
 }
@@ -131,7 +127,6 @@ option_group! {
         /// Write V8's sanitizer coverage data to this existing directory. Requires a build with
         /// sanitizer coverage.
         #[arg(long, value_name = "DIR")]
-        #[serde(with = "OnePath")]
         pub sancov_dir: Option<PathBuf> [command_line_only path],
 
         /// The build is for ARM without VFP3.

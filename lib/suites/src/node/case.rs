@@ -22,7 +22,7 @@ use super::tree::TESTCFG;
 use crate::expectations::Outcomes;
 use crate::files::read_text;
 use crate::kind::{
-    CaseContext, FileError, KindFlags, Mode, PreparedTest, SourceSkip, TERM_GRACE, TestError,
+    CaseContext, Fact, FileError, KindFlags, Mode, PreparedTest, SourceSkip, TERM_GRACE, TestError,
     UpstreamTest, portable_arg,
 };
 use crate::kit::option_groups::FlakyTests;
@@ -339,9 +339,9 @@ fn binary_index(suite: &NodeSuite, upstream: &UpstreamTest) -> Option<usize> {
 
 /// Whether we can run and judge a test that the upstream runner listed.
 pub fn supports_upstream(suite: &NodeSuite, upstream: &UpstreamTest) -> bool {
-    let has_known_judge =
-        upstream.judge.as_deref() == Some("exit code") || upstream.text("expected file").is_some();
-    let has_known_input = upstream.is_true("terminal") || !upstream.is_true("input");
+    let has_known_judge = upstream.judge.as_deref() == Some("exit code")
+        || upstream.text(Fact::ExpectedFile).is_some();
+    let has_known_input = upstream.is_true(Fact::Terminal) || !upstream.is_true(Fact::Input);
     has_known_judge && has_known_input && binary_index(suite, upstream).is_some()
 }
 
@@ -387,13 +387,13 @@ pub fn case_from_upstream(
     .concat();
     let args = words.iter().map(|word| portable_arg(word, root)).collect();
 
-    let terminal = upstream.is_true("terminal");
+    let terminal = upstream.is_true(Fact::Terminal);
     let template = (upstream.judge.as_deref() != Some("exit code")).then(|| NodeTemplate {
         basename: file.file_name().unwrap_or_default().display().to_string(),
         terminal,
     });
     let input = upstream
-        .is_true("input")
+        .is_true(Fact::Input)
         .then(|| Arg::below(root, &file.with_extension("in")));
     let process = ProcessSetup {
         streams: if terminal {
@@ -402,8 +402,11 @@ pub fn case_from_upstream(
             Streams::Files
         },
         input,
-        address_space: upstream.facts.get("address space").and_then(Value::as_u64),
-        no_core: upstream.is_true("core dumps disabled"),
+        address_space: upstream
+            .facts
+            .get(&Fact::AddressSpace)
+            .and_then(Value::as_u64),
+        no_core: upstream.is_true(Fact::NoCore),
         ..base_process(suite)
     };
     let mut case = base_case(
@@ -411,12 +414,12 @@ pub fn case_from_upstream(
         context,
         args,
         1.0,
-        upstream.is_true("inverted outcome"),
+        upstream.is_true(Fact::Inverted),
         template,
     )?;
     case.prefix.extend_from_slice(&upstream.argv[..binary_at]);
     case.env.clone_from(&runtime.env);
-    case.serial = upstream.is_true("serial execution");
+    case.serial = upstream.is_true(Fact::Serial);
     case.process = Some(Box::new(process));
     Ok(upstream.applied_to(case, root))
 }

@@ -11,7 +11,7 @@ use super::narrow::Exclusion;
 use super::products::name_with_product;
 use super::test::Test;
 use crate::expectations::{AppliedRule, Outcomes, TestSettings};
-use crate::kind::{CaseContext, Strictness, TestError, TestFlags, UpstreamTest, Variant};
+use crate::kind::{CaseContext, Fact, Strictness, TestError, TestFlags, UpstreamTest, Variant};
 use crate::kit::option_groups::Filter;
 use crate::syntax::filter::TestProperty;
 
@@ -258,7 +258,7 @@ impl<'a> Instance<'a> {
             slow: self.test.tree.is_slow(self.outcomes),
             heavy: self.outcomes.has(Outcomes::HEAVY),
             serial: match self.upstream {
-                Some(upstream) => upstream.is_true("serial execution"),
+                Some(upstream) => upstream.is_true(Fact::Serial),
                 None => self.test.suite.info.is_serial,
             },
             group: self.settings().test_group(),

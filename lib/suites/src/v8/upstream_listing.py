@@ -51,13 +51,13 @@ if importlib.util.find_spec('imp') is None:
 from testrunner import standard_runner
 from testrunner.testproc import base
 
-# The attributes of V8's judges, with the names that `runner verify` uses for them.
+# The attributes of V8's judges, with the name of the corresponding `Fact`.
 JUDGE = {
-    'negative': 'inverted outcome',
-    '_expected_fail': 'expected exit with an error',
-    'expect_d8_fails': 'expected exit with an error',
-    '_expected_exception': 'expected exception',
-    '_async': 'expected report of completion',
+    'negative': 'inverted',
+    '_expected_fail': 'must_fail',
+    'expect_d8_fails': 'must_fail',
+    '_expected_exception': 'exception',
+    '_async': 'must_complete',
 }
 EXPECTED_FILES = ['_expected_filename', '_expected_path', '_js_file']
 # The errors from optimizing a runner whose internals have changed. Its listing is then slower, but still correct.
@@ -86,16 +86,16 @@ def source_of(test):
 def judge_facts(judge):
   facts = {words: getattr(judge, name) for name, words in JUDGE.items() if hasattr(judge, name)}
   files = [getattr(judge, name) for name in EXPECTED_FILES if hasattr(judge, name)]
-  facts['expected file'] = word(files[0]) if files else None
+  facts['expected_file'] = word(files[0]) if files else None
   return facts
 
 
 def describe(test, context):
   # The order matters: querying the expected outcomes may clear a test's marks.
-  facts = {'mark SLOW': test.is_slow, 'mark HEAVY': test.is_heavy}
+  facts = {'slow': test.is_slow, 'heavy': test.is_heavy}
   command = test.get_command(*context)
   facts['timeout'] = float(command.timeout)
-  facts['expected outcomes'] = sorted(test.expected_outcomes)
+  facts['outcomes'] = sorted(test.expected_outcomes)
   # A suite and a runner from different versions may be incompatible. Everything else about a test can still be compared.
   try:
     judge = test.output_proc

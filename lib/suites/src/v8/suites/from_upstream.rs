@@ -9,14 +9,9 @@ use flotilla_messages::{Arg, Expectation, Judge, Program, TestCase};
 use super::V8Suite;
 use super::case::V8Test;
 use super::prepare::V8TestData;
-use crate::kind::{CaseContext, FileError, TestError, TestKey, UpstreamTest, portable_arg};
+use crate::kind::{CaseContext, Fact, FileError, TestError, TestKey, UpstreamTest, portable_arg};
 use crate::kit::owned;
 use crate::v8::dialect::{Judging, Predictable};
-
-/// The key in the upstream listing that specifies whether the engine must exit with an error.
-const MUST_FAIL: &str = "expected exit with an error";
-/// The key in the upstream listing that specifies whether pass and failure are swapped.
-const INVERTED: &str = "inverted outcome";
 
 /// Returns our equivalent of the upstream runner's judge for a test, if there is one.
 pub fn judging(suite: &V8Suite, upstream: &UpstreamTest) -> Option<Judging> {
@@ -37,7 +32,7 @@ pub fn judging(suite: &V8Suite, upstream: &UpstreamTest) -> Option<Judging> {
         Some(_) => return None,
     };
     let can_invert = matches!(judging, Judging::Mozilla | Judging::Test262);
-    (can_invert || !upstream.is_true(INVERTED)).then_some(judging)
+    (can_invert || !upstream.is_true(Fact::Inverted)).then_some(judging)
 }
 
 /// Builds the case for a test that the upstream runner listed.
@@ -115,8 +110,8 @@ fn judge(
         suite: Arc::clone(suite),
         key: TestKey::default(),
         prepared: V8TestData {
-            exception: upstream.text("expected exception").map(String::from),
-            asynchronous: upstream.is_true("expected report of completion"),
+            exception: upstream.text(Fact::Exception).map(String::from),
+            asynchronous: upstream.is_true(Fact::MustComplete),
             ..V8TestData::default()
         },
     };
@@ -125,7 +120,7 @@ fn judge(
         Judge::Template {
             fails, basename, ..
         } => {
-            *fails = upstream.boolean(MUST_FAIL).unwrap_or(*fails);
+            *fails = upstream.boolean(Fact::MustFail).unwrap_or(*fails);
             let file_name = upstream.file.as_deref().and_then(Path::file_name);
             if !suite.tree.dialect().message_basename_is_js
                 && let Some(file_name) = file_name
@@ -133,9 +128,9 @@ fn judge(
                 *basename = file_name.display().to_string();
             }
         }
-        Judge::FileCheck { fails, .. } => *fails = upstream.boolean(MUST_FAIL).or(*fails),
+        Judge::FileCheck { fails, .. } => *fails = upstream.boolean(Fact::MustFail).or(*fails),
         Judge::Exception { inverted, .. } => {
-            *inverted = upstream.boolean(INVERTED).unwrap_or(*inverted);
+            *inverted = upstream.boolean(Fact::Inverted).unwrap_or(*inverted);
         }
         _ => {}
     }

@@ -1,0 +1,358 @@
+//! Finds the peers that run a daemon, through the local daemon or from `--peer`.
+
+use std::cmp::Reverse;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_messages::port::local::{PeerView, Question};
+use flotilla_messages::port::work::WORK_PORT;
+use flotilla_messages::{Fingerprint, PeerRole, PeerUpdate};
+use flotilla_net::host::{self};
+use flotilla_net::trust::identity::{Home, Identity};
+use flotilla_net::trust::{PersistentTrust, Policy};
+use flotilla_options::Seconds;
+use flotilla_os::unix_seconds;
+use flotilla_proxy::daemon_client::{Client, ConnectError, DaemonSession};
+use flotilla_proxy::proxy::{PeerNames, Reach, Target};
+use flotilla_scheduler::peers::PeerSource;
+use tokio::task::JoinHandle;
+
+use super::no_peers::{PeersError, Reliance, UnusablePeer, list_obstacles};
+use crate::machines::NetworkNeeds;
+use crate::request::Request;
+
+/// How long to wait for the daemon before starting the tests without it.
+const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long to wait for the daemon if the user asked for peers. A busy machine is slow to respond,
+/// but needs peers the most.
+const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of untrusted peers that a run records. Without a limit, anyone on the network
+/// could flood the record with fake peers.
+const MAX_UNTRUSTED: usize = 32;
+
+/// The peers of a run.
+pub struct Found {
+    pub targets: Vec<Target>,
+    /// The keys that are accepted from peers given with `--peer`.
+    pub trusted: Vec<Fingerprint>,
+    /// Whether additional peers may join later.
+    pub others_join: bool,
+    pub identity: Arc<Identity>,
+    /// The file that caches the digests of inputs.
+    pub cache: PathBuf,
+}
+
+impl Found {
+    /// Returns an empty set of peers, for a run that uses only workers or a gateway.
+    pub fn none(request: &Request) -> Self {
+        let cache = request.environment.cache_directory.clone();
+        let cache = cache.unwrap_or_else(|| request.subject.root.join(".flotilla"));
+        Self {
+            targets: Vec::new(),
+            trusted: Vec::new(),
+            others_join: false,
+            identity: Arc::new(Identity::anonymous()),
+            cache: cache.join("inputs"),
+        }
+    }
+}
+
+/// The session with the local daemon, which holds this run's claim on slots and reports changes of peers.
+pub struct LocalDaemon {
+    pub session: DaemonSession,
+    closed: JoinHandle<()>,
+}
+
+impl LocalDaemon {
+    /// Releases the claimed slots. All other handles to the session must have been dropped.
+    pub async fn close(self) {
+        drop(self.session);
+        let _ = tokio::time::timeout(DAEMON_TIMEOUT, self.closed).await;
+    }
+}
+
+/// A search for peers, with what it yields even if none of them is usable.
+#[derive(Default)]
+pub struct DaemonSearch {
+    /// The local daemon, if it is reachable.
+    pub daemon: Option<LocalDaemon>,
+    /// Machines that were discovered or specified but that the run cannot use, with the reasons.
+    pub unusable: Vec<PeerUpdate>,
+}
+
+impl DaemonSearch {
+    /// Finds the usable peers that run a daemon. `can_start_alone` is whether this machine can run all tests until a peer joins.
+    pub async fn find(
+        &mut self,
+        needs: &NetworkNeeds<'_>,
+        reliance: Reliance,
+        can_start_alone: bool,
+    ) -> Result<Found, PeersError> {
+        let machines = &needs.request.machines;
+        let home = &Home::find(machines.home.clone()).ok_or(PeersError::NoHome)?;
+        if !home.key_file().exists() {
+            return Err(PeersError::NoIdentity(home.path().into()));
+        }
+        let identity = Arc::new(home.identity()?);
+        let timeout = match reliance {
+            Reliance::Named | Reliance::Required => NEEDED_DAEMON_TIMEOUT,
+            _ if machines.network_min_seconds == Some(Seconds::new(0)) => NEEDED_DAEMON_TIMEOUT,
+            Reliance::Optional | Reliance::OnHome => DAEMON_TIMEOUT,
+        };
+        let response = self
+            .claim_slots_and_get_peers(home, &identity, needs.slots, timeout)
+            .await;
+        let cache = home.path().join("data/inputs");
+        if reliance == Reliance::Named {
+            // The daemon applies the user's trust settings. Explicit peers also work without one,
+            // but then only if they were approved on this machine.
+            let trusted = match response {
+                Ok(peers) => trusted_keys(&peers),
+                Err(reason) => {
+                    log::info!("only approved peers are trusted: {reason}");
+                    approved_keys(home)?
+                }
+            };
+            return Ok(Found {
+                targets: self.named_peers(&machines.peer).await?,
+                trusted,
+                others_join: false,
+                identity,
+                cache,
+            });
+        }
+        let peers = response?;
+        let names = PeerNames::new(&peers);
+        self.unusable = obstacles(&peers, &names);
+        let targets: Vec<Target> = in_dialling_order(&peers)
+            .filter_map(|peer| Target::reported(peer, &names))
+            .collect();
+        let mut unusable = Vec::new();
+        for peer in &peers {
+            if let Some(obstacle) = reportable_obstacle(peer) {
+                unusable.push(UnusablePeer {
+                    name: names.name(peer),
+                    obstacle,
+                });
+            }
+        }
+        // A trusted peer that is offline now may come back soon, so let peers join later.
+        let others_join = can_start_alone && peers.iter().any(|peer| !peer.chain.is_empty());
+        if targets.is_empty() && !others_join {
+            return Err(PeersError::NoneUsable(unusable));
+        }
+        // Peers that are simply switched off are not worth a message, unless the user asked for
+        // peers.
+        if targets.is_empty() && (reliance.is_requested() || !unusable.is_empty()) {
+            let reasons = list_obstacles(&unusable);
+            notice!(
+                "runner: no usable peers yet{reasons}; peers join the run as soon as they are usable"
+            );
+        }
+        Ok(Found {
+            targets,
+            trusted: Vec::new(),
+            others_join,
+            identity,
+            cache,
+        })
+    }
+
+    /// Resolves the `--peer` arguments, and warns about those that cannot be resolved.
+    ///
+    /// # Errors
+    /// Fails if none of them can be resolved.
+    async fn named_peers(&mut self, names: &[String]) -> Result<Vec<Target>, PeersError> {
+        let mut targets = Vec::new();
+        let mut unknown = Vec::new();
+        for name in names {
+            match named_peer(name).await {
+                Ok(target) => targets.push(target),
+                Err(error) => unknown.push((name, error)),
+            }
+        }
+        for (name, error) in unknown {
+            if targets.is_empty() {
+                return Err(error);
+            }
+            notice!("runner: warning: {error}");
+            let reason = error.to_string();
+            self.unusable.push(PeerUpdate {
+                peer: name.clone(),
+                role: PeerRole::Out { reason },
+            });
+        }
+        Ok(targets)
+    }
+
+    /// Asks the local daemon for peers, and claims slots.
+    async fn claim_slots_and_get_peers(
+        &mut self,
+        home: &Home,
+        identity: &Identity,
+        jobs: usize,
+        timeout: Duration,
+    ) -> Result<Vec<PeerView>, PeersError> {
+        let address = home.local_endpoint();
+        let query = async {
+            let mut client = Client::connect(address.clone(), identity).await?;
+            let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
+            if let Err(error) = client.ask(Question::ClaimSlots { slots }).await {
+                log::info!("no slots claimed: {error}");
+            }
+            let peers = client.peers().await;
+            Ok((client, peers))
+        };
+        match tokio::time::timeout(timeout, query).await {
+            Ok(Ok((client, peers))) => {
+                let known = peers.as_deref().unwrap_or_default();
+                let (session, closed) = DaemonSession::start(client, known);
+                self.daemon = Some(LocalDaemon { session, closed });
+                Ok(peers?)
+            }
+            Ok(Err(source @ ConnectError::OtherIdentity { .. })) => {
+                Err(PeersError::OtherIdentity {
+                    home: home.path().into(),
+                    source: Box::new(source),
+                })
+            }
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Err(PeersError::DaemonTimeout(address, timeout)),
+        }
+    }
+}
+
+/// Sorts peers into dialling order: least busy first, then largest.
+fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
+    let mut peers: Vec<&PeerView> = peers.iter().collect();
+    peers.sort_by_key(|peer| {
+        let load = peer.load.unwrap_or_default();
+        // We would have to share the peer with its waiting clients, so they weigh the most.
+        let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
+        (busy, Reverse(peer.jobs))
+    });
+    peers.into_iter()
+}
+
+/// Returns why a trusted peer that is online cannot be used. Offline peers are not worth a message
+/// in every run.
+fn reportable_obstacle(peer: &PeerView) -> Option<String> {
+    if peer.present && !peer.chain.is_empty() {
+        peer.obstacle.clone()
+    } else {
+        None
+    }
+}
+
+/// Returns why each unusable machine cannot be used, for the run's events.
+fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
+    let trusted = peers.iter().filter(|peer| !peer.chain.is_empty());
+    let untrusted = peers
+        .iter()
+        .filter(|peer| peer.chain.is_empty() && peer.present);
+    let mut updates = Vec::new();
+    for peer in trusted.chain(untrusted.take(MAX_UNTRUSTED)) {
+        let Some(obstacle) = &peer.obstacle else {
+            continue;
+        };
+        let mut name = names.name(peer);
+        if peer.chain.is_empty() {
+            // An untrusted peer can use the name of a trusted one.
+            name += &format!(" ({})", peer.fingerprint.short());
+        }
+        let role = match (reportable_obstacle(peer), &peer.remedy) {
+            (Some(reason), _) => PeerRole::Out { reason },
+            (None, Some(remedy)) => PeerRole::Idle {
+                reason: format!("{obstacle}: {remedy}"),
+            },
+            (None, None) => PeerRole::Idle {
+                reason: obstacle.clone(),
+            },
+        };
+        updates.push(PeerUpdate { peer: name, role });
+    }
+    updates
+}
+
+/// Resolves a peer given on the command line.
+async fn named_peer(name: &str) -> Result<Target, PeersError> {
+    let address = host::look_up(name, WORK_PORT).await;
+    let address = address.map_err(|source| PeersError::Lookup {
+        name: name.into(),
+        source,
+    })?;
+    Ok(Target {
+        name: name.to_owned(),
+        reach: Reach::Port(address),
+        key: None,
+    })
+}
+
+/// Returns the keys that the daemon trusts.
+fn trusted_keys(peers: &[PeerView]) -> Vec<Fingerprint> {
+    let trusted = peers.iter().filter(|peer| !peer.chain.is_empty());
+    trusted.map(|peer| peer.fingerprint).collect()
+}
+
+/// Reads the keys that were approved on this machine, which every trust policy accepts.
+fn approved_keys(home: &Home) -> Result<Vec<Fingerprint>, PeersError> {
+    let policy = Policy {
+        transitive: false,
+        ..Policy::default()
+    };
+    let (trust, warnings) = PersistentTrust::open(home, policy, unix_seconds())?;
+    for warning in warnings {
+        log::warn!("{warning}");
+    }
+    Ok(trust.core().trusted().copied().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::port::local::LinkView;
+
+    use flotilla_messages::port::status::Load;
+
+    use super::*;
+
+    #[test]
+    fn free_peers_come_before_busy_ones_and_large_ones_before_small_ones() {
+        let peer = |number: u8, running, waiting, jobs| PeerView {
+            fingerprint: Fingerprint([number; 32]),
+            address: None,
+            jobs,
+            platform: None,
+            software: None,
+            load: Some(Load {
+                running,
+                waiting,
+                ..Load::default()
+            }),
+            chain: Vec::new(),
+            trusts_me: Vec::new(),
+            barred: false,
+            heard: None,
+            present: true,
+            link: LinkView::None,
+            obstacle: None,
+            name: None,
+            remedy: None,
+            revocation: None,
+            first_name: None,
+            refusal: None,
+        };
+        let mut peers = vec![
+            peer(1, 4, 2, Some(64)),
+            peer(2, 4, 0, None),
+            peer(3, 0, 0, None),
+            peer(4, 0, 0, Some(8)),
+            peer(5, 0, 0, Some(32)),
+        ];
+        peers[2].load = None;
+        let order: Vec<u8> = in_dialling_order(&peers)
+            .map(|peer| peer.fingerprint.0[0])
+            .collect();
+        assert_eq!(order, [5, 4, 3, 2, 1]);
+    }
+}

@@ -1,0 +1,120 @@
+//! The reasons why a run uses no peers, and whether the user needs to hear about them.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use flotilla_net::Endpoint;
+use flotilla_net::host::HostError;
+use flotilla_net::trust::identity::HomeError;
+use flotilla_proxy::daemon_client::{AskError, ConnectError};
+use flotilla_store::engine::RequirementsError;
+use flotilla_suites::LocalOnly;
+
+use super::outside_files::OutsideFileError;
+
+/// Why a run uses no peers.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct NoPeers {
+    #[source]
+    pub reason: Box<PeersError>,
+    /// Whether having no peers is normal, because the user is not relying on them. If so, only
+    /// `runner peers` shows the reason.
+    pub is_expected: bool,
+}
+
+/// How much the user relies on peers with daemons.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reliance {
+    /// Peers are used if available.
+    Optional,
+    /// Like `Optional`, but the user specified a home directory, which must contain an identity.
+    OnHome,
+    /// `--network` is set, or some tests can run nowhere else.
+    Required,
+    /// The peers are listed with `--peer`.
+    Named,
+}
+
+impl Reliance {
+    /// Whether the user asked for peers, or cannot do without them.
+    pub fn is_requested(self) -> bool {
+        matches!(self, Self::Required | Self::Named)
+    }
+
+    /// Converts an error to the reason why no peers are used. The reason is marked as expected if
+    /// peers are simply not set up.
+    pub fn no_peers(self, reason: PeersError) -> NoPeers {
+        let is_expected = match reason {
+            PeersError::Off => true,
+            PeersError::NoIdentity(_) => self == Self::Optional,
+            PeersError::NoHome
+            | PeersError::NoneUsable(_)
+            | PeersError::Connect(ConnectError::Unreachable { .. }) => !self.is_requested(),
+            _ => false,
+        };
+        NoPeers {
+            reason: Box::new(reason),
+            is_expected,
+        }
+    }
+}
+
+/// An error that prevents a run from using peers.
+#[derive(Debug, thiserror::Error)]
+pub enum PeersError {
+    #[error("--no-network is set, or implied by another option")]
+    Off,
+    #[error("expected files are updated from the output on this machine")]
+    WritesExpected,
+    #[error("no home directory found")]
+    NoHome,
+    #[error("no identity in {}: create one with `peerd start`", .0.display())]
+    NoIdentity(PathBuf),
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error("{source} (this home is {})", home.display())]
+    OtherIdentity {
+        home: PathBuf,
+        source: Box<ConnectError>,
+    },
+    #[error("the peerd at {0} did not answer within {millis} ms", millis = .1.as_millis())]
+    DaemonTimeout(Endpoint, Duration),
+    #[error(transparent)]
+    Ask(#[from] AskError),
+    #[error("no usable peers{}", list_obstacles(.0))]
+    NoneUsable(Vec<UnusablePeer>),
+    #[error("the limit of {limit} open files (ulimit -n) is too low for {peers} peers")]
+    OpenFileLimit { limit: u64, peers: usize },
+    #[error("cannot look up {name} (--peer): {source}")]
+    Lookup { name: String, source: HostError },
+    #[error(transparent)]
+    LocalOnly(#[from] LocalOnly),
+    #[error("cannot {0}")]
+    Requirements(#[from] RequirementsError),
+    #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]
+    Script(PathBuf),
+    #[error(transparent)]
+    OutsideFile(#[from] OutsideFileError),
+    #[error("cannot open the checkout: {0}")]
+    Tree(#[source] std::io::Error),
+}
+
+/// A trusted peer that is online, but cannot be used.
+#[derive(Debug)]
+pub struct UnusablePeer {
+    pub name: String,
+    pub obstacle: String,
+}
+
+/// Formats the obstacles of these peers, after a colon if there are any.
+pub fn list_obstacles(peers: &[UnusablePeer]) -> String {
+    let mut text = String::new();
+    for UnusablePeer { name, obstacle } in peers {
+        let separator = if text.is_empty() { ':' } else { ';' };
+        text += &format!("{separator} {name}: {obstacle}");
+    }
+    text
+}

@@ -1,0 +1,171 @@
+//! Determines what peers need in order to run the tests: files, libraries and environment.
+
+use std::env::consts::ARCH;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::packet::{Elsewhere, Engine, Native};
+use flotilla_os::ReadRoot;
+use flotilla_os::linux::time_zone::system_zone;
+use flotilla_proxy::proxy::Platform;
+use flotilla_store::engine::{arch_of, requirements, runs_here, runs_on};
+use flotilla_store::inputs::{Placed, Selection};
+use flotilla_suites::{Inputs, Outside, RESERVED};
+
+use super::executors::credential_files;
+use super::fingerprint::fingerprints;
+use super::no_peers::PeersError;
+use super::outside_files::{home_with_key, outside_files};
+use crate::machines::NetworkNeeds;
+use crate::request::Request;
+use crate::tree::environment;
+
+/// Sets `TZ` to this machine's zone, unless it already specifies one. Otherwise each peer would use
+/// its own.
+pub fn with_time_zone(mut env: Vec<(String, String)>) -> Vec<(String, String)> {
+    // This common value stands for the zone of whichever machine reads it.
+    env.retain(|(name, value)| name != "TZ" || !value.ends_with("/etc/localtime"));
+    if env.iter().all(|(name, _)| name != "TZ") {
+        match system_zone() {
+            Some(zone) => env.push(("TZ".into(), zone)),
+            None => notice!(
+                "runner: warning: cannot determine this machine's time zone, so other machines use their own\nhelp: set TZ"
+            ),
+        }
+    }
+    env
+}
+
+/// Returns the inputs to send to peers: for each architecture among the builds, the builds that run
+/// on it.
+pub fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, PeersError> {
+    let builds = needs.tree.inputs_of_builds()?;
+    // A build without an architecture has only the built-in shell, which runs everywhere.
+    let mut archs = Vec::new();
+    for inputs in &builds {
+        let mut of_programs = inputs.programs.iter().filter_map(|path| arch_of(path));
+        let foreign = of_programs.find(|arch| !runs_here(arch));
+        archs.push(inputs.native.then_some(foreign.unwrap_or(ARCH)));
+    }
+    let mut peer_archs: Vec<&str> = archs.iter().flatten().copied().collect();
+    peer_archs.sort_by_key(|arch| (*arch != ARCH, *arch));
+    peer_archs.dedup();
+    if peer_archs.is_empty() {
+        peer_archs.push(ARCH);
+    }
+    let mut platforms = Vec::new();
+    for peer_arch in peer_archs {
+        let mut inputs = Inputs::default();
+        let mut lacks = Vec::new();
+        for (build, (own, arch)) in (0..).zip(builds.iter().zip(&archs)) {
+            if arch.is_none_or(|arch| runs_on(arch, peer_arch)) {
+                inputs.merge(own.clone());
+            } else {
+                lacks.push(build);
+            }
+        }
+        let (engine, libraries) = engine(needs, &inputs, peer_arch)?;
+        let selection = selection(needs.request, inputs, libraries)?;
+        platforms.push((Platform { engine, lacks }, selection));
+    }
+    Ok(platforms)
+}
+
+/// Returns what the engines require of a peer with this architecture, and the libraries to send
+/// with them.
+fn engine(
+    needs: &NetworkNeeds<'_>,
+    inputs: &Inputs,
+    arch: &str,
+) -> Result<(Engine, Vec<Placed>), PeersError> {
+    if !inputs.native {
+        return Ok((Engine::Builtin, Vec::new()));
+    }
+    let library_path = &environment::library_path(needs.request);
+    let required = requirements(&inputs.programs, library_path)?;
+    if let Some(script) = &required.not_elf
+        && !library_path.is_empty()
+    {
+        return Err(PeersError::Script(script.clone()));
+    }
+    let place = Path::new(RESERVED).join("lib");
+    let libraries: Vec<_> = required
+        .libraries
+        .into_iter()
+        .map(|(name, source)| Placed {
+            source,
+            place: place.join(name),
+        })
+        .collect();
+    let text = |path: &Path| path.to_string_lossy().into_owned();
+    let mut elsewhere: Vec<Elsewhere> = Vec::new();
+    for Outside { source, place } in &inputs.outside {
+        let (Some(dir), Some(place)) = (source.parent(), place.parent()) else {
+            continue;
+        };
+        let found = Elsewhere {
+            place: text(place),
+            path: text(dir),
+        };
+        if !elsewhere.contains(&found) {
+            elsewhere.push(found);
+        }
+    }
+    let native = Native {
+        arch: arch.into(),
+        versions: required.versions,
+        level: required.level,
+        probes: inputs.probes.clone(),
+        fingerprints: match needs.tree.command_runner() {
+            Some(runner) => fingerprints(needs.request, inputs, runner),
+            None => Vec::new(),
+        },
+        libraries: if libraries.is_empty() {
+            Vec::new()
+        } else {
+            vec![text(&place)]
+        },
+        elsewhere,
+        ..Native::here()
+    };
+    Ok((Engine::Native(native), libraries))
+}
+
+/// Selects the files to send to peers, and prints those that are outside the tree.
+fn selection(
+    request: &Request,
+    mut inputs: Inputs,
+    libraries: Vec<Placed>,
+) -> Result<Selection, PeersError> {
+    let root = &request.subject.root;
+    let machines = &request.machines;
+    // An input outside the tree is not sent directly. Listing it only allows the tree to refer to
+    // it.
+    let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
+    inputs
+        .chosen
+        .extend(machines.inputs.iter().filter(is_inside).cloned());
+    let sources: Vec<PathBuf> = libraries
+        .iter()
+        .map(|library| library.source.clone())
+        .collect();
+    let allowed = outside_files(request, &inputs, &sources)?;
+    let engine = |place: PathBuf| Placed {
+        source: root.join(&place),
+        place,
+    };
+    let outside = |Outside { source, place }| Placed { source, place };
+    let engines = inputs
+        .engines
+        .into_iter()
+        .map(engine)
+        .chain(inputs.outside.into_iter().map(outside));
+    Ok(Selection {
+        root: ReadRoot::restricted(root, allowed).map_err(PeersError::Tree)?,
+        chosen: inputs.chosen,
+        withheld: credential_files(machines, root)
+            .into_iter()
+            .chain(home_with_key(machines.home.clone(), root))
+            .collect(),
+        placed: engines.chain(libraries).collect(),
+    })
+}
