@@ -189,7 +189,7 @@ fn now() -> String {
 
 fn line(record: &Record<'_>) -> String {
     let level = record.level().as_str().to_ascii_lowercase();
-    // Defence in depth: a file name in an error message may have come from a peer.
+    // Defense in depth: a file name in an error message may have come from a peer.
     let text = untrusted_text(record.args().to_string(), usize::MAX);
     format!("{} {level:5} {}: {text}\n", now(), record.target())
 }

@@ -34,7 +34,7 @@ pub struct PeerJson<'a> {
     present: bool,
     /// Milliseconds since the peer's last datagram.
     heard_ms_ago: Option<u64>,
-    /// none, dialling, up, silent or down.
+    /// none, dialing, up, silent or down.
     link: &'static str,
     /// Why the link is down.
     link_reason: Option<&'a str>,
@@ -99,7 +99,7 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             heard_ms_ago: peer.heard,
             link: match &peer.link {
                 LinkView::None => "none",
-                LinkView::Dialling => "dialling",
+                LinkView::Dialing => "dialing",
                 LinkView::Up { suspected: false } => "up",
                 LinkView::Up { suspected: true } => "silent",
                 LinkView::Down { .. } => "down",
@@ -348,7 +348,7 @@ fn trust(peer: &PeerView) -> String {
 fn link(peer: &PeerView) -> String {
     let link = match &peer.link {
         LinkView::None => "not connected".to_owned(),
-        LinkView::Dialling => "connecting".to_owned(),
+        LinkView::Dialing => "connecting".to_owned(),
         LinkView::Up { suspected: false } => "connected".to_owned(),
         LinkView::Up { suspected: true } => "connected, but not responding".to_owned(),
         LinkView::Down { reason, .. } => format!("disconnected: {reason}"),

@@ -274,7 +274,7 @@ pub fn cluster(tree: &str) -> Cluster {
             runs: vec![run],
             ..busy.clone()
         },
-        neighbours: vec![(
+        neighbors: vec![(
             key(2),
             Activity {
                 served: 1,

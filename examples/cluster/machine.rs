@@ -33,19 +33,19 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Starts a daemon that announces itself to `neighbour`. On a real network, all daemons share
+    /// Starts a daemon that announces itself to `neighbor`. On a real network, all daemons share
     /// one UDP port and find each other by multicast.
-    pub fn start(name: &str, neighbour: Option<&Self>) -> Result<Self> {
+    pub fn start(name: &str, neighbor: Option<&Self>) -> Result<Self> {
         let discovery_port = free_udp_port()
             .map_err(|error| format!("the demo needs a loopback interface: {error}"))?;
         let mut command = Role::Machine.command()?;
         command.args(SETTINGS);
         command.arg(format!("discovery.name={name}"));
         command.arg(format!("discovery.port={discovery_port}"));
-        if let Some(neighbour) = neighbour {
+        if let Some(neighbor) = neighbor {
             command.arg(format!(
                 "discovery.peers=127.0.0.1:{}",
-                neighbour.discovery_port
+                neighbor.discovery_port
             ));
         }
         // The owner must survive Ctrl-C to clean up.

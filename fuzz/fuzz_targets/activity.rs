@@ -1,4 +1,4 @@
-//! Reads any CBOR as a neighbour's activity: what is kept of it is small, and has no control
+//! Reads any CBOR as a neighbor's activity: what is kept of it is small, and has no control
 //! characters.
 
 #![no_main]

@@ -1,4 +1,4 @@
-//! Feeds hints to their reader as a neighbour would: raw bytes, and a signed hint with changes.
+//! Feeds hints to their reader as a neighbor would: raw bytes, and a signed hint with changes.
 //! Nothing panics, and a hint verifies only with the content and the key that it was signed with.
 
 #![no_main]

@@ -1,4 +1,4 @@
-//! How strictly a machine sandboxes its clients' tests, and how to recognise a test that was
+//! How strictly a machine sandboxes its clients' tests, and how to recognize a test that was
 //! blocked by the sandbox.
 
 use std::fmt;

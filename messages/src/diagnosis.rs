@@ -30,7 +30,7 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// Sanitises a diagnosis from a peer. Peers have no baseline, so they cannot mark a failure as
+    /// Sanitizes a diagnosis from a peer. Peers have no baseline, so they cannot mark a failure as
     /// tolerated.
     pub fn sanitize_from_peer(&mut self) {
         self.baseline = None;

@@ -103,7 +103,7 @@ impl SignedHint {
     }
 }
 
-/// Whether an address is a unicast address that is not link-local, and so can be dialled without
+/// Whether an address is a unicast address that is not link-local, and so can be dialed without
 /// knowing the interface.
 pub fn is_dialable_unicast(host: IpAddr) -> bool {
     let host = host.to_canonical();
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_hosts_are_refused_and_groups_of_machines_are_never_dialled() {
+    fn too_many_hosts_are_refused_and_groups_of_machines_are_never_dialed() {
         let many = hint(&["10.0.0.2"; MAX_HOSTS + 1]);
         assert!(!many.sign(&SigningKey::from_bytes(&[1; 32])).verify());
         let odd = [

@@ -460,7 +460,7 @@ pub struct Uncaught {
     /// or `Test262Error`. If the `rejection` group matches instead, the shell exited because of an
     /// unhandled promise rejection, which the language does not consider an error.
     pub pattern: String,
-    /// How to recognise the phase of a SyntaxError if `pattern` does not capture it.
+    /// How to recognize the phase of a SyntaxError if `pattern` does not capture it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phases: Option<PhasePatterns>,
     /// Whether the shell aborts after an uncaught error, in which case an abort is not a crash.

@@ -119,7 +119,7 @@ impl Priority {
 }
 
 /// A group of tests that never run concurrently, identified by the hash of its name. A collision is
-/// harmless: it only serialises more tests than necessary.
+/// harmless: it only serializes more tests than necessary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TestGroup(NonZeroU32);
 

@@ -70,7 +70,7 @@ impl TestName {
         self.variation_parts().collect::<Vec<_>>().join(", ")
     }
 
-    /// Whether the printed name omits the parenthesised variant, although the test has one.
+    /// Whether the printed name omits the parenthesized variant, although the test has one.
     pub fn omits_variant(&self) -> bool {
         self.is_only_variant && self.detail.is_none()
     }
@@ -217,7 +217,7 @@ pub struct PrintedName<'a> {
 }
 
 impl<'a> PrintedName<'a> {
-    /// Splits a name such as `mjsunit/a (stress)`. Returns `None` if there is no parenthesised
+    /// Splits a name such as `mjsunit/a (stress)`. Returns `None` if there is no parenthesized
     /// part, or if the name is an unquoted wildcard pattern.
     pub fn parse(text: &'a str) -> Option<Self> {
         let (written, variation) = text.strip_suffix(')')?.rsplit_once(" (")?;

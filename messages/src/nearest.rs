@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(
             nearest("FIAL", ["FLAT", "FAIL"]),
             Some("FAIL"),
-            "neighbours may swap"
+            "neighbors may swap"
         );
         assert_eq!(nearest("abc", ["xyz"]), None);
         assert_eq!(

@@ -144,7 +144,7 @@ impl MachineName {
         self.0
     }
 
-    /// Returns the name sanitised for display, or `None` if it is empty.
+    /// Returns the name sanitized for display, or `None` if it is empty.
     pub fn shown(&self) -> Option<String> {
         let length = self
             .0

@@ -1,7 +1,7 @@
 //! Types that describe a whole run: its plan ([`RunHeader`]), its progress ([`RunStats`]) and its
 //! result ([`RunEnd`]).
 //!
-//! The exit code and the colour of every report follow from one value, the [`Conclusion`].
+//! The exit code and the color of every report follow from one value, the [`Conclusion`].
 
 use std::collections::BTreeMap;
 use std::fmt;

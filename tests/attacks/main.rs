@@ -14,7 +14,7 @@ mod guest;
 mod keys;
 mod limits;
 mod links;
-mod neighbours;
+mod neighbors;
 mod page;
 mod planted;
 mod ports;

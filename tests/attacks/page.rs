@@ -364,7 +364,7 @@ fn a_run_with_hostile_names_is_shown_as_text_on_the_page_and_in_top() {
     copy(&tree.root(), &root);
     let run = own.run_on(&peer, &root);
 
-    // Each machine has one half from its own daemon, and the other half from its neighbour.
+    // Each machine has one half from its own daemon, and the other half from its neighbor.
     for machine in [&own, &peer] {
         let http = Http::of(machine);
         let (page, cookie) = http.log_in(&login(machine));

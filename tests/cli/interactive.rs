@@ -167,7 +167,7 @@ fn a_debugger_runs_exactly_one_test() {
 }
 
 #[test]
-fn colours_follow_the_option_and_the_variables() {
+fn colors_follow_the_option_and_the_variables() {
     let tree = Fixture::with(&[("a", "printf '\\033[32mgreen\\n'; exit 1")]);
     for (option, variable, colored) in [
         ("--color=auto", ("TERM", "xterm"), false),

@@ -363,7 +363,7 @@ fn rerun_failed_runs_only_tests_that_failed() {
 
 /// Regression: the message was that none of the selected tests failed.
 #[test]
-fn a_misspelt_suite_is_unknown_also_among_failed_tests() {
+fn a_misspelled_suite_is_unknown_also_among_failed_tests() {
     let tree = tree(&[("a", 9)]);
     for _ in 0..2 {
         run(&tree, &[]);

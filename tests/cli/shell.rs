@@ -1,4 +1,4 @@
-//! Checks that the built-in shell provides the d8 behaviour that tests rely on.
+//! Checks that the built-in shell provides the d8 behavior that tests rely on.
 
 use std::fs;
 use std::io::{Read as _, Write as _};

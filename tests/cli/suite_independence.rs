@@ -67,15 +67,15 @@ fn listing(tree: &Fixture, present: &[&str], suite: &str, options: &str) -> Vec<
 }
 
 #[test]
-fn a_suite_does_not_depend_on_its_neighbours() {
+fn a_suite_does_not_depend_on_its_neighbors() {
     let tree = Fixture::empty();
     add_suites(&tree);
     for suite in SUITES {
         let others = Vec::from_iter(SUITES.into_iter().filter(|other| *other != suite));
         for options in OPTION_SETS {
             let alone = listing(&tree, &[suite], suite, options);
-            for neighbours in [&others[..1], &others[1..], &others] {
-                let present = [neighbours, &[suite]].concat();
+            for neighbors in [&others[..1], &others[1..], &others] {
+                let present = [neighbors, &[suite]].concat();
                 let together = listing(&tree, &present, suite, options);
                 assert_eq!(together, alone, "{suite} among {present:?}: {options}");
             }

@@ -80,9 +80,9 @@ fn a_gtest_binary_lists_its_tests() {
     let lines = listed(&tree.run(&["gtest", "--list-format=json", "--random-seed=7"]));
     let disabled = lines
         .iter()
-        .find(|line| line["name"] == "Printer.DISABLED_Colours")
+        .find(|line| line["name"] == "Printer.DISABLED_Colors")
         .unwrap();
-    assert_eq!(disabled["skipped"]["rule"], "Printer.DISABLED_Colours");
+    assert_eq!(disabled["skipped"]["rule"], "Printer.DISABLED_Colors");
     let deep = lines
         .iter()
         .find(|line| line["name"] == "Levels/Scan.Deep/1")
@@ -104,7 +104,7 @@ fn a_gtest_binary_lists_its_tests() {
     says(
         &tree.run(&["gtest", "--run-skipped"]),
         1,
-        &["5 tests: ", "FAIL  gtest/Printer.DISABLED_Colours"],
+        &["5 tests: ", "FAIL  gtest/Printer.DISABLED_Colors"],
     );
 }
 

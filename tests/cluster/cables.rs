@@ -1,5 +1,5 @@
 //! Broken connections, peers that leave, vanish and return, and peers that take over another peer's
-//! address. A "cable" is a TCP proxy that can be cut, with one for each dialling direction.
+//! address. A "cable" is a TCP proxy that can be cut, with one for each dialing direction.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ async fn a_cut_cable_is_shown_and_the_link_comes_back_by_itself() {
     cluster.end().await;
 }
 
-/// Regression: a link that broke in the handshake counted as hopeless, and the peer was not dialled
+/// Regression: a link that broke in the handshake counted as hopeless, and the peer was not dialed
 /// for five minutes.
 #[actix_rt::test]
 async fn a_cable_that_stays_cut_over_some_dials_heals_all_the_same() {
@@ -45,7 +45,7 @@ async fn a_cable_that_stays_cut_over_some_dials_heals_all_the_same() {
     for (who, whom) in [(0, 1), (1, 0)] {
         cluster
             .until(
-                "dialled in vain",
+                "dialed in vain",
                 who,
                 whom,
                 |view| matches!(&view.link, LinkView::Down { reason, .. } if failed(reason)),
@@ -154,7 +154,7 @@ pub enum Cable {
     Silent,
 }
 
-/// All cables of a cluster. A cable exists once a connection was dialled over it or its state was
+/// All cables of a cluster. A cable exists once a connection was dialed over it or its state was
 /// set.
 #[derive(Default)]
 pub struct Cables {

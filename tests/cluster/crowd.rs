@@ -67,7 +67,7 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
         cluster.approve(peer, 0).await;
     }
     // Each peer has two job slots.
-    for (tests, dialled) in [(1, 4), (14, 7)] {
+    for (tests, dialed) in [(1, 4), (14, 7)] {
         let fixture = Fixture::new();
         (0..tests).for_each(|number| fixture.test(&format!("waits{number}"), "sleep 1000"));
         let tree = open(&fixture, 30);
@@ -80,7 +80,7 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
             }) = event
             {
                 joined += 1;
-                if joined == dialled {
+                if joined == dialed {
                     stop.send(StopRequest::Interrupt).unwrap();
                 }
             }
@@ -97,7 +97,7 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
         };
         assert_eq!(
             ran.events().filter(asked).count(),
-            dialled,
+            dialed,
             "{:#?}",
             ran.notices()
         );

@@ -214,7 +214,7 @@ async fn a_peer_that_has_another_address_after_a_restart_is_found_again() {
 }
 
 #[actix_rt::test]
-async fn a_peer_whose_key_is_revoked_here_gets_no_more_and_is_not_dialled_again() {
+async fn a_peer_whose_key_is_revoked_here_gets_no_more_and_is_not_dialed_again() {
     let (fixture, gate) = gated_tree(150);
     let tree = open(&fixture, 60);
     let cluster = Rc::new(cluster(2).await);

@@ -92,7 +92,7 @@ SCENARIOS = [
     Scenario("tests without variants", [*VERBOSE, *BOTH], ["bananas", "raspberries"], config={"asan": True}, exit=0, ran=2),
     Scenario("progress as dots", ["--progress=dots", "--no-sorting", "-j1"], ["cherries", "bananas"], exit=1, ran=2),
     Scenario("progress in black and white", ["--progress=mono"], ["cherries", "bananas"], exit=1, ran=2),
-    Scenario("progress in colour", ["--progress=color"], ["cherries", "bananas"], exit=1, ran=2),
+    Scenario("progress in color", ["--progress=color"], ["cherries", "bananas"], exit=1, ran=2),
     Scenario("two failures, one of which has details", ["--progress=mono"], ["cherries", "strawberries"], exit=1, ran=2),
     Scenario("the run ends after two failures", [*VERBOSE, "--exit-after-n-failures=2", "-j1"],
              ["mangoes", "strawberries", "blackberries", "raspberries"], exit=1, ran=3),

@@ -1,4 +1,4 @@
-//! Behaviour that differs between operating systems.
+//! Behavior that differs between operating systems.
 
 use crate::selecting::selected;
 use crate::tree::{Ran, Tree};

@@ -22,7 +22,7 @@ impl Observer {
     }
 
     /// Returns the current activity of all machines and records it in the one-hour history.
-    /// Neighbours keep reporting only while this is called every few seconds.
+    /// Neighbors keep reporting only while this is called every few seconds.
     pub async fn sample_activities(&self) -> Option<Activities> {
         self.status.send(GetActivities).await.ok()
     }

@@ -1,4 +1,4 @@
-//! Code shared by all port handlers: dialling, listening, and reporting a listener's state.
+//! Code shared by all port handlers: dialing, listening, and reporting a listener's state.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use flotilla_net::link::{
     self, Link, LinkUpdate, Listening, Quotas, RefusedConnection, Tls, WireMessage, listen,
 };
 
-/// The configuration shared by all links of one port, whether accepted or dialled.
+/// The configuration shared by all links of one port, whether accepted or dialed.
 #[derive(Clone)]
 pub struct Port {
     /// Decides which keys may connect.
@@ -40,7 +40,7 @@ impl Port {
         )
     }
 
-    /// Returns a copy of the Status port that is configured for dialling pairing links.
+    /// Returns a copy of the Status port that is configured for dialing pairing links.
     pub fn for_pairing(&self) -> Self {
         let mut settings = link::Settings::clone(&self.settings);
         settings.hello.pairing = true;
@@ -93,7 +93,7 @@ impl fmt::Debug for Route {
         f.write_str(if self.0.is_some() {
             "elsewhere"
         } else {
-            "as dialled"
+            "as dialed"
         })
     }
 }

@@ -196,9 +196,9 @@ impl JoinKeys {
         for address in addresses.iter().cloned() {
             let tls = self.worker.clone();
             dials.spawn_local(async move {
-                let dialled = timeout(CONNECT_TIMEOUT, dial(&address, &tls)).await;
+                let dialed = timeout(CONNECT_TIMEOUT, dial(&address, &tls)).await;
                 let silence = || Err(End::Unreachable("no answer".into()));
-                (address, dialled.unwrap_or_else(|_| silence()))
+                (address, dialed.unwrap_or_else(|_| silence()))
             });
         }
         let mut failures = Vec::new();

@@ -197,7 +197,7 @@ impl Actions {
             .await
     }
 
-    /// Returns the cached result, if there is a complete one. The cache is only an optimisation, so
+    /// Returns the cached result, if there is a complete one. The cache is only an optimization, so
     /// its errors are not fatal.
     async fn cached(&self, action: &Action) -> Option<ActionEnd> {
         if self.is_cache_disabled.get() {
@@ -362,7 +362,7 @@ fn captured(bytes: Vec<u8>, total: u64) -> Option<Captured> {
 /// Returns the error for a failed action, with a hint if `runner` cannot start on the worker.
 fn action_failed(mut why: String) -> RemoteError {
     // The dynamic loader and the worker mention the program that they cannot start, and an
-    // incompatible version of `runner` mentions the option that it does not recognise.
+    // incompatible version of `runner` mentions the option that it does not recognize.
     if why.contains(&format!("/{RUNNER}")) || why.contains(wrapper::OPTION) {
         why.push_str(
             "; this build of runner does not run on the workers, whose C library may be older or missing: pass one that \

@@ -18,7 +18,7 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 /// The maximum time for anything, even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A run of `run-commands`, whose processes are recognised by an environment variable.
+/// A run of `run-commands`, whose processes are recognized by an environment variable.
 struct Run {
     dir: tempfile::TempDir,
     child: Child,

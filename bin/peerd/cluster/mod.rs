@@ -91,7 +91,7 @@ impl Cluster {
         let (mut strangers, mut trusted): (Vec<_>, Vec<_>) =
             peers.into_iter().partition(|peer| peer.chain.is_empty());
         let names = distinct_names(&overview, &trusted);
-        let reporting: BTreeSet<_> = activities.neighbours.iter().map(|(key, _)| key).collect();
+        let reporting: BTreeSet<_> = activities.neighbors.iter().map(|(key, _)| key).collect();
         trusted.sort_by_cached_key(|peer| {
             (
                 !reporting.contains(&peer.fingerprint),
@@ -149,7 +149,7 @@ impl Cluster {
         let key = peer.fingerprint;
         let activity = self
             .activities
-            .neighbours
+            .neighbors
             .iter()
             .find_map(|(of, activity)| (*of == key).then_some(activity));
         let trouble = peers::trouble(peer);

@@ -27,9 +27,9 @@ static SANITIZER: LazyLock<Regex> = LazyLock::new(|| {
     let named = "(?:ERROR|WARNING|FATAL|SUMMARY): [A-Za-z]+Sanitizer:|Sanitizer: ?(?:CHECK failed|DEADLYSIGNAL)";
     let native = "c|cc|cpp|cxx|m|mm|rs|zig|h|hh|hpp|hxx|inc|inl|ipp|tcc|def|l|y";
     let location = format!(r"\.(?:{native}):[0-9]+(?::[0-9]+)?|<unknown>");
-    let colours = r"(?:\x1b\[[0-9;]*m)*";
+    let colors = r"(?:\x1b\[[0-9;]*m)*";
     constant_regex(&format!(
-        "{named}|(?:{location}):{colours} {colours}runtime error: "
+        "{named}|(?:{location}):{colors} {colors}runtime error: "
     ))
 });
 

@@ -32,7 +32,7 @@ const CONTEXT_LINES: usize = 3;
 const MAX_LINE_DISTANCE: usize = 32;
 
 /// Returns a diff between `output` and `expected`, the contents of the expected file, which is
-/// labelled `file`. Returns `None` if the judge does not compare with a file, if no line differs,
+/// labeled `file`. Returns `None` if the judge does not compare with a file, if no line differs,
 /// or if the difference is in a truncated part of the output.
 pub fn difference(
     judge: &Judge,

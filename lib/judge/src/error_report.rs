@@ -256,7 +256,7 @@ pub(super) fn group<'t>(found: &Captures<'t>, name: &str) -> Option<&'t str> {
     std::str::from_utf8(found.name(name)?.as_bytes()).ok()
 }
 
-/// Normalises Windows line endings to LF, and strips colour codes, which Deno writes even to a
+/// Normalizes Windows line endings to LF, and strips color codes, which Deno writes even to a
 /// pipe.
 pub(super) fn as_plain_text(text: &[u8]) -> Cow<'_, [u8]> {
     static UNWANTED: LazyLock<Regex> = LazyLock::new(|| constant_pattern(r"\r(\n)|\x1b\[[0-9;]*m"));

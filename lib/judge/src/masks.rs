@@ -56,7 +56,7 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
             "${1}N",
         ),
         (r"(?i)\b(process )[0-9]{3,}\b", "${1}N"),
-        // Treat a number as an address if it is labelled as one, or is pointer-sized (44 to 48
+        // Treat a number as an address if it is labeled as one, or is pointer-sized (44 to 48
         // bits).
         (
             r"(?i)(\b(?:at|addr|address|pc|ip|sp|bp|ptr|pointer|object)[ :=]+|@ ?)0x[0-9a-f]+\b",

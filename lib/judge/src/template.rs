@@ -117,7 +117,7 @@ pub(super) fn pattern(
 /// Builds an anchored regular expression for `text`, in which `*` matches anything. `more` maps
 /// additional placeholders to their patterns.
 pub(super) fn wildcard_regex(text: &str, more: &[(&str, &str)]) -> Result<Regex, TemplateError> {
-    // As in V8 and Node, wildcards are recognised in the escaped text.
+    // As in V8 and Node, wildcards are recognized in the escaped text.
     let source = regex::escape(text).replace(r"\*", ".*");
     let source = more.iter().fold(source, |source, (word, with)| {
         source.replace(&regex::escape(word), with)

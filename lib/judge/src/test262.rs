@@ -1,5 +1,5 @@
 //! The judge for test262 on any engine. Implements the rules in INTERPRETING.md, using the host's
-//! patterns to recognise uncaught errors.
+//! patterns to recognize uncaught errors.
 
 use std::sync::LazyLock;
 

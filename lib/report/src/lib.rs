@@ -10,7 +10,7 @@
 //! other.
 //!
 //! - `text` formats numbers and writes to a [`Console`].
-//! - [`record`] serialises events to an event log, stores logs as run records, and reads them back.
+//! - [`record`] serializes events to an event log, stores logs as run records, and reads them back.
 //! - `results` contains the formatting that `console` and `files` share, and their [`Context`].
 //! - `console` prints a run in one progress *style* (`-p`): [`Bar`] on a terminal, [`Plain`]
 //!   elsewhere, or one of V8's and Node's styles. `Bar` and `Plain` show failures as [`Blocks`].

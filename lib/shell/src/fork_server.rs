@@ -1,5 +1,5 @@
 //! Runs the shell as a [fork server](ForkServer): each test is forked from a process with an
-//! initialised realm.
+//! initialized realm.
 
 use std::collections::HashSet;
 use std::hash::BuildHasher;

@@ -416,13 +416,13 @@ pub struct SmokeTest {
     pub args: Vec<Arg>,
     /// How to generate the files that the arguments refer to.
     pub recipe: Recipe,
-    /// The expected behaviour.
+    /// The expected behavior.
     pub kind: SmokeTestKind,
     /// The error message to show if the smoke test fails, followed by the program's output.
     pub failure: String,
 }
 
-/// The expected behaviour of a [`SmokeTest`].
+/// The expected behavior of a [`SmokeTest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SmokeTestKind {
     /// Prints [`END_MARK`](crate::judge::END_MARK) and exits with code 0.

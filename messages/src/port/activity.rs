@@ -1,6 +1,6 @@
 //! Machine activity, for monitoring only. Nothing makes decisions based on it.
 //!
-//! Activity is sent to neighbours that the machine's clients may not trust, so it contains no paths
+//! Activity is sent to neighbors that the machine's clients may not trust, so it contains no paths
 //! or test names.
 
 use serde::{Deserialize, Serialize};
@@ -112,13 +112,13 @@ pub struct RunProgress {
     pub here: TestTally,
 }
 
-/// The activity of a daemon and its neighbours.
+/// The activity of a daemon and its neighbors.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Activities {
     /// This machine's activity, at most a second old.
     pub own: Activity,
-    /// The activity of each neighbour that has sent it and is still responding.
-    pub neighbours: Vec<(Fingerprint, Activity)>,
+    /// The activity of each neighbor that has sent it and is still responding.
+    pub neighbors: Vec<(Fingerprint, Activity)>,
     /// The last [`SAMPLES`] averages, oldest first. `None` for intervals when nobody was watching.
     pub hour: Vec<Option<Sample>>,
 }
@@ -185,7 +185,7 @@ impl Activities {
     /// The sums at this moment.
     pub fn sample(&self) -> Sample {
         let all = self
-            .neighbours
+            .neighbors
             .iter()
             .map(|(_, activity)| activity)
             .chain([&self.own]);

@@ -340,7 +340,7 @@ pub enum LinkView {
     /// There is no link, and no connection attempt.
     None,
     /// A connection attempt is in progress.
-    Dialling,
+    Dialing,
     /// The link is up.
     Up {
         /// Whether the peer has been silent for longer than it should be.

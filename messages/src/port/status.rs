@@ -69,7 +69,7 @@ pub enum WatchMessage {
     Begin,
     /// Stop sending it.
     End,
-    /// The sender's activity. The receiver [sanitises](Activity::sanitized) it.
+    /// The sender's activity. The receiver [sanitizes](Activity::sanitized) it.
     Activity(Box<Activity>),
 }
 

@@ -37,7 +37,7 @@ pub enum CloseReason {
 }
 
 impl CloseReason {
-    /// Sanitises the string and truncates it to `limit` characters. Call this on values received
+    /// Sanitizes the string and truncates it to `limit` characters. Call this on values received
     /// from another machine.
     #[must_use]
     pub fn sanitized(mut self, limit: usize) -> Self {
@@ -85,7 +85,7 @@ impl From<&str> for CloseReason {
     }
 }
 
-/// A numeric code, with a message that a receiver can show if it does not recognise the code.
+/// A numeric code, with a message that a receiver can show if it does not recognize the code.
 #[derive(Serialize, Deserialize)]
 struct WireForm {
     code: u16,

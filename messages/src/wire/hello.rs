@@ -94,7 +94,7 @@ pub struct Hello {
     /// The sender's name; may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Set by the dialling side if the link is for pairing.
+    /// Set by the dialing side if the link is for pairing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pairing: bool,
     /// On a peer's Work port: how well it confines tests.

@@ -18,7 +18,7 @@ pub use hello::{Greeting, Hello, Magic, Packet, Refused, SUPPORTED_VERSIONS, Ver
 /// An error encoding or decoding CBOR.
 ///
 /// serde's messages may quote bytes from another machine ("unknown variant ..."), so they are
-/// sanitised for display, and the original error is not exposed as a source.
+/// sanitized for display, and the original error is not exposed as a source.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", untrusted_text(.0.to_string(), SHORT))]
 pub struct CborError(serde_cbor::Error);

@@ -32,5 +32,5 @@ echo 'const largest = list => list.reduce((a, b) => Math.max(a, b), 0);' >src/la
 commit 'Accept empty lists'
 commit 'Update the changelog'
 commit 'Format the sources'
-commit 'Add a licence'
+commit 'Add a license'
 ./build.sh

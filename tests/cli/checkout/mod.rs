@@ -199,7 +199,7 @@ fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
             "FAIL  mjsunit/a",
             rule,
             "1 of the unexpected outcomes is doubtful",
-            "an unrecognised rule may apply",
+            "an unrecognized rule may apply",
         ],
     );
     let all = ran.all();

@@ -133,7 +133,7 @@ fn a_suite_that_cannot_be_listed_is_refused_and_the_others_run() {
         ("cases + cases", "lists wpt/test-url twice"),
         (
             &format!("[{own_judge}(cases[0].file, cases[0].options)]"),
-            "with unrecognised code",
+            "with unrecognized code",
         ),
     ] {
         let tree = checkout(&format!("OWN_LISTS['wpt'] = lambda cases: {code}\n"));

@@ -244,11 +244,11 @@ fn isolated_tests_run_side_by_side_each_in_a_namespace_but_not_those_that_need_t
 
 #[test]
 fn a_serial_test_that_fails_beside_another_gets_the_verdict_of_a_run_alone() {
-    let neighbour = "touch busy; until [ -e met ]; do sleep 0.01; done; rm -f busy";
+    let neighbor = "touch busy; until [ -e met ]; do sleep 0.01; done; rm -f busy";
     let disturbed =
         "[ -e met ] && exit 0; until [ -e busy ]; do sleep 0.01; done; touch met; exit 1";
     let tree = Fixture::node(&[
-        ("parallel/test-a.js", neighbour),
+        ("parallel/test-a.js", neighbor),
         ("sequential/test-b.js", disturbed),
     ]);
     let ran = tree.run(&["-j2"]);

@@ -1,4 +1,4 @@
-//! Engines whose behaviour could produce false passes or false failures.
+//! Engines whose behavior could produce false passes or false failures.
 
 use std::fs;
 

@@ -64,7 +64,7 @@ const FAULTS: [Fault; 16] = [
         "LeakSanitizer",
     ),
     fault(
-        "undefined behaviour, after which the engine goes on",
+        "undefined behavior, after which the engine goes on",
         [ENDS_LATER, "[ $code = 86 ] && echo 'a.c:1:2: runtime error: overflow' >&2 && case $UBSAN_OPTIONS in halt_on_error=1*) ;; *) code=0; esac"],
         "sum",
         "runtime error",
@@ -170,10 +170,10 @@ impl From<Ran> for Ended {
 
 impl Ended {
     /// Returns each reader's name, and whether it sees a green run.
-    fn colours(&self, project: &Project) -> Vec<(&'static str, bool)> {
+    fn colors(&self, project: &Project) -> Vec<(&'static str, bool)> {
         let tree = &project.tree;
         let junit = text(tree, "r.xml");
-        let mut colours = vec![
+        let mut colors = vec![
             (
                 "JUnit",
                 !junit.contains("<failure") && !junit.contains("<error"),
@@ -186,9 +186,9 @@ impl Ended {
         ];
         // A replay writes no events.
         let last_event = lines(&text(tree, "r.ndjson")).pop();
-        colours.extend(last_event.map(|event| ("events", event["conclusion"] == "passed")));
-        colours.extend(self.exit_code.map(|code| ("exit code", code == 0)));
-        colours
+        colors.extend(last_event.map(|event| ("events", event["conclusion"] == "passed")));
+        colors.extend(self.exit_code.map(|code| ("exit code", code == 0)));
+        colors
     }
 }
 
@@ -231,7 +231,7 @@ fn check_transport(project: &Project, run: impl Fn(&[&str]) -> Ended) {
     const REPRESENTATIVE: [&str; 6] = [
         "a wrong result",
         "an abort after the right output",
-        "undefined behaviour, after which the engine goes on",
+        "undefined behavior, after which the engine goes on",
         "a swallowed exit code",
         "a known failure that is never reached",
         "a sanitizer's report in the place of a known failure",
@@ -245,10 +245,10 @@ fn check_transport(project: &Project, run: impl Fn(&[&str]) -> Ended) {
 
 fn check_rows(project: &Project, rows: Vec<(Fault, String)>, run: impl Fn(&[&str]) -> Ended) {
     let healthy = run(&[]);
-    let colours = healthy.colours(project);
+    let colors = healthy.colors(project);
     assert!(
-        colours.iter().all(|(_, is_green)| *is_green),
-        "{colours:?}\n{}",
+        colors.iter().all(|(_, is_green)| *is_green),
+        "{colors:?}\n{}",
         healthy.printed
     );
 
@@ -257,7 +257,7 @@ fn check_rows(project: &Project, rows: Vec<(Fault, String)>, run: impl Fn(&[&str
         project.build(ENGINE, fault.defect);
         let timeout = if fault.words == "TIMEOUT" { "1" } else { "60" };
         let ended = run(&[&test, "--timeout", timeout]);
-        let mut green = ended.colours(project);
+        let mut green = ended.colors(project);
         green.retain(|(_, is_green)| *is_green);
         if !green.is_empty() {
             wrong.push(format!(

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! See [`flotilla_messages::pairing`] for the messages. Only one attempt runs at a time. Either
-//! machine may dial. A machine that is busy with another attempt closes the link, and is dialled
+//! machine may dial. A machine that is busy with another attempt closes the link, and is dialed
 //! again after a random delay.
 
 use std::collections::BTreeSet;
@@ -96,8 +96,8 @@ pub struct PairingCore {
     random: fastrand::Rng,
     /// The number of the last dial.
     last_dial_number: u64,
-    /// The machine that is being dialled, until the link is up.
-    dialling: Option<DialTarget>,
+    /// The machine that is being dialed, until the link is up.
+    dialing: Option<DialTarget>,
     next_dial: Instant,
     session: Option<PairingSession>,
 }
@@ -110,7 +110,7 @@ impl PairingCore {
             own,
             random,
             last_dial_number: 0,
-            dialling: None,
+            dialing: None,
             next_dial: now,
             session: None,
         }
@@ -140,7 +140,7 @@ impl PairingCore {
                 self.session = Some(PairingSession::new(now, seed, with));
                 // Ignore the result of any dial that is left over from an earlier session.
                 self.last_dial_number += 1;
-                self.dialling = None;
+                self.dialing = None;
                 self.next_dial = now + self.random_delay();
             }
             (_, None) => {}
@@ -153,8 +153,8 @@ impl PairingCore {
                 session.message(now, self.own, link, message, effects);
             }
             (Input::Ended { link, end }, Some(session)) => {
-                if link == LinkId::Dialled(self.last_dial_number)
-                    && let Some(target) = self.dialling.take()
+                if link == LinkId::Dialed(self.last_dial_number)
+                    && let Some(target) = self.dialing.take()
                 {
                     session.dial_failed(&target, &end);
                 } else {
@@ -172,9 +172,9 @@ impl PairingCore {
     }
 
     fn up(&mut self, now: Instant, link: LinkId, remote: RemoteMachine, effects: &mut Vec<Effect>) {
-        let dialled = link == LinkId::Dialled(self.last_dial_number);
-        if dialled {
-            self.dialling = None;
+        let dialed = link == LinkId::Dialed(self.last_dial_number);
+        if dialed {
+            self.dialing = None;
         }
         let RemoteMachine {
             key,
@@ -194,7 +194,7 @@ impl PairingCore {
                 session.report(&machine, "that is this machine");
                 "this is the same machine".into()
             }
-            Some(session) if !session.wants(&fingerprint, &address, dialled) => {
+            Some(session) if !session.wants(&fingerprint, &address, dialed) => {
                 "`peerd pair` is waiting for another machine there".into()
             }
             Some(session) => {
@@ -245,7 +245,7 @@ impl PairingCore {
         } else if session.is_propagating(now) {
             self.next_dial = now + pause;
         } else if now >= self.next_dial
-            && self.dialling.is_none()
+            && self.dialing.is_none()
             && let Some(target) = session.target(self.last_dial_number)
         {
             self.last_dial_number += 1;
@@ -257,12 +257,12 @@ impl PairingCore {
                 address,
                 expected,
             });
-            self.dialling = Some(target);
+            self.dialing = Some(target);
             self.next_dial = now + pause;
         }
     }
 
-    /// Returns a random delay, so that two machines do not keep dialling each other simultaneously.
+    /// Returns a random delay, so that two machines do not keep dialing each other simultaneously.
     fn random_delay(&mut self) -> Duration {
         MAX_DIAL_DELAY.mul_f64(self.random.f64())
     }
@@ -271,7 +271,7 @@ impl PairingCore {
 /// An action for the actor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Dial a pairing link. Its id is [`LinkId::Dialled`] with this number.
+    /// Dial a pairing link. Its id is [`LinkId::Dialed`] with this number.
     Connect {
         /// The number of the link.
         number: u64,
@@ -401,12 +401,12 @@ impl PairingSession {
         self.attempt.is_some() || self.approving.is_some()
     }
 
-    /// Whether to pair with the given machine. `dialled` is true if this side opened the link.
-    fn wants(&self, key: &Fingerprint, address: &SocketAddr, dialled: bool) -> bool {
+    /// Whether to pair with the given machine. `dialed` is true if this side opened the link.
+    fn wants(&self, key: &Fingerprint, address: &SocketAddr, dialed: bool) -> bool {
         let chosen = match self.with {
             None => true,
             Some(PairWith::Key(wanted)) => wanted == *key,
-            Some(PairWith::Address(wanted)) => dialled || wanted.ip() == address.ip(),
+            Some(PairWith::Address(wanted)) => dialed || wanted.ip() == address.ip(),
         };
         chosen && !self.declined.contains(key)
     }
@@ -583,7 +583,7 @@ impl PairingSession {
             return;
         };
         match end {
-            // A busy machine is dialled again soon, so this is not reported as a failure.
+            // A busy machine is dialed again soon, so this is not reported as a failure.
             End::ByeByPeer(CloseReason::BusyPairing) if attempt.code.is_none() => {
                 self.attempt = None;
             }

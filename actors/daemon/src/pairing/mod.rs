@@ -4,7 +4,7 @@
 //!  peerd pair ──Local port──▶ LocalHandler ──BeginPairing, CodesCompared──▶ Pairing ──Approve──▶ TrustStore
 //!                                                                            │  ▲
 //!  links for pairing, accepted at the Status port ──── StatusHandler ────────┼──┘
-//!  links for pairing, dialled ◀──────────────────────────────────────────────┘
+//!  links for pairing, dialed ◀──────────────────────────────────────────────┘
 //! ```
 //!
 //! Invariants: pairing links stay open only while `peerd pair` is running. A nonce is revealed only
@@ -182,7 +182,7 @@ impl CoreActor for Pairing {
                     .dependencies
                     .port
                     .dial(number, address, expected, owner);
-                self.links.insert(LinkId::Dialled(number), link);
+                self.links.insert(LinkId::Dialed(number), link);
             }
             Effect::Allow(link) => {
                 if let Some(link) = self.links.get(&link) {

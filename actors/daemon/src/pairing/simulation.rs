@@ -112,12 +112,12 @@ impl Network {
                     self.accepted += 1;
                     let accepted = LinkId::Accepted(self.accepted);
                     self.links
-                        .push([(host, LinkId::Dialled(number)), (to, accepted)]);
+                        .push([(host, LinkId::Dialed(number)), (to, accepted)]);
                     let up = |link, from| Input::Up {
                         link,
                         remote: remote(from),
                     };
-                    self.wire.push_back((host, up(LinkId::Dialled(number), to)));
+                    self.wire.push_back((host, up(LinkId::Dialed(number), to)));
                     self.wire.push_back((to, up(accepted, host)));
                 }
                 Effect::Send { link, message } => {

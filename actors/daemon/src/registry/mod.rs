@@ -3,7 +3,7 @@
 //! [`PeerRegistry`] combines announcements from discovery with decisions from the trust store, and
 //! dials the trusted peers. The logic is in [`RegistryCore`], which keeps a [`PeerRecord`] for each
 //! peer. Peers that discovery cannot see are found
-//! through the address book and through hints (signed address records that neighbours pass on).
+//! through the address book and through hints (signed address records that neighbors pass on).
 //! [`view()`] turns a record into its user-facing form, including the reason why a peer is
 //! unusable.
 
@@ -290,7 +290,7 @@ impl Handler<LinkReport> for PeerRegistry {
     type Result = ();
 
     fn handle(&mut self, report: LinkReport, context: &mut Self::Context) {
-        // Dialling our own key to check for a duplicate must not list this machine as its own peer.
+        // Dialing our own key to check for a duplicate must not list this machine as its own peer.
         if !matches!(report, LinkReport::Shown { key, .. } if key == self.dependencies.own) {
             self.input(Input::Link(report), context);
         }

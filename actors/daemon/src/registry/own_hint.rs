@@ -1,4 +1,4 @@
-//! This machine's hint: the signed record of its addresses that it sends to its neighbours.
+//! This machine's hint: the signed record of its addresses that it sends to its neighbors.
 
 use std::net::IpAddr;
 

@@ -1,8 +1,8 @@
 //! The search for trusted peers that have no link.
 //!
-//! Such a peer is dialled where it was heard, or else at the addresses in its
+//! Such a peer is dialed where it was heard, or else at the addresses in its
 //! [entry](flotilla_net::trust::identity::AddressEntry), with exponential backoff. Meanwhile the
-//! neighbours are asked, round-robin, for a newer hint.
+//! neighbors are asked, round-robin, for a newer hint.
 //!
 //! Invariant: unless a link to it is established, hints cause at most one dial to a host per
 //! [`HOST_COOLDOWN`]. An attacker with a stolen key could otherwise create any number of keys whose
@@ -24,7 +24,7 @@ const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum backoff. This bounds how long it takes to find a returning peer that cannot dial
 /// this machine.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
-/// The cooldown for a host after it was dialled because of a hint.
+/// The cooldown for a host after it was dialed because of a hint.
 pub const HOST_COOLDOWN: Duration = Duration::from_secs(5);
 /// The time between two requests for hints.
 const HINT_REQUEST_INTERVAL: Duration = Duration::from_secs(5);
@@ -39,13 +39,13 @@ pub struct Search {
     cooldowns: BTreeMap<IpAddr, Instant>,
     /// When to next request hints; `None` means immediately.
     next_request: Option<Instant>,
-    /// The neighbour that was asked last.
+    /// The neighbor that was asked last.
     asked: Option<Fingerprint>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Attempts {
-    /// When the peer is dialled next; `None` while a dial is in progress.
+    /// When the peer is dialed next; `None` while a dial is in progress.
     due: Option<Instant>,
     failures: u32,
 }
@@ -74,11 +74,11 @@ impl Search {
         if !self.trusts(key) {
             return;
         }
-        let is_dialling = self
+        let is_dialing = self
             .missing
             .get(&key)
             .is_some_and(|attempts| attempts.due.is_none());
-        let due = (!is_dialling).then_some(now);
+        let due = (!is_dialing).then_some(now);
         self.missing.insert(key, Attempts { due, failures: 0 });
     }
 
@@ -88,7 +88,7 @@ impl Search {
     }
 
     /// Records a link to `host`, which lifts the host's cooldown. Also requests hints right away,
-    /// since the new neighbour may have some for missing peers.
+    /// since the new neighbor may have some for missing peers.
     pub fn linked(&mut self, key: Fingerprint, host: IpAddr) {
         self.end(key);
         self.cooldowns.remove(&host);
@@ -130,7 +130,7 @@ impl Search {
         due.into_iter().map(|(_, key)| key).collect()
     }
 
-    /// Returns the addresses of an entry that may be dialled now, and starts the cooldown for the
+    /// Returns the addresses of an entry that may be dialed now, and starts the cooldown for the
     /// hinted ones.
     pub fn take_addresses(&mut self, now: Instant, entry: &AddressEntry) -> Vec<SocketAddr> {
         let mut addresses = entry.reached.clone();
@@ -147,14 +147,14 @@ impl Search {
         addresses
     }
 
-    /// Records that a missing peer is being dialled.
-    pub fn dialled(&mut self, key: Fingerprint) {
+    /// Records that a missing peer is being dialed.
+    pub fn dialed(&mut self, key: Fingerprint) {
         if let Some(attempts) = self.missing.get_mut(&key) {
             attempts.due = None;
         }
     }
 
-    /// If a request for hints is due, returns the neighbour to ask, and the hint serials known here
+    /// If a request for hints is due, returns the neighbor to ask, and the hint serials known here
     /// for the missing peers.
     pub fn take_due_request(
         &mut self,
@@ -165,14 +165,14 @@ impl Search {
             return None;
         }
         self.next_request = Some(now + HINT_REQUEST_INTERVAL);
-        let neighbours = table.linked();
-        let next = neighbours.iter().find(|key| Some(**key) > self.asked);
-        let neighbour = *next.or(neighbours.first())?;
-        self.asked = Some(neighbour);
+        let neighbors = table.linked();
+        let next = neighbors.iter().find(|key| Some(**key) > self.asked);
+        let neighbor = *next.or(neighbors.first())?;
+        self.asked = Some(neighbor);
         let known = |issuer: &Fingerprint| Serial {
             issuer: *issuer,
             serial: table.get(issuer).map_or(0, |record| record.entry.serial),
         };
-        Some((neighbour, self.missing.keys().map(known).collect()))
+        Some((neighbor, self.missing.keys().map(known).collect()))
     }
 }

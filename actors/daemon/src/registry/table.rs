@@ -101,8 +101,8 @@ impl PeerRecord {
         self.is_linked() || self.announced().is_some()
     }
 
-    /// Whether the current link state should stay visible while the peer is being dialled.
-    pub fn keeps_state_while_dialling(&self) -> bool {
+    /// Whether the current link state should stay visible while the peer is being dialed.
+    pub fn keeps_state_while_dialing(&self) -> bool {
         matches!(self.link, Some(LinkView::Down { .. }))
     }
 
@@ -140,8 +140,8 @@ impl PeerRecord {
         addresses
     }
 
-    /// Whether the current or last link is known to have been dialled by the peer.
-    pub fn was_dialled_by_peer(&self) -> bool {
+    /// Whether the current or last link is known to have been dialed by the peer.
+    pub fn was_dialed_by_peer(&self) -> bool {
         match (&self.hello, &self.hint) {
             (Some((address, _)), Some(signed)) => address.port() != signed.hint.status_port,
             _ => false,

@@ -161,7 +161,7 @@ fn linked(key: Fingerprint) -> [LinkReport; 2] {
 }
 
 #[actix_rt::test]
-async fn only_trusted_peers_that_speak_the_protocol_are_dialled() {
+async fn only_trusted_peers_that_speak_the_protocol_are_dialed() {
     let mut host = Host::new().await;
     let stranger = Fingerprint([9; 32]);
     host.hear(host.peer(stranger, 1)).await;

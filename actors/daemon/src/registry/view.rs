@@ -160,7 +160,7 @@ fn unusable(
             _,
         ) => refusing(record, trust_status, from.own),
         (_, Some(GoneReason::Silent)) => without_remedy("no longer seen on the network"),
-        (Some(LinkView::Dialling), None) => without_remedy("connecting"),
+        (Some(LinkView::Dialing), None) => without_remedy("connecting"),
         (
             Some(LinkView::Down {
                 reason,
@@ -218,7 +218,7 @@ fn unfit(record: &PeerRecord) -> Option<Unusable> {
         return None;
     };
     let silence = format!("TCP port {} does not answer ({failure})", address.port());
-    if record.was_dialled_by_peer() && record.announced().is_none() {
+    if record.was_dialed_by_peer() && record.announced().is_none() {
         with_remedy(&format!("reaches this machine, but its {silence}"), ONE_WAY)
     } else {
         with_remedy(&silence, FIREWALL)
@@ -349,7 +349,7 @@ mod tests {
                 Some(GoneReason::Silent),
                 Some("no longer seen on the network"),
             ),
-            (Some(LinkView::Dialling), None, Some("connecting")),
+            (Some(LinkView::Dialing), None, Some("connecting")),
             (down(), None, Some("not connected: cut")),
             (None, None, Some("not connected yet")),
         ];
@@ -368,10 +368,10 @@ mod tests {
     /// Regression: such a peer was shown as usable but had no address, and runners ignored it
     /// silently.
     #[test]
-    fn a_peer_that_dialled_before_it_was_heard_cannot_be_used_yet() {
-        let mut dialled = record(Some(LinkView::Up { suspected: false }), None);
-        dialled.sighting = None;
-        let shown = view(KEY, Some(&dialled), Some(&trusted()), here());
+    fn a_peer_that_dialed_before_it_was_heard_cannot_be_used_yet() {
+        let mut dialed = record(Some(LinkView::Up { suspected: false }), None);
+        dialed.sighting = None;
+        let shown = view(KEY, Some(&dialed), Some(&trusted()), here());
         assert_eq!(shown.address, None);
         assert_eq!(shown.obstacle.as_deref(), Some("connecting"));
     }

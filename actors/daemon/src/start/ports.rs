@@ -221,7 +221,7 @@ impl PortQuotas {
     }
 
     /// Returns the descriptors needed when all ports are full: one network quota each for Work,
-    /// Status and dialled links, plus the local one.
+    /// Status and dialed links, plus the local one.
     fn descriptors(self) -> usize {
         let full = |quotas: Quotas| quotas.half_open + quotas.links;
         3 * full(self.network) + full(self.local)

@@ -3,7 +3,7 @@
 //! [`StatusCore`] decides which links to keep, what to send first, and how to handle each message.
 //! [`StatusHandler`] is its actor: it owns the listener and the links, forwards statements to the
 //! trust store, and reports to the registry. While a user is watching, it also collects the
-//! neighbours' activity.
+//! neighbors' activity.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,7 @@ type Pending = ResponseActFuture<StatusHandler, ()>;
 #[rtype(result = "()")]
 pub struct OwnActivity(pub Activity);
 
-/// Requests the current activity of this machine and its neighbours.
+/// Requests the current activity of this machine and its neighbors.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Activities")]
 pub struct GetActivities;
@@ -120,7 +120,7 @@ impl StatusHandler {
                     .dependencies
                     .port
                     .dial(number, address, Some(expected), owner);
-                self.links.insert(LinkId::Dialled(number), link);
+                self.links.insert(LinkId::Dialed(number), link);
             }
             Effect::Send { link, message } => self.send(link, message),
             Effect::Close { link, reason } => {

@@ -46,7 +46,7 @@ struct Side {
     allowance: Allowance,
     /// The link of this end still reads and writes.
     open: bool,
-    /// The owner knows of the link, because it dialled it or was notified that it is up.
+    /// The owner knows of the link, because it dialed it or was notified that it is up.
     known: bool,
     /// A stranger has sent its one message.
     spoken: bool,
@@ -66,9 +66,9 @@ enum Wire {
 struct Connection {
     /// True until both ends have sent Hello.
     greeting: bool,
-    /// Nobody listens on the dialled address.
+    /// Nobody listens on the dialed address.
     nowhere: bool,
-    /// The side that dialled comes first.
+    /// The side that dialed comes first.
     sides: [Side; 2],
 }
 
@@ -232,7 +232,7 @@ impl Network {
             greeting: true,
             nowhere: at.port() % 2 == 1,
             sides: [
-                side(from, LinkId::Dialled(number), true),
+                side(from, LinkId::Dialed(number), true),
                 side(to, LinkId::Accepted(self.accepted[to]), false),
             ],
         });
@@ -508,9 +508,9 @@ impl Network {
             for to in (0..HOSTS).filter(|to| *to != from && trusts[from][*to]) {
                 let before = self.connections.len();
                 self.dial(from, to, true);
-                let dialled = self.connections.len() > before;
+                let dialed = self.connections.len() > before;
                 assert_eq!(
-                    dialled, !self.trusts[to][from],
+                    dialed, !self.trusts[to][from],
                     "a dial of {to} was left behind at {from}"
                 );
                 self.drain();

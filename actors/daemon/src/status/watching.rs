@@ -1,6 +1,6 @@
-//! Activity monitoring between neighbours, as a pure state machine (no clock, links or actors).
+//! Activity monitoring between neighbors, as a pure state machine (no clock, links or actors).
 //!
-//! A daemon subscribes to its neighbours' activity only while a user is watching, and they send it
+//! A daemon subscribes to its neighbors' activity only while a user is watching, and they send it
 //! only when it changes. An idle or unwatched mesh therefore has no monitoring traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,13 +10,13 @@ use flotilla_messages::port::activity::{Activities, Activity, SAMPLE_SECONDS, SA
 use flotilla_messages::port::status::WatchMessage;
 use flotilla_net::link::LinkId;
 
-/// How long the subscriptions to neighbours stay active after the last poll.
+/// How long the subscriptions to neighbors stay active after the last poll.
 const SUBSCRIPTION_SECONDS: u64 = 30;
 
 /// Messages to send.
 type WatchOutbox = Vec<(LinkId, WatchMessage)>;
 
-/// The activity of a daemon and its neighbours. Times are in seconds since 1970, so that the
+/// The activity of a daemon and its neighbors. Times are in seconds since 1970, so that the
 /// one-hour history includes time spent suspended.
 #[derive(Debug, Default)]
 pub struct ActivityMonitor {
@@ -44,7 +44,7 @@ impl ActivityMonitor {
         (link, WatchMessage::Activity(Box::new(self.own.clone())))
     }
 
-    /// Handles a message from a trusted neighbour.
+    /// Handles a message from a trusted neighbor.
     pub fn message(&mut self, now: u64, link: LinkId, message: WatchMessage) -> WatchOutbox {
         let mut outbox = Vec::new();
         match message {
@@ -76,12 +76,12 @@ impl ActivityMonitor {
         self.watched.remove(&link);
     }
 
-    /// Returns the latest activity of these neighbours, records it in the history, and subscribes
+    /// Returns the latest activity of these neighbors, records it in the history, and subscribes
     /// to any new ones.
     pub fn poll(
         &mut self,
         now: u64,
-        neighbours: BTreeMap<Fingerprint, LinkId>,
+        neighbors: BTreeMap<Fingerprint, LinkId>,
     ) -> (Activities, WatchOutbox) {
         self.last_poll = now;
         let mut outbox = Vec::new();
@@ -89,12 +89,12 @@ impl ActivityMonitor {
             own: self.own.clone(),
             ..Activities::default()
         };
-        for (key, link) in neighbours {
+        for (key, link) in neighbors {
             let latest = self.watched.entry(link).or_insert_with(|| {
                 outbox.push((link, WatchMessage::Begin));
                 None
             });
-            all.neighbours
+            all.neighbors
                 .extend(latest.clone().map(|activity| (key, activity)));
         }
         all.hour = self.record(now / SAMPLE_SECONDS, all.sample());
@@ -155,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn a_neighbour_is_asked_once_and_released_when_nobody_looks() {
+    fn a_neighbor_is_asked_once_and_released_when_nobody_looks() {
         let mut watching = ActivityMonitor::default();
         assert_eq!(poll(&mut watching, NOW).1, [(LINK, WatchMessage::Begin)]);
         assert_eq!(watching.message(NOW, LINK, told(busy(60))), []);
         let (all, outbox) = poll(&mut watching, NOW + 1);
         assert_eq!((all.sample().rate, outbox), (1.0, vec![]));
         assert_eq!(
-            watching.poll(NOW + 2, BTreeMap::new()).0.neighbours,
+            watching.poll(NOW + 2, BTreeMap::new()).0.neighbors,
             [],
             "while it is silent"
         );
@@ -172,13 +172,13 @@ mod tests {
         );
         let (all, outbox) = poll(&mut watching, NOW + 100);
         assert_eq!(
-            (all.neighbours, outbox),
+            (all.neighbors, outbox),
             (vec![], vec![(LINK, WatchMessage::Begin)])
         );
     }
 
     #[test]
-    fn what_a_neighbour_says_is_cut_and_escaped() {
+    fn what_a_neighbor_says_is_cut_and_escaped() {
         let mut watching = ActivityMonitor::default();
         poll(&mut watching, NOW);
         let subject = Subject {
@@ -193,7 +193,7 @@ mod tests {
             99
         ];
         watching.message(NOW, LINK, told(Activity { runs, ..busy(0) }));
-        let runs = &poll(&mut watching, NOW).0.neighbours[0].1.runs;
+        let runs = &poll(&mut watching, NOW).0.neighbors[0].1.runs;
         let Subject { tree, suite } = &runs[0].subject;
         assert_eq!(
             (runs.len(), tree.len(), suite.as_str()),

@@ -671,7 +671,7 @@ mod tests {
 
     fn key_of(link: LinkId) -> Fingerprint {
         match link {
-            LinkId::Accepted(number) | LinkId::Dialled(number) => key(number),
+            LinkId::Accepted(number) | LinkId::Dialed(number) => key(number),
         }
     }
 

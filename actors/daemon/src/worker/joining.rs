@@ -26,7 +26,7 @@ pub struct Joining {
     /// Whether to keep waiting if another run holds the runner's port. Set when the keys are
     /// derived from a run id.
     pub waits_for_own_run: bool,
-    /// An id that is unique among the run's workers, by which the runner recognises a worker that
+    /// An id that is unique among the run's workers, by which the runner recognizes a worker that
     /// reconnects. If `None`, the id saved in the store is used.
     pub id: Option<String>,
     /// The file that the keys were derived from, if any.

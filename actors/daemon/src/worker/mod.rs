@@ -235,7 +235,7 @@ fn is_readable_by_tests(file: &Path, confinement: &Confinement) -> bool {
 }
 
 /// Returns the worker id saved in this partition of the store. The id outlives the worker, so that
-/// a run recognises a dismissed worker after it restarts.
+/// a run recognizes a dismissed worker after it restarts.
 fn read_or_create_id(partition: &Path) -> String {
     let path = partition.join("id");
     let known = std::fs::read_to_string(&path).unwrap_or_default();

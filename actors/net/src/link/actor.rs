@@ -30,8 +30,8 @@ use crate::Endpoint;
 /// Identifies a link to its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LinkId {
-    /// Dialled by this end, or started over an existing stream; the owner chooses the number.
-    Dialled(u64),
+    /// Dialed by this end, or started over an existing stream; the owner chooses the number.
+    Dialed(u64),
     /// Accepted by this end; listeners that share [`LinkRecords`] number them together, from 1.
     Accepted(u64),
 }
@@ -81,7 +81,7 @@ pub struct LinkUpdate<M: WireMessage> {
     pub what: LinkEvent<M>,
 }
 
-/// An event of a link. The sequence is one `Up`, then any events, then one `Ended`. A dialled link
+/// An event of a link. The sequence is one `Up`, then any events, then one `Ended`. A dialed link
 /// may skip `Up`. An accepted link that never sent Hello emits no event at all.
 pub enum LinkEvent<M: WireMessage> {
     /// Both ends have sent Hello.
@@ -205,7 +205,7 @@ impl<M: WireMessage> Link<M> {
     ) -> Addr<Self> {
         let address = address.into();
         let securing = dial_tls(address.clone(), expected, tls);
-        let id = LinkId::Dialled(id);
+        let id = LinkId::Dialed(id);
         Self::new(
             id,
             address,
@@ -242,7 +242,7 @@ impl<M: WireMessage> Link<M> {
             allowance: Allowance::OneMessage,
             permit,
             owner,
-            is_known_to_owner: matches!(id, LinkId::Dialled(_)),
+            is_known_to_owner: matches!(id, LinkId::Dialed(_)),
             end_sender: None,
             arriving: None,
             timer: Timer::default(),
@@ -402,7 +402,7 @@ impl<M: WireMessage> Link<M> {
     }
 
     /// Accepted links of untrusted keys are logged at debug level only, so that they cannot fill
-    /// the log. Links that this end dialled are logged at the usual level.
+    /// the log. Links that this end dialed are logged at the usual level.
     fn level(&self) -> log::Level {
         let stranger = self.allowance == Allowance::OneMessage && self.permit.is_some();
         if stranger {
@@ -420,7 +420,7 @@ impl<M: WireMessage> Link<M> {
     }
 
     /// Sends an event to the owner with the unbounded `do_send`. That is safe because each link
-    /// emits only a few events this way, and links cannot pile up: the owner either dialled them or
+    /// emits only a few events this way, and links cannot pile up: the owner either dialed them or
     /// runs on the thread that accepts them. Peer messages are instead delivered by a handler that
     /// waits for the owner.
     fn emit(&self, what: LinkEvent<M>) {

@@ -160,7 +160,7 @@ pub struct LinkCore {
 }
 
 impl LinkCore {
-    /// Creates the core of a link that is dialled or accepted at `now`. `versions` are the protocol
+    /// Creates the core of a link that is dialed or accepted at `now`. `versions` are the protocol
     /// versions of this end.
     pub fn new(now: Instant, versions: Versions, timing: Timing) -> Self {
         Self {

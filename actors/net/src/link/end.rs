@@ -47,12 +47,12 @@ pub enum End {
     /// port.
     #[error("TLS handshake failed: {0}")]
     TlsFailed(TlsFailure),
-    /// The peer presented a different key from the one that was dialled.
+    /// The peer presented a different key from the one that was dialed.
     #[error("key {found} answered, expected {expected}")]
     OtherKey {
         /// The key that answered.
         found: Fingerprint,
-        /// The key that was dialled.
+        /// The key that was dialed.
         expected: Fingerprint,
     },
     /// This stage did not complete in time.
@@ -101,7 +101,7 @@ impl End {
         )
     }
 
-    /// Whether nothing answered at the address that was dialled. If the peer's datagrams arrive, a
+    /// Whether nothing answered at the address that was dialed. If the peer's datagrams arrive, a
     /// firewall may be the reason.
     pub fn is_no_answer(&self) -> bool {
         matches!(

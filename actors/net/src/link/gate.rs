@@ -645,7 +645,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_address_does_not_displace_its_neighbour() {
+    fn a_busy_address_does_not_displace_its_neighbor() {
         assert_eq!(
             order(&["10.0.0.1", "10.0.0.2", "10.0.0.2", "10.0.0.2"]),
             [1, 2, 0, 3]

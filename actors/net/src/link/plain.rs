@@ -81,7 +81,7 @@ impl<M: WireMessage> Link<M> {
         let securing = Box::pin(async { Ok(secured) });
         let endpoint = Endpoint::Unix("a pipe".into());
         Self::new(
-            LinkId::Dialled(id),
+            LinkId::Dialed(id),
             endpoint,
             securing,
             admission,

@@ -362,7 +362,7 @@ impl TrustCore {
     }
 
     /// Verifies a statement against what is known, keeps it, and passes it on to the other
-    /// neighbours.
+    /// neighbors.
     fn handle_statement(
         &mut self,
         now: u64,

@@ -223,7 +223,7 @@ impl TrustStore {
 
     /// Verifies and handles a statement that arrived on the link to `from`.
     fn handle_statement(&mut self, from: Fingerprint, bytes: &[u8], context: &mut Context<Self>) {
-        // Every neighbour sends a copy, and copies must not use up the issuer's rate limit.
+        // Every neighbor sends a copy, and copies must not use up the issuer's rate limit.
         if self.trust.core().holds(bytes) {
             return;
         }

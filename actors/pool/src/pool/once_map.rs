@@ -1,11 +1,11 @@
-//! Lazily initialised values shared by a pool's threads.
+//! Lazily initialized values shared by a pool's threads.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use flotilla_os::lock;
 
-/// A map in which initialising a value only blocks the threads that need the same key.
+/// A map in which initializing a value only blocks the threads that need the same key.
 #[derive(Debug)]
 pub(super) struct OnceMap<K, V> {
     cells: Mutex<BTreeMap<K, Arc<Mutex<Option<V>>>>>,
@@ -20,7 +20,7 @@ impl<K, V> Default for OnceMap<K, V> {
 }
 
 impl<K: Clone + Ord, V> OnceMap<K, V> {
-    /// Returns the cell for a key. It holds `None` until a thread locks and initialises it.
+    /// Returns the cell for a key. It holds `None` until a thread locks and initializes it.
     pub(super) fn cell(&self, key: &K) -> Arc<Mutex<Option<V>>> {
         let mut cells = lock(&self.cells);
         Arc::clone(cells.entry(key.clone()).or_default())

@@ -35,7 +35,7 @@ pub enum ConnectError {
     /// Nothing is listening at the address.
     #[error("peerd is not responding on {address}: {reason}")]
     Unreachable {
-        /// The address that was dialled.
+        /// The address that was dialed.
         address: Endpoint,
         /// The underlying OS error.
         reason: String,
@@ -51,7 +51,7 @@ pub enum ConnectError {
     /// The daemon rejected the link, or the listener does not speak the protocol.
     #[error("cannot query the peerd on {address}: {end}")]
     LinkEnded {
-        /// The address that was dialled.
+        /// The address that was dialed.
         address: Endpoint,
         /// How the link ended.
         end: End,

@@ -33,7 +33,7 @@ pub enum JoinEvent {
     Arrived {
         /// The worker's id.
         id: String,
-        /// The host name that the worker reported, sanitised for display.
+        /// The host name that the worker reported, sanitized for display.
         name: String,
     },
     /// A connection from this host was rejected because it used the wrong keys.

@@ -41,7 +41,7 @@ const MAX_REFUSED_HOSTS: usize = 8;
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the scheduler is polled for whether it needs more peers.
 const DEMAND_EVERY: Duration = Duration::from_millis(200);
-/// The reason shown for a peer that has not been dialled.
+/// The reason shown for a peer that has not been dialed.
 const UNNEEDED: &str = "there was too little work for it";
 
 /// The peers of one run.
@@ -598,7 +598,7 @@ impl Handler<PeerChange> for Peers {
                     self.handle(Input::Usable(target), context);
                 }
             }
-            // No peer is dialled before the scan finishes, so it is enough to update the list.
+            // No peer is dialed before the scan finishes, so it is enough to update the list.
             PeerChange::Distrusted { key, .. } => {
                 self.options.peers.retain(|known| known.key != Some(key));
             }

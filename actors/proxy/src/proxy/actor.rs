@@ -139,7 +139,7 @@ pub enum ProxyEventKind {
     /// Emitted at most once a second. If any progress was reported, a final event with equal
     /// numbers follows when the peer joins or the proxy ends.
     Sending { sent: u64, total: u64 },
-    /// The peer has joined the run. `after` is the time since dialling started, `sent` is the bytes
+    /// The peer has joined the run. `after` is the time since dialing started, `sent` is the bytes
     /// of packs sent, and `slots` is the peer's number of job slots.
     Joined {
         slots: usize,

@@ -125,7 +125,7 @@ impl DaemonSearch {
         let peers = response?;
         let names = PeerNames::new(&peers);
         self.unusable = obstacles(&peers, &names);
-        let targets: Vec<Target> = in_dialling_order(&peers)
+        let targets: Vec<Target> = in_dialing_order(&peers)
             .filter_map(|peer| Target::reported(peer, &names))
             .collect();
         let mut unusable = Vec::new();
@@ -223,8 +223,8 @@ impl DaemonSearch {
     }
 }
 
-/// Sorts peers into dialling order: least busy first, then largest.
-fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
+/// Sorts peers into dialing order: least busy first, then largest.
+fn in_dialing_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
     let mut peers: Vec<&PeerView> = peers.iter().collect();
     peers.sort_by_key(|peer| {
         let load = peer.load.unwrap_or_default();
@@ -350,7 +350,7 @@ mod tests {
             peer(5, 0, 0, Some(32)),
         ];
         peers[2].load = None;
-        let order: Vec<u8> = in_dialling_order(&peers)
+        let order: Vec<u8> = in_dialing_order(&peers)
             .map(|peer| peer.fingerprint.0[0])
             .collect();
         assert_eq!(order, [5, 4, 3, 2, 1]);

@@ -18,7 +18,7 @@ use crate::request::ConsoleOutput;
 /// The number of failures that V8's styles show on a terminal, unless --show-output is given.
 const MAX_IN_FULL: usize = 30;
 
-/// Returns a console for stdout, with the colour mode that the progress style requires.
+/// Returns a console for stdout, with the color mode that the progress style requires.
 pub(super) fn console_of_style(console: &ConsoleOutput) -> Console {
     match console.progress {
         Some(ProgressStyle::Mono | ProgressStyle::Tap) => Console::monochrome(),

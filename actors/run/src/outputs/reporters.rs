@@ -71,7 +71,7 @@ impl<'a> Reporters<'a> {
         Box::new(self.relay.clone())
     }
 
-    /// Returns standard output, in colour if the request and the terminal allow it.
+    /// Returns standard output, in color if the request and the terminal allow it.
     fn console(&self) -> Console {
         match &self.outputs.console {
             Some(console) => Console::new(console.color.unwrap_or_default()),

@@ -410,7 +410,7 @@ impl<'a> WordSearch<'a> {
     fn add(&mut self, name: &str, text: Option<&[u8]>) {
         let test = self.lengths.len();
         let start = text.map_or(&[][..], |text| &text[..text.len().min(MAX_TEXT)]);
-        // Skip comments, which are mostly licence text, except for V8's `// Flags` lines.
+        // Skip comments, which are mostly license text, except for V8's `// Flags` lines.
         let is_code = |line: &&[u8]| !line.starts_with(b"//") || line.starts_with(b"// Flags");
         let code = start.split(|byte| *byte == b'\n').filter(is_code);
         let mut length = 0;

@@ -46,7 +46,7 @@ pub(super) fn take_snapshot_in(
     }
     snapshot.facts = Arc::new(facts(&snapshot.filters, setup, request)?);
     if let Some(run) = &selection.rerun_failed {
-        // A misspelt suite has no failures, which must not be mistaken for success.
+        // A misspelled suite has no failures, which must not be mistaken for success.
         NameSelection::check_suites(&Options {
             tests: selectors(selection, &snapshot),
             ..setup.options.clone()

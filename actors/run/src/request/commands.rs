@@ -106,7 +106,7 @@ impl Request {
         let here = self.environment.here.as_deref();
         let mut args = vec![self.typed_program()];
         args.extend(["runs", "replay", "--open"].map(OsString::from));
-        // If the directory is only recognised as a tree because of these options, the suggested
+        // If the directory is only recognized as a tree because of these options, the suggested
         // command needs `--root` to find it.
         let suites = self.given_among(&["test262", "wpt", "gtest"], here);
         args.extend(self.root_args(self.subject.is_root_named || !suites.is_empty()));

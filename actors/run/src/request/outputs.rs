@@ -61,7 +61,7 @@ option_group! {
         #[arg(long)]
         pub show_known: bool,
 
-        /// When to colour output [default: auto].
+        /// When to color output [default: auto].
         #[arg(long, value_name = "auto|always|never")]
         pub color: Option<Color>,
 

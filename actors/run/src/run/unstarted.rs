@@ -51,8 +51,8 @@ pub(super) fn finish(
         reporters.add_summary(None);
     }
 
-    // A run that stops at a usage error, such as a misspelt name, or that has nothing to do should
-    // not become the `last` run, unless it has overwritten the previous run's reports.
+    // A run that stops at a usage error, such as a misspelled name, or that has nothing to do
+    // should not become the `last` run, unless it has overwritten the previous run's reports.
     let is_uninteresting = matches!(
         end.conclusion().exit_code,
         ExitCode::Usage | ExitCode::Success

@@ -235,7 +235,7 @@ impl SchedulerCore {
             executor.cross_checks += usize::from(is_cross_check);
             executor.count_lease(now, constraint);
         }
-        // Only urgent tests jump the executor's queue, so prioritised tests such as likely failures
+        // Only urgent tests jump the executor's queue, so prioritized tests such as likely failures
         // must be marked urgent too.
         let is_early = is_cross_check || self.table.priority(index).is_some();
         let urgent = is_early || (constraint.excludes_others() && !self.table.keeps_order());

@@ -188,7 +188,7 @@ pub struct Candidates {
     /// The number of candidates. This includes joined peers, so that it stays correct when the
     /// scheduler learns of a loss.
     pub peers: usize,
-    /// Whether any candidate has not been dialled yet.
+    /// Whether any candidate has not been dialed yet.
     pub reserve: bool,
     /// How long to wait for a disconnected candidate (`--infra-wait`).
     pub wait: Duration,

@@ -1,4 +1,4 @@
-//! Recognises machines that give the same outcome for every test.
+//! Recognizes machines that give the same outcome for every test.
 //!
 //! Differences alone never count against a machine, because flaky and machine-dependent tests cause
 //! them on healthy ones too.

@@ -125,7 +125,7 @@ impl Table {
     }
 
     /// Dequeues the next test to start. The order of preference is: a constrained test that `may`
-    /// run now, a prioritised test, and the longest test.
+    /// run now, a prioritized test, and the longest test.
     ///
     /// A constrained test does not overtake an earlier test if that one has a priority or if the
     /// listing order is preserved. The longest test is left queued if it is known to take more than
@@ -178,7 +178,7 @@ impl Table {
         self.in_order
     }
 
-    /// Returns the reason why the test is prioritised, if it is.
+    /// Returns the reason why the test is prioritized, if it is.
     pub(super) fn priority(&self, index: Index) -> Option<Priority> {
         self.priorities.get(&index).copied()
     }

@@ -1,4 +1,4 @@
-//! Runs git in a repository, isolated from user settings that would change its behaviour or output.
+//! Runs git in a repository, isolated from user settings that would change its behavior or output.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -124,7 +124,7 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// Finds the repository for a directory as git does, which includes honouring `GIT_DIR`.
+    /// Finds the repository for a directory as git does, which includes honoring `GIT_DIR`.
     pub fn discover(dir: &Path) -> Result<Self, BisectError> {
         let ask = |option: &str| {
             let argv = ["git", "rev-parse", option].map(OsString::from);

@@ -49,7 +49,7 @@ pub struct ReplayArgs {
     /// Print only failures and the summary.
     #[arg(short, long, help_heading = heading::OUTPUT)]
     quiet: bool,
-    /// When to colour output [default: auto].
+    /// When to color output [default: auto].
     #[arg(long, value_name = "auto|always|never", help_heading = heading::OUTPUT)]
     color: Option<Color>,
     /// Print the command of each test that has a result.

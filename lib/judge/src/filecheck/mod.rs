@@ -471,7 +471,7 @@ fn approximate_chars(pieces: &[Piece]) -> usize {
     pieces.iter().map(chars).sum()
 }
 
-/// Normalises newlines as Python's text mode does: `\r\n` and `\r` become `\n`.
+/// Normalizes newlines as Python's text mode does: `\r\n` and `\r` become `\n`.
 fn normalize_newlines(text: &str) -> Cow<'_, str> {
     if text.contains('\r') {
         Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n"))

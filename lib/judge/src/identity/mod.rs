@@ -18,7 +18,7 @@ use crate::masks::{Masks, compared_values, native_places};
 use crate::reason::{hunk_lines, test_file_line, without_scratch_paths};
 use crate::text::constant_regex;
 
-/// The number of trailing lines that identify a failure with no recognised message.
+/// The number of trailing lines that identify a failure with no recognized message.
 const LAST_LINES: usize = 10;
 /// The number of named functions that identify a crash, and the maximum number of frames to search
 /// for them.

@@ -397,7 +397,7 @@ fn top_frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
     Some(informative.take(TOP_FRAMES).collect())
 }
 
-/// Whether the process printed a symbolised native stack trace, in which case no debugger is
+/// Whether the process printed a symbolized native stack trace, in which case no debugger is
 /// needed.
 pub fn has_native_stack(output: &Output) -> bool {
     static TOP_FRAME_LINE: LazyLock<regex::Regex> = LazyLock::new(|| constant_regex(r"(?m)^ +#0 "));

@@ -304,7 +304,7 @@ fn of_compared_output_only_the_lines_that_differ_count() {
         skip_unknown_flags: false,
         every_block: false,
     });
-    let expected = "# licence\n\nFAIL known should be 1.\nPASS a.length is 2\nPASS a.length is 2\n";
+    let expected = "# license\n\nFAIL known should be 1.\nPASS a.length is 2\nPASS a.length is 2\n";
     let printed =
         "FAIL known should be 1.\nPASS a.length is 2\nFAIL a.length should be 2. Was 3.\n";
     let mut failed = Failed::differing(printed, expected, webkit);

@@ -29,7 +29,7 @@ pub struct Launch<'a> {
     /// The value of the marker variable.
     pub marker: &'a str,
     /// Tracks the processes that the command leaves behind. They inherit the marker variable, and
-    /// are recognised by the lease id in it. Without a tracker,
+    /// are recognized by the lease id in it. Without a tracker,
     /// [`Output::left_behind`](flotilla_messages::Output::left_behind) stays empty.
     pub orphans: Option<(&'a Orphans, LeaseId)>,
     /// What its standard streams are connected to.

@@ -1,7 +1,7 @@
-//! Recognises the processes of a run by a variable in their environment.
+//! Recognizes the processes of a run by a variable in their environment.
 //!
 //! Every test process is started with `FLOTILLA_RUN=<run>.<lease>`, and its descendants inherit it.
-//! Limitation: a process that clears its environment is not recognised.
+//! Limitation: a process that clears its environment is not recognized.
 
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};

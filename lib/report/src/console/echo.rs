@@ -50,7 +50,7 @@ impl Reporter for Commands {
 pub struct OutputForwarder {
     /// Whether the last line is still unterminated.
     in_line: AtomicBool,
-    /// Whether the test printed control sequences, so that colours must be reset when it finishes.
+    /// Whether the test printed control sequences, so that colors must be reset when it finishes.
     colored: AtomicBool,
     /// The filters for stdout and stderr, when running in GitHub Actions.
     github: Option<[Mutex<CommandBreaker>; 2]>,

@@ -70,7 +70,7 @@ impl Footer {
         is_brief: bool,
         rerun: Option<Rerun>,
     ) -> Self {
-        // A different reporter summarises the failures of repeated tests.
+        // A different reporter summarizes the failures of repeated tests.
         let failed = (!context.reported.is_repeated()).then(FailedTests::default);
         Self {
             console,
@@ -344,7 +344,7 @@ fn notes(summary: &Summary) -> Vec<String> {
         let doubtful = counts.doubtful;
         let are = if counts.doubtful == 1 { "is" } else { "are" };
         notes.push(format!(
-            "{doubtful} of the unexpected outcomes {are} doubtful: an unrecognised rule may apply."
+            "{doubtful} of the unexpected outcomes {are} doubtful: an unrecognized rule may apply."
         ));
     }
     notes

@@ -129,7 +129,7 @@ impl Matrix {
         Some((column, name))
     }
 
-    /// Returns each label, sanitised for display, with the counts for its configuration.
+    /// Returns each label, sanitized for display, with the counts for its configuration.
     pub(crate) fn columns(&self) -> Vec<(String, String)> {
         let mut columns = Vec::new();
         for (column, label) in self.labels.iter().enumerate() {

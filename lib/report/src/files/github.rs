@@ -114,7 +114,7 @@ impl Github {
         }
         let most = MAX_ANNOTATIONS - usize::from(!is_explained);
         if self.failed.count() > most {
-            // Use the last annotation to summarise the rest.
+            // Use the last annotation to summarize the rest.
             self.annotations.truncate(most - 1);
             let more = self.failed.count() - self.annotations.len();
             self.annotations.push(format!(

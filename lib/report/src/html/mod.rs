@@ -387,8 +387,8 @@ const MAX_EVIDENCE_TEXT: usize = 64_000;
 /// The maximum number of subtests shown per attempt. Its message still counts all of them.
 const MAX_SUBTEST_ROWS: usize = 200;
 
-/// The failure details of one attempt. All strings are sanitised, but the streams keep their
-/// colours.
+/// The failure details of one attempt. All strings are sanitized, but the streams keep their
+/// colors.
 #[derive(Debug, Serialize)]
 struct AttemptEvidence {
     title: String,
@@ -634,7 +634,7 @@ impl PageRows {
     }
 
     fn intern_name(&mut self, path: &str, variation: &str) -> [usize; 3] {
-        // Escape colour codes instead of stripping them, or two different tests could look the
+        // Escape color codes instead of stripping them, or two different tests could look the
         // same.
         let path = path.replace('\x1b', "\\x1b");
         let (directory, file) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));

@@ -134,7 +134,7 @@ impl LogLines {
 
     /// Returns an error for the current line.
     pub fn invalid(&self, reason: &dyn Display) -> RecordError {
-        // serde parses one line at a time, so drop its line number, which is always 1. Sanitise its
+        // serde parses one line at a time, so drop its line number, which is always 1. Sanitize its
         // message too, since it may quote untrusted input.
         let reason = reason
             .to_string()

@@ -1,4 +1,4 @@
-//! Merges logs into a new record. Every line is parsed and reserialised, so that a store
+//! Merges logs into a new record. Every line is parsed and reserialized, so that a store
 //! only contains valid lines.
 
 use std::collections::{BTreeSet, HashMap, HashSet};

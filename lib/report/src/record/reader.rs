@@ -178,7 +178,7 @@ impl RunReader {
         name(self.number, &self.lines.path)
     }
 
-    /// Whether the log may contain data that this version does not recognise.
+    /// Whether the log may contain data that this version does not recognize.
     pub fn is_newer(&self) -> bool {
         self.start.format.minor > MINOR_VERSION
     }
@@ -193,7 +193,7 @@ impl RunReader {
         Arc::clone(&self.cases)
     }
 
-    /// The number of constructs in the tree that the run did not recognise. Available once the run
+    /// The number of constructs in the tree that the run did not recognize. Available once the run
     /// has finished.
     pub fn not_understood(&self) -> usize {
         self.end.not_understood

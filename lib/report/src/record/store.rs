@@ -277,7 +277,7 @@ impl RecordFile {
         };
         let mut encoder = zstd::Encoder::new(file, 1)?;
         encoder.include_checksum(true)?;
-        // Neighbouring lines are similar, so a larger window or table would only waste memory.
+        // Neighboring lines are similar, so a larger window or table would only waste memory.
         encoder.set_parameter(CParameter::WindowLog(15))?;
         encoder.set_parameter(CParameter::HashLog(12))?;
         Ok(Self {

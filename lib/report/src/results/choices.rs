@@ -41,7 +41,7 @@ pub enum ProgressStyle {
     Plain,
     /// V8's single status line, rewritten in place.
     Mono,
-    /// V8's single status line, in colour.
+    /// V8's single status line, in color.
     Color,
     /// One character per test.
     Dots,

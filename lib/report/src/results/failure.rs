@@ -137,7 +137,7 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
         lines.extend(denial_note(report));
     }
     if let Some(reason) = report.reason().filter(|reason| reason.place.is_some()) {
-        // Repeat the reason on its own line, since editors only recognise a location at the start
+        // Repeat the reason on its own line, since editors only recognize a location at the start
         // of a line.
         lines.push(reason.to_string());
     }
@@ -193,7 +193,7 @@ fn times(report: &TestReport) -> String {
 /// Maximum number of lines of a difference that are shown.
 const MAX_DIFFERENCE_LINES: usize = 40;
 
-/// Returns the lines of a difference to show, with colours if the console has them.
+/// Returns the lines of a difference to show, with colors if the console has them.
 fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
     // The first line is a title.
     let all: Vec<&str> = difference.lines().skip(1).collect();
@@ -313,7 +313,7 @@ pub fn remaining_subtests(report: &TestReport) -> Vec<String> {
     further.map(|subtest| subtest.to_string()).collect()
 }
 
-/// Summarises a failure on one line, such as `FAIL: MESSAGE`. Includes the expectation unless it
+/// Summarizes a failure on one line, such as `FAIL: MESSAGE`. Includes the expectation unless it
 /// was a plain pass.
 pub fn summary(report: &TestReport) -> String {
     let text = expectation(report);
@@ -425,7 +425,7 @@ const LINES: usize = 100;
 /// Number of bytes shown at each end of a long line.
 const LINE_BYTES: usize = 1000;
 
-/// Returns a stream as text, with colours if `color` is true. Omits lines from the middle of a long
+/// Returns a stream as text, with colors if `color` is true. Omits lines from the middle of a long
 /// stream.
 pub fn shown_stream(captured: &Captured, color: bool) -> String {
     let (head, tail) = captured.parts();

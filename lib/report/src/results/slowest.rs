@@ -19,7 +19,7 @@ type Make<T> = fn(&TestReport, &Context) -> T;
 pub struct Slowest<T> {
     size: usize,
     make: Make<T>,
-    /// The records, keyed by duration and sequence number. The number breaks ties in favour of
+    /// The records, keyed by duration and sequence number. The number breaks ties in favor of
     /// earlier runs.
     kept: BTreeMap<(Duration, Reverse<u64>), T>,
     next: u64,

@@ -1,4 +1,4 @@
-//! Text output: formatting, sanitising untrusted text, and writing to the standard streams.
+//! Text output: formatting, sanitizing untrusted text, and writing to the standard streams.
 
 #[macro_use]
 pub mod notice;

@@ -7,7 +7,7 @@ use super::printable::{is_in_github_actions, printable, without_commands};
 use super::stream::Console;
 use super::terminal;
 
-/// Sanitises a message for standard error, and neutralises GitHub Actions workflow commands in it.
+/// Sanitizes a message for standard error, and neutralises GitHub Actions workflow commands in it.
 /// On a terminal, wraps the first line and any `help: ` lines.
 pub fn for_stderr(text: &str) -> Cow<'_, str> {
     let text = printable(text.as_bytes(), false);

@@ -1,8 +1,8 @@
-//! Sanitises untrusted text from tests for display: their output, names and commands.
+//! Sanitizes untrusted text from tests for display: their output, names and commands.
 //!
 //! A test must not be able to clear the screen, move the cursor or set the title. Control
 //! characters are therefore escaped as in source code (`\x1b[2J`), as are bytes that are not valid
-//! UTF-8 (`\xff`). Only colours (SGR, `ESC[31m`) are passed through, and only to a terminal that
+//! UTF-8 (`\xff`). Only colors (SGR, `ESC[31m`) are passed through, and only to a terminal that
 //! supports them; elsewhere they are stripped.
 //!
 //! GitHub Actions interprets output lines such as `::add-mask::x` as workflow commands. In test
@@ -13,10 +13,10 @@ use std::io::{self, IsTerminal};
 
 use flotilla_messages::untrusted::{is_harmful, push_escaped, with_bytes_shown};
 
-/// The sequence that resets colours.
+/// The sequence that resets colors.
 const RESET: &str = "\x1b[0m";
 
-/// Sanitises text, which may span several lines. With `color`, colours are preserved and reset at
+/// Sanitizes text, which may span several lines. With `color`, colors are preserved and reset at
 /// the end.
 pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
     let text = with_bytes_shown(text);
@@ -92,7 +92,7 @@ pub fn without_commands(text: &str) -> String {
 }
 
 /// Neutralises GitHub Actions workflow commands in a stream: `::error::x` becomes `:\:error::x`,
-/// and the older `##[error]x` becomes `##\[error]x`. The first form is recognised at the start of a
+/// and the older `##[error]x` becomes `##\[error]x`. The first form is recognized at the start of a
 /// line, after any whitespace; the second anywhere.
 #[derive(Debug, Default)]
 pub struct CommandBreaker {
@@ -133,7 +133,7 @@ pub fn on_one_line(name: &str) -> Cow<'_, str> {
     }
 }
 
-/// Sanitises `text` if standard output is a terminal, and otherwise leaves it unchanged for other
+/// Sanitizes `text` if standard output is a terminal, and otherwise leaves it unchanged for other
 /// programs. In GitHub Actions, workflow commands are always neutralised.
 pub fn for_stdout(text: &str) -> Cow<'_, str> {
     if (text.contains("::") || text.contains("##[")) && is_in_github_actions() {
@@ -148,7 +148,7 @@ pub fn for_stdout(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Returns the colour sequence (`ESC [ numbers m`) at the start of `text`, if any.
+/// Returns the color sequence (`ESC [ numbers m`) at the start of `text`, if any.
 fn color_sequence(text: &str) -> Option<&str> {
     let numbers = text.strip_prefix("\x1b[")?;
     let end = numbers.find(|char: char| !(char.is_ascii_digit() || matches!(char, ';' | ':')))?;
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn colours_end_with_the_text() {
+    fn colors_end_with_the_text() {
         assert_eq!(
             printable(b"\x1b[1;38:5:9mred", true),
             "\x1b[1;38:5:9mred\x1b[0m"
@@ -213,7 +213,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_acts_on_the_terminal_but_colours(
+        fn nothing_acts_on_the_terminal_but_colors(
             text in "(\x1b\\[|\x1b|[0-9;]|m|[a-z]|\r|\n|\u{9b}|\u{202e}|\u{0})*",
             color: bool,
         ) {

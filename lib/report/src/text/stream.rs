@@ -5,11 +5,11 @@ use std::io::{self, Write};
 use crate::text::printable::{is_in_github_actions, printable, without_commands};
 use crate::text::terminal::{self, Color};
 
-/// The semantic style of a piece of text. Colour only adds emphasis: the text must be clear without
+/// The semantic style of a piece of text. Color only adds emphasis: the text must be clear without
 /// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
-    /// No colour.
+    /// No color.
     Plain,
     /// The name of a test, or a heading.
     Strong,
@@ -66,13 +66,13 @@ impl Console {
         Self::on_stdout(color.is_on())
     }
 
-    /// Creates a console on standard output that uses colours even if it is not a terminal (`-p
+    /// Creates a console on standard output that uses colors even if it is not a terminal (`-p
     /// color`).
     pub fn colored(color: Color) -> Self {
         Self::on_stdout(color.is_on_when_requested())
     }
 
-    /// Creates a console on standard output, always without colours.
+    /// Creates a console on standard output, always without colors.
     pub fn monochrome() -> Self {
         Self::on_stdout(false)
     }
@@ -87,7 +87,7 @@ impl Console {
         Self { columns, ..self }
     }
 
-    /// Creates a console over this writer, with or without colours.
+    /// Creates a console over this writer, with or without colors.
     pub fn over(out: impl Write + Send + 'static, color: bool) -> Self {
         Self {
             out: Box::new(out),
@@ -98,7 +98,7 @@ impl Console {
         }
     }
 
-    /// Whether text may be coloured.
+    /// Whether text may be colored.
     pub fn color(&self) -> bool {
         self.color
     }
@@ -108,7 +108,7 @@ impl Console {
         (self.columns)()
     }
 
-    /// Returns `text` in this style if colours are on, and otherwise unchanged.
+    /// Returns `text` in this style if colors are on, and otherwise unchanged.
     pub fn styled(&self, style: Style, text: &str) -> String {
         match style.code() {
             Some(code) if self.color => format!("\x1b[{code}m{text}\x1b[0m"),
@@ -160,12 +160,12 @@ impl Console {
         self.send(&format!("{}\n", printable(command.as_bytes(), false)));
     }
 
-    /// Writes text and flushes. Control sequences other than colours are escaped.
+    /// Writes text and flushes. Control sequences other than colors are escaped.
     pub fn write(&mut self, text: &[u8]) {
         self.write_after("", text);
     }
 
-    /// Writes a trusted control sequence, followed by sanitised text.
+    /// Writes a trusted control sequence, followed by sanitized text.
     pub fn write_after(&mut self, control: &str, text: &[u8]) {
         if control.is_empty() && text.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! Detects what standard output supports: colours and redrawing.
+//! Detects what standard output supports: colors and redrawing.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -8,12 +8,12 @@ use flotilla_os::terminal;
 pub use flotilla_os::terminal::{in_foreground, size};
 use serde::{Deserialize, Serialize};
 
-/// When to use colours.
+/// When to use colors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Color {
-    /// On a colour terminal, unless overridden by NO_COLOR, CLICOLOR or CLICOLOR_FORCE.
+    /// On a color terminal, unless overridden by NO_COLOR, CLICOLOR or CLICOLOR_FORCE.
     #[default]
     Auto,
     /// Always.
@@ -23,19 +23,19 @@ pub enum Color {
 }
 
 impl Color {
-    /// Whether to use colours on standard output.
+    /// Whether to use colors on standard output.
     pub fn is_on(self) -> bool {
         self.decide(supports_escapes(), |name| std::env::var_os(name))
     }
 
-    /// Whether a style that explicitly requests colours should use them, even if standard output is
+    /// Whether a style that explicitly requests colors should use them, even if standard output is
     /// not a terminal.
     pub fn is_on_when_requested(self) -> bool {
         let dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
         self.decide(!dumb, |name| std::env::var_os(name))
     }
 
-    /// Decides whether to use colours. `capable` is whether the output supports them, and
+    /// Decides whether to use colors. `capable` is whether the output supports them, and
     /// `variable` looks up an environment variable.
     fn decide(self, capable: bool, variable: impl Fn(&str) -> Option<OsString>) -> bool {
         let value = |name| variable(name).filter(|value| !value.is_empty());

@@ -1,5 +1,5 @@
 //! The output of `runner why`, which docs/how-to/why.md describes. `--json`
-//! serialises the types in this module.
+//! serializes the types in this module.
 //!
 //! The output is computed by folding over a run's events. [`finding`] collects everything about one
 //! test. This module combines that with the current state of the tree, and lays out the text on a
@@ -277,10 +277,10 @@ fn lines(
 /// The maximum number of names in a list. `--json` includes all of them.
 const MAX_NAMES: usize = 4;
 
-/// The column at which the text of a labelled line starts.
+/// The column at which the text of a labeled line starts.
 pub const TEXT_COLUMN: usize = 11;
 
-/// A builder for text with labelled rows.
+/// A builder for text with labeled rows.
 #[derive(Debug, Default)]
 pub struct Sheet {
     text: String,

@@ -194,7 +194,7 @@ fn highest(versions: BTreeSet<Version>) -> Vec<Version> {
 }
 
 /// Returns the program, and the libraries, snapshots and data files next to it. These are
-/// recognised by name only.
+/// recognized by name only.
 pub fn with_files_beside(program: &Path) -> Vec<PathBuf> {
     let entries = program
         .parent()

@@ -15,7 +15,7 @@ use super::tree::{Source, Tree};
 /// compresses up to 1 MiB, which blocks for a few milliseconds.
 ///
 /// Directories come first, followed by files in scan order rather than request order, because
-/// neighbouring files are similar and compress better. A blob that is too large for one pack never
+/// neighboring files are similar and compress better. A blob that is too large for one pack never
 /// shares a pack with others, so that packs of small blobs can be stored as is. The iterator ends
 /// after an error.
 #[derive(Debug)]

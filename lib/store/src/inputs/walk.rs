@@ -78,7 +78,7 @@ pub(super) struct FoundFile {
 }
 
 /// Returns everything at and below the starting points, sorted by place and name because
-/// neighbouring files compress better together. Anything with the same inode as an entry of
+/// neighboring files compress better together. Anything with the same inode as an entry of
 /// `withheld` is excluded.
 ///
 /// # Errors

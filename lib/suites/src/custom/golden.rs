@@ -1,4 +1,4 @@
-//! The `suite.toml` rules for tests with expected output: replacements that normalise the output,
+//! The `suite.toml` rules for tests with expected output: replacements that normalize the output,
 //! and source comments that specify it, such as `// expect: 3`.
 
 use flotilla_messages::{InlineOutput, Replacement, with_bytes_shown};

@@ -139,7 +139,7 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
                 }
             }
             ("[config]", "testdir", dir) => tests_dir = dir,
-            // These settings either match our behaviour or affect only the output of QuickJS's
+            // These settings either match our behavior or affect only the output of QuickJS's
             // runner.
             ("[config]", "nostrict" | "strict" | "async" | "module", "yes")
             | ("[config]", "style", "new")

@@ -286,7 +286,7 @@ impl TreeRules {
 }
 
 bitflags::bitflags! {
-    /// Behaviours of the upstream runner that a run in the same tree also follows.
+    /// Behaviors of the upstream runner that a run in the same tree also follows.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Conventions: u8 {
         /// Tests receive a random seed, so repeating them with other seeds is meaningful.

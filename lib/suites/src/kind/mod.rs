@@ -33,7 +33,7 @@ pub use suite::{
 };
 pub use upstream_test::{Fact, UpstreamTest, portable_arg};
 
-/// Recognises the suites of one kind by their directories, and prepares them for opening.
+/// Recognizes the suites of one kind by their directories, and prepares them for opening.
 pub trait Loader: fmt::Debug + Send + Sync {
     /// Returns whether the directory `dir`, whose suite is called `name`, is a suite of this kind.
     fn recognizes(&self, dir: &Path, name: &str) -> bool;
@@ -166,7 +166,7 @@ pub struct Opened {
     pub warnings: Vec<String>,
     /// Warnings about what was not understood in a tree that matches no known version.
     pub not_understood: Vec<String>,
-    /// Code that determines the suite's tests and is not fully recognised. If set, the upstream
+    /// Code that determines the suite's tests and is not fully recognized. If set, the upstream
     /// runner is queried.
     pub unknown: Option<UnknownCode>,
     /// The name of code that judges the suite's output and matches no known version. Querying the

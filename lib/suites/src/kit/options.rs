@@ -248,7 +248,7 @@ pub fn split_option(option: &'static str, value: &str) -> Result<Vec<String>, Op
 pub struct NodeContext {
     /// Where tests create their temporary directories, or `None` for the system default.
     pub temp_dir: Option<PathBuf>,
-    /// Whether tests are labelled with their modules (`--conformance`).
+    /// Whether tests are labeled with their modules (`--conformance`).
     pub by_module: bool,
 }
 

@@ -143,7 +143,7 @@ impl NodeCheckout {
 /// Reads the `testcfg.py` in the directory of a suite.
 ///
 /// # Errors
-/// The file cannot be read, or its content is not recognised.
+/// The file cannot be read, or its content is not recognized.
 pub fn testcfg(dir: &ReadRoot) -> Result<Testcfg, TestcfgError> {
     Testcfg::read(&String::from_utf8_lossy(&dir.read(TESTCFG)?))
 }

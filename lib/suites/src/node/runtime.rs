@@ -82,7 +82,7 @@ struct SkipRule {
     reason: String,
 }
 
-/// Normalises a flag to its spelling in host files: without its value, and with `-` instead of `_`.
+/// Normalizes a flag to its spelling in host files: without its value, and with `-` instead of `_`.
 fn flag_name(flag: &str) -> String {
     flag.split('=').next().unwrap_or(flag).replace('_', "-")
 }
@@ -200,7 +200,7 @@ impl Runtime {
             // rule.
             if flag.starts_with('-') {
                 rule = self.flags.iter().find(|rule| is_among(&flag, &rule.names));
-                // Only Node and V8 accept `_` for `-`, so other runtimes need the normalised
+                // Only Node and V8 accept `_` for `-`, so other runtimes need the normalized
                 // spelling.
                 if rule.is_some() {
                     let name = flag_name(&flag);

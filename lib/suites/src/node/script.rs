@@ -1,4 +1,4 @@
-//! Detects the behaviour of the upstream runner where it differs between versions of Node. A
+//! Detects the behavior of the upstream runner where it differs between versions of Node. A
 //! checkout without the runner uses the newest rules.
 
 use super::tree::{RUNNER, TESTPY};

@@ -38,7 +38,7 @@ pub struct Testcfg {
     pub negative: bool,
     /// For suites with expected output: whether `// Env:` is supported.
     pub reads_env: bool,
-    /// Whether the file was fully recognised. This is false for a guess, and for a file that
+    /// Whether the file was fully recognized. This is false for a guess, and for a file that
     /// resembles one of the known programs but matches none of its known versions.
     pub is_exact: bool,
 }
@@ -86,7 +86,7 @@ impl Testcfg {
         Self::from_usual_form(&lines).or_else(|error| Self::from_program(&lines).ok_or(error))
     }
 
-    /// Returns a best guess for a file that is not recognised. The upstream runner's listing takes
+    /// Returns a best guess for a file that is not recognized. The upstream runner's listing takes
     /// precedence.
     pub fn guess(suite: &str) -> Self {
         Self {
@@ -169,7 +169,7 @@ impl Testcfg {
     }
 }
 
-/// Returns the lines without comments, indentation and blank lines, and with quotes normalised.
+/// Returns the lines without comments, indentation and blank lines, and with quotes normalized.
 fn code(text: &str) -> Vec<String> {
     let lines = text
         .lines()

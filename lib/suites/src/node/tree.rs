@@ -1,4 +1,4 @@
-//! The layout of a Node.js checkout: recognises the checkout, finds its version and binary, and
+//! The layout of a Node.js checkout: recognizes the checkout, finds its version and binary, and
 //! opens its suites.
 
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ pub struct NodeTree {
     pub run: Arc<RunFacts>,
     /// A file of the upstream runner that matches no known version, if any.
     unknown_runner: Option<&'static str>,
-    /// Initialised when the first suite is opened.
+    /// Initialized when the first suite is opened.
     checkout: OnceLock<Arc<NodeCheckout>>,
 }
 
@@ -97,7 +97,7 @@ impl NodeTree {
         let mut warnings = Vec::new();
         let checkout = Arc::clone(self.get_or_open_checkout(&mut warnings)?);
         // The upstream runner can report how tests are started, but not how their output is judged,
-        // so warn if an unrecognised `testcfg.py` may define its own output check.
+        // so warn if an unrecognized `testcfg.py` may define its own output check.
         let may_judge = || {
             self.run
                 .root()

@@ -484,8 +484,8 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns the single TESTS argument if it has no other meaning, in which case it selects the
-    /// tests whose names contain it. A misspelt suite or group is still an error, because a run of
-    /// a few tests could be mistaken for a run of the suite.
+    /// tests whose names contain it. A misspelled suite or group is still an error, because a run
+    /// of a few tests could be mistaken for a run of the suite.
     fn name_part(&self) -> Option<&'a str> {
         let options = &self.run.options;
         let [word] = options.tests.as_slice() else {

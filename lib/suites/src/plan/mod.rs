@@ -2,7 +2,7 @@
 //!
 //! [`open`] reports every problem with a tree before any test runs. It reads the tree as a
 //! [`project`], uses [`choose`] to resolve the user's arguments to suites and selectors, and opens
-//! those suites. If a suite's Python code is not recognised, the upstream runner is queried; see
+//! those suites. If a suite's Python code is not recognized, the upstream runner is queried; see
 //! [`upstream_suite`].
 //!
 //! The result is a [`Tree`](tree::Tree). On first use, it walks its suites to build a compact table

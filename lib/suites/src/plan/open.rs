@@ -282,7 +282,7 @@ struct PendingSuite {
     not_understood: Vec<String>,
 }
 
-/// For each suite with unrecognised code, attaches the upstream runner's listing or marks the
+/// For each suite with unrecognized code, attaches the upstream runner's listing or marks the
 /// suite's results as unreliable. Returns the suites that are not rejected.
 fn resolve_unknown_code(
     opened: Vec<PendingSuite>,

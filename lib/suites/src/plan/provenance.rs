@@ -33,7 +33,7 @@ pub struct Provenance {
 /// A test's configuration in one variant.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct InstanceProvenance {
-    /// The parenthesised part of the name, such as `default, strict`.
+    /// The parenthesized part of the name, such as `default, strict`.
     pub variation: String,
     /// Why the instance is skipped or cannot run.
     pub skipped: Option<Cause>,

@@ -107,7 +107,7 @@ pub fn seed_of(first: i64, round: u32) -> i64 {
     if round == 0 {
         return first;
     }
-    // Seeds of neighbouring rounds are unrelated, which matters to engines with simple generators.
+    // Seeds of neighboring rounds are unrelated, which matters to engines with simple generators.
     let stepped = first
         .cast_unsigned()
         .wrapping_add(u64::from(round).wrapping_mul(0x9e37_79b9_7f4a_7c15));
@@ -117,7 +117,7 @@ pub fn seed_of(first: i64, round: u32) -> i64 {
     }
 }
 
-/// Scrambles a number so that neighbouring inputs give unrelated outputs (the last step of
+/// Scrambles a number so that neighboring inputs give unrelated outputs (the last step of
 /// SplitMix64).
 pub(crate) fn mixed(number: u64) -> u64 {
     let mut mixed = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -63,7 +63,7 @@ pub fn file_warnings(
     let mut warnings = Vec::from_iter(file.warnings.first().cloned());
     let elsewhere = elsewhere(file, suites, directories);
     for (entry, is_elsewhere) in file.entries.iter().zip(&elsewhere) {
-        // Unless records define modes, an unknown word in parentheses is a misspelt variant.
+        // Unless records define modes, an unknown word in parentheses is a misspelled variant.
         let has_any_modes = suites
             .iter()
             .any(|suite| suite.info.has_records && file.within(&suite.name, entry).is_some());

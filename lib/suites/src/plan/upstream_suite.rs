@@ -1,4 +1,4 @@
-//! Queries the upstream runner about suites whose Python code is not fully recognised.
+//! Queries the upstream runner about suites whose Python code is not fully recognized.
 //!
 //! The runner's listing of a suite ([`UpstreamSuite`]) then determines each test's instances,
 //! commands and expectations. The suite is still listed natively, that is, without Python, to find
@@ -63,7 +63,7 @@ impl UpstreamSuite {
         &self.upstream_only
     }
 
-    /// Returns the name of any unrecognised code that affects the outcome of a test.
+    /// Returns the name of any unrecognized code that affects the outcome of a test.
     pub fn unknown_judging(&self) -> Option<String> {
         let mut instances = self.tests.values().flatten().flatten();
         let name = instances.find_map(|instance| instance.upstream.unknown_judging.as_ref())?;
@@ -93,7 +93,7 @@ impl UpstreamSuite {
             };
             if !suite.kind.supports_upstream(&upstream) {
                 return Err(format!(
-                    "starts or judges {} with unrecognised code",
+                    "starts or judges {} with unrecognized code",
                     shown()
                 ));
             }

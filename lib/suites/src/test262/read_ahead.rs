@@ -86,7 +86,7 @@ impl ReadAhead {
         let is_worth_saving = new_lines.lines().any(has_stamp);
         all.extend(new_lines);
         if is_worth_saving && let Some(file) = file {
-            // Sorted, so that neighbouring tests share processor cache lines in the next listing.
+            // Sorted, so that neighboring tests share processor cache lines in the next listing.
             let mut lines: Vec<&str> = all
                 .lines
                 .values()
@@ -133,7 +133,7 @@ impl ReadAhead {
 }
 
 /// The directory of the most recent test, kept open so that the kernel need not resolve its path
-/// again for neighbouring tests.
+/// again for neighboring tests.
 #[derive(Default)]
 struct OpenDirectory(Option<TestDirectory>);
 

@@ -24,15 +24,15 @@ struct RuleEntry {
 struct Flag {
     /// The flag as it is written in the table.
     text: String,
-    /// The normalised flag, without any trailing `*`.
+    /// The normalized flag, without any trailing `*`.
     normal: String,
     /// Whether the flag had a trailing `*`, which matches any suffix.
     is_prefix: bool,
 }
 
-/// Normalises the spelling of a flag. V8's shell accepts `_` for `-`, and `--no-x` for `--nox`.
+/// Normalizes the spelling of a flag. V8's shell accepts `_` for `-`, and `--no-x` for `--nox`.
 pub fn normalize(flag: &str) -> Cow<'_, str> {
-    // Avoid allocating: every test has dozens of flags, and most are already normalised.
+    // Avoid allocating: every test has dozens of flags, and most are already normalized.
     if flag.contains('_') || flag.contains("--no-") {
         Cow::Owned(flag.replace('_', "-").replace("--no-", "--no"))
     } else {
@@ -40,7 +40,7 @@ pub fn normalize(flag: &str) -> Cow<'_, str> {
     }
 }
 
-/// Whether one normalised flag is the negation of the other. As in V8, `--nobody` is treated as the
+/// Whether one normalized flag is the negation of the other. As in V8, `--nobody` is treated as the
 /// negation of `--body`.
 fn are_opposite(one: &str, other: &str) -> bool {
     let negates =
@@ -62,7 +62,7 @@ impl Flag {
         }
     }
 
-    /// Returns the first of the normalised `flags` that this flag matches.
+    /// Returns the first of the normalized `flags` that this flag matches.
     fn find<'a>(&self, flags: &'a [Cow<'a, str>]) -> Option<&'a str> {
         let matches = |flag: &&Cow<'_, str>| {
             if self.is_prefix {
@@ -173,7 +173,7 @@ impl Conflicts {
         ))
     }
 
-    /// Returns the flags that take part in the check, normalised. From V8 9.3 on, arguments that
+    /// Returns the flags that take part in the check, normalized. From V8 9.3 on, arguments that
     /// are not flags are dropped.
     fn relevant<'a>(&self, flags: &'a [String]) -> Vec<Cow<'a, str>> {
         let is_relevant = |flag: &&String| !self.rules.negations || flag.starts_with("--");
@@ -228,7 +228,7 @@ fn remove_ignored(flags: &mut Vec<Cow<'_, str>>, rules: Contradictions) {
     }
     let ends_check = |flag: &Cow<'_, str>| match &**flag {
         "--fuzzing" => true,
-        "--noabort-on-contradictory-flags" => rules.honours_no_abort_flag,
+        "--noabort-on-contradictory-flags" => rules.honors_no_abort_flag,
         "--flag-processing-mode=ignore-contradictions" => rules.processing_mode_switch,
         _ => false,
     };

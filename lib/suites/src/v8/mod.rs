@@ -4,7 +4,7 @@
 //! [`V8Tree::read`] is the entry point. It detects the tree's version, whose rules form a
 //! [`dialect`]: plain data, and the only place where version numbers are compared. Whatever a tree
 //! defines itself takes precedence over its dialect: its [`tables`] of variants, groups and flags,
-//! and the rules that can be recognised in its runner's code ([`runner_source`]). These and the
+//! and the rules that can be recognized in its runner's code ([`runner_source`]). These and the
 //! [`build`] determine the facts of the run. The [`suites`] then find the tests and assemble their
 //! command lines.
 

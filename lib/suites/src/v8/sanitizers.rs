@@ -13,7 +13,7 @@ use super::dialect::{Dialect, Layout, Property};
 use crate::kit::options::Options;
 use crate::kit::{host_arch, owned};
 
-/// The program that symbolises addresses. It is passed only if it exists in the tree: given a
+/// The program that symbolizes addresses. It is passed only if it exists in the tree: given a
 /// nonexistent path, sanitizers would not look for another symbolizer.
 pub const SYMBOLIZER: &str = "third_party/llvm-build/Release+Asserts/bin/llvm-symbolizer";
 /// The suppressions for V8's known data races.

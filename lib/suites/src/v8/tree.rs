@@ -154,7 +154,7 @@ impl V8Tree {
         warnings
     }
 
-    /// Returns messages about anything unrecognised in a tree that is newer than the known
+    /// Returns messages about anything unrecognized in a tree that is newer than the known
     /// versions.
     ///
     /// # Errors

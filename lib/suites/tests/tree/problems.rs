@@ -48,7 +48,7 @@ fn a_test_that_cannot_be_read_is_that_tests_verdict() {
 }
 
 #[test]
-fn what_is_misspelt_is_named_with_what_may_have_been_meant() {
+fn what_is_misspelled_is_named_with_what_may_have_been_meant() {
     let root = tree(&[
         ("test/mjsunit/mjsunit.status", NO_RULES),
         ("test/mjsunit/dir/foo.js", ""),

@@ -317,7 +317,7 @@ impl Daemon {
                         Admission::AnyKey(self.trusted.clone()),
                         self.hello.clone(),
                     );
-                    self.links.insert(LinkId::Dialled(number), socket);
+                    self.links.insert(LinkId::Dialed(number), socket);
                 }
                 Send { link, message } => {
                     room.send(self.links[&link], SocketEvent::Status(message));

@@ -35,7 +35,7 @@ pub struct Endpoint {
     pub id: LinkId,
     /// The machine at the other end.
     pub remote: usize,
-    /// The port that was dialled.
+    /// The port that was dialed.
     pub port: u16,
     core: LinkCore,
     admission: Admission,
@@ -124,7 +124,7 @@ impl Room {
         let socket = self.endpoints.len();
         let remote = machine_at(to);
         self.endpoints.extend([None, None]);
-        self.open(socket, LinkId::Dialled(number), to, admission, hello);
+        self.open(socket, LinkId::Dialed(number), to, admission, hello);
         let time = self
             .arrival(self.here, remote)
             .max(self.machines[remote].frozen);

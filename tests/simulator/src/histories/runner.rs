@@ -416,7 +416,7 @@ impl Runner {
     }
 
     fn link(&mut self, room: &mut Room, socket: Socket, news: SocketEvent) {
-        let LinkId::Dialled(number) = room.endpoint(socket).id else {
+        let LinkId::Dialed(number) = room.endpoint(socket).id else {
             unreachable!("a runner has no port")
         };
         let input = match news {
@@ -432,7 +432,7 @@ impl Runner {
     fn proxy(&mut self, room: &mut Room, executor: ExecutorId, input: proxy::Input) {
         self.proxies
             .get_mut(&executor)
-            .expect("a proxy that was dialled")
+            .expect("a proxy that was dialed")
             .handle(room, executor, input);
     }
 }

@@ -43,7 +43,7 @@ pub struct WorkPort {
 }
 
 fn socket(link: LinkId) -> Socket {
-    let (LinkId::Accepted(number) | LinkId::Dialled(number)) = link;
+    let (LinkId::Accepted(number) | LinkId::Dialed(number)) = link;
     number as Socket
 }
 

@@ -94,7 +94,7 @@ pub enum Effect {
         /// The announced serial of the statement.
         serial: u64,
     },
-    /// Send a hint message to a neighbour.
+    /// Send a hint message to a neighbor.
     Tell(Fingerprint, HintMessage),
     /// Resolve this key's host name again, if the user specified one. Answered by
     /// [`Input::Located`] on success.
@@ -288,14 +288,14 @@ impl RegistryCore {
                 self.table.change(now, key, |record| record.load = None);
             }
             // Keep the current state during a dial, so that the last
-            // failure stays visible. A peer behind a firewall is being dialled most of the time.
+            // failure stays visible. A peer behind a firewall is being dialed most of the time.
             LinkReport::Shown {
                 key,
-                view: LinkView::Dialling,
+                view: LinkView::Dialing,
             } if self
                 .table
                 .get(&key)
-                .is_some_and(PeerRecord::keeps_state_while_dialling) => {}
+                .is_some_and(PeerRecord::keeps_state_while_dialing) => {}
             LinkReport::Shown { key, view } => {
                 // Restart the search here rather than on `Lost`, when the table still shows the
                 // link and the search would therefore stop immediately.

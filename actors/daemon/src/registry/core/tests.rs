@@ -76,16 +76,16 @@ impl Registry {
         effects
     }
 
-    /// Returns the addresses that an input causes to be dialled. The dials fail.
+    /// Returns the addresses that an input causes to be dialed. The dials fail.
     fn dials(&mut self, input: Input) -> Vec<SocketAddr> {
-        let mut dialled = Vec::new();
+        let mut dialed = Vec::new();
         for effect in self.handle(input) {
             if let Effect::Dial { key, addresses } = effect {
-                dialled.extend(addresses);
+                dialed.extend(addresses);
                 self.handle(Input::Link(LinkReport::Failed(key)));
             }
         }
-        dialled
+        dialed
     }
 
     fn hear(&mut self, heard: Heard) -> Vec<SocketAddr> {
@@ -116,7 +116,7 @@ impl Registry {
 }
 
 #[test]
-fn a_peer_is_dialled_only_if_it_is_trusted_and_speaks_a_common_version() {
+fn a_peer_is_dialed_only_if_it_is_trusted_and_speaks_a_common_version() {
     let mut registry = Registry::new();
     assert_eq!(registry.handle(Input::Heard(bob(1, 2))), []);
     assert_eq!(
@@ -264,7 +264,7 @@ fn a_refusal_holds_until_a_link_is_up() {
     };
     for view in [
         down(LinkFailure::Distrust),
-        LinkView::Dialling,
+        LinkView::Dialing,
         down(LinkFailure::Other),
     ] {
         registry.show(view);
@@ -289,7 +289,7 @@ fn a_new_statement_is_announced() {
 
 proptest! {
     #[test]
-    fn the_newest_datagram_wins_in_any_order_and_no_stranger_is_dialled(
+    fn the_newest_datagram_wins_in_any_order_and_no_stranger_is_dialed(
         datagrams in prop::collection::vec((0..3_u64, 0..9_u64, 0..9_u8, 0..10_u64), 1..40),
     ) {
         let mut registry = Registry::new();

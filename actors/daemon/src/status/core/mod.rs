@@ -1,13 +1,13 @@
 //! Manages the links between daemons, as a pure state machine (no clock, sockets or actors).
 //!
 //! Each side dials the keys that it trusts, so two daemons that trust each other may have two
-//! links. Both then keep the one that the lower fingerprint dialled. A link is *mutual* once its
+//! links. Both then keep the one that the lower fingerprint dialed. A link is *mutual* once its
 //! peer has sent any message: a peer that does not trust this machine closes the link without
 //! sending one.
 //!
 //! Two links with the same key but different boot numbers mean that the daemon has restarted, or
 //! that two daemons share the key. Both links are kept: a dead link times out by itself,
-//! whereas two daemons that replaced each other's links would never stop dialling.
+//! whereas two daemons that replaced each other's links would never stop dialing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -74,9 +74,9 @@ pub enum Input {
     Order(TrustOrder),
     /// The load of this machine.
     OwnLoad(Load),
-    /// Send a hint message to a neighbour.
+    /// Send a hint message to a neighbor.
     Tell(Fingerprint, HintMessage),
-    /// This peer was reported as unresponsive. Close its links, so that redialling shows whether it
+    /// This peer was reported as unresponsive. Close its links, so that redialing shows whether it
     /// is still there.
     Unresponsive(Fingerprint),
 }
@@ -84,7 +84,7 @@ pub enum Input {
 /// An action for the actor.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Dial a link; its id is [`LinkId::Dialled`] with this number.
+    /// Dial a link; its id is [`LinkId::Dialed`] with this number.
     Connect {
         /// The number of the link.
         number: u64,
@@ -183,7 +183,7 @@ struct LiveLink {
 #[derive(Debug, Default)]
 struct Dial {
     number: u64,
-    /// The port that is dialled.
+    /// The port that is dialed.
     port: u16,
     /// Why the first address failed. It is the most likely address, so its error is the one to
     /// show.
@@ -299,7 +299,7 @@ impl StatusCore {
         self.links.values().filter(|live| !live.stranger).count()
     }
 
-    /// Returns one mutual link for each responsive neighbour.
+    /// Returns one mutual link for each responsive neighbor.
     pub fn responding(&self) -> BTreeMap<Fingerprint, LinkId> {
         let links = self
             .links
@@ -353,7 +353,7 @@ impl StatusCore {
         dial.number = number;
         dial.port = address.port();
         dial.up = false;
-        log::debug!("dialling {key} at {address}");
+        log::debug!("dialing {key} at {address}");
         effects.push(Effect::Connect {
             number,
             address,
@@ -365,7 +365,7 @@ impl StatusCore {
     fn up(&mut self, link: LinkId, mut live: LiveLink, effects: &mut Vec<Effect>) {
         let key = live.key;
         let stranger = live.stranger;
-        // If the boot number is the same too, this daemon has merely dialled itself.
+        // If the boot number is the same too, this daemon has merely dialed itself.
         if key == self.own && live.hello.boot != self.boot {
             let host = live.address.ip().to_canonical();
             effects.push(Effect::Report(LinkReport::DuplicateKey(host)));
@@ -373,7 +373,7 @@ impl StatusCore {
         let dial = self
             .dials
             .get_mut(&key)
-            .filter(|dial| link == LinkId::Dialled(dial.number));
+            .filter(|dial| link == LinkId::Dialed(dial.number));
         let closed = dial.as_ref().is_some_and(|dial| dial.closed);
         if let Some(dial) = dial {
             dial.up = true;
@@ -384,9 +384,9 @@ impl StatusCore {
             return;
         }
         if stranger {
-            // If this side dialled the link, the key has lost trust since then. If the untrusted
-            // peer dialled it, the peer may send one message.
-            if matches!(link, LinkId::Dialled(_)) {
+            // If this side dialed the link, the key has lost trust since then. If the untrusted
+            // peer dialed it, the peer may send one message.
+            if matches!(link, LinkId::Dialed(_)) {
                 self.end_link(link, "key not trusted", effects);
             }
             return;
@@ -542,8 +542,8 @@ impl StatusCore {
         boot: Option<u64>,
         effects: &mut Vec<Effect>,
     ) {
-        let prefers_dialled = self.own < key;
-        let preferred = |link: &LinkId| matches!(link, LinkId::Dialled(_)) == prefers_dialled;
+        let prefers_dialed = self.own < key;
+        let preferred = |link: &LinkId| matches!(link, LinkId::Dialed(_)) == prefers_dialed;
         let mutual: Vec<LinkId> = self
             .links_to(key)
             .filter(|(_, live)| live.mutual && live.hello.boot == boot)
@@ -552,7 +552,7 @@ impl StatusCore {
         if mutual.len() < 2 {
             return;
         }
-        // If the same side dialled two links, it has abandoned the older one.
+        // If the same side dialed two links, it has abandoned the older one.
         let best = mutual
             .iter()
             .copied()
@@ -571,8 +571,8 @@ impl StatusCore {
         let dial = self
             .dials
             .iter()
-            .find(|(_, dial)| link == LinkId::Dialled(dial.number));
-        let dialled_port = dial.map(|(_, dial)| dial.port);
+            .find(|(_, dial)| link == LinkId::Dialed(dial.number));
+        let dialed_port = dial.map(|(_, dial)| dial.port);
         let Some(key) = live
             .as_ref()
             .map(|live| live.key)
@@ -582,7 +582,7 @@ impl StatusCore {
         };
         // Incoming links from untrusted keys are never reported, so there is nothing to retract.
         let stranger = live.as_ref().is_some_and(|live| live.stranger);
-        if stranger && dialled_port.is_none() {
+        if stranger && dialed_port.is_none() {
             return;
         }
 
@@ -602,7 +602,7 @@ impl StatusCore {
             LinkFailure::Other
         };
 
-        if let Some(port) = dialled_port {
+        if let Some(port) = dialed_port {
             // A peer that proved its key and then left without a message does not trust this
             // machine. It would reject the link at its other addresses too, so those are not tried.
             let bye = matches!(end, End::ByeByPeer(_) | End::RefusedByPeer { .. });
@@ -720,7 +720,7 @@ impl StatusCore {
                 dial.closed = true;
                 let number = dial.number;
                 effects.push(Effect::Close {
-                    link: LinkId::Dialled(number),
+                    link: LinkId::Dialed(number),
                     reason: reason.clone(),
                 });
             }
@@ -757,7 +757,7 @@ impl StatusCore {
                 suspected: self.mutual_links_to(key).all(|(_, live)| live.suspected),
             }
         } else if self.dials.contains_key(&key) {
-            LinkView::Dialling
+            LinkView::Dialing
         } else if let Some(ended) = ended {
             ended
         } else {

@@ -88,11 +88,11 @@ fn closes(effects: &[Effect]) -> Vec<LinkId> {
     effects.iter().filter_map(closed).collect()
 }
 
-const FIRST: LinkId = LinkId::Dialled(1);
+const FIRST: LinkId = LinkId::Dialed(1);
 const THEIRS: LinkId = LinkId::Accepted(1);
 
 #[test]
-fn of_two_links_both_keep_the_one_that_the_lower_key_dialled() {
+fn of_two_links_both_keep_the_one_that_the_lower_key_dialed() {
     for (lower, dropped) in [(true, THEIRS), (false, FIRST)] {
         for order in [[FIRST, THEIRS], [THEIRS, FIRST]] {
             let mut one = One::new(lower);
@@ -127,7 +127,7 @@ fn the_later_of_two_links_from_one_side_is_kept_in_any_order() {
 fn a_link_that_came_up_after_trust_was_withdrawn_answers_its_dial_all_the_same() {
     let mut one = One::new(true);
     one.dial();
-    // The key was trusted when it was dialled, but not any more during the handshake.
+    // The key was trusted when it was dialed, but not any more during the handshake.
     assert_eq!(closes(&one.up(FIRST, Allowance::OneMessage)), [FIRST]);
     let effects = one.ended(FIRST, closed("not trusted"));
     assert!(
@@ -308,8 +308,8 @@ fn a_dial_tries_each_address_and_a_bye_without_a_word_means_no_trust() {
         expected: key(1),
     };
     assert_eq!(second, [connect]);
-    one.up(LinkId::Dialled(2), Allowance::Full);
-    let refused = one.ended(LinkId::Dialled(2), End::ByeByPeer("who are you".into()));
+    one.up(LinkId::Dialed(2), Allowance::Full);
+    let refused = one.ended(LinkId::Dialed(2), End::ByeByPeer("who are you".into()));
     assert_eq!(
         refused[..2],
         [
@@ -332,7 +332,7 @@ fn a_dial_tries_each_address_and_a_bye_without_a_word_means_no_trust() {
     // A handshake that the network interrupted does not show whether the peer trusts this machine.
     one.dial();
     let cut = one.ended(
-        LinkId::Dialled(3),
+        LinkId::Dialed(3),
         End::Cut("in the TLS handshake".to_owned()),
     );
     assert_eq!(cut[0], Effect::Report(LinkReport::Failed(key(1))));

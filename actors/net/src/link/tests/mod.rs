@@ -143,7 +143,7 @@ impl Peer {
         let securing = Box::pin(async { Ok(secured) });
         let settings = Rc::new(self.settings.clone());
         Link::new(
-            LinkId::Dialled(1),
+            LinkId::Dialed(1),
             address.into(),
             securing,
             admission,
@@ -706,7 +706,7 @@ async fn revoking_trust_ends_an_idle_link() {
     );
 }
 
-/// Regression: the end counted as a refused key, and the peer was not dialled again for minutes.
+/// Regression: the end counted as a refused key, and the peer was not dialed again for minutes.
 #[actix_rt::test]
 async fn a_connection_that_ends_in_the_handshake_is_a_cut() {
     let mut a = Peer::new(1);

@@ -35,7 +35,7 @@ const HANG_FACTOR: u32 = 4;
 /// The maximum number of tests listed in a report about an engine.
 const MAX_LISTED: usize = 20;
 
-/// Summarises the tests that an engine has run, listing the most recent ones one per line.
+/// Summarizes the tests that an engine has run, listing the most recent ones one per line.
 fn describe_tests(tests: &[Recipe]) -> String {
     let mut files: Vec<&str> = tests.iter().filter_map(Recipe::test_file).collect();
     files.dedup();

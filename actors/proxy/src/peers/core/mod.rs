@@ -1,20 +1,20 @@
-//! Decides when each peer is dialled.
+//! Decides when each peer is dialed.
 //!
 //! ```text
 //!  Reserve ───Wanted──────────┐
 //!                             ▼
-//!  Pausing ──PauseOver──▶ Dialled ──Joined──▶ Active ──Over──▶ Pausing, GivenUp or Dismissed
+//!  Pausing ──PauseOver──▶ Dialed ──Joined──▶ Active ──Over──▶ Pausing, GivenUp or Dismissed
 //!     ▲                      │
-//!     └────────Over──────────┴──▶ GivenUp ──Usable──▶ Dialled
+//!     └────────Over──────────┴──▶ GivenUp ──Usable──▶ Dialed
 //! ```
 //!
-//! A peer in `GivenUp` is only dialled again if the local daemon reports that it has become usable
-//! or changed its address. A peer that the scheduler dismissed is never dialled again. Peers stay
+//! A peer in `GivenUp` is only dialed again if the local daemon reports that it has become usable
+//! or changed its address. A peer that the scheduler dismissed is never dialed again. Peers stay
 //! in reserve until there is enough work for them, because each one costs a transfer, a workspace
 //! and a job process.
 //!
-//! A worker that connects to the runner is added when it arrives. "Dialling" such a worker means
-//! waiting for it, so one that never reconnects stays `Dialled`. A run with no other executors
+//! A worker that connects to the runner is added when it arrives. "Dialing" such a worker means
+//! waiting for it, so one that never reconnects stays `Dialed`. A run with no other executors
 //! times out on all of them together; see [`Input::Tick`].
 
 use std::collections::BTreeSet;
@@ -30,17 +30,17 @@ use crate::proxy::{ProxyEnd, Reach, Target, unused_name};
 
 /// The number of peers used regardless of the amount of work. Some may be down, busy or slow.
 const MIN_PEERS: usize = 4;
-/// The initial backoff before a peer is redialled. It doubles with each retry.
+/// The initial backoff before a peer is redialed. It doubles with each retry.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 /// The maximum backoff. It is short, so that a peer rejoins soon after it has restarted.
 const MAX_PAUSE: Duration = Duration::from_secs(4);
-/// How many times a peer is redialled (over about seven seconds) when the run depends on peers and
+/// How many times a peer is redialed (over about seven seconds) when the run depends on peers and
 /// none has ever joined.
 const MAX_REDIALS_ALONE: u32 = 4;
 /// A peer is abandoned if inputs change during more than this many consecutive transfers.
 const MAX_RESCANS: u32 = 3;
 
-/// Maximum number of reserve peers dialled in one batch (not counting pilots and gateways), so that
+/// Maximum number of reserve peers dialed in one batch (not counting pilots and gateways), so that
 /// the first peers can run tests while later ones are still in their handshake.
 const MAX_DIALS_PER_BATCH: usize = 24;
 
@@ -69,7 +69,7 @@ pub enum Input {
         slots: usize,
         /// Bytes of packs that were sent to the peer.
         sent: u64,
-        /// The time since dialling started.
+        /// The time since dialing started.
         after: Duration,
     },
     /// The link to a `--listen` worker is up. Transferring its inputs may still take minutes.
@@ -180,12 +180,12 @@ enum PeerState {
     /// The run has not needed the peer yet.
     Reserve,
     /// The proxy is connecting, or is queued on the peer.
-    Dialled,
+    Dialed,
     /// The peer joined at this time and is still connected.
     Active(Instant),
-    /// The peer will be dialled again after a pause.
+    /// The peer will be dialed again after a pause.
     Pausing,
-    /// The peer will not be dialled again unless the daemon reports a change.
+    /// The peer will not be dialed again unless the daemon reports a change.
     GivenUp,
     /// The scheduler has stopped using the peer.
     Dismissed,
@@ -197,7 +197,7 @@ impl PeerState {
     }
 
     fn has_proxy(self) -> bool {
-        matches!(self, Self::Dialled | Self::Active(_))
+        matches!(self, Self::Dialed | Self::Active(_))
     }
 }
 
@@ -268,12 +268,12 @@ impl RunPeer {
     /// established a link.
     fn seems_alive(&self, answered: bool) -> bool {
         // If the peer has moved, the last dial used a stale address. A peer with a known key is
-        // only redialled if it seemed alive, so keep assuming that it is.
+        // only redialed if it seemed alive, so keep assuming that it is.
         self.has_joined || answered || self.moved || (self.target.key.is_some() && self.dials > 1)
     }
 
     /// Whether the user specified the peer by address. The daemon does not report when such a peer
-    /// comes up, so the run has to keep dialling it.
+    /// comes up, so the run has to keep dialing it.
     fn is_specified_by_address(&self) -> bool {
         self.target.key.is_none() && matches!(self.target.reach, Reach::Port(_))
     }
@@ -312,7 +312,7 @@ pub struct PeersCore {
     /// When a listening run that depends on peers was left without any peer.
     awaiting_workers_since: Option<Instant>,
     /// Peers with a live link, even if they are transferring, busy or draining. The run waits for
-    /// them, so it keeps dialling the others too.
+    /// them, so it keeps dialing the others too.
     known_connected: BTreeSet<usize>,
     /// Keys that are no longer trusted and have not become usable again.
     distrusted: BTreeSet<Fingerprint>,
@@ -432,7 +432,7 @@ impl PeersCore {
         self.peers.iter().any(|peer| peer.target.key == key)
     }
 
-    /// Whether any peer has not been dialled yet.
+    /// Whether any peer has not been dialed yet.
     pub fn has_reserve(&self) -> bool {
         !self.over && self.in_state(PeerState::Reserve).next().is_some()
     }
@@ -549,14 +549,14 @@ impl PeersCore {
 
     /// Dials reserve peers until `wanted` peers are about to join.
     fn dial_reserve(&mut self, wanted: usize, effects: &mut Vec<Effect>) {
-        // Gateways and pilots (workers that a batch system starts) are always dialled, but are not
+        // Gateways and pilots (workers that a batch system starts) are always dialed, but are not
         // counted, since they may take hours to arrive. Busy or draining peers are not counted as
         // about to join either.
         let is_awaited = |peer: &usize| self.peers[*peer].target.reach.is_awaited();
         let is_coming = |peer: &usize| !self.known_connected.contains(peer) && !is_awaited(peer);
-        let coming = self.in_state(PeerState::Dialled).filter(is_coming).count();
+        let coming = self.in_state(PeerState::Dialed).filter(is_coming).count();
         let fewest = match self.count_active() {
-            // Dialling a machine that is down takes seconds to fail, so replace each failed dial
+            // Dialing a machine that is down takes seconds to fail, so replace each failed dial
             // with two new ones.
             0 => MIN_PEERS + self.peers.iter().filter(|peer| peer.seems_down()).count(),
             active_peers => MIN_PEERS.saturating_sub(active_peers),
@@ -576,9 +576,9 @@ impl PeersCore {
         let peer = &mut self.peers[number];
         let first = peer.dials == 0 && !peer.has_joined;
         peer.dials += 1;
-        peer.state = PeerState::Dialled;
+        peer.state = PeerState::Dialed;
         peer.moved = false;
-        log::debug!("dialling {} (dial {})", peer.target.name, peer.dials);
+        log::debug!("dialing {} (dial {})", peer.target.name, peer.dials);
         effects.push(Effect::Dial {
             peer: number,
             target: peer.target.clone(),
@@ -597,8 +597,8 @@ impl PeersCore {
         after: Duration,
         effects: &mut Vec<Effect>,
     ) {
-        let dialled = |peer: &&mut RunPeer| peer.state == PeerState::Dialled;
-        let Some(peer) = self.peers.get_mut(number).filter(dialled) else {
+        let dialed = |peer: &&mut RunPeer| peer.state == PeerState::Dialed;
+        let Some(peer) = self.peers.get_mut(number).filter(dialed) else {
             return;
         };
         let again = if peer.has_joined { " again" } else { "" };
@@ -815,7 +815,7 @@ impl PeersCore {
         for (number, peer) in self.peers.iter_mut().enumerate() {
             match peer.state {
                 // Only the proxy knows which key its peer presented, so let it compare.
-                PeerState::Dialled | PeerState::Active(_) => {
+                PeerState::Dialed | PeerState::Active(_) => {
                     effects.push(Effect::Distrust {
                         peer: number,
                         key,

@@ -24,7 +24,7 @@ struct World {
 }
 
 impl World {
-    /// Creates a world with one peer, which is dialled.
+    /// Creates a world with one peer, which is dialed.
     fn new(alone: bool, key: Option<Fingerprint>) -> Self {
         let mut world = Self {
             core: PeersCore::new(alone, WAIT),
@@ -153,7 +153,7 @@ fn a_named_peer_joins_whenever_it_comes_up_and_is_missed_once() {
 
 /// Regression: one failed dial ended the run.
 #[test]
-fn without_local_jobs_a_peer_that_the_daemon_reported_is_dialled_again() {
+fn without_local_jobs_a_peer_that_the_daemon_reported_is_dialed_again() {
     let mut world = World::new(true, Some(KEY));
     assert_eq!(
         notices(&world.over(None, false, true)),
@@ -194,7 +194,7 @@ fn crowd() -> World {
 }
 
 #[test]
-fn only_the_peers_that_are_wanted_are_dialled() {
+fn only_the_peers_that_are_wanted_are_dialed() {
     let mut world = crowd();
     let told = world.handle(Input::Wanted(0));
     assert_eq!(
@@ -321,7 +321,7 @@ fn changes_of_a_peer_are_reported() {
 }
 
 #[test]
-fn without_local_jobs_a_peer_is_dialled_a_few_times_before_the_run_ends() {
+fn without_local_jobs_a_peer_is_dialed_a_few_times_before_the_run_ends() {
     let mut world = World::new(true, None);
     for _ in 0..MAX_REDIALS_ALONE {
         assert_eq!(pauses(&world.over(Some(KEY), false, true)).len(), 1);
@@ -353,7 +353,7 @@ fn a_run_waits_for_its_last_peer_to_come_back() {
     assert_eq!(world.now - left, WAIT);
 }
 
-/// Regression: the run waited for a draining peer, but no longer dialled the one that had come
+/// Regression: the run waited for a draining peer, but no longer dialed the one that had come
 /// back.
 #[test]
 fn no_peer_is_given_up_while_the_run_waits_for_another() {
@@ -392,7 +392,7 @@ fn without_peers_and_local_jobs_a_run_says_so() {
 }
 
 #[test]
-fn a_key_that_lost_its_trust_is_not_dialled_again() {
+fn a_key_that_lost_its_trust_is_not_dialed_again() {
     let mut world = World::new(true, None);
     let distrusted = || Input::Distrusted {
         key: KEY,
@@ -418,9 +418,9 @@ fn a_key_that_lost_its_trust_is_not_dialled_again() {
     assert_eq!(world.handle(Input::PauseOver(0)), []);
 }
 
-/// Regression: the peer was dialled again with the key that it had shown, and its results counted.
+/// Regression: the peer was dialed again with the key that it had shown, and its results counted.
 #[test]
-fn a_key_that_loses_its_trust_while_its_proxy_ends_is_not_dialled_until_it_is_usable() {
+fn a_key_that_loses_its_trust_while_its_proxy_ends_is_not_dialed_until_it_is_usable() {
     let mut world = World::new(false, Some(KEY));
     world.join();
     world.handle(Input::Distrusted {
@@ -542,7 +542,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 /// The model's state of one peer.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Is {
-    Dialled,
+    Dialed,
     Here,
     Pausing,
     Gone,
@@ -588,11 +588,11 @@ impl Model {
             match effect {
                 Effect::Release { .. } => panic!("no peer is a worker"),
                 Effect::Dial { peer, .. } => {
-                    let was = self.peers.insert(peer, Is::Dialled);
-                    let may_be_dialled = matches!(was, None | Some(Is::Pausing));
+                    let was = self.peers.insert(peer, Is::Dialed);
+                    let may_be_dialed = matches!(was, None | Some(Is::Pausing));
                     assert!(
-                        may_be_dialled || (self.news && was == Some(Is::Gone)),
-                        "dialled while {was:?}"
+                        may_be_dialed || (self.news && was == Some(Is::Gone)),
+                        "dialed while {was:?}"
                     );
                     *self.failed.entry(peer).or_default() += 1;
                 }
@@ -612,7 +612,7 @@ impl Model {
                 }
                 Effect::Rescan(_) => unreachable!("no input changes"),
                 Effect::Distrust { peer, .. } => {
-                    assert!(matches!(self.peers[&peer], Is::Dialled | Is::Here));
+                    assert!(matches!(self.peers[&peer], Is::Dialed | Is::Here));
                 }
                 Effect::NoneLeft { .. } => {
                     assert!(self.alone && !std::mem::replace(&mut self.none_left, true));
@@ -637,7 +637,7 @@ impl Model {
     fn step(&mut self, step: Step) {
         match step {
             Step::Join(peer) => {
-                if self.peers.get(&peer) == Some(&Is::Dialled) {
+                if self.peers.get(&peer) == Some(&Is::Dialed) {
                     self.peers.insert(peer, Is::Here);
                     self.failed.insert(peer, 0);
                 }
@@ -663,12 +663,12 @@ impl Model {
                 self.news = true;
                 self.handle(Input::Usable(target("peer", address, Some(key(peer)))));
                 self.news = false;
-                let stays = matches!(was, Some(Is::Dialled | Is::Here | Is::Dismissed));
+                let stays = matches!(was, Some(Is::Dialed | Is::Here | Is::Dismissed));
                 let now = self.peers.get(&peer).copied();
                 let wanted = if stays || self.none_left || self.over {
                     was
                 } else {
-                    Some(Is::Dialled)
+                    Some(Is::Dialed)
                 };
                 assert_eq!(now, wanted, "it was {was:?}");
             }
@@ -679,7 +679,7 @@ impl Model {
                 is_retryable,
             } => {
                 let was = self.peers.get(&peer).copied();
-                let has_proxy = matches!(was, Some(Is::Dialled | Is::Here));
+                let has_proxy = matches!(was, Some(Is::Dialed | Is::Here));
                 if has_proxy {
                     // Gone for good, unless a pause follows.
                     self.peers.insert(peer, Is::Gone);
@@ -710,8 +710,8 @@ impl Model {
                 let waits = self.peers.get(&peer) == Some(&Is::Pausing) && !self.over;
                 self.handle(Input::PauseOver(peer));
                 assert!(
-                    !waits || self.peers[&peer] == Is::Dialled,
-                    "it was to be dialled"
+                    !waits || self.peers[&peer] == Is::Dialed,
+                    "it was to be dialed"
                 );
             }
             Step::Distrusted(peer) => {
@@ -744,7 +744,7 @@ impl Model {
 
 proptest! {
     #[test]
-    fn peers_are_dialled_one_dial_at_a_time_and_only_on_news_after_they_were_given_up(
+    fn peers_are_dialed_one_dial_at_a_time_and_only_on_news_after_they_were_given_up(
         count in 0..4_usize, alone in any::<bool>(), known in any::<bool>(), steps in steps(),
     ) {
         let core = PeersCore::new(alone, WAIT);
@@ -755,7 +755,7 @@ proptest! {
             Model { core, now, alone, peers, failed, last_left: None, none_left: false, over: false, news: false };
         let peers = (0..count).map(|peer| target("peer", 0, known.then(|| key(peer)))).collect();
         model.handle(Input::Begin(peers));
-        prop_assert_eq!(model.peers.len(), count, "not all are dialled");
+        prop_assert_eq!(model.peers.len(), count, "not all are dialed");
         for step in steps {
             model.step(step);
         }

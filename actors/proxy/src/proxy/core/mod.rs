@@ -2,7 +2,7 @@
 //! actor.
 //!
 //! ```text
-//!  Dialling ──Up──▶ Queued ──Queue { 0 }──▶ Preparing ──Ready──▶ Serving
+//!  Dialing ──Up──▶ Queued ──Queue { 0 }──▶ Preparing ──Ready──▶ Serving
 //!      │               │                        │                  │
 //!      └───────────────┴────────────────────────┴──────────────────┴──▶ Stopped or Failed
 //! ```
@@ -154,7 +154,7 @@ pub struct ProxyEnd {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum ProxyState {
     #[default]
-    Dialling,
+    Dialing,
     Queued,
     Preparing,
     Serving,
@@ -229,7 +229,7 @@ impl ProxyCore {
         match input {
             Input::Assign(leases) => self.assign(leases, effects),
             _ if self.is_over() => {}
-            Input::Up if self.state == ProxyState::Dialling => self.state = ProxyState::Queued,
+            Input::Up if self.state == ProxyState::Dialing => self.state = ProxyState::Queued,
             Input::Up => {}
             Input::Received(message) => self.on_message(message, effects),
             Input::Ended(end) => {
@@ -305,7 +305,7 @@ impl ProxyCore {
             ProxyState::Serving if !self.has_credit => Awaited::Ready,
             // Nothing is expected from an idle peer, and the link enforces its own dial timeout.
             ProxyState::Serving
-            | ProxyState::Dialling
+            | ProxyState::Dialing
             | ProxyState::Stopped
             | ProxyState::Failed => {
                 return;

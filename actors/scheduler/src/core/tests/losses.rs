@@ -178,7 +178,7 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
 }
 
 /// Regression: in a run older than `--infra-wait`, the test was given up before the reserve was
-/// dialled.
+/// dialed.
 #[test]
 fn a_test_that_the_present_peers_cannot_run_waits_for_the_reserve() {
     let mut run = on_peers(&[1]);

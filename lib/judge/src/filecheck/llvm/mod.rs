@@ -50,7 +50,7 @@ fn check(output: &[u8], test: &[u8]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Normalises CR LF to LF, and collapses each run of spaces and tabs to one space.
+/// Normalizes CR LF to LF, and collapses each run of spaces and tabs to one space.
 fn canonical(text: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(text.len());
     for (index, &byte) in text.iter().enumerate() {

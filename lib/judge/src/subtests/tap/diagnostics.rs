@@ -28,7 +28,7 @@ const IGNORED_KEYS: [&str; 11] = [
     "type",
     "exitCode",
 ];
-/// A comment that introduces the next test, or summarises the file.
+/// A comment that introduces the next test, or summarizes the file.
 static UNRELATED: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(r"^# (?:Subtest\b|(?:tests|pass|fail|failed)\W+[0-9]|(?:Start|End) of )")
 });

@@ -1,5 +1,5 @@
 //! The built-in shell's fork server, which runs each test in a fork of a process whose engine is
-//! already initialised.
+//! already initialized.
 //!
 //! ```text
 //!  worker                              server

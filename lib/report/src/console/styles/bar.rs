@@ -144,7 +144,7 @@ pub struct BarState<'a> {
 }
 
 /// Returns the lines for a terminal of the given size: the counts, the longest-running tests, the
-/// latest failure and any transfer. Each is shorter than the width. `console` only applies colours.
+/// latest failure and any transfer. Each is shorter than the width. `console` only applies colors.
 fn bar_lines(
     state: &BarState<'_>,
     (columns, rows): (usize, usize),
@@ -169,7 +169,7 @@ fn bar_lines(
         let failure = printable(failure.as_bytes(), false);
         lines.push(console.styled(Style::Bad, &shortened(&failure, room)));
     }
-    // A peer chooses its own name, so sanitise it.
+    // A peer chooses its own name, so sanitize it.
     let sending = state
         .sending
         .as_ref()

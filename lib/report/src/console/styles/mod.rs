@@ -98,7 +98,7 @@ fn name_with_peer(test: &RunningTest) -> String {
     format!("{}{}", test.name, clause(" on ", test.place.peer(), ""))
 }
 
-/// Returns the last lines of a test's output, sanitised so that they cannot spoof other lines or
+/// Returns the last lines of a test's output, sanitized so that they cannot spoof other lines or
 /// control the terminal.
 fn last_output_lines(output: Option<&[u8]>) -> Vec<String> {
     let Some(output) = output else {

@@ -32,7 +32,7 @@ pub struct Compact {
 }
 
 impl Compact {
-    /// Creates a reporter that writes to `console`, in colour if the console has colours.
+    /// Creates a reporter that writes to `console`, in color if the console has colors.
     pub fn new(console: Console, context: Context) -> Self {
         Self {
             console,

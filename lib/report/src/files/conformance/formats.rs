@@ -194,7 +194,7 @@ impl ScoreCard<'_> {
         let score = self.score();
         // The text cannot be measured here, so estimate its width at 7 pixels per character.
         let [left, right] = [label, &score].map(|text| 7 * text.len() + 10);
-        let colour = if self.partial_because.is_some() {
+        let color = if self.partial_because.is_some() {
             "#8a5700"
         } else {
             "#1f5fcc"
@@ -203,7 +203,7 @@ impl ScoreCard<'_> {
             svg xmlns="http://www.w3.org/2000/svg" width=(left + right) height="20" role="img" {
                 title { (self.title()) }
                 rect width=(left) height="20" fill="#555" {}
-                rect x=(left) width=(right) height="20" fill=(colour) {}
+                rect x=(left) width=(right) height="20" fill=(color) {}
                 g fill="#fff" text-anchor="middle" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11" {
                     text x=(left / 2) y="14" { (label) }
                     text x=(left + right / 2) y="14" { (score) }

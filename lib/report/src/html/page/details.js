@@ -56,8 +56,8 @@ function attemptEvidence(attempt) {
     attempt.subtests?.length > 1 && subtestRows(attempt.subtests.slice(1)),
     attempt.stacks && block("Stacks", attempt.stacks),
     attempt.difference && block("Diff", differenceLines(attempt.difference)),
-    attempt.stderr && block("Standard error", coloured(attempt.stderr)),
-    attempt.stdout && block("Standard output", coloured(attempt.stdout)),
+    attempt.stderr && block("Standard error", colored(attempt.stderr)),
+    attempt.stdout && block("Standard output", colored(attempt.stdout)),
     attempt.command &&
       block(
         "Command",
@@ -98,17 +98,17 @@ function differenceLines(difference) {
     });
 }
 
-/** Renders the eight basic terminal colours in readable shades. Other styles are dropped. */
-function coloured(text) {
-  let colour = 0;
+/** Renders the eight basic terminal colors in readable shades. Other styles are dropped. */
+function colored(text) {
+  let color = 0;
   return text.split(/\x1b\[([\d;:]*)m/).map((part, index) => {
-    if (index % 2 === 0) return colour ? h(`span.ansi-${colour}`, part) : part;
+    if (index % 2 === 0) return color ? h(`span.ansi-${color}`, part) : part;
     const codes = part.split(";").map(Number);
     while (codes.length > 0) {
       const code = codes.shift();
       if (code === 38 || code === 48) codes.splice(0, codes[0] === 5 ? 2 : 4);
-      if (code === 0 || code === 38 || code === 39) colour = 0;
-      else if ((code >= 30 && code <= 37) || (code >= 90 && code <= 97)) colour = code % 10;
+      if (code === 0 || code === 38 || code === 39) color = 0;
+      else if ((code >= 30 && code <= 37) || (code >= 90 && code <= 97)) color = code % 10;
     }
     return null;
   });

@@ -32,23 +32,23 @@ function prepareCanvas(canvas, scene) {
   const style = getComputedStyle(canvas);
   pen.font = `11px ${style.fontFamily}`;
   pen.textBaseline = "middle";
-  const colours = {};
-  const colour = (name) => (colours[name] ??= style.getPropertyValue(`--${name}`));
+  const colors = {};
+  const color = (name) => (colors[name] ??= style.getPropertyValue(`--${name}`));
   return {
     pen,
     width,
     height,
-    colour,
+    color,
     x: (time) => clamp(((time - scene.from) / (scene.to - scene.from)) * width, -4, width + 4),
     box(name, left, top, boxWidth, boxHeight, alpha = 1) {
       pen.globalAlpha = alpha;
-      pen.fillStyle = colour(name);
+      pen.fillStyle = color(name);
       pen.fillRect(left, top, boxWidth, boxHeight);
       pen.globalAlpha = 1;
     },
     label(name, text, left, middle, room) {
       const fitting = Math.floor((text.length * room) / pen.measureText(text).width);
-      pen.fillStyle = colour(name);
+      pen.fillStyle = color(name);
       if (fitting >= text.length) pen.fillText(text, left, middle);
       else if (fitting > 5) pen.fillText(`${text.slice(0, fitting - 2)}…`, left, middle, room);
     },
@@ -86,7 +86,7 @@ function paintMachine(canvas, machine, scene) {
     box("text", x(start), 0, 2, height - 2);
 }
 
-function paintSlot({ pen, x, box, label, colour, width }, spans, top, scene) {
+function paintSlot({ pen, x, box, label, color, width }, spans, top, scene) {
   const height = scene.rowHeight - 2;
   const faded = scene.found ? 0.2 : 1;
   const paint = (span, alpha) => {
@@ -116,7 +116,7 @@ function paintSlot({ pen, x, box, label, colour, width }, spans, top, scene) {
       }
     }
   }
-  // Quantise the shades, so that most neighbouring pixels match and can be drawn as one box.
+  // Quantise the shades, so that most neighboring pixels match and can be drawn as one box.
   const shades = filled.map((part) => clamp(Math.round(part * 5) / 5, 0.2, 1));
   for (let left = 0, right = 1; left < width; right++) {
     if (right < width && tones[right] === tones[left] && shades[right] === shades[left]) continue;
@@ -126,7 +126,7 @@ function paintSlot({ pen, x, box, label, colour, width }, spans, top, scene) {
   for (const span of onTop) paint(span, 1);
   if (visible.includes(scene.selected)) {
     const { start, end } = scene.selected;
-    pen.strokeStyle = colour("text");
+    pen.strokeStyle = color("text");
     pen.lineWidth = 2;
     pen.strokeRect(x(start) - 1, top + 1, Math.max(4, x(end) - x(start) + 1), height - 2);
   }

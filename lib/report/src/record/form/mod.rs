@@ -1,4 +1,4 @@
-//! The serialised form of the event log. Other programs read the log, so it has its own types. The
+//! The serialized form of the event log. Other programs read the log, so it has its own types. The
 //! conversions destructure every field of the runner's types, so changing one of those breaks the
 //! build until someone decides how the change affects the log.
 //!
@@ -96,7 +96,7 @@ pub const IDENTITY_FIELDS: [&str; 10] = [
 ];
 
 /// Identifies a test within this log, and is meaningless elsewhere. Up to 16 hexadecimal digits.
-// Serialised as a string, because readers that only have floating point would round a number.
+// Serialized as a string, because readers that only have floating point would round a number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(into = "String", try_from = "String")]
@@ -201,7 +201,7 @@ pub fn bounded(number: u64) -> u64 {
     number.min(1 << 44)
 }
 
-/// Returns the serialised name of an outcome.
+/// Returns the serialized name of an outcome.
 pub fn outcome_word(outcome: Outcome) -> Word {
     Word::Borrowed(match outcome {
         Outcome::Pass => "pass",
@@ -359,7 +359,7 @@ pub struct EventLine {
     pub elapsed_ns: u64,
 }
 
-/// Declares the line types. To deserialise a tagged enum, serde would first buffer the whole line,
+/// Declares the line types. To deserialize a tagged enum, serde would first buffer the whole line,
 /// including unknown fields, and lose the position of any error.
 macro_rules! bodies {
     ($($(#[$doc:meta])* $word:literal => $variant:ident($form:ty),)*) => {
@@ -447,7 +447,7 @@ forms! {
         timed_out: u64,
         /// Tests in `unexpected` that passed.
         passed_unexpectedly: u64,
-        /// Tests in `unexpected` to which an unrecognised rule may apply.
+        /// Tests in `unexpected` to which an unrecognized rule may apply.
         doubtful: u64,
         /// Tests in `unexpected` whose cross-check was cut short.
         unconfirmed: u64,
@@ -549,7 +549,7 @@ impl EventLine {
 
     /// Appends the line, with its line feed.
     pub fn write(&self, out: &mut Vec<u8>) {
-        // Neither serialising these types nor writing to a vector can fail.
+        // Neither serializing these types nor writing to a vector can fail.
         let _ = serde_json::to_writer(&mut *out, self);
         out.push(b'\n');
     }

@@ -113,7 +113,7 @@ forms! {
         compiled_dir: Option<String>,
         /// In a test262 checkout, the features that are still proposals.
         proposed_features: Option<Vec<String>>,
-        /// Whether tests are labelled with Node.js modules.
+        /// Whether tests are labeled with Node.js modules.
         by_module: bool,
         /// Whether the score counts subtests, as for the Web Platform Tests.
         by_subtest: bool,
@@ -397,7 +397,7 @@ forms! {
         peers: BTreeSet<String>,
         /// Selected tests and reports that are missing from the run.
         omissions: Vec<OmissionForm>,
-        /// The number of constructs in the checkout that the runner did not recognise.
+        /// The number of constructs in the checkout that the runner did not recognize.
         not_understood: usize,
     }
 
@@ -503,7 +503,7 @@ impl EndForm {
     /// Returns a summary of the run's end, given the counts of its line.
     pub fn brief(&self, counts: Counts) -> RunBrief {
         // Keep the recorded exit code, since a newer runner may have stopped for a reason that this
-        // version does not recognise.
+        // version does not recognize.
         let conclusion = Conclusion {
             exit_code: self.exit_code.into(),
             ..self.concluded(counts)

@@ -714,7 +714,7 @@ forms! {
         unset_env: Vec<String>,
         /// The rule that expects these outcomes.
         rule: Option<String>,
-        /// An unrecognised rule that may apply.
+        /// An unrecognized rule that may apply.
         doubt: Option<String>,
         /// Whether the test is marked SLOW.
         slow: bool,

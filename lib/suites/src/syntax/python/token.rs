@@ -1,4 +1,4 @@
-//! Tokenises Python source.
+//! Tokenizes Python source.
 
 use super::Problem;
 
@@ -58,7 +58,7 @@ pub fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
 }
 
 /// Returns the tokens of a code snippet without [`Token::Newline`] and [`Token::End`], so that the
-/// snippet can be searched for in other code. Empty if the snippet cannot be tokenised.
+/// snippet can be searched for in other code. Empty if the snippet cannot be tokenized.
 pub fn bare_tokens(code: &str) -> Vec<Token<'_>> {
     let all = tokenize(code)
         .unwrap_or_default()

@@ -266,7 +266,7 @@ impl Host {
     }
 
     /// Returns the shipped host for a shell, by the prefix of its file name: `node`, `node20`,
-    /// `qjs-debug` and `qjs.exe` are all recognised.
+    /// `qjs-debug` and `qjs.exe` are all recognized.
     pub fn kind_of_shell(shell: &Path) -> Option<&'static str> {
         let name = shell.file_name()?.to_str()?;
         let is_called = |known: &String| {

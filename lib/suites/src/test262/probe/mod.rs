@@ -143,7 +143,7 @@ struct Draft {
     /// The `error-type` setting that lets the pattern verify the type of a runtime error, or `None`
     /// if no setting does.
     error_type: Option<&'static str>,
-    /// Whether the pattern recognises syntax errors.
+    /// Whether the pattern recognizes syntax errors.
     names_syntax_errors: bool,
     /// The sections for modules, if modules can run.
     module: Option<String>,
@@ -388,7 +388,7 @@ impl ShellProbe {
 
     fn find(&self) -> Result<Finding, HostError> {
         // Try the shipped host that matches the shell's name first. The name proves nothing, but
-        // some shipped hosts cannot be recognised any other way.
+        // some shipped hosts cannot be recognized any other way.
         if let Some(kind) = Host::kind_of_shell(Path::new(&self.shell))
             && let Some(finding) = self.try_shipped(kind)?
         {
@@ -507,7 +507,7 @@ impl ShellProbe {
         }
     }
 
-    /// Checks that errors are reflected in the exit code, and chooses the pattern that recognises
+    /// Checks that errors are reflected in the exit code, and chooses the pattern that recognizes
     /// the most errors.
     fn choose_error_pattern(&self, draft: &mut Draft) -> Result<(), HostError> {
         draft.aborts = self.aborts(&draft.host()?)?;

@@ -19,7 +19,7 @@ pub struct Detected {
     pub version: Option<Version>,
     /// Whether the tree is newer than [`NEWEST_NUMBERED`], so that its rules are read from its
     /// runner rather than chosen by version. If so, its tables are evaluated with Python, and
-    /// unrecognised code is recorded in `warnings` instead of causing an error.
+    /// unrecognized code is recorded in `warnings` instead of causing an error.
     pub newer: bool,
     /// Whether the version had to be assumed, because the tree has neither a runner nor a version
     /// header.

@@ -101,7 +101,7 @@ impl RunnerCode<'_> {
             "'--fuzzing' in flags",
             "remove_flags_after(flags, '--fuzzing')",
         );
-        contradictions.honours_no_abort_flag =
+        contradictions.honors_no_abort_flag =
             self.has(TEST_CASE, "'--no-abort-on-contradictory-flags'");
         contradictions.processing_mode_switch =
             self.has(TEST_CASE, "'--flag-processing-mode=ignore-contradictions'");

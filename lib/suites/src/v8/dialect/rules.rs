@@ -155,7 +155,7 @@ pub struct Contradictions {
     pub fuzzing_covers_all: bool,
     /// Whether `--no-abort-on-contradictory-flags` disables the check for the flags after it (until
     /// V8 13.8).
-    pub honours_no_abort_flag: bool,
+    pub honors_no_abort_flag: bool,
     /// Whether `--flag-processing-mode=ignore-contradictions` disables the check for the flags
     /// after it (V8 15.6).
     pub processing_mode_switch: bool,
@@ -183,7 +183,7 @@ pub enum FileCheckExit {
     /// Non-zero for tests whose names start with `crash`, and 0 for the others (V8 14.3).
     ByName,
     /// Some tests must exit with a non-zero code, but the suite's `testcfg.py` selects them by an
-    /// unrecognised rule.
+    /// unrecognized rule.
     Unknown,
 }
 

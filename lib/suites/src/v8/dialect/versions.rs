@@ -582,7 +582,7 @@ pub const V9_2: Dialect = Dialect {
         whole_command: false,
         values_lack_negation: false,
         fuzzing_covers_all: false,
-        honours_no_abort_flag: true,
+        honors_no_abort_flag: true,
         processing_mode_switch: false,
         overwriting_switch: true,
     },

@@ -2,7 +2,7 @@
 //! of a command line's parts, the timeout factors, the keywords of status files, the keys of a
 //! build and the settings of a suite.
 //!
-//! The code is tokenised, never executed. Anything that cannot be found is `None` or empty, in
+//! The code is tokenized, never executed. Anything that cannot be found is `None` or empty, in
 //! which case the version's rules apply ([`crate::v8::dialect`]).
 
 use std::path::Path;
@@ -22,7 +22,7 @@ use build_keys::CONFIG_FILES;
 pub use build_keys::{Key, Keys, build_keys, false_variables, unbuilt_variables};
 pub use suite_config::SuiteConfig;
 
-/// Returns the tokens of Python source without newlines, or nothing if it cannot be tokenised.
+/// Returns the tokens of Python source without newlines, or nothing if it cannot be tokenized.
 pub fn tokens(text: &str) -> Vec<Token<'_>> {
     let spanned: Vec<Spanned<'_>> = tokenize(text).unwrap_or_default();
     spanned
@@ -33,7 +33,7 @@ pub fn tokens(text: &str) -> Vec<Token<'_>> {
 }
 
 /// Returns the tokens of the first function with this name, from its `(` to the next definition.
-/// Only that part of the source is tokenised, which is a small fraction of V8's runner.
+/// Only that part of the source is tokenized, which is a small fraction of V8's runner.
 pub fn function<'a>(text: &'a str, name: &str) -> Option<Vec<Token<'a>>> {
     let begins_line = |at: &usize| {
         text[..*at]

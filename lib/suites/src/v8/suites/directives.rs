@@ -1,6 +1,6 @@
 //! Parses the directives in a test's source: comments that specify how to run it.
 //!
-//! A directive is recognised anywhere, even in the middle of a line (`+// Flags: --x`), because V8
+//! A directive is recognized anywhere, even in the middle of a line (`+// Flags: --x`), because V8
 //! searches the whole source with regular expressions. Sources are treated as bytes, since some are
 //! not UTF-8.
 

@@ -1,4 +1,4 @@
-//! Recognises and opens V8's suites, and selects their tests by file path.
+//! Recognizes and opens V8's suites, and selects their tests by file path.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

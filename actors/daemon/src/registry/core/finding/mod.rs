@@ -1,5 +1,5 @@
 //! Dials trusted peers, and finds them without UDP discovery: by remembering their addresses, and
-//! exchanging hints (signed address records) with neighbours.
+//! exchanging hints (signed address records) with neighbors.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -80,8 +80,8 @@ impl RegistryCore {
         }
     }
 
-    /// Sends a new neighbour this machine's hint, and the address at which this machine sees the
-    /// neighbour.
+    /// Sends a new neighbor this machine's hint, and the address at which this machine sees the
+    /// neighbor.
     pub(super) fn greet(&mut self, key: Fingerprint, at: SocketAddr, effects: &mut Vec<Effect>) {
         let host = at.ip().to_canonical();
         self.search.linked(key, host);
@@ -89,9 +89,9 @@ impl RegistryCore {
         effects.push(Effect::Tell(key, HintMessage::SeenAt(host)));
     }
 
-    fn own_hint_for(&self, neighbour: Fingerprint) -> Effect {
+    fn own_hint_for(&self, neighbor: Fingerprint) -> Effect {
         let hints = vec![self.own_hint.signed().clone()];
-        Effect::Tell(neighbour, HintMessage::Hints(hints))
+        Effect::Tell(neighbor, HintMessage::Hints(hints))
     }
 
     pub(super) fn hint_message(
@@ -116,7 +116,7 @@ impl RegistryCore {
                 for hint in hints {
                     self.accept_hint(now, from, hint);
                 }
-                // The neighbour's own hint may be the first information about its Work port.
+                // The neighbor's own hint may be the first information about its Work port.
                 self.check_work_port(now, from, effects);
             }
         }
@@ -128,12 +128,12 @@ impl RegistryCore {
         is_wanted.then(|| held.clone())
     }
 
-    /// Accepts a hint from a neighbour, unless it is forged, stale, or issued by an untrusted key.
+    /// Accepts a hint from a neighbor, unless it is forged, stale, or issued by an untrusted key.
     fn accept_hint(&mut self, now: Instant, from: Fingerprint, signed: SignedHint) {
         let Some(issuer) = signed.issuer() else {
             return;
         };
-        // A neighbour is always trusted, even if the registry has not received that decision yet.
+        // A neighbor is always trusted, even if the registry has not received that decision yet.
         let is_from_issuer = issuer == from;
         if !is_from_issuer && !self.search.trusts(issuer) {
             return;
@@ -149,7 +149,7 @@ impl RegistryCore {
             return;
         }
 
-        // Container bridges give many machines the same address. Dialling it would reach this
+        // Container bridges give many machines the same address. Dialing it would reach this
         // machine itself.
         let own_port = self.own_hint.signed().hint.status_port;
         let mut hinted = signed.hint.status_addresses();
@@ -192,7 +192,7 @@ impl RegistryCore {
                 None => self.search.take_addresses(now, &record.entry),
             };
             if !addresses.is_empty() {
-                self.search.dialled(key);
+                self.search.dialed(key);
                 effects.push(Effect::Dial { key, addresses });
             }
         }
@@ -202,12 +202,12 @@ impl RegistryCore {
     /// due.
     pub(super) fn find(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.own_hint.renew() {
-            let neighbours = self.table.linked().into_iter();
-            effects.extend(neighbours.map(|key| self.own_hint_for(key)));
+            let neighbors = self.table.linked().into_iter();
+            effects.extend(neighbors.map(|key| self.own_hint_for(key)));
         }
         self.dial_due(now, effects);
-        if let Some((neighbour, wanted)) = self.search.take_due_request(now, &self.table) {
-            effects.push(Effect::Tell(neighbour, HintMessage::Want(wanted)));
+        if let Some((neighbor, wanted)) = self.search.take_due_request(now, &self.table) {
+            effects.push(Effect::Tell(neighbor, HintMessage::Want(wanted)));
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::registry::search::HOST_COOLDOWN;
 use crate::registry::{Input, OwnHint, TICK};
 use crate::status::LinkReport;
 
-/// The neighbour that brings hints.
+/// The neighbor that brings hints.
 const BOB: u8 = 2;
 const CARL: u8 = 3;
 
@@ -88,17 +88,17 @@ impl Registry {
         self.handle(Input::Link(LinkReport::Shown { key, view }));
     }
 
-    /// Lets a tick pass, in which all dials fail. Returns the addresses that were dialled.
+    /// Lets a tick pass, in which all dials fail. Returns the addresses that were dialed.
     fn tick(&mut self) -> Vec<SocketAddr> {
         self.now += TICK;
-        let mut dialled = Vec::new();
+        let mut dialed = Vec::new();
         for effect in self.handle(Input::Tick) {
             if let Effect::Dial { key, addresses } = effect {
-                dialled.extend(addresses);
+                dialed.extend(addresses);
                 self.handle(Input::Link(LinkReport::Failed(key)));
             }
         }
-        dialled
+        dialed
     }
 
     fn ticks(&mut self, time: Duration) -> Vec<SocketAddr> {
@@ -126,7 +126,7 @@ fn a_link_is_enough_to_use_a_peer_and_to_find_it_after_a_restart() {
 }
 
 #[test]
-fn only_the_latest_genuine_hint_of_a_trusted_key_is_dialled_and_passed_on() {
+fn only_the_latest_genuine_hint_of_a_trusted_key_is_dialed_and_passed_on() {
     let mut registry = Registry::new([BOB, CARL], AddressBook::new());
     let genuine = hint(5, 3).sign(&secret(CARL));
     let mut forged = hint(6, 3).sign(&secret(CARL));
@@ -181,7 +181,7 @@ fn made_up_keys_whose_hints_all_name_one_victim_cannot_flood_it() {
 }
 
 #[test]
-fn a_machine_that_is_off_is_dialled_once_a_minute_and_a_new_address_at_once() {
+fn a_machine_that_is_off_is_dialed_once_a_minute_and_a_new_address_at_once() {
     let mut registry = Registry::new([CARL], AddressBook::new());
     registry.handle(Input::Located(key(CARL), at(3)));
     registry.ticks(Duration::from_secs(100));
@@ -191,7 +191,7 @@ fn a_machine_that_is_off_is_dialled_once_a_minute_and_a_new_address_at_once() {
 }
 
 #[test]
-fn the_own_hint_has_the_address_at_which_a_neighbour_sees_this_machine() {
+fn the_own_hint_has_the_address_at_which_a_neighbor_sees_this_machine() {
     let mut registry = Registry::new([BOB], AddressBook::new());
     registry.link_to_bob(at(2));
     registry.told(HintMessage::SeenAt(at(200).ip()));
@@ -206,7 +206,7 @@ fn the_own_hint_has_the_address_at_which_a_neighbour_sees_this_machine() {
 
 /// Regression, of the simulator: a tick between the two reports of a lost link ended the search.
 #[test]
-fn a_lost_peer_is_dialled_and_its_closed_work_port_is_remembered() {
+fn a_lost_peer_is_dialed_and_its_closed_work_port_is_remembered() {
     let mut registry = Registry::new([BOB], AddressBook::new());
     registry.link_to_bob(at(BOB));
     registry.hinted(hint(1, BOB).sign(&secret(BOB)));

@@ -193,7 +193,7 @@ impl<'a> FilterParser<'a> {
         ))
     }
 
-    /// Parses a parenthesised argument, and returns it with its position.
+    /// Parses a parenthesized argument, and returns it with its position.
     fn argument(&mut self, form: &str) -> Result<(usize, Argument<'a>), Problem> {
         self.skip_space_and_peek();
         let open = self.at;
