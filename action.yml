@@ -65,7 +65,7 @@ runs:
     - name: Restore an earlier build
       id: cache
       if: inputs.archive == ''
-      uses: actions/cache/restore@v5
+      uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # 5.0.5
       with:
         path: ${{ runner.temp }}/flotilla-build
         key: ${{ steps.source.outputs.key }}
@@ -88,7 +88,7 @@ runs:
     # actions/cache would save the build at the end of the job, and only if all tests passed.
     - name: Save the build
       if: inputs.archive == '' && steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v5
+      uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # 5.0.5
       with:
         path: ${{ runner.temp }}/flotilla-build
         key: ${{ steps.source.outputs.key }}

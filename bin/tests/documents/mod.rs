@@ -49,11 +49,11 @@ fn assert_section_up_to_date(file: &str, mark: &str, wanted: &str) {
 #[test]
 fn the_workflows_in_the_book_use_the_repository_from_cargo_toml() {
     let repository = env!("CARGO_PKG_REPOSITORY").trim_start_matches("https://github.com/");
-    let action = regex::Regex::new(r"uses: \S+@main").unwrap();
+    let action = regex::Regex::new(r"uses: \S+@(main|COMMIT)").unwrap();
     for page in ["ci-github", "joining-workers"] {
         assert_up_to_date(&format!("docs/how-to/{page}.md"), |text| {
             assert!(action.is_match(text), "{page} does not use the action");
-            let wanted = format!("uses: {repository}@main");
+            let wanted = format!("uses: {repository}@$1");
             action.replace_all(text, wanted).into_owned()
         });
     }
