@@ -124,6 +124,18 @@ struct World {
     by_build: bool,
 }
 
+/// The duration by which the result of a withdrawn lease is recognized.
+const WITHDRAWN_MARK: Duration = Duration::from_millis(101);
+
+fn assert_not_withdrawn(result: &LeaseResult) {
+    if let LeaseResult::Judged(judged) = result {
+        assert_ne!(
+            judged.run.output.duration, WITHDRAWN_MARK,
+            "a result of a withdrawn lease counts"
+        );
+    }
+}
+
 fn is_serial(test: CaseId) -> bool {
     test.0.is_multiple_of(5)
 }
@@ -210,10 +222,19 @@ impl World {
         });
     }
 
-    fn handle(&mut self, input: Input) {
+    fn handle(&mut self, mut input: Input) {
         let mut effects = Vec::new();
         let was_over = self.over.is_some();
-        let of_withdrawn = matches!(&input, Input::Executor(ExecutorEvent { kind: ExecutorEventKind::Finished { lease, .. }, .. }) if self.withdrawn.contains(lease));
+        // The end of a withdrawn lease may release another attempt's verdict, so mark its result.
+        if let Input::Executor(event) = &mut input
+            && let ExecutorEventKind::Finished {
+                lease,
+                ending: LeaseResult::Judged(judged),
+            } = &mut event.kind
+            && self.withdrawn.contains(lease)
+        {
+            judged.run.output.duration = WITHDRAWN_MARK;
+        }
         self.core.handle(self.now, input, &mut effects);
         assert!(
             !was_over || effects.is_empty(),
@@ -240,7 +261,7 @@ impl World {
                     self.remove(executor);
                 }
                 Effect::Tell(AggregatorMsg::Rerun { test, attempt }) => {
-                    assert!(!of_withdrawn, "a result of a withdrawn lease counts");
+                    assert_not_withdrawn(&attempt.ending);
                     assert_eq!(
                         attempt.ending.as_expected(),
                         Some(false),
@@ -262,11 +283,9 @@ impl World {
                     earlier,
                     cross_check,
                 }) => {
-                    let stopped = self.stopping;
-                    assert!(
-                        !of_withdrawn || !earlier.is_empty() || stopped,
-                        "a result of a withdrawn lease counts"
-                    );
+                    if !self.stopping {
+                        assert_not_withdrawn(&attempt.ending);
+                    }
                     let flaky = self.limit.flaky_counts && !earlier.is_empty();
                     let stands =
                         cross_check.is_none_or(|check| check.finding != Finding::Unconfirmed);
