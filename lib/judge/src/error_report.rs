@@ -160,7 +160,7 @@ pub(super) fn last_native(text: &[u8]) -> Option<ErrorReport<'_>> {
 pub(super) fn ending(text: &[u8], exit: Exit) -> Option<ErrorReport<'_>> {
     let mut reports = find_all(Kind::Native, &PATTERNS.native, text);
     // A script error cannot explain a signal: the test must have handled it and continued.
-    if matches!(exit, Exit::Code(_)) {
+    if matches!(exit, Exit::Code(_)) && exit.crash_signal_of_child().is_none() {
         reports.extend(find_all(Kind::Uncaught, &PATTERNS.uncaught, text));
         let printed = last_of(find_all(Kind::Printed, &PATTERNS.printed, text));
         reports.extend(printed.filter(ErrorReport::is_last_in_stream));

@@ -163,10 +163,12 @@ fn comparable_junit(file: &Path) -> Vec<String> {
             .iter()
             .any(|it| line.contains(&format!("name=\"{it}\"")))
     };
+    // Without the varying properties, these tags may be absent.
+    let is_structure = |line: &str| line.contains("</test") || line.contains("properties>");
     let timeless = |line: &str| line.split(" time=").next().unwrap().to_owned();
     let case = |text: &str| {
         text.lines()
-            .filter(|line| !varies(line) && !line.contains("</testsuite"))
+            .filter(|line| !varies(line) && !is_structure(line))
             .map(timeless)
             .collect::<String>()
             .trim()

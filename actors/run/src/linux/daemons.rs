@@ -15,7 +15,6 @@ use flotilla_options::Seconds;
 use flotilla_os::unix_seconds;
 use flotilla_proxy::daemon_client::{Client, ConnectError, DaemonSession};
 use flotilla_proxy::proxy::{PeerNames, Reach, Target};
-use flotilla_scheduler::peers::PeerSource;
 use tokio::task::JoinHandle;
 
 use super::no_peers::{PeersError, Reliance, UnusablePeer, list_obstacles};
