@@ -93,7 +93,7 @@ fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
     assert_shows(
         browser,
         ".causes a",
-        &["6", "FAIL: ReferenceError: Temporal is not defined"],
+        &["6", "ReferenceError: Temporal is not defined"],
     );
     assert_eq!(browser.eval("document.querySelectorAll('.row').length"), 5);
     assert_shows(browser, ".row", &["Temporal/add", "default | stress"]);
@@ -150,7 +150,7 @@ fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
     assert_shows(
         browser,
         ".details",
-        &["message/differs", "-wanted", "+actual"],
+        &["got FAIL", "to stdout", "to stderr", "out/d8", "breaks.js"],
     );
     // The choice of a cause lies between the search and the list.
     for key in ["/", "Tab", "Tab", "ArrowDown"] {
@@ -159,10 +159,10 @@ fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
     assert_shows(
         browser,
         ".details",
-        &["got FAIL", "to stdout", "to stderr", "out/d8", "breaks.js"],
+        &["message/differs", "-wanted", "+actual"],
     );
 
-    browser.wait_for("location.hash == '#failures?test=1'");
+    browser.wait_for("location.hash == '#failures?test=0'");
     let address = browser.eval("location.href");
     go_to(browser, "flaky");
     assert_shows(
@@ -174,13 +174,13 @@ fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
     assert_shows(
         browser,
         "[data-view=failures] .details",
-        &["mjsunit/breaks"],
+        &["message/differs"],
     );
     browser.click(".details table a");
     assert_shows(
         browser,
         "[data-view=timeline] .details",
-        &["mjsunit/breaks"],
+        &["message/differs"],
     );
     go_to(browser, "changes");
     assert_shows(
