@@ -10,7 +10,8 @@ for mode in release debug; do
   for program in d8 inspector-test; do
     install -D "$(type -P true)" "$tree/out/ia32.$mode/$program"
   done
-  ARCH=ia32 MODE=$mode tests/conformance/classic.sh "$tree" || status=1
+  # Upstream cannot list the fuzzer suite without its downloaded corpus.
+  ARCH=ia32 MODE=$mode tests/conformance/classic.sh "$tree" mjsunit message preparser webkit intl debugger inspector || status=1
 done
 
 for tree in ${FLOTILLA_CLASSIC_TREES:-}; do
