@@ -51,7 +51,7 @@ impl PathResolver<'_> {
     }
 
     /// Returns the selectors for an existing path in each of `suites` that has a `suite.toml`.
-    /// Their tests may be anywhere, and several suites may share a file.
+    /// Such a suite's tests may be anywhere, and several suites may share a file.
     pub fn custom_selectors(&self, text: &str, suites: &[String]) -> Vec<Selector> {
         let mut paths = self
             .here
