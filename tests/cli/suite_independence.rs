@@ -121,7 +121,7 @@ fn a_project_defines_variants_for_its_suites() {
     assert!(!list("default").stdout().contains("--ion-eager"));
 
     let ran = list("ion");
-    says(&ran, 0, &["the suite own runs only in the variant default"]);
+    says(&ran, 0, &["the suite own runs once, without the flags"]);
     let mut suites = Vec::new();
     for line in ran
         .stdout()
@@ -129,13 +129,14 @@ fn a_project_defines_variants_for_its_suites() {
         .filter(|line| line.contains(r#""skipped":false"#))
     {
         let test: Value = serde_json::from_str(line).unwrap();
-        assert!(test["argv"].to_string().contains("--ion-eager"), "{test}");
+        let has_flag = test["argv"].to_string().contains("--ion-eager");
+        assert_eq!(has_flag, test["suite"] != "own", "{test}");
         assert!(test["suite"] != "jit" || test["expected"][0] == "FAIL");
         suites.push(test["suite"].as_str().unwrap().to_owned());
     }
     suites.sort();
     suites.dedup();
-    assert_eq!(suites, ["jit", "test262", "wpt"]);
+    assert_eq!(suites, ["jit", "own", "test262", "wpt"]);
     says(
         &list("exhaustive"),
         0,

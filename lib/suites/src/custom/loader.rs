@@ -18,7 +18,8 @@ use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Vocabulary, ta
 use crate::files::select::Pattern;
 use crate::files::{entries, read};
 use crate::kind::{
-    Candidate, Loader, Open, OpenContext, Opened, PathMatch, RunFacts, TypedPath, program_at,
+    Candidate, DEFAULT, Layout, Loader, Open, OpenContext, Opened, PathMatch, RunFacts, TypedPath,
+    program_at,
 };
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::ArgDir;
@@ -206,11 +207,14 @@ impl Loader for CustomLoader {
             flags: Vec::new(),
             files: Vec::new(),
         };
+        // Selecting a variant must not drop a project's tests. In an upstream checkout, a suite
+        // without variants follows the rule of the suites around it.
+        let always_runs = !config.uses_variants && run.rules.layout == Layout::Plain;
         Ok(Candidate {
             name: name.to_owned(),
             dir,
             needs_build: config.needs_build(),
-            forced_variant: None,
+            forced_variant: always_runs.then(|| DEFAULT.to_owned()),
             open: Box::new(CustomOpening {
                 run,
                 name: name.into(),
@@ -449,6 +453,7 @@ impl Open for CustomOpening<'_> {
             records,
             is_partial,
             has_directory: self.has_directory,
+            forced_variant: opening.forced_variant,
             run: Arc::clone(self.run),
             dir: self.dir,
             test_dir: self.test_dir,

@@ -56,6 +56,8 @@ pub struct CustomSuite {
     pub run: Arc<RunFacts>,
     /// Whether the suite has a directory of its own. A standalone GoogleTest binary does not.
     pub has_directory: bool,
+    /// See [`VariantChoice::forced_variant`].
+    pub forced_variant: Option<usize>,
 }
 
 /// A test command whose program has been resolved.
@@ -231,7 +233,10 @@ impl SuiteKind for Arc<CustomSuite> {
             variants: if self.config.uses_variants {
                 VariantChoice::default()
             } else {
-                VariantChoice::only_default()
+                VariantChoice {
+                    forced_variant: self.forced_variant,
+                    ..VariantChoice::only_default()
+                }
             },
             programs: self.programs().into_iter().cloned().collect(),
             directories: self.directories(),

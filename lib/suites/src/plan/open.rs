@@ -19,7 +19,6 @@ use crate::expectations::{EntryFile, Expectations, Purpose, Reading, read_user_f
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{
     Candidate, DEFAULT, EXHAUSTIVE, Layout, Missing, OpenContext, RunFacts, UnknownCode, Variant,
-    VariantChoice,
 };
 use crate::kit::error::OpenError;
 use crate::kit::option_groups::SuiteOptions;
@@ -128,11 +127,11 @@ impl Tree {
         for suite in &suites {
             let name = &suite.name;
             if run.rules.layout == Layout::Plain
-                && suite.info.variants == VariantChoice::only_default()
+                && suite.info.variants.forced_variant.is_some()
                 && !names(&selected).contains(&DEFAULT)
             {
                 warnings.push(format!(
-                    "the suite {name} runs only in the variant default, which is not selected; to change that, set `variants = true` in its suite.toml"
+                    "the suite {name} runs once, without the flags of --variants; to pass them, set `variants = true` in its suite.toml"
                 ));
             }
             not_understood.extend_from_slice(&suite.status.base.not_understood);
@@ -180,10 +179,11 @@ impl Notes {
                     .push(format!("{}: skipped: unsupported suite", dir.display()));
             }
         } else if !suites.is_empty() {
+            let names = suites.join(" ");
             self.warnings.push(format!(
-"skipped, because their configuration is not supported (add a {SUITE_FILE} to run them): {}",
-suites.join(" ")
-));
+                "skipped, because their configuration is not supported \
+                 (add a {SUITE_FILE} to run them): {names}"
+            ));
         }
         self.gaps.unsupported = suites;
     }
