@@ -121,7 +121,7 @@ fn a_project_defines_variants_for_its_suites() {
     assert!(!list("default").stdout().contains("--ion-eager"));
 
     let ran = list("ion");
-    says(&ran, 0, &["the suite own runs once, without the flags"]);
+    says(&ran, 0, &["--variants is ignored in own"]);
     let mut suites = Vec::new();
     for line in ran
         .stdout()

@@ -339,7 +339,7 @@ impl Merger {
         let first = self.parts[part.min(other)].name();
         let second = self.parts[part.max(other)].name();
         Err(RecordError::Merge(format!(
-            "{test} is in both {first} and {second}\nhelp: to compare the two, give each run its own --label"
+            "{test} is in both {first} and {second}\nhelp: --exclude it from one run, or give each run its own --label to compare them"
         )))
     }
 

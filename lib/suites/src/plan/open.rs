@@ -126,12 +126,12 @@ impl Tree {
         }
         for suite in &suites {
             let name = &suite.name;
-            if run.rules.layout == Layout::Plain
+            if run.rules.layout != Layout::V8
                 && suite.info.variants.forced_variant.is_some()
                 && !names(&selected).contains(&DEFAULT)
             {
                 warnings.push(format!(
-                    "the suite {name} runs once, without the flags of --variants; to pass them, set `variants = true` in its suite.toml"
+                    "--variants is ignored in {name}, which needs a suite.toml with `variants = true`"
                 ));
             }
             not_understood.extend_from_slice(&suite.status.base.not_understood);
