@@ -79,7 +79,7 @@ fn options() -> Option<Options> {
 /// Returns the suites and groups, or else the names of tests up to the next slash.
 fn tests(typed: &str) -> Option<BTreeSet<String>> {
     let options = options()?;
-    let (suites, _) = NameSelection::choices(&options).ok()?;
+    let suites = NameSelection::choices(&options).ok()?.suites;
     if suites.len() > 1 && !typed.contains('/') {
         let is_suite_dir = |name: &str| options.test_root().join(name).is_dir();
         return Some(
@@ -131,7 +131,7 @@ fn views_and_tests(typed: &str) -> Option<BTreeSet<String>> {
 
 /// Returns the variants and their aliases, each appended to those already typed.
 fn variants(typed: &str) -> Option<BTreeSet<String>> {
-    let (_, variants) = NameSelection::choices(&options()?).ok()?;
+    let variants = NameSelection::choices(&options()?).ok()?.variants;
     let before = typed.trim_end_matches(|letter| letter != ',');
     Some(
         variants

@@ -145,7 +145,7 @@ impl PairingCore {
             }
             (_, None) => {}
             (Input::End, Some(session)) => {
-                session.give_up("", false, effects);
+                session.give_up("", effects);
                 self.session = None;
             }
             (Input::Candidates(candidates), Some(session)) => session.set_candidates(candidates),
@@ -211,10 +211,7 @@ impl PairingCore {
                     fingerprint,
                     machine,
                     nonce,
-                    commitment: None,
-                    code: None,
-                    confirmed_here: false,
-                    confirmed_there: false,
+                    stage: Stage::AwaitingCommitment,
                     until: now + EXCHANGE_TIMEOUT,
                 });
                 return;
@@ -235,11 +232,12 @@ impl PairingCore {
             .as_ref()
             .is_some_and(|attempt| now >= attempt.until)
         {
-            session.give_up("timed out", false, effects);
+            session.give_up("timed out", effects);
         }
         if session.is_busy() {
             self.next_dial = now + pause;
-        } else if let Some(reason) = session.outcome(now) {
+        } else if let Some(outcome) = session.outcome(now) {
+            let reason = outcome.err();
             session.is_over = true;
             session.events.push(PairingEvent::Over { reason });
         } else if session.is_propagating(now) {
@@ -342,13 +340,35 @@ struct PairingAttempt {
     fingerprint: Fingerprint,
     machine: PairingPeer,
     nonce: Nonce,
-    commitment: Option<Commitment>,
-    code: Option<PairingCode>,
-    /// Whether the local user has confirmed the code.
-    confirmed_here: bool,
-    /// Whether the remote user has confirmed the code.
-    confirmed_there: bool,
+    stage: Stage,
     until: Instant,
+}
+
+/// What an attempt is waiting for.
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    AwaitingCommitment,
+    /// This machine has revealed its nonce. The other one must match this commitment.
+    AwaitingNonce(Commitment),
+    /// The code is displayed.
+    Comparing(Confirmed),
+}
+
+/// Which users have confirmed the code.
+#[derive(Clone, Copy, Debug, Default)]
+struct Confirmed {
+    here: bool,
+    there: bool,
+}
+
+impl Stage {
+    fn shows_code(self) -> bool {
+        matches!(self, Self::Comparing(_))
+    }
+
+    fn is_confirmed(self) -> bool {
+        matches!(self, Self::Comparing(confirmed) if confirmed.here && confirmed.there)
+    }
 }
 
 /// The state of one `peerd pair` invocation.
@@ -464,22 +484,21 @@ impl PairingSession {
         })
     }
 
-    /// Returns `Some` if pairing is over: `Some(None)` on success, otherwise with a user-facing
-    /// reason.
-    fn outcome(&self, now: Instant) -> Option<Option<String>> {
+    /// Returns how pairing has ended, or `None` if it goes on. An error is a message for users.
+    fn outcome(&self, now: Instant) -> Option<Result<(), String>> {
         if self.failures >= MAX_FAILURES {
             let reason =
                 format!("{MAX_FAILURES} attempts failed; run `peerd pair` again to continue");
-            return Some(Some(reason));
+            return Some(Err(reason));
         }
         let nobody_else = self.with.is_some() || self.eligible().is_empty();
         match self.last_paired_at {
-            Some(_) if self.with.is_some() => Some(None),
-            Some(paired) if now >= paired + PROPAGATION_DELAY && nobody_else => Some(None),
+            Some(_) if self.with.is_some() => Some(Ok(())),
+            Some(paired) if now >= paired + PROPAGATION_DELAY && nobody_else => Some(Ok(())),
             None if nobody_else && !self.declined.is_empty() => {
-                Some(Some("no machine was paired".to_owned()))
+                Some(Err("no machine was paired".to_owned()))
             }
-            _ if now >= self.until => Some(Some(format!(
+            _ if now >= self.until => Some(Err(format!(
                 "no machine was paired for {} minutes",
                 IDLE_TIMEOUT.as_secs() / 60
             ))),
@@ -509,11 +528,10 @@ impl PairingSession {
         let Some(attempt) = self.attempt.as_mut().filter(|attempt| attempt.link == link) else {
             return;
         };
-        // The commitment and the code identify the attempt's stage. A message that does not fit the
-        // stage aborts it.
-        match (message, attempt.commitment, attempt.code) {
-            (PairingMessage::Commit(commitment), None, None) => {
-                attempt.commitment = Some(commitment);
+        // A message that does not fit the stage aborts the attempt.
+        match (message, &mut attempt.stage) {
+            (PairingMessage::Commit(commitment), Stage::AwaitingCommitment) => {
+                attempt.stage = Stage::AwaitingNonce(commitment);
                 effects.push(Effect::Send {
                     link,
                     message: PairingMessage::Reveal(attempt.nonce),
@@ -523,11 +541,11 @@ impl PairingSession {
                 // confirmed it.
                 self.failures += 1;
             }
-            (PairingMessage::Reveal(nonce), Some(commitment), None)
-                if commitment == Commitment::new(&attempt.fingerprint, &own, &nonce) =>
+            (PairingMessage::Reveal(nonce), Stage::AwaitingNonce(commitment))
+                if *commitment == Commitment::new(&attempt.fingerprint, &own, &nonce) =>
             {
                 let code = PairingCode::new((&own, &attempt.nonce), (&attempt.fingerprint, &nonce));
-                attempt.code = Some(code);
+                attempt.stage = Stage::Comparing(Confirmed::default());
                 attempt.until = now + COMPARISON_TIMEOUT;
                 self.events.push(PairingEvent::Compare {
                     attempt: attempt.number,
@@ -535,14 +553,14 @@ impl PairingSession {
                     code,
                 });
             }
-            (PairingMessage::Answer(true), _, Some(_)) => {
-                attempt.confirmed_there = true;
+            (PairingMessage::Answer(true), Stage::Comparing(confirmed)) => {
+                confirmed.there = true;
                 self.approve_if_confirmed(effects);
             }
-            (PairingMessage::Answer(false), _, Some(_)) => {
-                self.give_up("the code was rejected there", true, effects);
+            (PairingMessage::Answer(false), Stage::Comparing(_)) => {
+                self.decline("the code was rejected there", effects);
             }
-            _ => self.give_up("it violated the protocol", false, effects),
+            _ => self.give_up("it violated the protocol", effects),
         }
     }
 
@@ -551,10 +569,13 @@ impl PairingSession {
         let Some(attempt) = &mut self.attempt else {
             return;
         };
-        if attempt.number != number || attempt.code.is_none() || attempt.confirmed_here {
+        let Stage::Comparing(confirmed) = &mut attempt.stage else {
+            return;
+        };
+        if attempt.number != number || confirmed.here {
             return;
         }
-        attempt.confirmed_here = same;
+        confirmed.here = same;
         attempt.until = now + COMPARISON_TIMEOUT;
         effects.push(Effect::Send {
             link: attempt.link,
@@ -563,7 +584,7 @@ impl PairingSession {
         if same {
             self.approve_if_confirmed(effects);
         } else {
-            self.give_up("the code was rejected here", true, effects);
+            self.decline("the code was rejected here", effects);
         }
     }
 
@@ -584,7 +605,7 @@ impl PairingSession {
         };
         match end {
             // A busy machine is dialed again soon, so this is not reported as a failure.
-            End::ByeByPeer(CloseReason::BusyPairing) if attempt.code.is_none() => {
+            End::ByeByPeer(CloseReason::BusyPairing) if !attempt.stage.shows_code() => {
                 self.attempt = None;
             }
             End::ByeByPeer(reason) => self.failed(&reason.to_string()),
@@ -613,14 +634,14 @@ impl PairingSession {
         let Some(PairingAttempt {
             number,
             machine,
-            code,
+            stage,
             ..
         }) = self.attempt.take()
         else {
             return;
         };
         log::debug!("attempt {number} has failed: {reason}");
-        if code.is_some() {
+        if stage.shows_code() {
             let reason = reason.to_owned();
             self.events.push(PairingEvent::Failed {
                 attempt: Some(number),
@@ -632,12 +653,17 @@ impl PairingSession {
         }
     }
 
-    /// Aborts the current attempt. If a user `declined`, the other machine is not retried.
-    fn give_up(&mut self, reason: &str, declined: bool, effects: &mut Vec<Effect>) {
-        let Some(attempt) = &self.attempt else { return };
-        if declined {
+    /// Aborts the current attempt because a user rejected the code. The machine is not retried.
+    fn decline(&mut self, reason: &str, effects: &mut Vec<Effect>) {
+        if let Some(attempt) = &self.attempt {
             self.declined.insert(attempt.fingerprint);
         }
+        self.give_up(reason, effects);
+    }
+
+    /// Aborts the current attempt.
+    fn give_up(&mut self, reason: &str, effects: &mut Vec<Effect>) {
+        let Some(attempt) = &self.attempt else { return };
         effects.push(Effect::Close {
             link: attempt.link,
             reason: "cancelled there".into(),
@@ -647,9 +673,7 @@ impl PairingSession {
 
     /// Approves the other machine once both users have confirmed the code.
     fn approve_if_confirmed(&mut self, effects: &mut Vec<Effect>) {
-        let confirmed =
-            |attempt: &mut PairingAttempt| attempt.confirmed_here && attempt.confirmed_there;
-        let Some(attempt) = self.attempt.take_if(confirmed) else {
+        let Some(attempt) = self.attempt.take_if(|attempt| attempt.stage.is_confirmed()) else {
             return;
         };
         self.failures -= 1;

@@ -1,7 +1,8 @@
 //! A daemon's TCP ports and unix socket: which keys each one accepts, and how many connections.
 //!
 //! File descriptors are budgeted between the ports, so that connections from the network cannot
-//! starve the Local port, files and jobs.
+//! starve the Local port, files and jobs. A low limit shrinks the quotas instead of being an error,
+//! because the full quotas exceed even the kernel's default hard limit of 4,096.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::{fmt, fs, io};
 
 use actix::{Actor, Addr, Handler, Message, MessageResult, SyncArbiter, SyncContext};
 use flotilla_messages::Fingerprint;
@@ -81,8 +81,8 @@ pub enum StoreError {
         digest: Digest,
         /// The size that the sender declared, in bytes.
         total: u64,
-        /// The size or the kind that the tree requires.
-        expected: String,
+        /// What the tree requires.
+        expected: Wanted,
     },
     /// A binary delta refers to a base blob that this machine did not accept, or is too large.
     #[error("received a difference for blob {0} that cannot be accepted")]
@@ -113,6 +113,40 @@ impl StoreError {
                     WorkspaceError::Disk(_) | WorkspaceError::Blob(BlobError::Disk(_))
                 )
         )
+    }
+}
+
+/// What a requested blob is, according to the tree.
+#[derive(Clone, Copy, Debug)]
+pub enum Wanted {
+    /// A directory, whose size the tree does not record.
+    Directory,
+    /// A file of this many bytes.
+    File(u64),
+}
+
+impl Wanted {
+    fn size(self) -> Option<u64> {
+        match self {
+            Self::Directory => None,
+            Self::File(size) => Some(size),
+        }
+    }
+
+    fn allows(self, bytes: u64) -> bool {
+        match self {
+            Self::Directory => bytes <= MAX_DIRECTORY_SIZE as u64,
+            Self::File(size) => bytes == size,
+        }
+    }
+}
+
+impl fmt::Display for Wanted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Directory => f.write_str("a directory"),
+            Self::File(size) => size.fmt(f),
+        }
     }
 }
 
@@ -208,9 +242,8 @@ struct StoreJob {
     /// The name of the job's workspace.
     name: String,
     pin: Option<PinId>,
-    /// Blobs that have not arrived yet, with their sizes from the tree. The tree records no size
-    /// for directories.
-    wanted: HashMap<Digest, Option<u64>>,
+    /// Blobs that have not arrived yet.
+    wanted: HashMap<Digest, Wanted>,
     /// The blobs received so far while the client pushes its whole tree. The push includes blobs
     /// that other jobs have already stored.
     pushed: Option<HashSet<Digest>>,
@@ -231,8 +264,8 @@ impl StoreJob {
     /// Returns the disk space, in bytes, needed for the job's missing blobs and the rest of its
     /// workspace.
     fn bytes_needed(&self) -> u64 {
-        self.wanted.values().flatten().sum::<u64>()
-            + self.update.as_ref().map_or(0, WorkspaceUpdate::bytes_left)
+        let sizes = self.wanted.values().copied().filter_map(Wanted::size);
+        sizes.sum::<u64>() + self.update.as_ref().map_or(0, WorkspaceUpdate::bytes_left)
     }
 }
 
@@ -383,7 +416,11 @@ impl InputStore {
         // Directories are requested first, without any files. Files can be laid out as they arrive
         // only once the whole tree is known, which easily outweighs one round trip per level.
         if !found.missing.is_empty() {
-            job.wanted = found.missing.iter().map(|digest| (*digest, None)).collect();
+            job.wanted = found
+                .missing
+                .iter()
+                .map(|digest| (*digest, Wanted::Directory))
+                .collect();
             return Ok(found.missing);
         }
         let all = found.files.keys().copied();
@@ -493,7 +530,7 @@ impl InputStore {
         let is_shared = self.jobs.len() > 1;
         let (job, store, _) = self.job(id)?;
         let blob = piece.blob;
-        let Some(&Some(size)) = job.wanted.get(&blob) else {
+        let Some(&Wanted::File(size)) = job.wanted.get(&blob) else {
             return Err(StoreError::Unrequested(blob));
         };
         job.difference.extend(&piece.bytes);
@@ -640,32 +677,26 @@ fn real_work_dir(settings: &StoreSettings) -> Result<PathBuf, StoreError> {
 }
 
 /// Maps the outstanding files to their sizes in the tree.
-fn files_wanted(files: &[Digest], tree: &Tree) -> HashMap<Digest, Option<u64>> {
+fn files_wanted(files: &[Digest], tree: &Tree) -> HashMap<Digest, Wanted> {
     files
         .iter()
-        .map(|digest| (*digest, tree.files.get(digest).copied()))
+        .filter_map(|digest| Some((*digest, Wanted::File(*tree.files.get(digest)?))))
         .collect()
 }
 
 /// Checks that each part belongs to a wanted blob and that the blob has the expected size.
-fn check_wanted(
-    unpacked: &Unpacked,
-    wanted: &HashMap<Digest, Option<u64>>,
-) -> Result<(), StoreError> {
+fn check_wanted(unpacked: &Unpacked, wanted: &HashMap<Digest, Wanted>) -> Result<(), StoreError> {
     for part in unpacked.parts() {
         let digest = part.digest;
         let total = part.total;
-        let expected = match wanted.get(&digest) {
-            None => return Err(StoreError::Unrequested(digest)),
-            Some(Some(size)) if *size != total => size.to_string(),
-            Some(None) if total > MAX_DIRECTORY_SIZE as u64 => "a directory".to_owned(),
-            Some(_) => continue,
-        };
-        return Err(StoreError::SizeMismatch {
-            digest,
-            total,
-            expected,
-        });
+        let expected = *wanted.get(&digest).ok_or(StoreError::Unrequested(digest))?;
+        if !expected.allows(total) {
+            return Err(StoreError::SizeMismatch {
+                digest,
+                total,
+                expected,
+            });
+        }
     }
     Ok(())
 }

@@ -75,13 +75,18 @@ pub struct WorkSession {
     failures: Failures,
     /// The suite of the test that started last.
     suite: String,
-    /// Whether the cleanup has begun.
-    ending: bool,
-    /// Whether the cleanup is complete.
-    is_cleaned_up: bool,
+    cleanup: Cleanup,
     since: Instant,
     timer: Timer,
     effects: Vec<Effect>,
+}
+
+/// How far the job's processes and files have been removed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cleanup {
+    NotStarted,
+    Started,
+    Complete,
 }
 
 /// A message with the content of blobs.
@@ -109,8 +114,7 @@ impl WorkSession {
             job: None,
             failures: Failures::default(),
             suite: String::new(),
-            ending: false,
-            is_cleaned_up: false,
+            cleanup: Cleanup::NotStarted,
             since: reactor_now(),
             timer: Timer::default(),
             effects: Vec::new(),
@@ -257,10 +261,10 @@ impl WorkSession {
 
     /// Stops the job and cleans up after it. Another client can then be served in its place.
     fn end(&mut self, context: &mut Context<Self>) {
-        if self.ending {
+        if self.cleanup != Cleanup::NotStarted {
             return;
         }
-        self.ending = true;
+        self.cleanup = Cleanup::Started;
         if let Some((_, storing)) = self.intake.take() {
             context.cancel_future(storing);
         }
@@ -292,7 +296,9 @@ impl WorkSession {
         };
         context.spawn(
             wrap_future::<_, Self>(cleaned).map(|cleaned, this, context| {
-                this.is_cleaned_up = cleaned;
+                if cleaned {
+                    this.cleanup = Cleanup::Complete;
+                }
                 context.stop();
             }),
         );
@@ -422,7 +428,7 @@ impl Drop for WorkSession {
     fn drop(&mut self) {
         self.handler.do_send(SessionEvent::Ended {
             link: self.client.id,
-            is_clean: self.is_cleaned_up,
+            is_clean: self.cleanup == Cleanup::Complete,
             tests: self.core.tally(),
         });
     }

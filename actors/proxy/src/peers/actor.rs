@@ -55,11 +55,8 @@ pub struct Peers {
     scheduler: Addr<Scheduler>,
     aggregator: Addr<ResultAggregator>,
     local_share: LocalShare,
-    /// Whether the input scan has started.
-    scan_started: bool,
-    /// The job settings shared by all peers, available once the inputs are scanned.
-    job: Option<Rc<JobSettings>>,
-    scans: Scans,
+    stage: Stage,
+    rescans: Rescans,
     core: PeersCore,
     /// The current proxy of each peer that has one, by peer index.
     proxies: BTreeMap<usize, Addr<PeerProxy>>,
@@ -79,6 +76,25 @@ pub struct Peers {
     over: bool,
 }
 
+/// How far the run has got in preparing its inputs for peers.
+enum Stage {
+    /// The run is still too short for peers, or has none.
+    Unscanned,
+    /// The first scan is in progress, or has failed.
+    Scanning,
+    /// Peers can be dialed.
+    Ready {
+        job: Rc<JobSettings>,
+        first_scan: Rc<Scan>,
+    },
+}
+
+impl Stage {
+    fn is_ready(&self) -> bool {
+        matches!(self, Self::Ready { .. })
+    }
+}
+
 /// The input scan has finished.
 #[derive(Message)]
 #[rtype(result = "()")]
@@ -95,15 +111,14 @@ enum InputsError {
     Thread(#[from] std::io::Error),
 }
 
-/// The input scans of a run. Every peer is offered the first scan, since it may already have those
+/// The later scans of a run. Every peer is offered the first scan, since it may already have those
 /// blobs.
 ///
 /// If a peer needs a file that has changed since then, it is offered a later scan. It then sees the
 /// current inputs, like this machine, and its verdicts list the changed files. Omitting the file
 /// instead would fail the tests that load it.
 #[derive(Default)]
-struct Scans {
-    first: Option<Rc<Scan>>,
+struct Rescans {
     /// The most recent rescan.
     latest: Option<Rc<Scan>>,
     /// The rescan offered to each peer in place of the first scan, by peer index.
@@ -154,9 +169,8 @@ impl Peers {
             scheduler: run.scheduler,
             aggregator: run.aggregator,
             local_share,
-            scan_started: false,
-            job: None,
-            scans: Scans::default(),
+            stage: Stage::Unscanned,
+            rescans: Rescans::default(),
             proxies: BTreeMap::new(),
             executors: BTreeMap::new(),
             last_executor: 0,
@@ -196,8 +210,8 @@ impl Peers {
     }
 
     fn scan_once(&mut self, context: &mut Context<Self>) {
-        if !self.over && !self.scan_started {
-            self.scan_started = true;
+        if !self.over && matches!(self.stage, Stage::Unscanned) {
+            self.stage = Stage::Scanning;
             self.report_all_idle("the inputs for peers were still being read");
             self.scan(context);
         }
@@ -236,7 +250,7 @@ impl Peers {
         let cache_file = self.options.stat_cache_file.clone();
         let address = context.address();
         let watch = Arc::clone(&self.watch);
-        let is_rescan = self.job.is_some();
+        let is_rescan = self.stage.is_ready();
         let scan_all = move || {
             let mut cache = StatCache::load(cache_file);
             let mut inputs = |(platform, mut selection): (Platform, Selection)| {
@@ -311,8 +325,10 @@ impl Peers {
             scheduler: self.scheduler.clone(),
             owner: context.address().recipient(),
         });
-        self.job = Some(job);
-        self.scans.first = Some(Rc::new(inputs));
+        self.stage = Stage::Ready {
+            job,
+            first_scan: Rc::new(inputs),
+        };
         self.report_all_idle(UNNEEDED);
         let peers = std::mem::take(&mut self.options.peers);
         self.handle(Input::Begin(peers), context);
@@ -324,13 +340,13 @@ impl Peers {
 
     /// Offers this peer a newer scan than the one it was last offered.
     fn rescan(&mut self, peer: usize, context: &mut Context<Self>) {
-        let latest = self.scans.latest.as_ref().map(Rc::as_ptr);
-        if latest != self.scans.offered.get(&peer).map(Rc::as_ptr) {
+        let latest = self.rescans.latest.as_ref().map(Rc::as_ptr);
+        if latest != self.rescans.offered.get(&peer).map(Rc::as_ptr) {
             self.offer_latest(peer, context);
             return;
         }
-        self.scans.waiting.push(peer);
-        if self.scans.waiting.len() == 1 {
+        self.rescans.waiting.push(peer);
+        if self.rescans.waiting.len() == 1 {
             self.scan(context);
         }
     }
@@ -339,17 +355,17 @@ impl Peers {
     /// another rescan.
     fn rescanned(&mut self, scanned: Result<Scan, InputsError>, context: &mut Context<Self>) {
         match scanned {
-            Ok(inputs) => self.scans.latest = Some(Rc::new(inputs)),
+            Ok(inputs) => self.rescans.latest = Some(Rc::new(inputs)),
             Err(error) => log::info!("cannot scan the inputs again: {error}"),
         }
-        for peer in std::mem::take(&mut self.scans.waiting) {
+        for peer in std::mem::take(&mut self.rescans.waiting) {
             self.offer_latest(peer, context);
         }
     }
 
     fn offer_latest(&mut self, peer: usize, context: &mut Context<Self>) {
-        if let Some(latest) = &self.scans.latest {
-            self.scans.offered.insert(peer, Rc::clone(latest));
+        if let Some(latest) = &self.rescans.latest {
+            self.rescans.offered.insert(peer, Rc::clone(latest));
         }
         self.handle(Input::PauseOver(peer), context);
     }
@@ -425,14 +441,10 @@ impl Peers {
     }
 
     fn dial(&mut self, number: usize, target: Target) {
-        let inputs = self
-            .scans
-            .offered
-            .get(&number)
-            .or(self.scans.first.as_ref());
-        let (Some(job), Some(inputs)) = (&self.job, inputs) else {
+        let Stage::Ready { job, first_scan } = &self.stage else {
             return;
         };
+        let inputs = self.rescans.offered.get(&number).unwrap_or(first_scan);
         self.last_executor += 1;
         let executor = ExecutorId(self.last_executor);
         let proxy = PeerProxy::new(executor, target, Rc::clone(job), Rc::clone(inputs));
@@ -486,7 +498,7 @@ impl Handler<Scanned> for Peers {
         let scanned = scanned.and_then(|all| Scan::new(all).ok_or(InputsError::NoBuild));
         match scanned {
             _ if self.over => {}
-            _ if self.job.is_some() => self.rescanned(scanned, context),
+            _ if self.stage.is_ready() => self.rescanned(scanned, context),
             Ok(inputs) => self.count_tests_and_bring_in(inputs, context),
             Err(error) => self.handle(Input::Unusable(error.to_string()), context),
         }
@@ -552,7 +564,7 @@ impl Handler<JoinEvent> for Peers {
                     reach: Reach::Worker(WorkerStart::Joins(id)),
                     key: None,
                 };
-                if self.job.is_some() {
+                if self.stage.is_ready() {
                     self.handle(Input::Arrived(target), context);
                 } else {
                     self.early_workers.push(target);
@@ -590,10 +602,10 @@ impl Handler<PeerChange> for Peers {
             self.dialler.trusted.remove(*key);
         }
         match change {
-            PeerChange::Distrusted { key, reason } if self.job.is_some() => {
+            PeerChange::Distrusted { key, reason } if self.stage.is_ready() => {
                 self.handle(Input::Distrusted { key, reason }, context);
             }
-            PeerChange::Usable(target) if self.job.is_some() => {
+            PeerChange::Usable(target) if self.stage.is_ready() => {
                 if self.options.others_join || self.core.knows(target.key) {
                     self.handle(Input::Usable(target), context);
                 }

@@ -186,6 +186,25 @@ pub struct Distrust {
 #[rtype(result = "()")]
 pub struct StopProxy;
 
+/// What a work packet is bound to, so that it cannot be replayed on another link.
+#[derive(Clone, Copy)]
+struct LinkIdentity {
+    /// The peer's key.
+    key: Fingerprint,
+    /// The TLS exporter value of the connection.
+    exporter: [u8; 32],
+}
+
+impl LinkIdentity {
+    /// The identity of a worker or a gateway.
+    fn anonymous() -> Self {
+        Self {
+            key: Identity::anonymous().fingerprint(),
+            exporter: [0; 32],
+        }
+    }
+}
+
 /// The actor that talks to one peer on behalf of the scheduler.
 pub struct PeerProxy {
     executor: ExecutorId,
@@ -200,8 +219,8 @@ pub struct PeerProxy {
     to_gateway: Option<mpsc::UnboundedSender<WorkMessage>>,
     /// The task that starts a worker.
     launch: Option<SpawnHandle>,
-    /// The key of the peer's daemon, and the exporter value of the connection.
-    daemon_link: Option<(Fingerprint, [u8; 32])>,
+    /// Set once a link to a daemon is up. Workers and gateways have no key.
+    daemon_link: Option<LinkIdentity>,
     /// The number of job slots that the peer announced in its `Hello`.
     slots: usize,
     transfer: Transfer,
@@ -272,7 +291,7 @@ impl PeerProxy {
 
     /// Returns the key that the peer presented, if a link was established.
     fn key(&self) -> Option<Fingerprint> {
-        self.daemon_link.map(|(key, _)| key)
+        self.daemon_link.map(|link| link.key)
     }
 
     fn report(&self, kind: ProxyEventKind) {
@@ -295,11 +314,12 @@ impl PeerProxy {
         }
     }
 
-    fn packet(&self, (recipient, exporter): (Fingerprint, [u8; 32])) -> WorkPacket {
+    fn packet(&self) -> WorkPacket {
+        let link = self.daemon_link.unwrap_or_else(LinkIdentity::anonymous);
         let issued = flotilla_os::unix_seconds();
         let mut packet = WorkPacket {
-            recipient,
-            exporter,
+            recipient: link.key,
+            exporter: link.exporter,
             issued,
             root: self.inputs.tree.root,
             engine: self.inputs.platform.engine.clone(),
@@ -321,11 +341,11 @@ impl PeerProxy {
 
     fn send_packet(&mut self, context: &mut Context<Self>) {
         let anybody = Identity::anonymous();
-        let (identity, peer) = match self.daemon_link {
-            Some(peer) => (&*self.job.dialler.identity, peer),
-            None => (&anybody, (anybody.fingerprint(), [0; 32])),
+        let identity = match self.daemon_link {
+            Some(_) => &*self.job.dialler.identity,
+            None => &anybody,
         };
-        match self.packet(peer).sign(identity.signing_key()) {
+        match self.packet().sign(identity.signing_key()) {
             Ok(bytes) => self.send(WorkMessage::Packet(bytes.into())),
             // Report the error by message, so that it is handled after the current effects.
             Err(error) => context.notify(Input::LocalError(error.to_string())),
@@ -380,10 +400,7 @@ impl PeerProxy {
     /// Closes the link, and cancels everything in flight for the peer.
     fn close(&mut self, end: ProxyEnd, context: &mut Context<Self>) {
         if let Some(link) = &self.link {
-            let reason = end
-                .reason
-                .clone()
-                .map_or(CloseReason::RunOver, CloseReason::Other);
+            let reason = end.close_reason();
             link.do_send(Close { reason });
         }
         self.to_gateway = None;
@@ -489,8 +506,12 @@ impl Handler<LinkUpdate<WorkMessage>> for PeerProxy {
     fn handle(&mut self, update: LinkUpdate<WorkMessage>, context: &mut Self::Context) {
         let input = match update.what {
             LinkEvent::Up(up) => {
-                self.daemon_link =
-                    matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
+                if matches!(self.target.reach, Reach::Port(_)) {
+                    self.daemon_link = Some(LinkIdentity {
+                        key: up.peer,
+                        exporter: up.exporter,
+                    });
+                }
                 self.report_pilot_node(&up.hello.name);
                 if self.target.reach.is_listen_worker() {
                     self.report(ProxyEventKind::Connected);
@@ -682,7 +703,7 @@ impl PeerProxy {
         let (to_gateway, orders) = mpsc::unbounded_channel();
         let (events, mut incoming) = mpsc::unbounded_channel();
         let tree = Arc::clone(&self.inputs.tree);
-        let packet = self.packet((Fingerprint([0; 32]), [0; 32]));
+        let packet = self.packet();
         Arc::clone(gateway).serve(GatewayJob {
             tree,
             packet,

@@ -46,7 +46,7 @@ pub(crate) use actor::{
     Distrust, JobInputs, JobSettings, ProxyEvent, ProxyEventKind, Scan, StopProxy,
 };
 pub(crate) use cases::CaseMaker;
-pub use core::{Effect, Input, Made, PeerLimits, ProxyCore, ProxyEnd};
+pub use core::{Effect, Input, Made, PeerLimits, ProxyCore, ProxyEnd, ProxyFailure, Retry};
 pub(crate) use dial::PortDialler;
 pub use dial::{CheckError, check_port};
 pub use gateway::{Gateway, GatewayError, GatewayEvent, GatewayJob};

@@ -27,8 +27,8 @@ pub(super) fn resolve_and_check(
     for entry in &unmatched {
         lines.push(omitted::no_match_message(entry));
     }
-    let (unmatched_exclusions, ineffective) = products.ineffective_exclusions();
-    for entry in &unmatched_exclusions {
+    let ineffective = products.ineffective_exclusions();
+    for entry in &ineffective.unmatched {
         lines.push(format!("--exclude: {}", omitted::no_match_message(entry)));
     }
     if !lines.is_empty() {
@@ -40,7 +40,7 @@ pub(super) fn resolve_and_check(
     }
 
     if request.outputs.prints_header() {
-        for text in ineffective {
+        for text in ineffective.unselected {
             notice!(
                 "runner: warning: --exclude '{text}' has no effect: none of its tests is selected"
             );

@@ -112,7 +112,11 @@ impl HtmlReport {
         let tracks = self.timeline.tracks();
         add_tests_without_verdict(&mut self.tests, &end, &tracks, cases);
         let mut failing_since = Vec::new();
-        for test in self.tests.iter().filter(|test| test.category == "failed") {
+        for test in self
+            .tests
+            .iter()
+            .filter(|test| test.category == Category::Failed)
+        {
             failing_since.extend(
                 test.id.zip(
                     about
@@ -223,14 +227,43 @@ impl Reporter for HtmlReport {
     }
 }
 
-fn category(report: &TestReport) -> &'static str {
+/// The list of the page that a test belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Category {
+    Flaky,
+    Skipped,
+    Passed,
+    UnexpectedPass,
+    ExpectedFailure,
+    Failed,
+    InfraError,
+    NotRun,
+}
+
+impl Category {
+    /// Returns the key in `CATEGORIES` of `page/model.js`.
+    fn key(self) -> &'static str {
+        match self {
+            Self::Flaky => "flaky",
+            Self::Skipped => "skipped",
+            Self::Passed => "passed",
+            Self::UnexpectedPass => "unexpected_pass",
+            Self::ExpectedFailure => "expected_failure",
+            Self::Failed => "failed",
+            Self::InfraError => "infra_error",
+            Self::NotRun => "not_run",
+        }
+    }
+}
+
+fn category(report: &TestReport) -> Category {
     match (report.verdict().outcome, report.as_expected) {
-        _ if report.flaky() => "flaky",
-        (Outcome::Skip, _) => "skipped",
-        (Outcome::Pass, true) => "passed",
-        (Outcome::Pass, false) => "unexpected_pass",
-        (_, true) => "expected_failure",
-        (_, false) => "failed",
+        _ if report.flaky() => Category::Flaky,
+        (Outcome::Skip, _) => Category::Skipped,
+        (Outcome::Pass, true) => Category::Passed,
+        (Outcome::Pass, false) => Category::UnexpectedPass,
+        (_, true) => Category::ExpectedFailure,
+        (_, false) => Category::Failed,
     }
 }
 
@@ -238,14 +271,14 @@ fn category(report: &TestReport) -> &'static str {
 fn counts(summary: &Summary) -> Value {
     let counts = &summary.counts;
     json!({
-        "flaky": counts.flaky,
-        "skipped": summary.skipped,
-        "passed": counts.passed(),
-        "unexpected_pass": counts.passed_unexpectedly,
-        "expected_failure": counts.known_failures,
-        "failed": counts.failed(),
-        "infra_error": counts.infra_errors,
-        "not_run": summary.not_run.saturating_sub(counts.infra_errors),
+        Category::Flaky.key(): counts.flaky,
+        Category::Skipped.key(): summary.skipped,
+        Category::Passed.key(): counts.passed(),
+        Category::UnexpectedPass.key(): counts.passed_unexpectedly,
+        Category::ExpectedFailure.key(): counts.known_failures,
+        Category::Failed.key(): counts.failed(),
+        Category::InfraError.key(): counts.infra_errors,
+        Category::NotRun.key(): summary.not_run.saturating_sub(counts.infra_errors),
     })
 }
 
@@ -292,8 +325,8 @@ fn add_tests_without_verdict(
         .filter(|id| known.insert(*id))
     {
         let (category, verdict, message) = match end.infra_error(id) {
-            Some(reason) => ("infra_error", "ERROR", reason),
-            None => ("not_run", "", "has no result"),
+            Some(reason) => (Category::InfraError, "ERROR", reason),
+            None => (Category::NotRun, "", "has no result"),
         };
         tests.push(PageTest {
             id: Some(id),
@@ -307,7 +340,7 @@ fn add_tests_without_verdict(
         tests.push(PageTest {
             id: None,
             name: test.name,
-            category: "skipped",
+            category: Category::Skipped,
             verdict: "SKIP",
             message: test.skip.to_string(),
         });
@@ -501,8 +534,7 @@ pub(crate) struct PageTest {
     /// The test's ID, if it was listed.
     pub id: Option<CaseId>,
     pub name: TestName,
-    /// A key of `CATEGORIES` in `page/model.js`.
-    pub category: &'static str,
+    pub category: Category,
     /// The label on the test's badge.
     pub verdict: &'static str,
     /// A one-line remark, which may be empty.
@@ -529,7 +561,7 @@ impl PageRows {
         tests.sort_by(|one, other| one.name.cmp(&other.name));
         for test in tests {
             let name = rows.intern_name(&test.name.path(), &printed_variation(&test.name));
-            let index = rows.add(name, [test.category, test.verdict, &test.message]);
+            let index = rows.add(name, [test.category.key(), test.verdict, &test.message]);
             rows.by_id.extend(test.id.map(|id| (id, index)));
         }
         rows

@@ -145,9 +145,15 @@ pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, DiskError
     Ok(found)
 }
 
-/// Finds the blobs whose digests begin with this byte. Returns digest, size in bytes and time of
-/// last use.
-pub(super) fn list_blobs(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, DiskError> {
+/// A blob that has a file of its own.
+pub(super) struct FoundBlob {
+    pub digest: Digest,
+    pub size: u64,
+    pub last_used: i64,
+}
+
+/// Finds the blobs whose digests begin with this byte.
+pub(super) fn list_blobs(dir: &Path, first: u8) -> Result<Vec<FoundBlob>, DiskError> {
     let first = format!("{first:02x}");
     let dir = dir.join(&first);
     let entries = match fs::read_dir(&dir) {
@@ -168,7 +174,11 @@ pub(super) fn list_blobs(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)
         };
         match digest {
             Some(digest) if meta.is_file() => {
-                blobs.push((digest, meta.size(), FileStamp::from(&meta).modified));
+                blobs.push(FoundBlob {
+                    digest,
+                    size: meta.size(),
+                    last_used: FileStamp::from(&meta).modified,
+                });
             }
             _ => log::warn!("ignoring {}, which is not a blob", entry.path().display()),
         }

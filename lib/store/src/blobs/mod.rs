@@ -37,8 +37,8 @@ use rayon::prelude::*;
 
 pub use self::files::Body;
 use self::files::{
-    FoundPack, Incoming, PACKS, is_intact, list_blobs, pack_file, pack_names, packs, path,
-    read_body, set_last_used,
+    FoundBlob, FoundPack, Incoming, PACKS, is_intact, list_blobs, pack_file, pack_names, packs,
+    path, read_body, set_last_used,
 };
 pub use self::index::PinId;
 use self::index::{BlobIndex, BlobLocation, UnevictableBytes, Unit, day, plan_compaction};
@@ -251,7 +251,12 @@ impl BlobStore {
             .into_par_iter()
             .map(|first| list_blobs(&dir, first))
             .collect::<Result<_, _>>()?;
-        for (digest, size, last_used) in found.into_iter().flatten() {
+        for FoundBlob {
+            digest,
+            size,
+            last_used,
+        } in found.into_iter().flatten()
+        {
             index.insert(Unit::Blob(digest), size, [(digest, size)], last_used);
         }
         create_directory(&dir.join(PACKS))?;
@@ -712,12 +717,12 @@ impl BlobStore {
                     .map(|body| (Unit::Pack(*name), body)),
             );
         }
-        let mut days: BTreeMap<i64, (i64, Vec<PackPart<'_>>)> = BTreeMap::new();
+        let mut days: BTreeMap<i64, DayOfBlobs<'_>> = BTreeMap::new();
         for (unit, body) in &bodies {
             for (digest, blob) in self.index.blobs(*unit) {
-                let (last_used, parts) = days.entry(day(blob.last_used)).or_default();
-                *last_used = blob.last_used.max(*last_used);
-                parts.extend(body.get(&digest).map(|bytes| PackPart {
+                let group = days.entry(day(blob.last_used)).or_default();
+                group.last_used = blob.last_used.max(group.last_used);
+                group.parts.extend(body.get(&digest).map(|bytes| PackPart {
                     digest,
                     total: blob.size,
                     offset: 0,
@@ -727,36 +732,48 @@ impl BlobStore {
         }
         // Write everything before removing anything, so that no blob is lost if the disk is full.
         let mut written = Vec::new();
-        for (last_used, parts) in days.into_values() {
-            let (name, bytes) = repack(&parts)
+        for blobs in days.into_values() {
+            let (name, bytes) = repack(&blobs.parts)
                 .map_err(io::Error::other)
                 .map_err(DiskError::at("compact", &self.dir))?;
             let mut incoming = Incoming::create(self.incoming_path())?;
             incoming.write(&bytes)?;
-            written.push((
+            written.push(NewPack {
                 incoming,
-                Unit::Pack(name),
-                bytes.len() as u64,
-                parts,
-                last_used,
-            ));
+                unit: Unit::Pack(name),
+                size: bytes.len() as u64,
+                blobs,
+            });
         }
         for (unit, _) in &bodies {
             self.index.remove(*unit);
             self.delete_files(&[*unit])?;
         }
-        for (incoming, unit, size, parts, last_used) in written {
-            incoming.keep(&path(&self.dir, unit))?;
-            set_last_used(&self.dir, unit, last_used);
-            self.index.insert(
-                unit,
-                size,
-                parts.iter().map(|part| (part.digest, part.total)),
-                last_used,
-            );
+        for pack in written {
+            let DayOfBlobs { last_used, parts } = pack.blobs;
+            pack.incoming.keep(&path(&self.dir, pack.unit))?;
+            set_last_used(&self.dir, pack.unit, last_used);
+            let blobs = parts.iter().map(|part| (part.digest, part.total));
+            self.index.insert(pack.unit, pack.size, blobs, last_used);
         }
         Ok(())
     }
+}
+
+/// Blobs that were last used on the same day.
+#[derive(Default)]
+struct DayOfBlobs<'a> {
+    /// The latest of their uses.
+    last_used: i64,
+    parts: Vec<PackPart<'a>>,
+}
+
+/// A pack that compaction has written, but not yet renamed into place.
+struct NewPack<'a> {
+    incoming: Incoming,
+    unit: Unit,
+    size: u64,
+    blobs: DayOfBlobs<'a>,
 }
 
 /// Returns the name and the content of a pack file with these blobs.
@@ -780,7 +797,7 @@ pub fn verify_and_clean_store(dir: &Path) -> Result<Findings, BlobError> {
         units.extend(
             list_blobs(dir, first)?
                 .into_iter()
-                .map(|(digest, ..)| Unit::Blob(digest)),
+                .map(|blob| Unit::Blob(blob.digest)),
         );
     }
     if dir.join(PACKS).exists() {

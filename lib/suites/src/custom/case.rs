@@ -246,6 +246,10 @@ impl CustomPrepared {
         }
     }
 
+    fn crash_rule(&self, judge: &JudgeConfig) -> CrashRule {
+        judge.crashes.unwrap_or(self.suite.run.rules.crashes)
+    }
+
     /// Returns how the test starts: as its record says, or else with `command`.
     fn start(
         &self,
@@ -281,7 +285,7 @@ impl CustomPrepared {
             }
         }
         start.process.streams = judge.streams;
-        if judge.crashes.unwrap_or(suite.run.rules.crashes) != CrashRule::V8 {
+        if self.crash_rule(judge) != CrashRule::V8 {
             for (name, value) in &mut start.env {
                 if let Some(strict) = strict_sanitizer_options(name, value) {
                     *value = strict;
@@ -351,7 +355,7 @@ impl CustomPrepared {
         skip.exit_code = skip.exit_code.filter(|code| exit != ExitRule::Code(*code));
         Ok(Checks {
             exit,
-            crashes: judge.crashes.unwrap_or(self.suite.run.rules.crashes),
+            crashes: self.crash_rule(judge),
             compare: judge.expected.as_ref().map(|(_, compare)| *compare),
             inline: InlineOutput {
                 by: judge.comments_by,

@@ -51,8 +51,8 @@ pub struct Config {
     pub setup: Option<Template>,
     /// The command that accepts the output of a failed test.
     pub update: Option<Template>,
-    /// The command that starts the server the tests need, and the number of ports it listens on.
-    pub service: Option<(Template, usize)>,
+    /// The server that the tests need.
+    pub service: Option<ServiceConfig>,
     /// The timeout for each of the suite's setup commands, and for starting its service.
     pub setup_timeout: Duration,
     /// Whether the tests run in all selected variants, rather than only in `default`.
@@ -73,6 +73,15 @@ pub struct Config {
     pub expect: Vec<Spanned<Expect>>,
     /// Warnings for the user, each with file and line.
     pub warnings: Vec<String>,
+}
+
+/// A server that runs beside the tests.
+#[derive(Clone, Debug)]
+pub struct ServiceConfig {
+    /// The command that starts it.
+    pub command: Template,
+    /// The number of ports that it listens on.
+    pub ports: usize,
 }
 
 /// A different command or additional replacements for some of the tests.
@@ -318,8 +327,8 @@ impl Config {
     }
 }
 
-/// Returns the command and the port count of the suite's service, if it defines one.
-fn service(text: &str, raw: &SuiteToml) -> Result<Option<(Template, usize)>, Problem> {
+/// Returns the suite's service, if it defines one.
+fn service(text: &str, raw: &SuiteToml) -> Result<Option<ServiceConfig>, Problem> {
     let ports = raw.service_ports.as_ref();
     let Some(command) = &raw.service else {
         return match ports {
@@ -332,10 +341,10 @@ fn service(text: &str, raw: &SuiteToml) -> Result<Option<(Template, usize)>, Pro
         return Err(Problem::in_value(ports, message));
     }
     let ports = ports.map_or(1, |ports| *ports.get_ref());
-    Ok(Some((
-        parse_command(text, command, SERVICE_PLACEHOLDERS)?,
+    Ok(Some(ServiceConfig {
+        command: parse_command(text, command, SERVICE_PLACEHOLDERS)?,
         ports,
-    )))
+    }))
 }
 
 fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
@@ -355,63 +364,12 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     }
     let list_line = line_finder(text)(raw.list.as_ref().map_or(0, OneOrMany::start));
     let mut keys: toml::Table = toml::from_str(text).unwrap_or_default();
-    let has_records = raw.has_records();
-    let missing = |key: &str, kind: &str| {
-        Problem::new(
-            0,
-            format!("missing key `{key}`, which is required for kind = \"{kind}\""),
-        )
-    };
-    let (allowed, default, path_placeholders) = match raw.kind {
-        RawKind::Files => (
-            FILES_PLACEHOLDERS,
-            Some(FILE_COMMAND),
-            FILES_PATH_PLACEHOLDERS,
-        ),
-        RawKind::Gtest => (GTEST_PLACEHOLDERS, Some(GTEST_COMMAND), PATH_PLACEHOLDERS),
-        // Each record has its own command. This stand-in only marks the program as varying by test.
-        RawKind::List if has_records => {
-            (LIST_PLACEHOLDERS, Some("{flags}"), FILES_PATH_PLACEHOLDERS)
-        }
-        RawKind::List => (LIST_PLACEHOLDERS, None, PATH_PLACEHOLDERS),
-    };
-    let kind = match raw.kind {
-        RawKind::Files => CustomKind::Files {
-            include: FilePatterns::read(
-                raw.files
-                    .as_ref()
-                    .ok_or_else(|| missing("files", "files"))?,
-            )?,
-            exclude: Box::new(FilePatterns::read(&raw.exclude.unwrap_or_default())?),
-            keep_extensions: raw.keep_extensions.is_some_and(Spanned::into_inner),
-        },
-        RawKind::Gtest => {
-            let program = raw
-                .program
-                .as_ref()
-                .ok_or_else(|| missing("program", "gtest"))?;
-            CustomKind::GoogleTest {
-                program: parse_path(text, program, PROGRAM_PLACEHOLDERS)?,
-            }
-        }
-        RawKind::List => {
-            let list = raw.list.as_ref().ok_or_else(|| missing("list", "list"))?;
-            CustomKind::List {
-                list: parse_command(text, list, SUITE_PLACEHOLDERS)?,
-                has_records,
-            }
-        }
-    };
-    let command = match (&raw.command, default) {
-        (Some(command), _) => parse_command(text, command, allowed)?,
-        (None, Some(default)) => {
-            let words: Vec<_> = default
-                .split(' ')
-                .map(|word| (0, word.to_owned()))
-                .collect();
-            Template::read(text, &words, allowed)?
-        }
-        (None, None) => return Err(missing("command", "list")),
+    let kind = kind(text, &raw)?;
+    let command = test_command(text, &raw)?;
+    let path_placeholders = if raw.kind == RawKind::Files || raw.has_records() {
+        FILES_PATH_PLACEHOLDERS
+    } else {
+        PATH_PLACEHOLDERS
     };
     let test_placeholder = match raw.kind {
         RawKind::Files => Placeholder::File,
@@ -425,35 +383,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     if let Some(written) = &raw.command {
         check_identifies_test(written, &command, stdin.as_ref(), test_placeholder)?;
     }
-    if let Some(factor) = raw
-        .timeout_factor
-        .as_ref()
-        .filter(|factor| !(*factor.get_ref() > 0.0 && factor.get_ref().is_finite()))
-    {
-        return Err(Problem::in_value(
-            factor,
-            "the factor must be greater than 0",
-        ));
-    }
-    if let (Some(_), Some(factor)) = (&raw.timeout, &raw.timeout_factor) {
-        return Err(Problem::in_value(
-            factor,
-            "use only one of `timeout` and `timeout-factor`",
-        ));
-    }
-    if let Some(prefix) = raw
-        .directives
-        .as_ref()
-        .filter(|prefix| prefix.get_ref().trim().is_empty())
-    {
-        return Err(Problem::in_value(
-            prefix,
-            "expected the start of a comment, such as \"//\" or \"#\"",
-        ));
-    }
-    for (name, value) in &raw.env {
-        check_variable(name.get_ref(), value).map_err(|why| Problem::in_value(name, why))?;
-    }
+    check_values(&raw)?;
     let judge = judge(text, raw.judge, path_placeholders)?;
     let overrides = raw
         .overrides
@@ -506,6 +436,109 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         expect: raw.expect,
         warnings: Vec::new(),
     })
+}
+
+/// Returns how the suite's tests are found.
+fn kind(text: &str, raw: &SuiteToml) -> Result<CustomKind, Problem> {
+    let kind = match raw.kind {
+        RawKind::Files => CustomKind::Files {
+            include: FilePatterns::read(
+                raw.files
+                    .as_ref()
+                    .ok_or_else(|| missing_key("files", "files"))?,
+            )?,
+            exclude: Box::new(FilePatterns::read(
+                &raw.exclude.clone().unwrap_or_default(),
+            )?),
+            keep_extensions: raw
+                .keep_extensions
+                .as_ref()
+                .is_some_and(|keep| *keep.get_ref()),
+        },
+        RawKind::Gtest => {
+            let program = raw
+                .program
+                .as_ref()
+                .ok_or_else(|| missing_key("program", "gtest"))?;
+            CustomKind::GoogleTest {
+                program: parse_path(text, program, PROGRAM_PLACEHOLDERS)?,
+            }
+        }
+        RawKind::List => {
+            let list = raw
+                .list
+                .as_ref()
+                .ok_or_else(|| missing_key("list", "list"))?;
+            CustomKind::List {
+                list: parse_command(text, list, SUITE_PLACEHOLDERS)?,
+                has_records: raw.has_records(),
+            }
+        }
+    };
+    Ok(kind)
+}
+
+/// Returns the command that runs one test.
+fn test_command(text: &str, raw: &SuiteToml) -> Result<Template, Problem> {
+    let allowed = match raw.kind {
+        RawKind::Files => FILES_PLACEHOLDERS,
+        RawKind::Gtest => GTEST_PLACEHOLDERS,
+        RawKind::List => LIST_PLACEHOLDERS,
+    };
+    if let Some(command) = &raw.command {
+        return parse_command(text, command, allowed);
+    }
+    let default = match raw.kind {
+        RawKind::Files => FILE_COMMAND,
+        RawKind::Gtest => GTEST_COMMAND,
+        // Each record has its own command. This stand-in only marks the program as varying by test.
+        RawKind::List if raw.has_records() => "{flags}",
+        RawKind::List => return Err(missing_key("command", "list")),
+    };
+    let words: Vec<_> = default
+        .split(' ')
+        .map(|word| (0, word.to_owned()))
+        .collect();
+    Template::read(text, &words, allowed)
+}
+
+fn missing_key(key: &str, kind: &str) -> Problem {
+    let message = format!("missing key `{key}`, which is required for kind = \"{kind}\"");
+    Problem::new(0, message)
+}
+
+/// Checks the values that their types don't constrain enough.
+fn check_values(raw: &SuiteToml) -> Result<(), Problem> {
+    if let Some(factor) = raw
+        .timeout_factor
+        .as_ref()
+        .filter(|factor| !(*factor.get_ref() > 0.0 && factor.get_ref().is_finite()))
+    {
+        return Err(Problem::in_value(
+            factor,
+            "the factor must be greater than 0",
+        ));
+    }
+    if let (Some(_), Some(factor)) = (&raw.timeout, &raw.timeout_factor) {
+        return Err(Problem::in_value(
+            factor,
+            "use only one of `timeout` and `timeout-factor`",
+        ));
+    }
+    if let Some(prefix) = raw
+        .directives
+        .as_ref()
+        .filter(|prefix| prefix.get_ref().trim().is_empty())
+    {
+        return Err(Problem::in_value(
+            prefix,
+            "expected the start of a comment, such as \"//\" or \"#\"",
+        ));
+    }
+    for (name, value) in &raw.env {
+        check_variable(name.get_ref(), value).map_err(|why| Problem::in_value(name, why))?;
+    }
+    Ok(())
 }
 
 /// Checks that an environment variable can be set.

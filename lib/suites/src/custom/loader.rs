@@ -207,9 +207,9 @@ impl Loader for CustomLoader {
             flags: Vec::new(),
             files: Vec::new(),
         };
-        // Selecting a variant must not drop a project's tests. In an upstream checkout, a suite
+        // Selecting a variant must not drop a project's tests. In a V8 checkout, a suite
         // without variants follows the rule of the suites around it.
-        let always_runs = !config.uses_variants && run.rules.layout == Layout::Plain;
+        let always_runs = !config.uses_variants && run.rules.layout != Layout::V8;
         Ok(Candidate {
             name: name.to_owned(),
             dir,
@@ -511,11 +511,11 @@ impl CustomOpening<'_> {
     /// # Errors
     /// A placeholder without a value.
     fn service(&self) -> Result<Option<Service>, Placeholder> {
-        let Some((template, ports)) = &self.config.service else {
+        let Some(service) = &self.config.service else {
             return Ok(None);
         };
-        let (first, _) = template.split_first();
-        let mut command = self.setup_command(template)?;
+        let (first, _) = service.command.split_first();
+        let mut command = self.setup_command(&service.command)?;
         // A server depends on its machine's libraries, so keep the bare name rather than shipping
         // the binary like an engine.
         if let Some(name) = first
@@ -526,7 +526,7 @@ impl CustomOpening<'_> {
         }
         Ok(Some(Service {
             command,
-            ports: *ports,
+            ports: service.ports,
             file: None,
             has_certificate: false,
             request: None,

@@ -538,10 +538,18 @@ pub enum HostError {
 /// test262 on SHELL: ".
 #[derive(Debug, thiserror::Error)]
 pub enum ProbeError {
-    /// The shell crashes or hangs on a probe's script. The fields are what the shell does, such as
-    /// `hangs`, and the script's source.
-    #[error("it {0} on this script: {1}")]
-    Breaks(&'static str, &'static str),
+    /// The shell hangs on one of the checks.
+    #[error("it hangs on this script: {script}")]
+    HangsOn {
+        /// The source of the check.
+        script: &'static str,
+    },
+    /// The shell crashes on one of the checks.
+    #[error("it crashes on this script: {script}")]
+    CrashesOn {
+        /// The source of the check.
+        script: &'static str,
+    },
     /// The built-in shell is not probed.
     #[error("it is not an external program; specify one, as in --shell ./myjs")]
     Builtin,
@@ -554,19 +562,19 @@ pub enum ProbeError {
     /// The shell did not exit within this many seconds.
     #[error("it hangs: a script that only prints some lines did not finish within {0} s")]
     Hangs(u64),
-    /// The shell failed on a valid script. The string is its output, on separate lines.
+    /// The shell failed on a valid script, and printed these lines.
     #[error(
         "it {} on a script that only prints some lines, with print() or else console.log(){}\n    \
-         if it needs other arguments before the file, pass them with --extra-flags", .0.verb_phrase(), .1
+         if it needs other arguments before the file, pass them with --extra-flags", .0.verb_phrase(), quoted_lines(.1)
     )]
-    Fails(Exit, String),
-    /// The shell exited successfully without running the script.
+    Fails(Exit, Vec<String>),
+    /// The shell exited successfully without running the script, and printed these lines.
     #[error(
-        "it exited with code 0, but the lines of the script are not on its standard output{0}\n    \
+        "it exited with code 0, but the lines of the script are not on its standard output{}\n    \
          it must run the file that it gets as its argument,\n    \
-         and not read its program from standard input"
+         and not read its program from standard input", quoted_lines(.0)
     )]
-    Silent(String),
+    Silent(Vec<String>),
     /// The shell aborts after an uncaught exception.
     #[error(
         "it aborts after an uncaught exception; if that is intended, 'runner host init' writes a host file that allows it"
@@ -575,6 +583,11 @@ pub enum ProbeError {
     /// The shell always exits successfully.
     #[error("it exits with 0 after {0}, so every test would pass; it must exit with another code")]
     AlwaysSucceeds(&'static str),
+}
+
+/// Formats a program's output below the line of a message.
+fn quoted_lines(lines: &[String]) -> String {
+    lines.iter().map(|line| format!("\n    | {line}")).collect()
 }
 
 impl OpenError {

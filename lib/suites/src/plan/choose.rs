@@ -647,6 +647,15 @@ fn whole_suites(suites: &[String]) -> Vec<Selector> {
         .collect()
 }
 
+/// The names that shell completion offers.
+#[derive(Debug)]
+pub struct Choices {
+    /// Suites and groups.
+    pub suites: Vec<String>,
+    /// Variants and their aliases.
+    pub variants: Vec<String>,
+}
+
 /// TESTS arguments that are matched by name only, so that they can select tests in the history that
 /// may no longer exist. They mean the same as in a run.
 #[derive(Debug)]
@@ -674,19 +683,18 @@ impl NameSelection {
         Ok(Self { selectors, filters })
     }
 
-    /// Returns the names of a tree's suites and groups, and those of its variants and their
-    /// aliases. Opens no suite.
+    /// Returns the names that can be selected in a tree. Opens no suite.
     ///
     /// # Errors
     /// Any problem with the tree, its build's configuration or the options.
-    pub fn choices(options: &Options) -> Result<(Vec<String>, Vec<String>), OpenError> {
+    pub fn choices(options: &Options) -> Result<Choices, OpenError> {
         let project = Project::read(options.clone())?;
         let context = SelectionContext::read(&project)?;
         let run = context.run;
         let suites = context.suites_and_groups().map(String::from).collect();
         let mut variants = owned(&run.variants.names());
         variants.extend(run.variants.aliases.iter().map(|(name, _)| name.clone()));
-        Ok((suites, variants))
+        Ok(Choices { suites, variants })
     }
 
     /// Checks that the suites in `options.tests` exist, without opening them.

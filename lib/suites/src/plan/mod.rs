@@ -27,7 +27,7 @@ pub mod layout;
 
 mod lists;
 
-mod narrow;
+pub mod narrow;
 mod open;
 mod paths;
 pub mod products;

@@ -340,6 +340,31 @@ impl<'a> SuiteNames<'a> {
     }
 }
 
+/// The `--exclude` arguments that excluded no test.
+#[derive(Debug)]
+pub struct IneffectiveExclusions {
+    /// Arguments that match no test in the tree, with suggestions.
+    pub unmatched: Vec<Unmatched>,
+    /// Arguments whose tests are not selected anyway.
+    pub unselected: Vec<String>,
+}
+
+impl IneffectiveExclusions {
+    /// Keeps only the arguments that had no effect in another build either.
+    pub(super) fn intersect(&mut self, other: &Self) {
+        let is_unmatched = |text: &str| other.unmatched.iter().any(|entry| entry.selector == text);
+        self.unselected
+            .retain(|text| other.unselected.contains(text) || is_unmatched(text));
+        // An argument that matches a test in any build is not a mistake.
+        for entry in &self.unmatched {
+            if other.unselected.contains(&entry.selector) {
+                self.unselected.push(entry.selector.clone());
+            }
+        }
+        self.unmatched.retain(|entry| is_unmatched(&entry.selector));
+    }
+}
+
 impl Tree {
     /// Returns the typed selectors that matched no test, with suggestions. Walks the suites.
     pub fn unmatched(&self) -> Vec<Unmatched> {
@@ -364,13 +389,12 @@ impl Tree {
             .collect()
     }
 
-    /// Returns the `--exclude` arguments that had no effect: first those that match no test in the
-    /// tree, with suggestions, then those whose tests are not selected anyway. Walks the suites.
-    pub fn ineffective_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
+    /// Returns the `--exclude` arguments that had no effect. Walks the suites.
+    pub fn ineffective_exclusions(&self) -> IneffectiveExclusions {
         let exclusions = &self.narrowing.exclusions;
         let mut names = SuiteNames::new(self);
         let mut unmatched = Vec::new();
-        let mut idle = Vec::new();
+        let mut unselected = Vec::new();
         let texts: BTreeSet<&str> = exclusions
             .iter()
             .map(|exclusion| exclusion.selector.text.as_str())
@@ -388,10 +412,13 @@ impl Tree {
                 Some((_, first)) if !of_text.iter().any(|(_, one)| names.may_have(one)) => {
                     unmatched.push(names.unmatched(&first.selector));
                 }
-                _ => idle.push(text.to_owned()),
+                _ => unselected.push(text.to_owned()),
             }
         }
-        (unmatched, idle)
+        IneffectiveExclusions {
+            unmatched,
+            unselected,
+        }
     }
 
     /// Returns the TESTS arguments that select the test with this full name.

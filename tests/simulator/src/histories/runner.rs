@@ -8,7 +8,7 @@ use flotilla_daemon::status;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
-use flotilla_messages::wire::{CloseReason, Hello};
+use flotilla_messages::wire::Hello;
 use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerUpdate, Place};
 use flotilla_net::link::{Admission, LinkId};
 use flotilla_net::trust::TrustedKeys;
@@ -499,15 +499,10 @@ impl Proxy {
                 Effect::Worked => tell(room, peers::Input::Worked(peer)),
                 Effect::ToScheduler(kind) => report(room, executor, kind),
                 Effect::Over(end) => {
-                    let bye = end.reason.as_deref().unwrap_or_default();
+                    let bye = end.close_reason().to_string();
                     let is_fair = !bye.contains("violated") || room.machines[machine].lie.is_some();
                     assert!(is_fair, "protocol: the honest m{machine} is blamed: {bye}");
-                    room.close(
-                        socket,
-                        end.reason
-                            .clone()
-                            .map_or(CloseReason::RunOver, CloseReason::Other),
-                    );
+                    room.close(socket, end.close_reason());
                     tell(
                         room,
                         peers::Input::Over {

@@ -26,7 +26,7 @@ use flotilla_messages::{Fingerprint, PeerRole};
 use flotilla_scheduler::Candidates;
 
 use crate::launch::WorkerStart;
-use crate::proxy::{ProxyEnd, Reach, Target, unused_name};
+use crate::proxy::{ProxyEnd, ProxyFailure, Reach, Retry, Target, unused_name};
 
 /// The number of peers used regardless of the amount of work. Some may be down, busy or slow.
 const MIN_PEERS: usize = 4;
@@ -217,6 +217,16 @@ struct RunPeer {
     dials: u32,
     /// How many transfers were interrupted by a changed input since the peer last joined.
     rescans: u32,
+}
+
+/// How far a proxy got before it failed.
+#[derive(Clone, Copy, Debug)]
+struct FailedDial {
+    /// Whether a link was established.
+    answered: bool,
+    /// Whether the peer had joined the run.
+    joined: bool,
+    retry: Retry,
 }
 
 /// What to do with a peer whose proxy has ended.
@@ -674,7 +684,7 @@ impl PeersCore {
                 self.last_peer_left_at = Some(now);
             }
         }
-        let Some(reason) = &end.reason else {
+        let Some(ProxyFailure { reason, retry }) = end.failure else {
             // The scheduler has already reported the reason. A stopping run dismisses all of its
             // peers and does not wait for any.
             log::debug!("{} is dismissed", peer.target.name);
@@ -685,9 +695,13 @@ impl PeersCore {
             self.report_remaining_peers(effects);
             return;
         };
-        let reason = reason.clone();
+        let dial = FailedDial {
+            answered: key.is_some(),
+            joined: end.joined,
+            retry,
+        };
         peer.state = PeerState::Pausing;
-        self.redial_or_give_up(now, number, &end, key.is_some(), reason, effects);
+        self.redial_or_give_up(now, number, dial, reason, effects);
         self.dial_reserve(0, effects);
         self.report_remaining_peers(effects);
         if active_peers > 0 && self.need(now).is_urgent() && !self.none_left {
@@ -703,8 +717,7 @@ impl PeersCore {
         &mut self,
         now: Instant,
         number: usize,
-        end: &ProxyEnd,
-        answered: bool,
+        dial: FailedDial,
         reason: String,
         effects: &mut Vec<Effect>,
     ) {
@@ -717,15 +730,15 @@ impl PeersCore {
             .key
             .is_some_and(|key| self.distrusted.contains(&key));
         let decision = if is_trusted {
-            decide_redial(peer, end, answered, need)
+            decide_redial(peer, dial, need)
         } else {
             Redial::GiveUp
         };
         log::debug!(
-            "{name}: {decision:?} after {end:?} (dials: {}, trusted: {is_trusted}, need: {need:?})",
+            "{name}: {decision:?} after {dial:?} (dials: {}, trusted: {is_trusted}, need: {need:?})",
             peer.dials
         );
-        if end.is_retryable
+        if dial.retry == Retry::Later
             && is_trusted
             && let Some(key) = peer.target.key
         {
@@ -747,15 +760,15 @@ impl PeersCore {
                     "reconnecting to {name} in {:.1} s: {reason}",
                     pause.as_secs_f32()
                 );
-                if end.joined {
+                if dial.joined {
                     peer.left = Some(reason.clone());
                     effects.push(peer.role(PeerRole::Out { reason }));
-                } else if !peer.seems_alive(answered) && peer.dials == 1 {
+                } else if !peer.seems_alive(dial.answered) && peer.dials == 1 {
                     effects.push(Effect::Notice(format!(
                         "{name} is not used for now: {reason}"
                     )));
                     effects.push(peer.role(PeerRole::Out { reason }));
-                } else if !peer.has_joined && peer.seems_alive(answered) {
+                } else if !peer.has_joined && peer.seems_alive(dial.answered) {
                     effects.push(peer.idle(reason));
                 }
                 effects.push(Effect::Pause {
@@ -763,7 +776,7 @@ impl PeersCore {
                     pause,
                 });
             }
-            Redial::GiveUp => self.give_up(number, reason, end.joined, effects),
+            Redial::GiveUp => self.give_up(number, reason, dial.joined, effects),
         }
     }
 
@@ -872,10 +885,9 @@ impl PeersCore {
     }
 }
 
-/// Decides what to do with a trusted peer whose proxy has ended. `answered` means that a link was
-/// established.
-fn decide_redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need) -> Redial {
-    if end.is_outdated && !end.joined && peer.rescans < MAX_RESCANS {
+/// Decides what to do with a trusted peer whose proxy has ended.
+fn decide_redial(peer: &RunPeer, dial: FailedDial, need: Need) -> Redial {
+    if dial.retry == Retry::AfterRescan && !dial.joined && peer.rescans < MAX_RESCANS {
         return Redial::Rescan;
     }
     // A peer that never responded is probably down. But a run with no other executor relies on the
@@ -884,7 +896,7 @@ fn decide_redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need) -> 
     let is_vouched_for = need.is_urgent() && peer.target.key.is_some();
     let may_come =
         is_vouched_for || peer.is_specified_by_address() || peer.target.reach.is_listen_worker();
-    if !end.is_retryable || !(peer.seems_alive(answered) || may_come) {
+    if dial.retry != Retry::Later || !(peer.seems_alive(dial.answered) || may_come) {
         return Redial::GiveUp;
     }
     // A run that does not depend on peers finishes regardless, so it can keep retrying. A stalled

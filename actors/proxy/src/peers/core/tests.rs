@@ -84,10 +84,7 @@ impl World {
 
     /// Ends the proxy of the first peer, which has presented its key, because a file has changed.
     fn outdated(&mut self) -> Vec<Effect> {
-        let end = ProxyEnd {
-            is_outdated: true,
-            ..reset(false, false)
-        };
+        let end = failed(false, Retry::AfterRescan);
         self.handle(Input::Over {
             peer: 0,
             key: Some(KEY),
@@ -96,13 +93,21 @@ impl World {
     }
 }
 
-fn reset(joined: bool, is_retryable: bool) -> ProxyEnd {
+fn failed(joined: bool, retry: Retry) -> ProxyEnd {
+    let reason = "reset".into();
     ProxyEnd {
-        reason: Some("reset".into()),
         joined,
-        is_retryable,
-        is_outdated: false,
+        failure: Some(ProxyFailure { reason, retry }),
     }
+}
+
+fn reset(joined: bool, is_retryable: bool) -> ProxyEnd {
+    let retry = if is_retryable {
+        Retry::Later
+    } else {
+        Retry::Never
+    };
+    failed(joined, retry)
 }
 
 fn pauses(effects: &[Effect]) -> Vec<u64> {
@@ -489,8 +494,8 @@ fn a_peer_that_comes_back_or_later_joins_and_one_that_moves_is_found_again() {
         peer: 0,
         key: Some(KEY),
         end: ProxyEnd {
-            reason: None,
-            ..reset(true, false)
+            joined: true,
+            failure: None,
         },
     });
     assert_eq!(world.handle(Input::Usable(bob(5))), []);
@@ -687,16 +692,13 @@ impl Model {
                 let key = answered.then(|| key(peer));
                 let joined = was == Some(Is::Here);
                 self.last_left = joined.then_some(self.now).or(self.last_left);
-                let reason = reason.then(|| "reset".to_owned());
-                let comes_back = is_retryable && reason.is_some();
-                let is_dismissed = reason.is_none();
+                let failure = reset(joined, is_retryable).failure.filter(|_| reason);
+                let comes_back = is_retryable && failure.is_some();
+                let is_dismissed = failure.is_none();
                 self.handle(Input::Over {
                     peer,
                     key,
-                    end: ProxyEnd {
-                        reason,
-                        ..reset(joined, is_retryable)
-                    },
+                    end: ProxyEnd { joined, failure },
                 });
                 assert!(
                     comes_back || !has_proxy || self.peers[&peer] == Is::Gone,

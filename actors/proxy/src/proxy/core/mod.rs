@@ -141,14 +141,50 @@ pub enum Effect {
 /// How a proxy ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProxyEnd {
-    /// Why it ended; `None` if the scheduler stopped it.
-    pub reason: Option<String>,
     /// Whether the peer had joined the run.
     pub joined: bool,
-    /// Whether a retry may succeed, because the connection dropped or the peer is restarting.
-    pub is_retryable: bool,
-    /// Whether the peer lacks a file that has changed since the scan.
-    pub is_outdated: bool,
+    /// Why it ended; `None` if the scheduler stopped it.
+    pub failure: Option<ProxyFailure>,
+}
+
+impl ProxyEnd {
+    /// Returns the reason with which the link to the peer is closed.
+    pub fn close_reason(&self) -> CloseReason {
+        match &self.failure {
+            Some(failure) => CloseReason::Other(failure.reason.clone()),
+            None => CloseReason::RunOver,
+        }
+    }
+}
+
+/// Why a peer cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProxyFailure {
+    /// The message for users.
+    pub reason: String,
+    /// Whether another attempt may succeed.
+    pub retry: Retry,
+}
+
+/// Whether a peer is worth another attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retry {
+    /// The same failure would happen again.
+    Never,
+    /// The connection dropped, or the peer is restarting.
+    Later,
+    /// The peer lacks a file that has changed since the scan.
+    AfterRescan,
+}
+
+impl Retry {
+    fn later_if(is_temporary: bool) -> Self {
+        if is_temporary {
+            Self::Later
+        } else {
+            Self::Never
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -202,8 +238,6 @@ pub struct ProxyCore {
     has_credit: bool,
     /// Whether the peer has sent a result.
     worked: bool,
-    /// Whether a file that the peer lacks has changed since the scan.
-    is_outdated: bool,
 }
 
 impl ProxyCore {
@@ -244,17 +278,18 @@ impl ProxyCore {
                 } else {
                     String::new()
                 };
-                self.end(format!("{end}{hint}"), may_come_back(&end), effects);
+                self.end(
+                    format!("{end}{hint}"),
+                    Retry::later_if(may_come_back(&end)),
+                    effects,
+                );
             }
             Input::Unreachable {
                 reason,
                 is_retryable,
-            } => self.end(reason, is_retryable, effects),
+            } => self.end(reason, Retry::later_if(is_retryable), effects),
             Input::LocalError(reason) => self.give_up(reason, effects),
-            Input::Outdated(reason) => {
-                self.is_outdated = true;
-                self.give_up(reason, effects);
-            }
+            Input::Outdated(reason) => self.end(reason, Retry::AfterRescan, effects),
             Input::Distrusted(reason) => {
                 effects.push(Effect::Send(WorkMessage::Done));
                 self.give_up(reason, effects);
@@ -381,7 +416,7 @@ impl ProxyCore {
                 }
             }
             (WorkMessage::JobDied { reason }, ProxyState::Serving) => {
-                self.end(untrusted_text(reason, LONG), true, effects);
+                self.end(untrusted_text(reason, LONG), Retry::Later, effects);
             }
             (WorkMessage::Refused { reason }, _) => {
                 self.give_up(reason.sanitized(LONG).about_sender("it says"), effects);
@@ -543,18 +578,16 @@ impl ProxyCore {
         self.state = ProxyState::Stopped;
         effects.extend(mem::take(&mut self.leases).into_keys().map(withdrawn));
         effects.push(Effect::Over(ProxyEnd {
-            reason: None,
             joined,
-            is_retryable: false,
-            is_outdated: false,
+            failure: None,
         }));
     }
 
     fn give_up(&mut self, reason: String, effects: &mut Vec<Effect>) {
-        self.end(reason, false, effects);
+        self.end(reason, Retry::Never, effects);
     }
 
-    fn end(&mut self, reason: String, is_retryable: bool, effects: &mut Vec<Effect>) {
+    fn end(&mut self, reason: String, retry: Retry, effects: &mut Vec<Effect>) {
         log::debug!(
             "proxy ended in state {:?} with {} leases: {reason}",
             self.state,
@@ -571,10 +604,8 @@ impl ProxyCore {
             }));
         }
         effects.push(Effect::Over(ProxyEnd {
-            reason: Some(reason),
             joined,
-            is_retryable,
-            is_outdated: self.is_outdated,
+            failure: Some(ProxyFailure { reason, retry }),
         }));
     }
 

@@ -12,7 +12,7 @@ use flotilla_pool::executor::{ExecutorEventKind, Failed, Lease, LeaseId, LeaseRe
 use flotilla_scheduler::fake;
 use proptest::prelude::*;
 
-use super::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
+use super::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd, ProxyFailure, Retry};
 
 const BLOBS: usize = 10;
 const LIMITS: PeerLimits = PeerLimits {
@@ -95,7 +95,10 @@ impl Bench {
                 [
                     ..,
                     Effect::Over(ProxyEnd {
-                        is_retryable: false,
+                        failure: Some(ProxyFailure {
+                            retry: Retry::Never,
+                            ..
+                        }),
                         ..
                     })
                 ]
@@ -124,7 +127,7 @@ impl Bench {
 
     fn reason(&self) -> Option<&str> {
         self.done.iter().find_map(|effect| match effect {
-            Effect::Over(ProxyEnd { reason, .. }) => reason.as_deref(),
+            Effect::Over(end) => Some(end.failure.as_ref()?.reason.as_str()),
             _ => None,
         })
     }
@@ -133,15 +136,15 @@ impl Bench {
 #[test]
 fn a_dead_job_calls_for_a_retry_and_a_changed_file_for_a_new_scan() {
     let end = |input| match Bench::serving().take(input) {
-        [.., Effect::Over(end)] => (end.is_retryable, end.is_outdated),
+        [.., Effect::Over(end)] => end.failure.as_ref().unwrap().retry,
         other => panic!("{other:?}"),
     };
     let died = WorkMessage::JobDied {
         reason: "killed".into(),
     };
-    assert_eq!(end(Input::Received(died)), (true, false));
-    assert_eq!(end(Input::Outdated("a.js".into())), (false, true));
-    assert_eq!(end(Input::LocalError("no memory".into())), (false, false));
+    assert_eq!(end(Input::Received(died)), Retry::Later);
+    assert_eq!(end(Input::Outdated("a.js".into())), Retry::AfterRescan);
+    assert_eq!(end(Input::LocalError("no memory".into())), Retry::Never);
 }
 
 #[test]
@@ -401,10 +404,9 @@ fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
                 ..,
                 Effect::Over(ProxyEnd {
                     joined: true,
-                    is_retryable,
-                    ..
+                    failure: Some(failure),
                 }),
-            ] => *is_retryable,
+            ] => failure.retry == Retry::Later,
             other => panic!("{other:?}"),
         }
     };

@@ -455,7 +455,7 @@ fn a_machine_that_passes_five_known_failures_and_everything_else_makes_the_run_i
     }
 }
 
-/// The scenarios of `benches/fleet.py`, in simulated time.
+/// `benches/fleet.py` measures one of these scenarios with real workers.
 #[test]
 fn cross_checks_take_a_bounded_share_of_the_time() {
     for (nature, percent, limit) in [

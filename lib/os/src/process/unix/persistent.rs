@@ -1,6 +1,7 @@
 //! A long-lived process that runs many tests for one slot: a [fork server](super::ForkServer) or a
 //! [warm engine](flotilla_messages::WarmRun).
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::hash::{BuildHasher, RandomState};
@@ -37,18 +38,25 @@ pub struct PersistentProcess {
     pub(super) socket: UnixStream,
     /// The process's standard output and standard error.
     pipes: [Arc<OwnedFd>; 2],
-    command: (Vec<OsString>, BTreeMap<String, String>, Vec<String>),
+    command: CommandKey,
     /// The number of tests submitted to the process.
     pub(super) test_count: u32,
     /// A random offset added to test numbers, so that a test cannot guess its number.
     pub(super) offset: u32,
 }
 
+/// The parts of a command that must be the same for its process to be reused.
+struct CommandKey {
+    argv: Vec<OsString>,
+    env: BTreeMap<String, String>,
+    unset: Vec<String>,
+}
+
 impl PersistentProcess {
     /// Whether the process can be reused: it runs this command, and has received fewer than
     /// `max_tests` tests.
     pub fn fits(&self, launch: Launch<'_>, max_tests: u32) -> bool {
-        let (argv, env, unset) = &self.command;
+        let CommandKey { argv, env, unset } = &self.command;
         self.test_count < max_tests
             && argv == launch.argv
             && env == launch.env
@@ -71,11 +79,11 @@ impl PersistentProcess {
             .stdout(out_end)
             .stderr(err_end)
             .spawn()?;
-        let command = (
-            launch.argv.to_vec(),
-            launch.env.clone(),
-            launch.unset.to_vec(),
-        );
+        let command = CommandKey {
+            argv: launch.argv.to_vec(),
+            env: launch.env.clone(),
+            unset: launch.unset.to_vec(),
+        };
         Ok(Self {
             child,
             socket,
@@ -203,7 +211,7 @@ impl Worker {
         // proof of success.
         if engine.test_count > 1 {
             drain(end, switch, &mut streams, &mut self.buffer);
-            let late = streams[0].latest();
+            let late = latest_stdout(&streams);
             if !late.is_empty() {
                 let printed = untrusted_text(late.trim_ascii(), SHORT);
                 return Err(WarmError::LateOutput(printed));
@@ -215,7 +223,7 @@ impl Worker {
         let number = engine.test_count.wrapping_add(engine.offset);
         let (_, begun) = clock.start_process(|| engine.send_request(number, file))?;
         let age = || clock.now().saturating_duration_since(begun);
-        while parse_answer(&streams[0].latest(), number)?.is_none() {
+        while parse_answer(&latest_stdout(&streams), number)?.is_none() {
             let Some(rest) = limits.timeout.checked_sub(age()) else {
                 let [stdout, stderr] = streams.map(Stream::finish);
                 return Err(WarmError::TimedOut(Box::new(Output {
@@ -234,7 +242,7 @@ impl Worker {
             }
             if ready.ended {
                 drain(end, switch, &mut streams, &mut self.buffer);
-                if parse_answer(&streams[0].latest(), number)?.is_some() {
+                if parse_answer(&latest_stdout(&streams), number)?.is_some() {
                     break;
                 }
                 let output = self.close_input_and_wait(engine, streams, limits, switch);
@@ -249,7 +257,7 @@ impl Worker {
         let duration = age();
         // Standard error is a separate pipe, so its last bytes may not have been read yet.
         drain(end, switch, &mut streams, &mut self.buffer);
-        let latest = streams[0].latest();
+        let latest = latest_stdout(&streams);
         let Some((before, code)) = parse_answer(&latest, number)? else {
             // So much output followed the response that it is no longer in the buffer.
             return Err(WarmError::LateOutput(untrusted_text(&*latest, SHORT)));
@@ -267,4 +275,9 @@ impl Worker {
             ..Output::default()
         })
     }
+}
+
+/// Returns the end of standard output, where an engine prints its answer.
+fn latest_stdout<'a>([stdout, _]: &'a [Stream<'_>; 2]) -> Cow<'a, [u8]> {
+    stdout.latest()
 }

@@ -109,15 +109,11 @@ impl Worker {
             },
         );
         match result {
-            Ok(Supervised::Ended(ended, None)) => {
+            Ok(Supervised::Ended(ended)) => {
                 self.watch = Some(watch);
                 Ok(ended)
             }
-            Ok(Supervised::NeverStarted) => {
-                self.watch = Some(watch);
-                Ok(never_started())
-            }
-            Ok(Supervised::Ended(ended, Some(child))) => {
+            Ok(Supervised::Unkillable { ended, child }) => {
                 log::warn!(
                     "process {child} of {} survived SIGKILL; abandoning it",
                     program.display()
@@ -165,9 +161,8 @@ impl Worker {
                 inspector,
             },
         ) {
-            Ok(Supervised::Ended(ended, None)) => Some(ended),
-            Ok(Supervised::NeverStarted) => Some(never_started()),
-            Ok(Supervised::Ended(_, Some(_))) | Err(_) => None,
+            Ok(Supervised::Ended(ended)) => Some(ended),
+            Ok(Supervised::Unkillable { .. }) | Err(_) => None,
         }
     }
 
@@ -190,7 +185,7 @@ impl Worker {
             started,
         }) = self.start(starter, switch)?
         else {
-            return Ok(Supervised::NeverStarted);
+            return Ok(Supervised::Ended(never_started()));
         };
         let clock = &switch.clock;
         let mut leader = Leader {
@@ -206,7 +201,8 @@ impl Worker {
             Stream::new(out, limits.cap, long_out).live(live, PrintedTo::Stdout),
             Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
         ];
-        let file_poll_interval = streams[0].is_file().then_some(FILE_POLL_INTERVAL);
+        let has_files = streams.iter().any(Stream::is_file);
+        let file_poll_interval = has_files.then_some(FILE_POLL_INTERVAL);
         let mut phase = Phase::Running {
             deadline: begun.checked_add(limits.timeout),
         };
@@ -303,7 +299,7 @@ impl Worker {
             // Files give no such signal, so check whether any of the group's processes, which are
             // now orphans, are still running.
             let is_group_alive = || {
-                file_poll_interval.is_some()
+                has_files
                     && orphans.is_some_and(|(orphans, lease)| !orphans.left_by(lease).is_empty())
             };
             stopped |= read_until(
@@ -345,14 +341,15 @@ impl Worker {
             started,
             ..Output::default()
         };
-        Ok(Supervised::Ended(
-            Ended {
-                output,
-                stopped,
-                suspended: suspension.reason(),
-            },
-            leader.take(),
-        ))
+        let ended = Ended {
+            output,
+            stopped,
+            suspended: suspension.reason(),
+        };
+        Ok(match leader.take() {
+            Some(child) => Supervised::Unkillable { ended, child },
+            None => Supervised::Ended(ended),
+        })
     }
 
     /// Starts the process with its streams connected; `None` if the run was stopped before that was
@@ -403,16 +400,11 @@ struct Spawned {
 }
 
 /// The result of supervising a process.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "returned once for each process, and nearly always the large variant"
-)]
 enum Supervised {
-    /// The process finished. Includes its PID if it survived SIGKILL for longer than
-    /// `KILL_TIMEOUT`.
-    Ended(Ended, Option<Pid>),
-    /// The run was stopped before the process could be started.
-    NeverStarted,
+    /// The process exited, or the run was stopped before it could be started.
+    Ended(Ended),
+    /// The process survived SIGKILL for longer than `KILL_TIMEOUT`.
+    Unkillable { ended: Ended, child: Pid },
 }
 
 /// The step that failed.
@@ -608,16 +600,11 @@ pub(super) struct Ready {
 pub(super) fn wait(
     end: Option<BorrowedFd<'_>>,
     switch: &StopSwitch,
-    streams: &[Stream<'_>; 2],
+    [stdout, stderr]: &[Stream<'_>; 2],
     timeout: Option<Duration>,
 ) -> Result<Ready, Errno> {
     // List each descriptor at most once, because macOS only fills in the last of duplicate entries.
-    let wanted = [
-        end,
-        Some(switch.descriptor()),
-        streams[0].pipe(),
-        streams[1].pipe(),
-    ];
+    let wanted = [end, Some(switch.descriptor()), stdout.pipe(), stderr.pipe()];
     let awaited = |descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN);
     let mut list: Vec<PollFd<'_>> = wanted.into_iter().flatten().map(awaited).collect();
     let mut timeout = timeout.map(timespec);

@@ -20,6 +20,7 @@ use flotilla_options::keys;
 use super::description::Description;
 use super::inputs::Inputs;
 use super::instance::{Instance, Listed};
+use super::narrow::IneffectiveExclusions;
 use super::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed, shuffled};
 use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
@@ -294,7 +295,7 @@ impl Products {
     /// # Errors
     /// The source cannot be read, or there is no such test.
     pub fn source(&self, id: CaseId) -> Result<Vec<u8>, ReadError> {
-        let (tree, _, local_id) = self.parts(id);
+        let DecodedId { tree, local_id, .. } = self.parts(id);
         tree.source(local_id)
     }
 
@@ -326,27 +327,13 @@ impl Products {
         self.first().selected_by(name)
     }
 
-    /// Returns the `--exclude` arguments that had no effect in any product: first those that match
-    /// no test in the tree, with suggestions, then those whose tests are not selected anyway.
-    pub fn ineffective_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
-        let (mut unmatched, mut idle) = self.first().ineffective_exclusions();
+    /// Returns the `--exclude` arguments that had no effect in any product.
+    pub fn ineffective_exclusions(&self) -> IneffectiveExclusions {
+        let mut ineffective = self.first().ineffective_exclusions();
         for tree in self.trees().skip(1) {
-            let (unmatched_here, idle_here) = tree.ineffective_exclusions();
-            let is_unmatched =
-                |text: &str| unmatched_here.iter().any(|entry| entry.selector == text);
-            // An argument that matches a test in any build is not a mistake, so it moves from the
-            // first list to the second.
-            idle.extend(
-                unmatched
-                    .iter()
-                    .map(|entry| entry.selector.clone())
-                    .filter(|text| idle_here.contains(text)),
-            );
-            unmatched.retain(|entry| is_unmatched(&entry.selector));
-            // An argument that is in neither of this build's lists has excluded one of its tests.
-            idle.retain(|text| idle_here.contains(text) || is_unmatched(text));
+            ineffective.intersect(&tree.ineffective_exclusions());
         }
-        (unmatched, idle)
+        ineffective
     }
 
     /// Fails if `--exclude` and `--filter` remove every test that `is_selected` accepts. Stops
@@ -494,26 +481,29 @@ impl Products {
         u32::try_from(self.trees.len()).unwrap_or(u32::MAX)
     }
 
-    /// Splits an id into the product's tree, the round, and the id within that tree.
-    fn parts(&self, id: CaseId) -> (&Tree, u32, CaseId) {
+    fn parts(&self, id: CaseId) -> DecodedId<'_> {
         let index = (id.0 >> TREE_BITS) as u32;
         let local_id = CaseId(id.0 & ((1 << TREE_BITS) - 1));
-        (
-            &self.trees[(index % self.count()) as usize],
-            index / self.count(),
+        DecodedId {
+            tree: &self.trees[(index % self.count()) as usize],
+            round: index / self.count(),
             local_id,
-        )
+        }
     }
 
     fn instance(&self, id: CaseId) -> Option<Instance<'_>> {
-        let (tree, _, local_id) = self.parts(id);
+        let DecodedId { tree, local_id, .. } = self.parts(id);
         tree.instance(local_id)
     }
 
     /// Builds a case with the seed of its round. With `names_round`, its name also includes the
     /// round.
     fn build_case(&self, id: CaseId, names_round: bool) -> Result<TestCase, Box<Unrunnable>> {
-        let (tree, round, local_id) = self.parts(id);
+        let DecodedId {
+            tree,
+            round,
+            local_id,
+        } = self.parts(id);
         let run_seed = tree.run.options.random_seed;
         let seed = self.repeats.seed(run_seed, round);
         let mut made = tree.case(local_id);
@@ -566,6 +556,15 @@ impl Products {
     }
 }
 
+/// What a [`CaseId`] of the run encodes.
+struct DecodedId<'a> {
+    /// The product's tree.
+    tree: &'a Tree,
+    round: u32,
+    /// The id within that tree.
+    local_id: CaseId,
+}
+
 /// Appends a label to a name's detail.
 fn add_to_detail(name: &mut TestName, label: Option<&str>) {
     match (&mut name.detail, label) {
@@ -595,7 +594,7 @@ impl Cases for Products {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
         match self.shuffle_seed {
             Some(seed) => Box::new(shuffled(self.in_order(), seed, |entry| {
-                self.parts(entry.id).1
+                self.parts(entry.id).round
             })),
             None => Box::new(self.in_order()),
         }
@@ -618,14 +617,14 @@ impl Cases for Products {
         let Some(mut name) = self.name_of(id) else {
             return Unrunnable::no_such_test(id).name;
         };
-        let (tree, round, _) = self.parts(id);
+        let DecodedId { tree, round, .. } = self.parts(id);
         let seed = self.repeats.seed(tree.run.options.random_seed, round);
         add_to_detail(&mut name, self.repeats.label(round, seed).as_deref());
         name
     }
 
     fn source_file(&self, id: CaseId) -> Option<PathBuf> {
-        let (tree, _, local_id) = self.parts(id);
+        let DecodedId { tree, local_id, .. } = self.parts(id);
         tree.source_file(local_id)
     }
 

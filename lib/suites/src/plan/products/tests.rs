@@ -288,9 +288,9 @@ fn ids_come_apart_as_they_were_put_together() {
     let products = Products::new(trees, Repeats::Same(times(32_768))).unwrap();
     proptest!(|(own in 0_u64..1 << TREE_BITS, product in 0_u32..2, round in 0_u32..32_768)| {
         let id = with_index(CaseId(own), round * 2 + product);
-        let (tree, its_round, its_id) = products.parts(id);
-        prop_assert!(std::ptr::eq(tree, &products.trees[product as usize]));
-        prop_assert_eq!((its_round, its_id), (round, CaseId(own)));
+        let parts = products.parts(id);
+        prop_assert!(std::ptr::eq(parts.tree, &products.trees[product as usize]));
+        prop_assert_eq!((parts.round, parts.local_id), (round, CaseId(own)));
     });
 }
 

@@ -63,20 +63,51 @@ const REJECTION_PATTERN: &str = r"(?P<rejection>(?i:unhandled.*reject|uncaught \
 const MATCH_CHECKS: [HostCheck; 2] = [checks::SCRIPT_END, checks::FAILURE];
 /// The options that shells use to run a module.
 const MODULE_OPTIONS: [&str; 2] = ["--module", "-m"];
-/// The members of `$262` that need engine support, each with the features and harness files that
-/// indicate that a test uses it.
-const MEMBERS: [(&str, &[&str], &[&str]); 7] = [
-    ("createRealm", &["cross-realm"], &[]),
-    ("evalScript", &[], &[]),
-    ("detachArrayBuffer", &[], &["detachArrayBuffer.js"]),
-    ("gc", &["host-gc-required"], &[]),
-    ("agent", &[], &["atomicsHelper.js"]),
-    ("IsHTMLDDA", &["IsHTMLDDA"], &[]),
-    (
-        "AbstractModuleSource",
-        &["source-phase-imports-module-source"],
-        &[],
-    ),
+/// A member of `$262` that needs engine support.
+struct Member {
+    name: &'static str,
+    /// The features that indicate that a test uses it.
+    features: &'static [&'static str],
+    /// The harness files that use it.
+    includes: &'static [&'static str],
+}
+
+const MEMBERS: [Member; 7] = [
+    Member {
+        name: "createRealm",
+        features: &["cross-realm"],
+        includes: &[],
+    },
+    Member {
+        name: "evalScript",
+        features: &[],
+        includes: &[],
+    },
+    Member {
+        name: "detachArrayBuffer",
+        features: &[],
+        includes: &["detachArrayBuffer.js"],
+    },
+    Member {
+        name: "gc",
+        features: &["host-gc-required"],
+        includes: &[],
+    },
+    Member {
+        name: "agent",
+        features: &[],
+        includes: &["atomicsHelper.js"],
+    },
+    Member {
+        name: "IsHTMLDDA",
+        features: &["IsHTMLDDA"],
+        includes: &[],
+    },
+    Member {
+        name: "AbstractModuleSource",
+        features: &["source-phase-imports-module-source"],
+        includes: &[],
+    },
 ];
 /// An expression that is true if the main agent may not block.
 const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
@@ -168,9 +199,9 @@ impl Draft {
         if self.error_type.is_none() || !self.names_syntax_errors {
             missing_capabilities.push("error names".into());
         }
-        for (member, ..) in MEMBERS {
-            if !self.has(member) {
-                missing_capabilities.push(format!("$262.{member}"));
+        for Member { name, .. } in MEMBERS {
+            if !self.has(name) {
+                missing_capabilities.push(format!("$262.{name}"));
             }
         }
         missing_capabilities
@@ -216,15 +247,15 @@ impl Draft {
                 "the shell's output does not name the error that they expect",
             );
         }
-        for (member, features, includes) in MEMBERS.iter().filter(|(member, ..)| !self.has(member))
-        {
-            let mut keys = format!("mentions = [\"$262.{member}\"]");
-            for (key, values) in [("features", features), ("includes", includes)] {
+        for member in MEMBERS.iter().filter(|member| !self.has(member.name)) {
+            let name = member.name;
+            let mut keys = format!("mentions = [\"$262.{name}\"]");
+            for (key, values) in [("features", member.features), ("includes", member.includes)] {
                 if !values.is_empty() {
                     keys.push_str(&format!("\n{key} = {values:?}"));
                 }
             }
-            add_skip_rule(keys, &format!("the shell has no $262.{member}"));
+            add_skip_rule(keys, &format!("the shell has no $262.{name}"));
         }
         text
     }
@@ -269,8 +300,13 @@ pub struct ShellProbe {
     outputs: RefCell<HashMap<Attempt, Output>>,
 }
 
-/// The command line, script and harness of one execution.
-type Attempt = (Vec<OsString>, Vec<u8>, Option<Vec<u8>>);
+/// Everything that determines the output of one execution.
+#[derive(PartialEq, Eq, Hash)]
+struct Attempt {
+    argv: Vec<OsString>,
+    script: Vec<u8>,
+    harness: Option<Vec<u8>>,
+}
 
 impl ShellProbe {
     /// Returns a host file for the shell that these options specify.
@@ -469,7 +505,9 @@ impl ShellProbe {
             ["Intl", "Promise", "Symbol"]
                 .map(|name| (name, format!("typeof {name} !== 'undefined'"))),
         );
-        probes.extend(MEMBERS.map(|(member, ..)| (member, format!("$262.{member} !== undefined"))));
+        probes.extend(
+            MEMBERS.map(|Member { name, .. }| (name, format!("$262.{name} !== undefined"))),
+        );
         probes.extend([
             ("cannot-block", CANNOT_BLOCK.into()),
             ("end", "true".into()),
@@ -609,12 +647,12 @@ impl ShellProbe {
         let Some((judge, output)) = self.attempt(host, check)? else {
             return Ok(None);
         };
-        let how = match flotilla_judge::judge(&judge, &output, None).outcome {
-            Outcome::Timeout => "hangs",
-            Outcome::Crash => "crashes",
-            _ => return Ok(Some(output)),
-        };
-        Err(self.error(ProbeError::Breaks(how, check.code)))
+        let script = check.code;
+        match flotilla_judge::judge(&judge, &output, None).outcome {
+            Outcome::Timeout => Err(self.error(ProbeError::HangsOn { script })),
+            Outcome::Crash => Err(self.error(ProbeError::CrashesOn { script })),
+            _ => Ok(Some(output)),
+        }
     }
 
     /// Returns why a check does not have its expected outcome, or `None` if it does.
@@ -727,11 +765,11 @@ impl ShellProbe {
     /// Runs the shell on a file and its harness, or returns the cached output.
     fn run(&self, args: &[Arg], files: Assembled) -> Result<Output, HostError> {
         let command = self.command_with(args);
-        let attempt = (
-            command.argv.clone(),
-            files.file.clone(),
-            files.harness.clone(),
-        );
+        let attempt = Attempt {
+            argv: command.argv.clone(),
+            script: files.file.clone(),
+            harness: files.harness.clone(),
+        };
         if let Some(output) = self.outputs.borrow().get(&attempt) {
             return Ok(output.clone());
         }
@@ -760,15 +798,12 @@ fn create_checkout() -> std::io::Result<(TempDir, WriteRoot)> {
     Ok((dir, write_root))
 }
 
-/// Returns the first few lines of a shell's output, indented.
-fn printed(output: &Output) -> String {
+/// Returns the first few lines of a shell's output.
+fn printed(output: &Output) -> Vec<String> {
     const MAX_LINES: usize = 8;
     let text = untrusted_lines(
         format!("{}{}", output.stderr.text(), output.stdout.text()),
         LONG,
     );
-    text.lines()
-        .take(MAX_LINES)
-        .map(|line| format!("\n    | {line}"))
-        .collect()
+    text.lines().take(MAX_LINES).map(String::from).collect()
 }
