@@ -404,9 +404,9 @@ fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
                 ..,
                 Effect::Over(ProxyEnd {
                     joined: true,
-                    failure: Some(failure),
+                    failure,
                 }),
-            ] => failure.retry == Retry::Later,
+            ] => matches!(failure, Some(failure) if failure.retry == Retry::Later),
             other => panic!("{other:?}"),
         }
     };
