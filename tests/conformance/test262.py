@@ -1,22 +1,25 @@
 #!/usr/bin/env python3
-"""Compares the verdict of every half of test262 on node with that of npm's test262-harness.
+"""Compares the verdicts of test262 on node with those of npm's test262-harness.
 
 usage: tests/conformance/test262.py CHECKOUT --harness DIR [--every N] [AREA ...]
 
 AREA is a directory below CHECKOUT/test (default: built-ins/Array language/expressions language/module-code). --every N
 takes every Nth file of them. Needs target/release/runner (--runner), node in PATH, and the harness:
 `npm install test262-harness@10` somewhere, named with --harness DIR (which holds node_modules). --results FILE takes the
-harness's verdicts from FILE, or writes them there.
+harness's verdicts from FILE, or writes them there. The exit code is 1 if any verdict differs.
 """
 
 import argparse
+import collections
 import json
 import os
 import re
 import shutil
 import subprocess
 import sys
+import tempfile
 import time
+from pathlib import Path
 
 AREAS = ["built-ins/Array", "language/expressions", "language/module-code"]
 JOBS = 2
@@ -33,18 +36,24 @@ def files(checkout, areas, every):
     return found[::every]
 
 
-def ours(args, tests, more=()):
-    command = [args.runner, "--root", args.checkout, "--shell", shutil.which("node"), "--no-config", "--no-history",
-               "--no-network", f"-j{JOBS}", "--exit-after-n-failures=0", *more]
-    # More names than fit into a command line are passed in parts.
-    begun = time.monotonic()
-    outputs = []
-    for at in range(0, len(tests), 2000):
-        ran = subprocess.run(command + tests[at:at + 2000], capture_output=True, text=True, errors="replace")
+def our_results(runner, checkout, tests, *options):
+    """Runs test files. Maps (name, whether it is the strict mode) to the reason for the failure, or to None for a pass."""
+    with tempfile.TemporaryDirectory() as work:
+        test_list = Path(work, "tests")
+        test_list.write_text("\n".join(tests))
+        log = Path(work, "events")
+        command = [runner, "--root", checkout, "--no-config", "--no-history", "--no-network", f"-j{JOBS}", "--max-fail=0"]
+        ran = subprocess.run([*command, "--test-list", test_list, "--events", log, *options], stdout=subprocess.DEVNULL)
         if ran.returncode not in (0, 1):
-            sys.exit(f"runner failed: {ran.returncode}\n{ran.stderr}")
-        outputs.append(ran.stdout)
-    return time.monotonic() - begun, "\n".join(outputs)
+            sys.exit(f"runner exited with code {ran.returncode}")
+        events = map(json.loads, log.read_bytes().splitlines())
+    results = {}
+    for event in events:
+        if event["type"] == "test_finished":
+            test = event["test"]
+            reason = None if event["outcome"] == "pass" else event.get("reason", event["outcome"])
+            results[test["name"], test.get("detail") == "strict"] = reason
+    return results
 
 
 def harness(args, tests):
@@ -75,48 +84,35 @@ def saved(args, tests):
     return slower, results
 
 
-def verdicts(args, tests):
-    took, out = ours(args, tests, ["-p", "verbose"])
-    own, why = {}, {}
-    for line in out.splitlines():
-        done = re.match(r"test262/(\S+) default(?: (strict|module))?: (\w+)$", line)
-        if done:
-            half = "strict" if done[2] == "strict" else "default"
-            own[done[1], half] = done[3] == "pass"
-        block = re.match(r"=== test262/(\S+) \(default(?:, (strict|module))?\) ===$", line)
-        if block:
-            current = (block[1], "strict" if block[2] == "strict" else "default")
-        elif line.startswith("expected ") and current not in why:
-            why[current] = line
-    slower, results = saved(args, tests)
+def compare(args, tests):
+    """Prints the differences, and returns whether there are none."""
+    begun = time.monotonic()
+    ours = our_results(args.runner, args.checkout, tests, "--shell", shutil.which("node"))
+    our_time = time.monotonic() - begun
+    their_time, results = saved(args, tests)
     theirs = {}
     for result in results:
         name = re.sub(r"^.*?test/|\.js$", "", result["file"])
-        half = "strict" if result["scenario"].startswith("strict") else "default"
-        theirs[name, half] = result["result"]
-    # The harness runs module tests twice, as it does scripts.
-    same = different = only = 0
-    kinds = {}
-    for half, result in sorted(theirs.items()):
-        if half not in own:
-            only += 1
-            kinds.setdefault(("not run here", not result["pass"] and "harness fails"), []).append(half)
-            continue
-        if own[half] == result["pass"]:
-            same += 1
-            continue
-        different += 1
-        said = why.get(half) if result["pass"] else result["result"] if "result" in result else result.get("message")
-        kind = ("harness passes" if result["pass"] else "harness fails", str(said)[:110])
-        kinds.setdefault(kind, []).append(half)
-    missing = [half for half in own if half not in theirs]
-    print(f"{len(tests)} files, {len(own)} halves here, {len(theirs)} of the harness: {same} same, "
-          f"{different} different, {only} run by the harness alone, {len(missing)} here alone")
-    print(f"wall {took:.1f} s here, {slower:.1f} s the harness")
-    for kind, halves in sorted(kinds.items(), key=lambda item: -len(item[1])):
-        print(f"{len(halves):6} {kind[0]}: {kind[1]}")
-        for name, half in halves[:args.show]:
-            print(f"         {name} {half}")
+        theirs[name, result["scenario"].startswith("strict")] = result["result"]
+
+    differences = collections.defaultdict(list)
+    for test, reason in sorted(ours.items()):
+        if test not in theirs:
+            differences["not run by the harness"].append(test)
+        elif theirs[test]["pass"] and reason is not None:
+            differences[f"fails here: {reason}"].append(test)
+        elif not theirs[test]["pass"] and reason is None:
+            differences[f"fails in the harness: {theirs[test].get('message')}"].append(test)
+    # These are not differences: the harness runs modules twice, and doesn't skip what the host lacks.
+    only_theirs = theirs.keys() - ours.keys()
+    different = sum(map(len, differences.values()))
+    print(f"{len(tests)} files, {len(ours)} runs, {different} different; {len(only_theirs)} more runs in the harness")
+    print(f"wall time: {our_time:.1f} s here, {their_time:.1f} s in the harness")
+    for kind, group in sorted(differences.items(), key=lambda item: -len(item[1])):
+        print(f"{len(group):6} {kind[:140]}")
+        for name, is_strict in group[:args.show]:
+            print(f"         {name}{' (strict)' if is_strict else ''}")
+    return bool(ours) and not differences
 
 
 def main():
@@ -131,7 +127,8 @@ def main():
     args = parser.parse_intermixed_args()
     args.checkout = os.path.realpath(args.checkout)
     args.runner = os.path.abspath(args.runner)
-    verdicts(args, files(args.checkout, args.areas or AREAS, args.every))
+    if not compare(args, files(args.checkout, args.areas or AREAS, args.every)):
+        sys.exit(1)
 
 
 if __name__ == "__main__":

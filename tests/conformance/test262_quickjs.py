@@ -11,14 +11,12 @@ $262 natively, whereas qjs uses a prelude, so realms and agents have no equivale
 
 import argparse
 import collections
-import json
 import os
 import re
 import subprocess
-import sys
 import tempfile
 
-from test262 import files
+from test262 import files, our_results
 
 FAILED = re.compile(r"/test/([^:]+)\.js:(?:\d+:)? (strict mode: )?(.*)")
 
@@ -51,29 +49,6 @@ def theirs(args, tests, work):
     return found, (ran.stderr.strip().splitlines() or ["nothing"])[-1]
 
 
-def ours(args, areas, work):
-    results = os.path.join(work, "ours.json")
-    command = [args.runner, "--root", args.checkout, "--shell", os.path.join(args.bin or args.quickjs, "qjs"),
-               "--host", "qjs", "--no-config", *areas]
-    ran = subprocess.run([*command, "--no-history", "--no-network", "-j2", "--exit-after-n-failures=0",
-                          f"--json-test-results={results}"], capture_output=True, text=True, errors="replace")
-    if ran.returncode not in (0, 1):
-        sys.exit(f"runner failed: {ran.returncode}\n{ran.stderr}")
-    with open(results) as file:
-        records = json.load(file)["results"]
-    found = {}
-    for record in records:
-        said = record["stderr"] or record["stdout"] or record["why"]
-        found[record["name"].removeprefix("test262/"), record.get("subtest") == "strict"] = said.strip().split("\n")[0]
-    # Tests that the host skips are not differences.
-    listed = subprocess.run([*command, "--list"], capture_output=True, text=True)
-    ran = set()
-    for line in listed.stdout.splitlines():
-        name, _, half = line.removeprefix("test262/").partition(" default")
-        ran.add((name, half == " strict"))
-    return found, ran
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("checkout", type=os.path.abspath)
@@ -93,7 +68,10 @@ def main():
     tests = [os.path.join(args.checkout, test) for test in files(args.checkout, areas, 1)]
     with tempfile.TemporaryDirectory() as work:
         own, last = theirs(args, tests, work)
-        mine, ran = ours(args, [f"test/{area}" for area in areas], work)
+    shell = os.path.join(args.bin or args.quickjs, "qjs")
+    ran = our_results(args.runner, args.checkout, tests, "--shell", shell, "--host", "qjs")
+    mine = {half: reason for half, reason in ran.items() if reason is not None}
+    # Tests that the host skips are not differences.
     own = {half: said for half, said in own.items() if half in ran}
     differing = sorted(half for half in own.keys() ^ mine.keys())
     print(f"{len(tests)} files, {len(ran)} halves here: {len(own)} fail in run-test262, {len(mine)} here, "
