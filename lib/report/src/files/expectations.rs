@@ -52,7 +52,7 @@ impl Expectations {
         if !may_be_plain_list(path) {
             return Err(ReportError::NotPlainListName(path.to_owned()));
         }
-        let invalid = |source| ReportError::List(path.to_owned(), source);
+        let invalid = |source| ReportError::List(path.to_owned(), Box::new(source));
         let mut updater = Updater {
             variants: context.all_variants.clone(),
             ..Updater::default()
@@ -126,7 +126,8 @@ impl Expectations {
                     }
                     _ => UnmatchedLines::default(),
                 });
-        let updated = updated.map_err(|source| ReportError::List(path.to_owned(), source))?;
+        let updated =
+            updated.map_err(|source| ReportError::List(path.to_owned(), Box::new(source)))?;
         self.file.write_with(updated.text.as_bytes(), access)?;
         Ok((text, updated))
     }
