@@ -1,6 +1,6 @@
 """Compares this build with another (--against), to check that listings are identical and nothing is slower."""
 
-from local import RUN_ALL, SOME_FAIL, on_tree, stub_build, test262_sample, v8_name
+from local import RUN_ALL, SOME_FAIL, on_tree, stub_build, v8_name
 from measuring import Row, need, ratio, run, seconds
 
 MAX_SLOWDOWN = 1.05
@@ -66,8 +66,11 @@ def mjsunit(options, work):
 
 def test262(options, _work):
     """a sample of test262 on the built-in shell"""
-    what, _ = test262_sample(options, options.runner)
-    yield side_by_side(options, what, 4, lambda runner: test262_sample(options, runner)[1], SOME_FAIL, MAX_SLOWDOWN)
+    tree = need(options.test262, "--test262")
+    shards = 500 if options.quick else 10
+    words = [*RUN_ALL, "--no-history", "--no-network", f"--shard=1/{shards}"]
+    what = f"1/{shards} of test262 on the built-in shell"
+    yield side_by_side(options, what, 4, lambda runner: on_tree(runner, tree, *words), SOME_FAIL, MAX_SLOWDOWN)
 
 
 BENCHMARKS = [list_v8, list_test262, list_node, mjsunit, test262]

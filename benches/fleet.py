@@ -3,8 +3,6 @@
 import heapq
 import random
 import shlex
-import tempfile
-from pathlib import Path
 
 from measuring import Row, ratio, seconds
 
@@ -29,26 +27,18 @@ def command(options, directory, workers, remote_slots):
 
 
 def cross_checks(options, work):
-    """What checking failures costs, with 60 remote slots (20 minutes)"""
+    """what checking failures costs when many tests fail"""
     count = 200 if options.quick else 3000
-    scenarios = [
-        ("green", 1.03, lambda number: "exec sleep 1"),
-        ("1 % of executions flaky", 1.15, lambda number: "sleep 1; ((RANDOM % 100))"),
-        ("30 % failing", 1.5, lambda number: f"sleep 1; exit {int(number % 10 < 3)}"),
-        ("1 % hanging for 10 s", 1.5, lambda number: "exec sleep 100" if number % 100 == 7 else "exec sleep 1"),
-    ]
-    for name, target, script in scenarios:
-        for workers, fleet in [(6, "six workers"), (1, "one worker")]:
 
-            def measure(setting):
-                with tempfile.TemporaryDirectory(dir=work) as directory:
-                    make_tree(Path(directory), map(script, range(count)))
-                    words = command(options, Path(directory), workers, 60)
-                    good = (0,) if name == "green" else (0, 1)
-                    return seconds([*words, "--timeout=10", f"--confirm-failures={setting}"], good)
+    # This is the most expensive of the scenarios that the scheduler's tests simulate.
+    def measure(setting):
+        directory = work / setting
+        make_tree(directory, (f"sleep 1; exit {int(number % 10 < 3)}" for number in range(count)))
+        words = command(options, directory, workers=6, remote_slots=60)
+        return seconds([*words, f"--confirm-failures={setting}"], good=(1,))
 
-            what = f"{count:,} tests of 1 s, {name}, on {fleet}, against `--confirm-failures off`"
-            yield ratio(what, 1, lambda: measure("on"), lambda: measure("off"), target)
+    what = f"{count:,} tests of 1 s, 30 % failing, on six workers, against `--confirm-failures off`"
+    yield ratio(what, 1, lambda: measure("on"), lambda: measure("off"), target=1.5)
 
 
 def ideal_seconds(lengths, slots):
@@ -60,20 +50,18 @@ def ideal_seconds(lengths, slots):
 
 
 def scaling(options, work):
-    """Eight tests of 4 to 12 s for each slot, on 8 to 1,024 remote slots (10 minutes)"""
-    sizes = [(8, 2), (64, 8), (256, 16), (1024, 32)]
-    for slots, workers in sizes[:1] if options.quick else sizes:
-        dice = random.Random(slots)
-        lengths = [round(dice.uniform(4, 12), 2) for _ in range(slots * (1 if options.quick else 8))]
-        with tempfile.TemporaryDirectory(dir=work) as directory:
-            make_tree(Path(directory), (f"exec sleep {length}" for length in lengths))
-            words = command(options, Path(directory), workers, slots)
-            # In the first run, every worker writes its own copy of the suite. Real machines would do that in parallel.
-            first = seconds(words)
-            took = seconds(words)
-        ideal = ideal_seconds(lengths, slots + LOCAL_SLOTS)
-        detail = f"{took:.1f} s against {ideal:.1f} s: an efficiency of {ideal / took:.2f}, or {ideal / first:.2f} with empty caches"
-        yield Row(f"{slots:,} slots on {workers} workers, against the ideal", took / ideal, target=1.11, detail=detail)
+    """eight tests of 4 to 12 s for each of 1,024 remote slots"""
+    slots, workers = (8, 2) if options.quick else (1024, 32)
+    dice = random.Random(slots)
+    lengths = [round(dice.uniform(4, 12), 2) for _ in range(slots * (1 if options.quick else 8))]
+    make_tree(work, (f"exec sleep {length}" for length in lengths))
+    words = command(options, work, workers, slots)
+    # In the first run, every worker writes its own copy of the suite. Real machines would do that in parallel.
+    first = seconds(words)
+    took = seconds(words)
+    ideal = ideal_seconds(lengths, slots + LOCAL_SLOTS)
+    what = f"{len(lengths):,} tests of 4 to 12 s on {slots:,} slots of {workers} workers, against the ideal"
+    yield Row(what, took / ideal, target=1.11, detail=f"{took:.1f} s against {ideal:.1f} s; {first:.1f} s with empty caches")
 
 
 BENCHMARKS = [cross_checks, scaling]

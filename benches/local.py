@@ -1,7 +1,6 @@
 """Benchmarks on one machine. Each takes the options and an empty directory, and yields rows."""
 
 import json
-import os
 import re
 import shlex
 import shutil
@@ -10,7 +9,7 @@ import sys
 import time
 from pathlib import Path
 
-from measuring import Failed, Row, compile_c, median, need, ratio, run, seconds
+from measuring import Failed, Row, compile_c, cpu_time, median, need, ratio, run, seconds
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "tests" / "conformance"))
 import builds  # noqa: E402
@@ -128,20 +127,12 @@ def query(options, work):
     for what, root, name in [("recognized", original, test), ("queried", tree, test), ("queried", tree, "array-sort")]:
         ours = on_tree(options.runner, root, "--outdir", out, name)
         yield ratio(f"{v8_name(tree)}, {what}: CPU time of `runner {name}`, against one test with `run-tests.py`",
-                    options.runs(3), lambda: cpu_time(ours, root), lambda: cpu_time(theirs, tree), target=0.2)
+                    options.runs(3), lambda: cpu_time(ours, cwd=root), lambda: cpu_time(theirs, cwd=tree), target=0.2)
 
     mark = work / "mark"
     install_marking_engine(out, mark)
     delay = until_marked(on_tree(options.runner, tree, "--outdir", out, "mjsunit"), mark)
     yield Row(f"{v8_name(tree)}, queried: until the first test of mjsunit starts", delay, "s")
-
-
-def cpu_time(command, cwd):
-    """Returns the CPU seconds of a command and its children."""
-    before = os.times()
-    run(command, cwd=cwd)
-    after = os.times()
-    return after.children_user + after.children_system - before.children_user - before.children_system
 
 
 def start(options, work):
@@ -181,55 +172,4 @@ def until_marked(command, mark):
     return float(mark.read_text()) - start
 
 
-def listing_row(options, what, root, *words):
-    command = on_tree(options.runner, root, "--list", *words)
-    lines = run(command).count(b"\n")
-    return Row(what, 1000 * median(options.runs(7), lambda: seconds(command)), "ms", detail=f"{lines:,} lines")
-
-
-def list_v8(options, work):
-    """listing mjsunit"""
-    tree = need(options.v8, "--v8")[-1]
-    words = ["--outdir", stub_build(tree, work / "out"), "--variants=exhaustive", "mjsunit"]
-    yield listing_row(options, f"{v8_name(tree)}: listing mjsunit in all variants", tree, *words)
-
-
-def list_test262(options, _work):
-    """listing test262"""
-    yield listing_row(options, "listing test262", need(options.test262, "--test262"))
-
-
-def list_node(options, _work):
-    """listing Node's tests"""
-    yield listing_row(options, "listing Node's tests", need(options.node, "--node"))
-
-
-def one_node_test(options, work):
-    """one test in a Node checkout with unrecognized Python code, against test.py"""
-    tree = need(options.node, "--node")
-    copy = work / "node"
-    for name in ("src", "test", "tools", "deps"):
-        shutil.copytree(tree / name, copy / name, symlinks=True, ignore=shutil.ignore_patterns("v8", "fixtures", "node_modules"))
-    with open(copy / "tools/test.py", "a") as runner:
-        runner.write("# This is no known version.\n")
-    (copy / "test/parallel/test-empty.js").touch()
-    words = ["--shell", tree / "out/Release/node", "parallel/test-empty"]
-    yield ratio("one empty test of a Node whose Python is asked, against `test.py`", options.runs(21),
-                lambda: seconds([options.runner, "--root", copy, "--no-config", "--no-network", *words]),
-                lambda: seconds(["python3", "tools/test.py", *words], cwd=copy), target=1)
-
-
-def test262_sample(options, runner):
-    """Returns a name for a sample of test262, and the command that runs it on the built-in shell."""
-    shards = 500 if options.quick else 10
-    words = [*RUN_ALL, "--no-history", "--no-network", f"--shard-count={shards}", "--shard-run=1"]
-    return f"1/{shards} of test262 on the built-in shell", on_tree(runner, need(options.test262, "--test262"), *words)
-
-
-def test262(options, _work):
-    """a sample of test262 on the built-in shell"""
-    what, command = test262_sample(options, options.runner)
-    yield Row(what, median(1, lambda: seconds(command, SOME_FAIL)), "s")
-
-
-BENCHMARKS = [mjsunit, query, start, list_v8, list_test262, list_node, one_node_test, test262]
+BENCHMARKS = [mjsunit, query, start]

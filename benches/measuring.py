@@ -1,6 +1,7 @@
 """Shared benchmark helpers: interleaved timing of commands, and the rows of the result table."""
 
 import dataclasses
+import os
 import shlex
 import statistics
 import subprocess
@@ -66,6 +67,14 @@ def seconds(command, good=(0,), cwd=None):
     start = time.perf_counter()
     run(command, good, cwd, stdout=subprocess.DEVNULL)
     return time.perf_counter() - start
+
+
+def cpu_time(command, good=(0,), cwd=None):
+    """Returns the CPU seconds of a command and its children."""
+    before = os.times()
+    run(command, good, cwd)
+    after = os.times()
+    return after.children_user + after.children_system - before.children_user - before.children_system
 
 
 def median(runs, measure):

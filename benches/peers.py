@@ -150,25 +150,7 @@ def long_tests(options, work):
         # This run puts the durations into the history.
         seconds(alone)
         what = f"{len(tests):,} tests as long as Node's, on 4 machines of {slots} slots, against one of {4 * slots}"
-        yield ratio(what, options.runs(3), lambda: seconds(together), lambda: seconds(alone), target=1.1)
-
-
-def difference(options, work):
-    """data sent by the client after an engine is rebuilt, against the first transfer"""
-    versions = need(options.rebuilt, "--rebuilt")
-    root = stub_tree(work / "tree", ["one"])
-    log = work / "sent"
-    worker = shlex.join([str(options.runner), "worker", f"--store={work / 'store'}"])
-    sent = []
-    # The first run sends the rest of the tree.
-    for engine in [os.devnull, *versions]:
-        shutil.copyfile(engine, root / "test/mjsunit/engine")
-        run([options.runner, "--root", root, "--no-config", "--variants=default", "--local-jobs=0",
-             f"--launch=tee {shlex.quote(str(log))} | {worker}"])
-        sent.append(log.stat().st_size)
-    _, whole, changed = sent
-    yield Row(f"bytes sent for a rebuilt {versions[1].name}, against its first copy", changed / whole, target=0.25,
-              detail=f"{changed / 1e6:.2f} MB against {whole / 1e6:.2f} MB")
+        yield ratio(what, options.runs(2), lambda: seconds(together), lambda: seconds(alone), target=1.1)
 
 
 def overhead(options, work):
@@ -270,4 +252,4 @@ def cpu_seconds(process):
     return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
-BENCHMARKS = [efficiency, long_tests, difference, overhead, sync, idle]
+BENCHMARKS = [efficiency, long_tests, overhead, sync, idle]

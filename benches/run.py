@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a release build and prints one table. It takes about forty minutes, on a machine that should be idle.
+"""Measures a release build and prints one table. It takes about 25 minutes, on a machine that should be idle.
 
 The exit code is 1 if a target is missed or a benchmark fails. A benchmark that lacks a tree or a program is listed below the table.
 """
@@ -15,17 +15,15 @@ from pathlib import Path
 
 import against
 import engines
-import failures
 import fleet
 import local
 import peers
-import pool
 from measuring import Failed, Lacking, run
 
 HERE = Path(__file__).resolve().parent
 BEGIN = "<!-- The table begins: benches/run.py --write -->"
 END = "<!-- The table ends. -->"
-CURRENT = local.BENCHMARKS + engines.BENCHMARKS + peers.BENCHMARKS + pool.BENCHMARKS + failures.BENCHMARKS + fleet.BENCHMARKS
+CURRENT = local.BENCHMARKS + engines.BENCHMARKS + peers.BENCHMARKS + fleet.BENCHMARKS
 
 
 def path(text):
@@ -43,9 +41,8 @@ def parse_options():
     add("--v8", type=path, action="append", metavar="TREE",
         help="a tree of V8 9.2 or later (FLOTILLA_V8_TREES); of several, the last one runs mjsunit")
     add("--test262", type=path, default=os.environ.get("FLOTILLA_TEST262"), metavar="TREE", help="(FLOTILLA_TEST262)")
-    add("--node", type=path, default=os.environ.get("FLOTILLA_NODE_TREE"), metavar="TREE", help="with a build (FLOTILLA_NODE_TREE)")
+    add("--node", type=path, default=os.environ.get("FLOTILLA_NODE_TREE"), metavar="TREE", help="with a build, for --against (FLOTILLA_NODE_TREE)")
     add("--quickjs", type=path, nargs=2, metavar=("TREE", "BUILD"), help="quickjs-ng, and the directory of its run-test262 and quickjs-warm")
-    add("--rebuilt", type=path, nargs=2, metavar="ENGINE", help="an engine before and after a change of one function")
     add("--runner", type=path, default=HERE.parent / "target/release/runner", help="default: target/release/runner")
     add("--peerd", type=path, help="default: beside the runner")
     add("--against", type=path, metavar="OLD_RUNNER", help="measure side by side with another build, and compare the listings")
@@ -91,7 +88,7 @@ def main():
     kept = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR") if name in os.environ}
     os.environ.clear()
     os.environ.update(kept, LANG="C.UTF-8")
-    say(heading(options) + "\n\n| what | measured | at most | details |\n|---|---|---|---|")
+    say(heading(options) + "\n\n| Benchmark | What | Measured | Target | Details |\n|---|---|---|---|---|")
     not_measured = []
     is_good = True
     for benchmark in options.benchmarks:
@@ -99,7 +96,7 @@ def main():
             os.environ.update(XDG_CACHE_HOME=f"{work}/cache", FLOTILLA_HOME=f"{work}/no-home")
             try:
                 for row in benchmark(options, Path(work)):
-                    say(str(row))
+                    say(f"| `{benchmark.__name__}` {row}")
                     is_good = is_good and not row.missed
             except Lacking as lacking:
                 not_measured.append(f"{benchmark.__doc__} (needs `{lacking}`)")

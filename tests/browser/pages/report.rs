@@ -347,7 +347,7 @@ fn eighty_thousand_tests_fit_in_15_mb_even_if_all_newly_fail() {
     ] {
         browser.open("about:blank");
         browser.viewport(1280, 800);
-        // The CPU time depends on the machine, so it is only printed. benches/README.md records it.
+        // The CPU time depends on the machine, so it is only printed.
         browser
             .tools
             .call("Performance.enable", json!({"timeDomain": "threadTicks"}));
