@@ -93,6 +93,13 @@ impl World {
     }
 }
 
+fn dismissed(joined: bool) -> ProxyEnd {
+    ProxyEnd {
+        joined,
+        failure: None,
+    }
+}
+
 fn failed(joined: bool, retry: Retry) -> ProxyEnd {
     let reason = "reset".into();
     ProxyEnd {
@@ -493,10 +500,7 @@ fn a_peer_that_comes_back_or_later_joins_and_one_that_moves_is_found_again() {
     world.handle(Input::Over {
         peer: 0,
         key: Some(KEY),
-        end: ProxyEnd {
-            joined: true,
-            failure: None,
-        },
+        end: dismissed(true),
     });
     assert_eq!(world.handle(Input::Usable(bob(5))), []);
 }
@@ -692,14 +696,14 @@ impl Model {
                 let key = answered.then(|| key(peer));
                 let joined = was == Some(Is::Here);
                 self.last_left = joined.then_some(self.now).or(self.last_left);
-                let failure = reset(joined, is_retryable).failure.filter(|_| reason);
-                let comes_back = is_retryable && failure.is_some();
-                let is_dismissed = failure.is_none();
-                self.handle(Input::Over {
-                    peer,
-                    key,
-                    end: ProxyEnd { joined, failure },
-                });
+                let is_dismissed = !reason;
+                let comes_back = is_retryable && !is_dismissed;
+                let end = if is_dismissed {
+                    dismissed(joined)
+                } else {
+                    reset(joined, is_retryable)
+                };
+                self.handle(Input::Over { peer, key, end });
                 assert!(
                     comes_back || !has_proxy || self.peers[&peer] == Is::Gone,
                     "it was to stay away"
