@@ -158,9 +158,13 @@ pub fn freeze(peer: &Host, frozen: bool) {
 
 /// Kills the daemons of these machines at once, and starts them again.
 pub fn kill_and_start(peers: &[Host]) {
-    peers
-        .iter()
-        .for_each(|peer| peer.machine.send(Signal::KILL));
+    // Otherwise, on a busy machine, the last peer has time to start the tests of the first.
+    for peer in peers {
+        freeze(peer, true);
+    }
+    for peer in peers {
+        peer.machine.send(Signal::KILL);
+    }
     for peer in peers {
         support::until("it is dead", || peer.machine.pid().is_none());
         peer.start_again();

@@ -138,6 +138,7 @@ const HALF_LIFE: f64 = 8.0;
 /// An executor that has joined the run.
 pub(super) struct Executor {
     pub(super) place: Place,
+    pub(super) joined_at: Instant,
     pub(super) credit: usize,
     pub(super) max_heavy: usize,
     /// The builds that it cannot run.
@@ -184,9 +185,16 @@ pub(super) struct Executor {
 }
 
 impl Executor {
-    pub(super) fn new(place: Place, credit: usize, slots: Option<usize>, max_heavy: usize) -> Self {
+    pub(super) fn new(
+        now: Instant,
+        place: Place,
+        credit: usize,
+        slots: Option<usize>,
+        max_heavy: usize,
+    ) -> Self {
         Self {
             place,
+            joined_at: now,
             credit,
             max_heavy: max_heavy.max(1),
             lacks: Vec::new(),
@@ -405,7 +413,7 @@ mod tests {
     #[test]
     fn slots_are_guessed_and_then_seen() {
         let now = Instant::now();
-        let mut executor = Executor::new(Place::Local, 9, None, 1);
+        let mut executor = Executor::new(now, Place::Local, 9, None, 1);
         assert_eq!(executor.slots(), 3);
         for _ in 0..6 {
             executor.count_lease(now, FREE);
@@ -418,7 +426,7 @@ mod tests {
     #[test]
     fn slots_that_the_owner_takes_and_gives_back_are_seen() {
         let now = Instant::now();
-        let mut executor = Executor::new(Place::Local, 12, None, 1);
+        let mut executor = Executor::new(now, Place::Local, 12, None, 1);
         for _ in 0..12 {
             executor.count_lease(now, FREE);
         }
@@ -436,7 +444,7 @@ mod tests {
 
     #[test]
     fn a_longer_queue_does_not_mean_more_slots() {
-        let mut executor = Executor::new(Place::Local, 10, None, 1);
+        let mut executor = Executor::new(Instant::now(), Place::Local, 10, None, 1);
         executor.credit = 400;
         assert_eq!(executor.slots(), 3);
         executor.credit = 3;
@@ -446,7 +454,7 @@ mod tests {
     #[test]
     fn the_rate_approaches_what_is_done() {
         let begun = Instant::now();
-        let mut executor = Executor::new(Place::Local, 9, None, 1);
+        let mut executor = Executor::new(begun, Place::Local, 9, None, 1);
         assert!((executor.rate(begun, 0.1) - 30.0).abs() < 1e-9);
         for i in 1..=1000_u64 {
             executor.count_lease(begun + Duration::from_millis(50 * (i - 1)), FREE);

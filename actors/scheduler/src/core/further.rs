@@ -69,8 +69,8 @@ pub(super) struct Trail {
     pub(super) failures: Vec<Attempt>,
     /// The peers that could not run the test, each with its name and error.
     pub(super) refusals: BTreeMap<ExecutorId, String>,
-    /// How many executors were lost while running the test, since its last result.
-    pub(super) losses: u32,
+    /// The times at which an executor was lost while running the test, since its last result.
+    pub(super) losses: Vec<Instant>,
 }
 
 /// A test that waits for a further attempt, or is leased for one.

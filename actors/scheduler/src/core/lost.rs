@@ -15,11 +15,10 @@ use super::effect::Effect;
 use super::executors::Executor;
 use super::further::Trail;
 use super::leases::Leased;
-use super::table::Index;
 use crate::aggregator::AggregatorMsg;
 
 /// The number of lost executors that makes a test a suspect.
-const SUSPECT_AFTER: u32 = 2;
+const SUSPECT_AFTER: usize = 2;
 
 /// How an executor left the run.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +32,12 @@ pub(super) enum Loss<'a> {
 impl Trail {
     /// Whether the test may be killing its executors.
     pub(super) fn is_suspect(&self) -> bool {
-        self.losses >= SUSPECT_AFTER
+        self.losses.len() >= SUSPECT_AFTER
+    }
+
+    /// Whether the test has lost an executor since that time.
+    fn has_loss_after(&self, time: Instant) -> bool {
+        self.losses.last().is_some_and(|&lost_at| lost_at > time)
     }
 }
 
@@ -137,17 +141,22 @@ impl SchedulerCore {
             return;
         }
         let mut moved = lost_leases.len();
-        for index in running(&gone, &lost_leases) {
-            let Some(trail) = self.further.trail_mut(index) else {
+        for leased in running(&gone, &lost_leases) {
+            let Some(trail) = self.further.trail_mut(leased.index) else {
                 continue;
             };
-            trail.losses += 1;
-            if trail.losses > SUSPECT_AFTER {
+            // When peers go down together, their losses are noticed one by one. So this peer may
+            // already have been dead when it inherited the test from another.
+            if leased.started.is_none() && trail.has_loss_after(gone.joined_at) {
+                continue;
+            }
+            trail.losses.push(now);
+            if trail.losses.len() > SUSPECT_AFTER {
                 let why = format!(
                     "its machine was lost {} times, last while it ran alone on {peer}: {reason}",
-                    trail.losses
+                    trail.losses.len()
                 );
-                self.give_up(index, why, effects);
+                self.give_up(leased.index, why, effects);
                 moved -= 1;
             }
         }
@@ -169,17 +178,12 @@ fn loss_notice(peer: &str, loss: Loss<'_>, reason: &str, moved: usize) -> Effect
     })
 }
 
-/// Returns the tests that an executor was probably running. Starts are reported with a delay, so
+/// Returns the leases that an executor was probably running. Starts are reported with a delay, so
 /// the oldest queued leases are assumed to occupy any slots that appear free.
-fn running(executor: &Executor, lost_leases: &[Leased]) -> Vec<Index> {
+fn running<'a>(executor: &Executor, lost_leases: &'a [Leased]) -> Vec<&'a Leased> {
     let (started, waiting): (Vec<&Leased>, _) = lost_leases
         .iter()
         .partition(|leased| leased.started.is_some());
     let count = started.len().max(executor.slots());
-    started
-        .into_iter()
-        .chain(waiting)
-        .take(count)
-        .map(|leased| leased.index)
-        .collect()
+    started.into_iter().chain(waiting).take(count).collect()
 }

@@ -251,7 +251,7 @@ impl SchedulerCore {
                     log::debug!("{executor:?} may not join: {place:?} is quarantined");
                 } else {
                     log::debug!("{executor:?} joins at {place:?} with a credit of {credit}");
-                    let mut joined = Executor::new(place, credit, slots, max_heavy);
+                    let mut joined = Executor::new(now, place, credit, slots, max_heavy);
                     joined.lacks = lacks;
                     self.executors.join(executor, joined);
                 }
@@ -406,7 +406,7 @@ impl SchedulerCore {
             return;
         };
         let trail = Trail {
-            losses: 0,
+            losses: Vec::new(),
             ..test.trail
         };
         match test.reason {

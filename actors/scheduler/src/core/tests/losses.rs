@@ -126,6 +126,41 @@ fn a_test_that_kills_its_executor_is_an_infrastructure_error_and_the_others_pass
     assert_eq!(run.all.last(), Some(&over(&[2], true)));
 }
 
+/// Adds four idle peers, and then loses each of them once it holds the only test.
+fn lose_four_peers_in_turn(run: &mut Run) {
+    let mut peers: Vec<_> = (0..4).map(|_| run.join_again(BOB, 3)).collect();
+    run.wait(1);
+    while let Some(holder) = peers.iter().position(|&peer| run.tests_at(peer) == [1]) {
+        run.lose(peers.remove(holder));
+    }
+    run.wait(1);
+}
+
+/// Regression: when all peers went down together, a test moved from one to the next as their losses
+/// were noticed, and was blamed for each.
+#[test]
+fn peers_that_go_down_together_count_as_one_loss() {
+    let mut run = on_peers(&[1]);
+    run.starts_at_once = false;
+    run.handle(candidates(4, false));
+    for outages in 1..=2 {
+        lose_four_peers_in_turn(&mut run);
+        assert_eq!(run.all.infra_errors(), []);
+        assert_eq!(run.core.further.get(0).unwrap().trail.losses.len(), outages);
+    }
+    // The run must also end if the test kills each peer before its start is reported.
+    lose_four_peers_in_turn(&mut run);
+    assert_eq!(run.all.infra_errors().len(), 1);
+}
+
+#[test]
+fn each_peer_that_is_lost_after_starting_a_test_counts() {
+    let mut run = on_peers(&[1]);
+    run.handle(candidates(4, false));
+    lose_four_peers_in_turn(&mut run);
+    assert_eq!(run.all.infra_errors().len(), 1);
+}
+
 #[test]
 fn suspects_run_on_this_machine_if_it_has_slots() {
     let mut run = on_peers(&[1, 2, 3, 4, 5, 6]);
