@@ -1,4 +1,4 @@
-# Builds the worker image with podman, and runs tests in it: once through --launch, and twice in the Deployment.
+# Builds the worker image with podman, and runs tests in it: through --launch, including the demo, and in the Deployment.
 need_root
 need_programs podman runc debootstrap systemd-analyze
 build_runner
@@ -38,7 +38,9 @@ echo 'id -u | grep -vx 0' >"$suite/user.sh"
 echo '! grep -aqs FLOTILLA_JOIN_SECRE[T] /proc/[0-9]*/environ' >"$suite/secret.sh"
 run() { TZ=Asia/Kathmandu "$runner" --root "$scratch/tree" --no-config --no-history --local-jobs 0 --infra-wait 60 "$@"; }
 
-run --launch "${podman[*]} run --rm -i --network none --read-only --cap-drop all $image"
+launch="${podman[*]} run --rm -i --network none --read-only --cap-drop all $image"
+run --launch "$launch"
+"$runner" --root tests/demo --no-history --local-jobs 0 --launch "$launch"
 
 FLOTILLA_JOIN_SECRET=$("$runner" worker --new-secret)
 export FLOTILLA_JOIN_SECRET
