@@ -1,4 +1,4 @@
-//! Runs without local jobs that lose all their peers, twice.
+//! Runs that lose all their peers, twice.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -41,17 +41,31 @@ fn a_run_survives_an_outage_that_its_daemon_has_not_noticed_yet() {
     run.end().is_right(&known);
 }
 
-/// Prints how long twelve tests of 8 s take if each kind of fault happens twice. The pauses are the
-/// measured scene.
+type Fault = fn(&Fleet);
+
 #[test]
 #[ignore = "slow: .ci/full long"]
-fn long_tests_pass_whatever_happens_to_all_peers() {
-    type Fault = fn(&Fleet);
-    const FAULTS: [(&str, Fault); 7] = [
+fn long_tests_pass_without_local_jobs_after_two_outages() {
+    let faults: [(&str, Fault); 4] = [
         ("none", |_| {}),
         ("restart", |fleet| fleet.restart_peers(&[])),
-        ("restart --now", |fleet| fleet.restart_peers(&["--now"])),
         ("kill -9 of all", |fleet| kill_and_start(&fleet.peers)),
+        ("cable out for 12 s", |fleet| {
+            fleet.bridge.plug(&fleet.own.name, false);
+            sleep(Duration::from_secs(12));
+            fleet.bridge.plug(&fleet.own.name, true);
+        }),
+    ];
+    time_faults(&faults, 0);
+}
+
+/// A test may start on each peer just before it goes down. Without local jobs, its third loss would
+/// be an infrastructure error.
+#[test]
+#[ignore = "slow: .ci/full long"]
+fn long_tests_pass_with_local_jobs_if_peers_go_down_in_turn() {
+    let faults: [(&str, Fault); 3] = [
+        ("restart --now", |fleet| fleet.restart_peers(&["--now"])),
         ("rolling kill -9", |fleet| {
             fleet.peers.chunks(1).for_each(kill_and_start);
         }),
@@ -61,17 +75,18 @@ fn long_tests_pass_whatever_happens_to_all_peers() {
                 sleep(Duration::from_secs(1));
             }
         }),
-        ("cable out for 12 s", |fleet| {
-            fleet.bridge.plug(&fleet.own.name, false);
-            sleep(Duration::from_secs(12));
-            fleet.bridge.plug(&fleet.own.name, true);
-        }),
     ];
+    time_faults(&faults, 2);
+}
+
+/// Prints how long twelve tests of 8 s take if each kind of fault happens twice. The pauses are
+/// part of the measured scenario.
+fn time_faults(faults: &[(&str, Fault)], local_jobs: usize) {
     std::thread::scope(|scope| {
-        for (name, fault) in FAULTS {
+        for &(name, fault) in faults {
             scope.spawn(move || {
                 let fleet = Fleet::start();
-                let times: Vec<_> = (0..5).map(|_| timed(&fleet, fault)).collect();
+                let times: Vec<_> = (0..5).map(|_| timed(&fleet, fault, local_jobs)).collect();
                 println!("{name}: {times:.1?}");
             });
         }
@@ -80,11 +95,11 @@ fn long_tests_pass_whatever_happens_to_all_peers() {
 
 /// Returns the time of a run with a fault 2 s after its start, and another 2 s after the end of
 /// that one; and for how long the run knew that it had no peer.
-fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
+fn timed(fleet: &Fleet, fault: Fault, local_jobs: usize) -> (Duration, Duration) {
     fleet.peers.iter().for_each(|peer| fleet.until_usable(peer));
     let known = Known::of(12, "sleep 8");
     let begun = Instant::now();
-    let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
+    let mut run = Run::start(&fleet.own, &known, &[&format!("--local-jobs={local_jobs}")]);
     run.amid(&fleet.all(), 0);
     std::thread::scope(|scope| {
         let ended = scope.spawn(|| {
