@@ -17,6 +17,7 @@
 pub mod checksummed;
 mod clock;
 mod destination;
+mod directory;
 mod errors;
 pub mod files;
 #[cfg(feature = "for-tests")]

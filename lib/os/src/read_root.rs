@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cap_fs_ext::OpenOptionsSyncExt;
-use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
 use flotilla_messages::shell_words;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 
 use crate::PathExt;
+use crate::directory;
 use crate::files::open_anywhere;
 
 /// The default maximum file size in bytes, which is far larger than any test's source.
@@ -73,7 +73,7 @@ impl ReadRoot {
     /// The directory cannot be opened.
     pub fn restricted(path: &Path, allowed: impl IntoIterator<Item = PathBuf>) -> io::Result<Self> {
         let real = path.real_path()?;
-        let dir = Dir::open_ambient_dir(&real, ambient_authority())?;
+        let dir = directory::open(&real)?;
         let allowed = allowed
             .into_iter()
             .flat_map(|path| real.join(path).real_path())

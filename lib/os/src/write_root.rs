@@ -7,9 +7,9 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use cap_fs_ext::{DirExt, FollowSymlinks, OpenOptionsFollowExt, OpenOptionsSyncExt};
-use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
 
+use crate::directory;
 use crate::files::{self, PRIVATE_MODE};
 
 /// The permissions of a new file.
@@ -44,7 +44,7 @@ impl WriteRoot {
             path
         };
         Ok(Self {
-            dir: Dir::open_ambient_dir(path, ambient_authority())?,
+            dir: directory::open(path)?,
         })
     }
 
@@ -53,7 +53,7 @@ impl WriteRoot {
     pub(crate) fn open_without_links(path: &Path, creates: bool) -> io::Result<Self> {
         // On Windows, the top is a drive or a share.
         let top = path.ancestors().last().unwrap_or(path);
-        let mut dir = Dir::open_ambient_dir(top, ambient_authority())?;
+        let mut dir = directory::open(top)?;
         for name in path.iter().skip(top.iter().count()) {
             if creates
                 && dir.symlink_metadata(name).is_err()
