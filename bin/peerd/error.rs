@@ -69,7 +69,11 @@ pub enum CommandError {
     #[error("the daemon could not turn the cluster page on\nhelp: run `peerd log` to see why")]
     NoPage,
     /// The machine to pair with cannot be resolved.
-    #[error("cannot find {host}: {source}")]
+    #[error(
+        "cannot find {host}: {source}\n\
+         help: no machine with this name has been discovered yet; run `peerd start` there and try \
+         again, or use its IP address"
+    )]
     NoHost {
         /// The host as the user specified it.
         host: String,
