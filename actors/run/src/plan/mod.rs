@@ -255,6 +255,15 @@ impl Plan {
             }
             omitted::print_skipped_by_name(products);
         }
+        let selection = &request.selection;
+        let selects_all =
+            self.selectors.is_empty() && selection.shard.is_none() && !selection.is_narrowed();
+        if let Some(last) = &self.rerun
+            && selects_all
+            && request.outputs.console.is_some()
+        {
+            rerun::warn_of_missing(last, products);
+        }
         Ok(())
     }
 
@@ -272,12 +281,8 @@ impl Plan {
             });
         }
         if let Some(last) = &self.rerun {
-            let selection = &request.selection;
-            let is_whole =
-                self.selectors.is_empty() && selection.shard.is_none() && !selection.is_narrowed();
-            let whole = is_whole.then_some(&*self.products);
             let prints_notices = request.outputs.console.is_some();
-            cases = rerun::select_for_rerun(cases, last, whole, prints_notices)
+            cases = rerun::select_for_rerun(cases, last, prints_notices)
                 .ok_or(OpenError::NothingFailed)?;
         }
         let wants_scores = !request.outputs.reports.conformance.is_empty();

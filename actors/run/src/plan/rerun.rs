@@ -60,26 +60,14 @@ impl Cases for SelectedCases {
 }
 
 /// Returns the `cases` that failed, were flaky or did not run last time, or `None` if there are
-/// none. With `prints_notices`, prints how many there are. If `cases` are all the tests of a tree
-/// (`unfiltered_products`), also warns about failed tests that are not among them.
+/// none. With `prints_notices`, prints how many there are.
 pub fn select_for_rerun(
     cases: Arc<dyn Cases>,
     last: &LastRun,
-    unfiltered_products: Option<&Products>,
     prints_notices: bool,
 ) -> Option<Arc<dyn Cases>> {
     let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
     let is_present = |id: &&String| present.contains(&history_key(id));
-    if prints_notices && let Some(products) = unfiltered_products {
-        warn_of_missing(
-            last.failed
-                .iter()
-                .filter(|id| !is_present(id))
-                .map(|id| IdParts::new(id))
-                .collect(),
-            products,
-        );
-    }
     let count = |ids: &[String]| ids.iter().filter(is_present).count();
     let when = if last.is_from_record {
         "in that run"
@@ -98,8 +86,16 @@ pub fn select_for_rerun(
     }))
 }
 
-/// Prints why these failed tests are not rerun.
-fn warn_of_missing(missing: Vec<IdParts<'_>>, products: &Products) {
+/// Warns about the failed tests that cannot be rerun, because they no longer exist or their variant
+/// is not selected. Only meaningful if the user has not narrowed the selection.
+pub fn warn_of_missing(last: &LastRun, products: &Products) {
+    let present: HashSet<u64> = products.entries().map(|entry| entry.history_key).collect();
+    let missing: Vec<IdParts<'_>> = last
+        .failed
+        .iter()
+        .filter(|id| !present.contains(&history_key(id)))
+        .map(|id| IdParts::new(id))
+        .collect();
     if missing.is_empty() {
         return;
     }
@@ -121,6 +117,14 @@ fn warn_of_missing(missing: Vec<IdParts<'_>>, products: &Products) {
     for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
         notice!("runner: warning: {path} failed last time, but is no longer among the tests");
     }
+    if unselected.is_empty() {
+        return;
+    }
+    for IdParts { path, variant } in &unselected {
+        notice!(
+            "runner: warning: {path} ({variant}) failed last time, but its variant is not selected"
+        );
+    }
     let needed: BTreeSet<String> = unselected
         .iter()
         .map(|name| name.variant.to_owned())
@@ -130,13 +134,7 @@ fn warn_of_missing(missing: Vec<IdParts<'_>>, products: &Products) {
         .chain(needed)
         .collect::<Vec<_>>()
         .join(",");
-    for name in unselected {
-        notice!(
-            "runner: warning: {} ({}) failed last time, but its variant is not selected\nhelp: add --variants {all}",
-            name.path,
-            name.variant
-        );
-    }
+    notice!("help: add --variants {all}");
 }
 
 /// Returns the tests that failed, were flaky or did not run in a recorded run.
