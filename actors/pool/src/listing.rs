@@ -84,7 +84,7 @@ impl ListProcesses {
         let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
         let (mut worker, switch) = new_worker()?;
         let mut engine =
-            PersistentProcess::start(&self.launcher, launch).map_err(WarmError::from)?;
+            PersistentProcess::start(&self.launcher, launch, &switch).map_err(WarmError::from)?;
         let mut outputs = Vec::new();
         for file in files {
             let long: [LongOutputSink<'_>; 2] = [&mut |_| {}, &mut |_| {}];

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Mutex, MutexGuard};
 
 use flotilla_messages::{Program, Recipe, TestCase};
-use flotilla_os::process::{HAS_FORK_SERVER, Launch, Launcher, PersistentProcess};
+use flotilla_os::process::{HAS_FORK_SERVER, Launch, Launcher, PersistentProcess, StopSwitch};
 
 /// The number of tests after which a fork server is replaced. The server cannot free what it has
 /// prepared, and each fork copies the page tables for all of it. A much lower limit would lose the
@@ -46,6 +46,7 @@ impl PersistentProcesses {
         existing: Option<SlotProcess>,
         launcher: &Launcher,
         launch: Launch<'_>,
+        switch: &StopSwitch,
         work: impl FnOnce(&mut SlotProcess) -> Result<T, E>,
     ) -> Option<Result<T, E>> {
         if !self.is_enabled() {
@@ -53,7 +54,7 @@ impl PersistentProcesses {
         }
         let acquired = match existing {
             Some(process) => Ok(process),
-            None => PersistentProcess::start(launcher, launch).map(|process| SlotProcess {
+            None => PersistentProcess::start(launcher, launch, switch).map(|process| SlotProcess {
                 process,
                 tests: Vec::new(),
             }),

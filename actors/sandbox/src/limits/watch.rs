@@ -259,11 +259,7 @@ fn descendant_memory() -> Vec<(PathBuf, u64)> {
     let mut found = Vec::new();
     let mut pending = procfs::own_children();
     while let Some(pid) = pending.pop() {
-        let threads = fs::read_dir(format!("/proc/{pid}/task"))
-            .into_iter()
-            .flatten()
-            .flatten();
-        let threads: Vec<_> = threads.map(|entry| entry.path()).collect();
+        let threads = procfs::thread_dirs(pid);
         pending.extend(threads.iter().flat_map(|thread| procfs::children(thread)));
         // The main thread reports no memory if it exited before the others, so try every thread.
         found.extend(threads.into_iter().find_map(|thread| {

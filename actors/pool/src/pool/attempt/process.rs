@@ -97,7 +97,14 @@ impl<'a> Attempt<'a> {
             let servers = &self.control.fork_servers;
             let fits = |server: &SlotProcess| server.process.fits(server_launch, FORKS_PER_SERVER);
             let existing = servers.take(slot).filter(fits);
-            let forked = servers.with(slot, existing, &setup.launcher, server_launch, in_forks);
+            let forked = servers.with(
+                slot,
+                existing,
+                &setup.launcher,
+                server_launch,
+                self.switch,
+                in_forks,
+            );
             if let Some(Ok(ran)) = forked {
                 return Ok(ran);
             }

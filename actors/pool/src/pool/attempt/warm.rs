@@ -273,7 +273,7 @@ impl Attempt<'_> {
             }
             judged
         };
-        let error = match engines.with(slot, existing, &setup.launcher, launch, run)? {
+        let error = match engines.with(slot, existing, &setup.launcher, launch, self.switch, run)? {
             Ok(judged) => return judged.map(|(output, judgement)| (output, judgement, None)),
             Err(error) => error,
         };
@@ -329,7 +329,7 @@ impl Attempt<'_> {
             // startup program.
             let engine = match &mut engine {
                 Some(engine) => engine,
-                None => engine.insert(PersistentProcess::start(launcher, launch)?),
+                None => engine.insert(PersistentProcess::start(launcher, launch, self.switch)?),
             };
             let long: [LongOutputSink<'_>; 2] = [&mut |_| {}, &mut |_| {}];
             self.worker

@@ -6,7 +6,7 @@ use std::path::Path;
 use rustix::process::Pid;
 
 use super::procfs;
-use crate::linux::procfs::children;
+use crate::linux::procfs::{children, thread_dirs};
 use crate::process::{Hang, HungProcess, HungThread};
 
 /// Returns the processes of a command, each before its children.
@@ -27,10 +27,7 @@ fn add_with_children(pid: Pid, depth: usize, found: &mut Vec<HungProcess>) {
         return;
     }
     // A process that has just exited has no directory, and is skipped.
-    let dirs = fs::read_dir(format!("/proc/{pid}/task"))
-        .into_iter()
-        .flatten();
-    let dirs: Vec<_> = dirs.flatten().map(|entry| entry.path()).collect();
+    let dirs = thread_dirs(pid);
     let threads: Vec<_> = dirs.iter().filter_map(|dir| thread(dir)).collect();
     let Some(main) = threads.first() else {
         return;

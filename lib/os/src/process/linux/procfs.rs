@@ -7,6 +7,7 @@ use std::os::unix::fs::FileExt;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
+use crate::linux::procfs::Stat;
 use crate::process::marker::{self, Mark};
 
 /// Searches a process's environment for `needle`, the run's marker prefix. Returns `Foreign` if
@@ -32,22 +33,6 @@ fn read_environment(pid: Pid) -> io::Result<Vec<u8>> {
         block.clear();
     }
     Ok(block)
-}
-
-/// The content of /proc/PID/stat; empty if the process has exited.
-struct Stat(Vec<u8>);
-
-impl Stat {
-    fn read(pid: Pid) -> Self {
-        Self(fs::read(format!("/proc/{pid}/stat")).unwrap_or_default())
-    }
-
-    /// Returns a field by its number in proc_pid_stat(5), which must be at least 3. Field 2, the
-    /// name, may contain spaces and parentheses.
-    fn field(&self, number: usize) -> Option<&[u8]> {
-        let after_name = self.0.rsplit(|byte| *byte == b')').next()?;
-        after_name.split(|byte| *byte == b' ').nth(number - 2)
-    }
 }
 
 /// Whether a process was started with an empty environment. The environment also appears empty in

@@ -3,14 +3,13 @@
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, OnceLock, TryLockError};
+use std::sync::{Mutex, MutexGuard, TryLockError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, getpgid, kill_process, kill_process_group, waitid,
 };
-use signal_hook::consts::{SIGTSTP, SIGTTIN, SIGTTOU};
+use signal_hook::consts::{SIGTTIN, SIGTTOU};
 use signal_hook::low_level::signal_name;
 
 use crate::process::StopSwitch;
@@ -31,8 +30,6 @@ pub(crate) struct ProcessClock {
     /// Kills the group of the running process if this process is killed.
     guard: GroupGuard,
     state: Mutex<ClockState>,
-    /// The directory in /proc of the worker's thread.
-    thread_dir: OnceLock<Option<PathBuf>>,
 }
 
 #[derive(Default)]
@@ -55,7 +52,6 @@ impl ProcessClock {
         Ok(Self {
             guard: GroupGuard::start()?,
             state: Mutex::default(),
-            thread_dir: OnceLock::new(),
         })
     }
 
@@ -69,14 +65,19 @@ impl ProcessClock {
         &self,
         spawn: impl FnOnce() -> io::Result<Pid>,
     ) -> io::Result<(Pid, Instant)> {
-        self.thread_dir
-            .get_or_init(|| Path::new("/proc/thread-self").canonicalize().ok());
         let mut state = self.state();
         let begun = state.now();
         let child = spawn()?;
         state.leader = Some(child);
         self.guard.watch(Some(child));
         Ok((child, begun))
+    }
+
+    /// Calls `spawn` without tracking the process. A pause waits for the call to return, because
+    /// this process cannot be suspended while a thread waits for a child's exec.
+    pub(super) fn start_untracked<T>(&self, spawn: impl FnOnce() -> T) -> T {
+        let _state = self.state();
+        spawn()
     }
 
     /// Forgets the process. Must be called before it is reaped, since its PID may be reused after
@@ -92,7 +93,7 @@ impl ProcessClock {
             match self.state.try_lock() {
                 Ok(state) => break state,
                 Err(TryLockError::Poisoned(error)) => break error.into_inner(),
-                Err(TryLockError::WouldBlock) => self.resume_starting(),
+                Err(TryLockError::WouldBlock) => resume_starting(),
             }
             std::thread::sleep(Duration::from_millis(1));
         };
@@ -108,28 +109,32 @@ impl ProcessClock {
         }
     }
 
-    /// Resumes a child that Ctrl-Z reached before it had its own process group. Such a child is
-    /// stopped before its exec, which blocks [`Self::start_process`]. This cannot happen on macOS,
-    /// where spawning is a single system call.
-    fn resume_starting(&self) {
-        let Some(Some(thread_dir)) = self.thread_dir.get() else {
-            return;
-        };
-        let children = std::fs::read_to_string(thread_dir.join("children")).unwrap_or_default();
-        for child in children
-            .split(' ')
-            .filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
-        {
-            if stopped_by(child) == Some(SIGTSTP) {
-                let _ = kill_process(child, Signal::CONT);
-            }
-        }
-    }
-
     fn state(&self) -> MutexGuard<'_, ClockState> {
         crate::lock(&self.state)
     }
 }
+
+/// Resumes the children that Ctrl-Z reached before they had their own process group. Such a child
+/// is stopped before its exec, which blocks [`ProcessClock::start_process`].
+///
+/// This checks the children of every thread, because musl's `posix_spawn` holds a process-wide lock
+/// until the exec. One worker's stopped child therefore blocks the other workers too.
+#[cfg(target_os = "linux")]
+fn resume_starting() {
+    use crate::linux::procfs;
+
+    for thread_dir in procfs::thread_dirs(rustix::process::getpid()) {
+        for child in procfs::children(&thread_dir) {
+            if stopped_by(child) == Some(libc::SIGTSTP) && procfs::is_before_exec(child) {
+                let _ = kill_process(child, Signal::CONT);
+            }
+        }
+    }
+}
+
+/// Does nothing: on macOS, spawning is a single system call, which Ctrl-Z cannot stop halfway.
+#[cfg(not(target_os = "linux"))]
+fn resume_starting() {}
 
 /// A worker's process that is paused until this value is dropped.
 pub struct PausedProcess<'a> {
@@ -274,7 +279,10 @@ mod tests {
     impl Idle {
         fn start() -> Self {
             let clock = ProcessClock::new().unwrap();
-            let child = start(&clock, Command::new("/bin/sleep").arg("60"));
+            let mut command = Command::new("/bin/sleep");
+            // Our own group may be orphaned, in which case the kernel would discard SIGTSTP.
+            command.arg("60").process_group(0);
+            let child = start(&clock, &mut command);
             Self(child, clock)
         }
 
@@ -318,22 +326,27 @@ mod tests {
     /// Regression: Ctrl-Z during the start of a test froze the runner, and the shell never got the
     /// terminal back.
     #[test]
+    #[cfg(target_os = "linux")]
     fn a_pause_does_not_wait_for_a_start_that_ctrl_z_has_stopped() {
+        let mut command = Command::new("true");
+        command.process_group(0);
+        let ctrl_z = || Ok(kill_process(rustix::process::getpid(), Signal::TSTP)?);
+        // SAFETY: getpid(2) and kill(2) are async-signal-safe, and nothing is allocated.
+        unsafe { command.pre_exec(ctrl_z) };
+        // A test that has stopped itself is not ours to resume.
+        let idle = Idle::start();
+        idle.signal(Signal::TSTP, true);
+
         let clock = ProcessClock::new().unwrap();
-        let mut command = Command::new("/bin/sh");
-        let child = start(
-            &clock,
-            command.args(["-c", "kill -TSTP $$"]).process_group(0),
-        );
-        // As in `start`, the lock is held until the child goes on.
-        let starting = clock.state();
         std::thread::scope(|scope| {
-            scope.spawn(|| drop(clock.pause()));
-            let exit = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-            waitid(WaitId::Pid(child), exit).unwrap();
-            drop(starting);
+            clock.start_untracked(|| {
+                scope.spawn(|| drop(clock.pause()));
+                // As with musl, this start has to wait for that of another thread.
+                let other = scope.spawn(|| command.status().unwrap());
+                assert!(other.join().unwrap().success());
+            });
         });
-        assert!(reap(child).unwrap().success());
+        assert_eq!(stopped_by(idle.0), Some(libc::SIGTSTP));
     }
 
     #[test]

@@ -63,22 +63,22 @@ impl PersistentProcess {
             && unset == launch.unset
     }
 
-    /// Starts a process.
+    /// Starts a process. Blocks while `switch` is paused.
     ///
     /// # Errors
     /// The command cannot be started.
-    pub fn start(launcher: &Launcher, launch: Launch<'_>) -> io::Result<Self> {
+    pub fn start(launcher: &Launcher, launch: Launch<'_>, switch: &StopSwitch) -> io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
         socket.set_read_timeout(Some(SOCKET_TIMEOUT))?;
         socket.set_write_timeout(Some(SOCKET_TIMEOUT))?;
         let (out, out_end) = io::pipe()?;
         let (err, err_end) = io::pipe()?;
         let mut command = launcher.command(launch).map_err(io::Error::other)?;
-        let child = command
+        command
             .stdin(OwnedFd::from(theirs))
             .stdout(out_end)
-            .stderr(err_end)
-            .spawn()?;
+            .stderr(err_end);
+        let child = switch.clock.start_untracked(|| command.spawn())?;
         let command = CommandKey {
             argv: launch.argv.to_vec(),
             env: launch.env.clone(),

@@ -66,7 +66,7 @@ mod absent {
             match *self {}
         }
 
-        pub fn start(_: &Launcher, _: Launch<'_>) -> io::Result<Self> {
+        pub fn start(_: &Launcher, _: Launch<'_>, _: &StopSwitch) -> io::Result<Self> {
             Err(ErrorKind::Unsupported.into())
         }
     }
