@@ -13,7 +13,6 @@ if sys.version_info[0] < 3:
 import collections
 import contextlib
 import copy
-import functools
 import importlib.util
 import inspect
 import json
@@ -186,10 +185,6 @@ def speed_up_loading(selection):
 
   if len(inspect.signature(list_tests).parameters) == 1:
     testsuite.TestSuite.ListTests = list_once
-
-  # A loader also walks its directories just to count the files.
-  walk = testsuite.GenericTestLoader._list_test_filenames
-  testsuite.GenericTestLoader._list_test_filenames = functools.lru_cache(None)(lambda *args: tuple(walk(*args)))
 
 
 class Runner(standard_runner.StandardTestRunner):
