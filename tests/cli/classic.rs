@@ -100,7 +100,7 @@ fn architecture_and_mode_choose_a_build_in_one_option() {
     let tree = classic();
     std::fs::create_dir_all(tree.path("out/x64.debug")).unwrap();
     std::fs::create_dir_all(tree.path("out/ia32.release")).unwrap();
-    let refused = tree.run(&["--list"]);
+    let refused = tree.run(&["--list", "--arch=arm"]);
     assert_eq!(refused.code(), Some(5), "{}", refused.all());
     assert!(
         refused
@@ -157,4 +157,33 @@ fn a_bots_environment_chooses_the_shard_before_the_options_do() {
         .map(String::from)
         .collect();
     assert_eq!(by_environment, by_option);
+}
+
+#[test]
+fn omitting_the_architecture_or_the_mode_runs_all_matching_builds() {
+    let tree = classic();
+    for build in ["ia32.debug", "ia32.release", "x64.release"] {
+        let script = format!("#!/bin/sh\ncase $* in *i18n.js*) echo {build} >>ran;; esac\n");
+        tree.program(&format!("out/{build}/d8"), script);
+    }
+    // A build with a configuration must not hide the others.
+    tree.file("out.gn/mine/v8_build_config.json", support::BUILD_CONFIG);
+    let builds = |options: &[&str]| {
+        tree.file("ran", "");
+        let args = [&["-j1", "--order=listed", "mjsunit/i18n"], options].concat();
+        says(&tree.run(&args), 0, &[]);
+        std::fs::read_to_string(tree.path("ran")).unwrap()
+    };
+    assert_eq!(builds(&["--arch=ia32"]), "ia32.release\nia32.debug\n");
+    assert_eq!(
+        builds(&["--mode=tryrelease"]),
+        "ia32.release\nx64.release\n"
+    );
+    assert_eq!(builds(&["--arch=x64"]), "x64.release\n");
+    assert_eq!(builds(&[]), "ia32.release\nx64.release\nia32.debug\n");
+    says(&tree.run(&["--rerun-failed"]), 0, &[]);
+    says(&tree.subcommand(&["history", "mjsunit/i18n"]), 0, &[]);
+
+    std::fs::remove_file(tree.path("out/ia32.debug/d8")).unwrap();
+    says(&tree.run(&["mjsunit"]), 5, &["out/ia32.debug/d8"]);
 }

@@ -66,7 +66,7 @@ fn options() -> Option<Options> {
     args.tree.root = value_among(&words, "--root").map(Into::into);
     let request = resolve(&args, &Mode::Inquiry, &environment, &|_| ()).ok()?;
 
-    let mut options = TreeSetup::new(&request).ok()?.options;
+    let mut options = TreeSetup::new(&request).ok()?.first_build();
     options.list_only = true;
     // Completion must not write anything.
     options.cache = None;

@@ -113,7 +113,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     let tests = PrintedNames::selectors(&tests);
     let wanted = NameSelection::read(&Options {
         tests,
-        ..setup.options
+        ..setup.first_build()
     })?;
     let mut matched = BTreeSet::new();
     let mut all = Vec::new();

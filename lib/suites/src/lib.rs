@@ -87,5 +87,5 @@ pub use test262::{
     fetch_command as test262_fetch_command, is_root as is_test262, proposed,
     submodule as test262_submodule,
 };
-pub use v8::adapted_sanitizer_options;
+pub use v8::{adapted_sanitizer_options, classic_builds};
 pub use wpt::{SUITE as WPT, check_host as check_wpt_host, is_root as is_wpt};

@@ -39,7 +39,7 @@ pub struct TreeSetup {
     pub root: ReadRoot,
     /// The options that all builds share.
     pub options: Options,
-    /// The builds.
+    /// The builds. Never empty.
     choices: Vec<Choice>,
 }
 
@@ -51,10 +51,15 @@ impl TreeSetup {
     /// Fails if the builds cannot be selected.
     pub fn new(request: &Request) -> Result<Self, PlanError> {
         let root = request.root();
+        let options = options(request, &root);
+        let mut choices = Vec::new();
+        for choice in builds::choose(&request.subject.builds, &root)? {
+            choices.extend(choice.expand(&options));
+        }
         Ok(Self {
-            options: options(request, &root),
-            choices: builds::choose(&request.subject.builds, &root)?,
             root,
+            options,
+            choices,
         })
     }
 
@@ -81,8 +86,14 @@ impl TreeSetup {
             timeout: request.policy.list_timeout.map(|timeout| timeout.0),
             end: None,
             show_progress: |message| notice!("runner: {message}"),
+            is_verbose: request.outputs.is_verbose(),
         };
         Ok(setup)
+    }
+
+    /// Returns the options of the first build, which are enough to resolve the names of tests.
+    pub fn first_build(&self) -> Options {
+        self.choices[0].apply(&self.options)
     }
 
     /// Describes each build, without reading any suite.

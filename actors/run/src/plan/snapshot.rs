@@ -49,7 +49,7 @@ pub(super) fn take_snapshot_in(
         // A misspelled suite has no failures, which must not be mistaken for success.
         NameSelection::check_suites(&Options {
             tests: selectors(selection, &snapshot),
-            ..setup.options.clone()
+            ..setup.first_build()
         })?;
         snapshot.rerun = Some(match run {
             Some(run) => recorded_run(run, setup, request)?,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
 use flotilla_os::ReadRoot;
-use flotilla_suites::{Options, Shell, Tree, host_arch};
+use flotilla_suites::{Options, Shell, Tree, classic_builds, host_arch};
 
 use crate::request::Builds;
 
@@ -76,6 +76,24 @@ impl Choice {
         options.outdir = self.outdir.clone().unwrap_or(options.outdir);
         options.suites.shell_dir = self.shell_dir.clone().or(options.suites.shell_dir);
         options
+    }
+
+    /// Returns a choice for each build that this one matches. In a classic V8 checkout, omitting
+    /// `--arch` or `--mode` selects all that exist (V8 5.4 `tools/testrunner/README`).
+    pub fn expand(self, options: &Options) -> Vec<Self> {
+        let builds = classic_builds(&self.apply(options));
+        if builds.len() < 2 {
+            return vec![self];
+        }
+        builds
+            .iter()
+            .filter_map(|name| name.split_once('.'))
+            .map(|(arch, mode)| Self {
+                arch: Some(arch.into()),
+                mode: self.mode.clone().or(Some(mode.into())),
+                ..self.clone()
+            })
+            .collect()
     }
 
     /// The build's name in messages.

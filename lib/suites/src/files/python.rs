@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{ListCommand, ListOutput, System};
+use flotilla_messages::{ListCommand, ListOutput, System, shell_words};
 use serde::de::DeserializeOwned;
 
 use crate::kit::error::ListError;
@@ -17,15 +17,18 @@ const MARK: &[u8] = b"flotilla: ";
 /// The environment variable that carries the script's source. Passing it as an argument would make
 /// the command unreadable in messages.
 const SOURCE_VARIABLE: &str = "FLOTILLA_SCRIPT";
+/// The code that runs before each script. It checks and reports the version of Python.
+const PRELUDE: &str = include_str!("prelude.py");
 /// How many lines from the end of stderr an error shows. A traceback ends with the location and the
-/// cause.
-const SHOWN_LINES: usize = 6;
+/// cause, and the version of Python follows.
+const SHOWN_LINES: usize = 7;
 
 /// A script that prints JSON values, each on a line that starts with [`MARK`].
 pub struct PythonScript {
     /// A description of the script, which is included in its command line as a comment.
     pub purpose: &'static str,
-    /// The source. It must also parse as Python 2, so that it can report that it needs Python 3.
+    /// The source. It must also parse as Python 2, so that [`PRELUDE`] can report
+    /// that it needs Python 3.
     pub source: &'static str,
     /// The output limit in bytes.
     pub max_output: usize,
@@ -58,7 +61,10 @@ impl PythonScript {
             .map(OsString::from)
             .to_vec();
         argv.extend(args);
-        let env = BTreeMap::from([(SOURCE_VARIABLE.into(), self.source.into())]);
+        if listings.is_verbose {
+            (listings.show_progress)(&String::from_utf8_lossy(&shell_words::words(&argv)));
+        }
+        let env = BTreeMap::from([(SOURCE_VARIABLE.into(), [PRELUDE, self.source].concat())]);
         let listings = ListingContext {
             timeout: listings.timeout.or(Some(self.default_timeout)),
             ..listings.clone()
@@ -86,7 +92,7 @@ impl PythonScript {
 pub fn check(listings: &ListingContext) -> Result<(), ListError> {
     let script = PythonScript {
         purpose: "checks that this is Python 3",
-        source: "import sys; sys.exit(sys.version_info[0] < 3)",
+        source: "",
         max_output: 1 << 20,
         default_timeout: ListingContext::DEFAULT_TIMEOUT,
     };

@@ -175,6 +175,8 @@ pub struct ListingContext {
     pub end: Option<Instant>,
     /// Tells the user what a slow command is doing.
     pub show_progress: fn(&str),
+    /// Whether to show the command of each query (`--verbose`).
+    pub is_verbose: bool,
 }
 
 impl ListingContext {
@@ -218,6 +220,7 @@ impl Default for ListingContext {
             timeout: None,
             end: None,
             show_progress: |_| (),
+            is_verbose: false,
         }
     }
 }

@@ -7,16 +7,12 @@ With --default-suites, it prints only the names of the suites that run by defaul
 The code of tools/test.py selects, classifies and runs each test. Only the start of the test's process is replaced.
 """
 
-import sys
-
-if sys.version_info[0] < 3:
-  sys.exit('python3 is Python %d.%d' % sys.version_info[:2])
-
 import functools
 import importlib.util
 import inspect
 import json
 import os
+import sys
 import zlib
 
 try:

@@ -21,6 +21,6 @@ mod tables;
 mod tree;
 mod upstream_listing;
 
-pub use build::find_build;
+pub use build::{classic_builds, find_build};
 pub use sanitizers::adapted_sanitizer_options;
 pub use tree::{V8Tree, is_root, is_suite};

@@ -2,8 +2,6 @@
 
 import sys
 
-if sys.version_info[0] < 3:
-  sys.exit('python3 is Python %d.%d' % sys.version_info[:2])
 sys.path[0] = 'tools'
 
 import importlib.util

@@ -105,13 +105,15 @@ pub fn builds(root: &ReadRoot) -> Vec<String> {
 }
 
 /// Whether a directory's name has the form `ARCH.MODE` and matches `--arch` and `--mode`, if given.
-fn fits(dir: &str, options: &Options) -> bool {
+pub fn fits(dir: &str, options: &Options) -> bool {
     let name = dir.rsplit('/').next().unwrap_or_default();
     let Some((arch, mode)) = name.split_once('.') else {
         return false;
     };
     options.arch.as_deref().is_none_or(|wanted| wanted == arch)
-        && options.mode.as_deref().is_none_or(|wanted| wanted == mode)
+        && options.mode.as_deref().is_none_or(|wanted| {
+            classic_mode(wanted).map_or(wanted, |mode| mode.dir_suffix()) == mode
+        })
 }
 
 /// Returns the builds of a classic tree, which are described only by their directory names: the

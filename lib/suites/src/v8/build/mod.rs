@@ -8,7 +8,7 @@ use config::Mips;
 use locate::LocatedBuild;
 
 pub use self::locate::find as find_build;
-use super::dialect::{Dchecks, Dialect, Layout, Property, SANITIZED, Simulator};
+use super::dialect::{Dchecks, Dialect, Layout, Property, SANITIZED, Simulator, detect};
 use super::runner_source::{Key, Keys, build_keys, unbuilt_variables};
 use crate::expectations::ConditionValue;
 use crate::kind::Mode;
@@ -77,7 +77,9 @@ impl V8Build {
 
         // A configuration is the best source, and the only one from V8 6.6 on. Classic trees may
         // have none, in which case the directory name (`x64.release`) identifies the build.
-        if let Some(found) = locate::find(options)? {
+        if classic_builds(options).is_empty()
+            && let Some(found) = locate::find(options)?
+        {
             return Self::configured(found, options, dialect, &keys, lenient);
         }
         // `--shell-dir` specifies where the programs are, so there is no need to search for a
@@ -172,13 +174,10 @@ impl V8Build {
         if found.is_empty() {
             return Ok(None);
         }
-        let fits = |name: &&String| {
-            let (arch, dir_suffix) = name.split_once('.').unwrap_or_default();
-            options.arch.as_deref().is_none_or(|wanted| wanted == arch)
-                && mode.is_none_or(|mode| mode.dir_suffix() == dir_suffix)
-        };
-        let fitting: Vec<&String> = found.iter().filter(fits).collect();
-
+        let fitting: Vec<&String> = found
+            .iter()
+            .filter(|name| locate::fits(name, options))
+            .collect();
         let [name] = fitting.as_slice() else {
             let reason = match fitting.as_slice() {
                 // An engine specified by an option needs no build.
@@ -390,6 +389,21 @@ impl V8Build {
         };
         self.variables.iter().filter_map(shown).collect()
     }
+}
+
+/// Returns the names (`ARCH.MODE`) of the builds that the options select in a classic tree, release
+/// builds first. Empty in any other tree, and if an option specifies the engine.
+pub fn classic_builds(options: &Options) -> Vec<String> {
+    // Errors are reported later, when the tree is opened.
+    let is_classic =
+        detect(&options.root, None).is_ok_and(|tree| tree.dialect.layout == Layout::PerMode);
+    if !is_classic || !options.uses_tree_engine() {
+        return Vec::new();
+    }
+    let mut names = locate::classic(&options.root, &options.outdir);
+    names.retain(|name| locate::fits(name, options));
+    names.sort_by_key(|name| !name.ends_with(".release"));
+    names
 }
 
 /// Returns the keys if they are known by name, otherwise an empty list.
