@@ -1,6 +1,6 @@
 """Compares this build with another (--against), to check that listings are identical and nothing is slower."""
 
-from local import RUN_ALL, SOME_FAIL, on_tree, stub_build, v8_name
+from local import RUN_ALL, SOME_FAIL, install_marking_engine, on_tree, queried_copy, stub_build, until_marked, v8_name
 from measuring import Row, need, ratio, run, seconds
 
 MAX_SLOWDOWN = 1.05
@@ -50,6 +50,20 @@ def list_node(options, _work):
     yield from listings(options, "Node", need(options.node, "--node"), [[]])
 
 
+def query(options, work):
+    """the start of mjsunit in a V8 checkout that is queried"""
+    tree = work / "tree"
+    out = queried_copy(need(options.v8, "--v8")[-1], tree)
+    mark = work / "mark"
+    install_marking_engine(out, mark)
+
+    def delay(runner):
+        return until_marked(on_tree(runner, tree, "--outdir", out, "--no-history", "mjsunit"), mark)
+
+    yield ratio(f"{v8_name(tree)}, queried: until the first test of mjsunit starts: new against old", options.runs(5),
+                lambda: delay(options.runner), lambda: delay(options.against), MAX_SLOWDOWN)
+
+
 def mjsunit(options, work):
     """mjsunit with an engine that exits immediately, and an empty run"""
     tree = need(options.v8, "--v8")[-1]
@@ -73,4 +87,4 @@ def test262(options, _work):
     yield side_by_side(options, what, 4, lambda runner: on_tree(runner, tree, *words), SOME_FAIL, MAX_SLOWDOWN)
 
 
-BENCHMARKS = [list_v8, list_test262, list_node, mjsunit, test262]
+BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262]

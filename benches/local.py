@@ -113,15 +113,20 @@ def mjsunit(options, work):
     yield Row(f"{what}: peak memory", kibibytes / 1024, "MiB", target=60)
 
 
-def query(options, work):
-    """a V8 checkout whose runner is not recognized, and is therefore queried"""
-    original = need(options.v8, "--v8")[-1]
-    tree = work / "tree"
+def queried_copy(original, tree):
+    """Copies a V8 checkout, and edits its runner so that it is not recognized. Returns the directory of a stub build."""
     for name in ("include", "test", "tools"):
         shutil.copytree(original / name, tree / name, symlinks=True)
     with open(tree / "tools/testrunner/standard_runner.py", "a") as runner:
         runner.write("# Edited.\n")
-    out = stub_build(original, tree / "out/build")
+    return stub_build(original, tree / "out/build")
+
+
+def query(options, work):
+    """a V8 checkout whose runner is not recognized, and is therefore queried"""
+    original = need(options.v8, "--v8")[-1]
+    tree = work / "tree"
+    out = queried_copy(original, tree)
     test = "mjsunit/array-sort"
     theirs = [trees.python_of(tree), "-B", "tools/run-tests.py", "--outdir", out, test]
     for what, root, name in [("recognized", original, test), ("queried", tree, test), ("queried", tree, "array-sort")]:
@@ -131,8 +136,11 @@ def query(options, work):
 
     mark = work / "mark"
     install_marking_engine(out, mark)
-    delay = until_marked(on_tree(options.runner, tree, "--outdir", out, "mjsunit"), mark)
-    yield Row(f"{v8_name(tree)}, queried: until the first test of mjsunit starts", delay, "s")
+    for suite in ("mjsunit", "test262"):
+        if suite == "test262" and not (tree / "test/test262/data").exists():
+            (tree / "test/test262/data").symlink_to(need(options.test262, "--test262"))
+        delay = until_marked(on_tree(options.runner, tree, "--outdir", out, suite), mark)
+        yield Row(f"{v8_name(tree)}, queried: until the first test of {suite} starts", delay, "s")
 
 
 def start(options, work):

@@ -5,6 +5,8 @@ use support::{Fixture, says};
 
 use super::newest::*;
 
+const TEST_SUITE: &str = "tools/testrunner/local/testsuite.py";
+
 /// Returns a tree whose tests are judged by their CHECK lines, and must crash if their names say
 /// so.
 fn with_own_config() -> Fixture {
@@ -77,7 +79,6 @@ fn the_runner_gives_the_commands_and_overrules_a_skip() {
 #[test]
 #[ignore = "needs python3"]
 fn only_the_selected_tests_are_loaded_and_only_once() {
-    const TEST_SUITE: &str = "tools/testrunner/local/testsuite.py";
     let tree = with_own_config();
     tree.test("array-sort", "# // CHECK: hello\necho hello");
     append(
@@ -98,4 +99,80 @@ fn only_the_selected_tests_are_loaded_and_only_once() {
     let code = std::fs::read_to_string(tree.path(TEST_SUITE)).unwrap();
     tree.file(TEST_SUITE, code.replace("_should_filter_by_name", "_skips"));
     assert!(loads(&["list", "mjsunit/array-sort"]).contains("plain\n"));
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn verify_detects_a_speed_up_that_changes_the_listing() {
+    let tree = with_own_config();
+    let verify = || tree.subcommand(&["verify", "mjsunit"]);
+    says(&verify(), 0, &["1 test: the same"]);
+    // This loader finds its tests only in the second pass, which the query omits.
+    append(
+        &tree,
+        TEST_SUITE,
+        "passes = iter([[], ['plain']])\nTestLoader.list_tests = lambda self: next(passes)",
+    );
+    says(&verify(), 1, &["1 of 1 test: different"]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_named_test_that_the_runner_does_not_list_is_reported() {
+    let tree = with_own_config();
+    tree.test("helper", "");
+    replace(&tree, TEST_SUITE, "== 'mjsunit.js'", "!= 'plain.js'");
+    says(
+        &tree.run(&["--list", "mjsunit/plain", "mjsunit/helper"]),
+        0,
+        &["skipped: mjsunit/helper: the upstream runner does not list it"],
+    );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_change_of_the_environment_applies_to_later_tests() {
+    let tree = with_own_config();
+    tree.test("second", "");
+    append(
+        &tree,
+        TESTCASE,
+        "TestCase._get_suite_flags = lambda self: os.environ.update(LAST=self.name) or []",
+    );
+    says(
+        &tree.subcommand(&["verify", "mjsunit"]),
+        0,
+        &["2 tests: the same"],
+    );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_query_is_shown_on_request_and_its_error_names_the_version_of_python() {
+    let tree = with_own_config();
+    let query = "asks tools/run-tests.py";
+    says(
+        &tree.run(&["--list", "-v", "mjsunit"]),
+        0,
+        &[query, "'mjsunit/*'"],
+    );
+    assert!(!tree.run(&["--list", "mjsunit"]).all().contains(query));
+
+    replace(&tree, STANDARD_RUNNER, "execution.run()", "raise TypeError");
+    says(
+        &tree.run(&["mjsunit"]),
+        5,
+        &["TypeError", "python3 is Python 3."],
+    );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn test262_without_its_data_explains_how_to_fetch_it() {
+    let tree = with_own_config();
+    tree.file("test/test262/testcfg.py", "FEATURE_FLAGS = {}\n");
+    tree.file("test/test262/test262.status", "[]");
+    let ran = tree.run(&["test262"]);
+    says(&ran, 2, &["lacks test/test262/data; to fetch it"]);
+    assert!(!ran.all().contains("Traceback"), "{}", ran.all());
 }

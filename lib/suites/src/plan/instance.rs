@@ -109,6 +109,8 @@ pub enum SkipReason {
     SourceSkip,
     /// The build or the operating system cannot run any test in the suite.
     Build,
+    /// Nothing skips it, but it has no instances, for example in the selected variants.
+    NoInstances,
 }
 
 /// Whether filters take the history of earlier runs into account.
@@ -305,7 +307,8 @@ impl<'a> Instance<'a> {
             None => test
                 .skipped_before_variants()
                 .or_else(|| test.source_skip().map(|_| SkipReason::SourceSkip))
-                .or_else(|| test.tree.skip_reason(self.outcomes)),
+                .or_else(|| test.tree.skip_reason(self.outcomes))
+                .or(Some(SkipReason::NoInstances)),
         };
         let mut skip = Skip {
             variant: self.variant_name().map(String::from),
@@ -338,6 +341,13 @@ impl<'a> Instance<'a> {
                     .source_skip()
                     .map(|skipped| skipped.reason)
                     .unwrap_or_default();
+            }
+            SkipReason::NoInstances if test.suite.upstream_suite.is_some() => {
+                skip.rule =
+                    "the upstream runner does not list it for this build and these variants".into();
+            }
+            SkipReason::NoInstances => {
+                skip.rule = "it does not run in this build and these variants".into();
             }
             SkipReason::Build => {
                 skip.rule = test.suite.info.skipped.unwrap_or_default().into();

@@ -210,6 +210,16 @@ impl<'a> Test<'a> {
     /// Returns the instances that pass `--exclude`, `--filter` and `--one-mode`, including skipped
     /// ones, in start order.
     pub fn instances(self, history: HistoryUse) -> Vec<Instance<'a>> {
+        let mut instances = self.unfiltered_instances();
+        if self.tree.run.options.test262.one_mode && self.strictness() == Strictness::Both {
+            instances.retain(|instance| !instance.key.strict);
+        }
+        instances.retain(|instance| instance.passes_filters(history));
+        instances
+    }
+
+    /// Returns all instances in the run's variants, including skipped ones.
+    pub fn unfiltered_instances(self) -> Vec<Instance<'a>> {
         let mut instances = self.native_instances();
         if let Some(upstream_instances) = self.suite.upstream_instances(self.name, self.key) {
             // The upstream runner does not list what its status file skips. Keep those instances,
@@ -232,10 +242,6 @@ impl<'a> Test<'a> {
                     .map(|listed| self.instance(listed.key)),
             );
         }
-        if self.tree.run.options.test262.one_mode && self.strictness() == Strictness::Both {
-            instances.retain(|instance| !instance.key.strict);
-        }
-        instances.retain(|instance| instance.passes_filters(history));
         instances
     }
 

@@ -143,7 +143,8 @@ impl Tree {
         self.instance(id).map(Instance::name)
     }
 
-    /// Returns one instance of each test that was requested by name but is skipped entirely.
+    /// Returns one instance of each test that was requested by name but is skipped entirely, or
+    /// has nothing to run.
     pub(super) fn named_but_skipped(&self) -> Vec<Instance<'_>> {
         let mut named = HashSet::new();
         for selector in &self.selectors {
@@ -159,7 +160,9 @@ impl Tree {
             .filter(|test| named.contains(&(&test.suite.name, test.name)))
         {
             let listed = test.listed();
-            if listed.iter().all(|instance| instance.skip().is_some()) {
+            if test.unfiltered_instances().is_empty() {
+                skipped.push(test.whole());
+            } else if listed.iter().all(|instance| instance.skip().is_some()) {
                 skipped.extend(listed.first());
             }
         }

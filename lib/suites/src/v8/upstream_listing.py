@@ -1,27 +1,30 @@
 """Prints the tests that V8's upstream runner would run, for upstream_listing.rs: one line of JSON each.
 
-usage, in the root of a tree of V8 9.8 or later: python3 upstream_listing.py LEFT-OUT,SUITES [run-tests.py's arguments]
+usage, in the root of a tree of V8 9.8 or later: python3 upstream_listing.py LEFT-OUT,SUITES [--fast] [run-tests.py's arguments]
 
 The tree's own classes do all the work. Only the processor that would start the tests, and the progress, are replaced.
+
+--fast also patches V8's loading to avoid repeated work. `runner verify` omits it, and so checks those patches.
 """
-
-import sys
-
-if sys.version_info[0] < 3:
-  sys.exit('python3 is Python %d.%d' % sys.version_info[:2])
 
 import collections
 import contextlib
 import copy
+import functools
+import gc
 import importlib.util
 import inspect
 import json
 import os
+import pathlib
+import sys
 import types
 
 ROOT = os.getcwd()
 sys.path[0] = os.path.join(ROOT, 'tools')
 LEFT_OUT = sys.argv[1].split(',')
+IS_FAST = sys.argv[2:3] == ['--fast']
+ARGUMENTS = sys.argv[3:] if IS_FAST else sys.argv[2:]
 INHERITED = dict(os.environ)
 ANSWERS = sys.stdout
 sys.stdout = sys.stderr
@@ -63,9 +66,31 @@ EXPECTED_FILES = ['_expected_filename', '_expected_path', '_js_file']
 CHANGED_INTERFACE = (AttributeError, KeyError, TypeError)
 
 
-def word(value):
-  text = str(value)
-  return os.path.normpath(text) if os.path.isabs(text) and os.path.exists(text) else text
+def cached_if_fast(function):
+  return functools.lru_cache(1024)(function) if IS_FAST else function
+
+
+@cached_if_fast
+def word(text):
+  normalized = os.path.normpath(text)
+  return normalized if normalized != text and os.path.isabs(text) and os.path.exists(text) else text
+
+
+@cached_if_fast
+def takes_context(test_class):
+  """Since V8 10.5, commands are created by a context."""
+  return len(inspect.signature(test_class.get_command).parameters) > 1
+
+
+def environment_key():
+  """Returns a value that changes with the environment, which some tests modify. Decoding the variables would be slow."""
+  return tuple(getattr(os.environ, '_data', os.environ).items())
+
+
+@cached_if_fast
+def changed_variables(command_variables, _environment_key):
+  env = dict(os.environ, **dict(command_variables))
+  return {name: env.get(name) for name in set(env) | set(INHERITED) if env.get(name) != INHERITED.get(name)}
 
 
 def judge_name(judge):
@@ -85,7 +110,7 @@ def source_of(test):
 def judge_facts(judge):
   facts = {words: getattr(judge, name) for name, words in JUDGE.items() if hasattr(judge, name)}
   files = [getattr(judge, name) for name in EXPECTED_FILES if hasattr(judge, name)]
-  facts['expected_file'] = word(files[0]) if files else None
+  facts['expected_file'] = word(str(files[0])) if files else None
   return facts
 
 
@@ -102,7 +127,6 @@ def describe(test, context):
   except TypeError:
     judge = None
   variation = getattr(test, 'procid', '').rpartition('VariantProc')[2]
-  env = dict(os.environ, **command.env)
   return {
       'name': '%s/%s' % (test.suite.name, test.name),
       'variant': test.variant,
@@ -110,8 +134,8 @@ def describe(test, context):
       'reverse': '-fail-phase-reverse' in variation,
       'file': source_of(test),
       'judge': judge and judge_name(judge),
-      'argv': [str(it) for it in command.cmd_prefix] + [os.path.abspath(command.shell)] + [word(it) for it in command.args],
-      'env': {name: env.get(name) for name in set(env) | set(INHERITED) if env.get(name) != INHERITED.get(name)},
+      'argv': [str(it) for it in command.cmd_prefix] + [os.path.abspath(command.shell)] + [word(str(it)) for it in command.args],
+      'env': changed_variables(tuple(command.env.items()), environment_key()),
       'facts': facts,
   }
 
@@ -132,8 +156,8 @@ class Listing(base.TestProc):
     self._requirement = base.DROP_RESULT
 
   def next_test(self, test):
-    # Since V8 10.5, commands are created by a context, which is the processor's first argument.
-    context = [self.first] if inspect.signature(test.get_command).parameters else []
+    # The context is the processor's first argument.
+    context = [self.first] if takes_context(type(test)) else []
     ANSWERS.write('\nflotilla: %s\n' % json.dumps(describe(test, context)))
     self.waiting.append(test)
     return True
@@ -187,11 +211,24 @@ def speed_up_loading(selection):
     testsuite.TestSuite.ListTests = list_once
 
 
+def cache_resolved_paths():
+  """V8 resolves the build directory again for every test. Relative paths depend on the current directory, so are not cached."""
+  resolve = pathlib.Path.resolve
+  resolve_once = functools.lru_cache(None)(resolve)
+
+  def resolve_path(path, *args, **kwargs):
+    method = resolve_once if path.is_absolute() else resolve
+    return method(path, *args, **kwargs)
+
+  pathlib.Path.resolve = resolve_path
+
+
 class Runner(standard_runner.StandardTestRunner):
 
   def _args_to_suite_names(self, selection, *args):
-    with contextlib.suppress(*CHANGED_INTERFACE):
-      speed_up_loading(selection)
+    if IS_FAST:
+      with contextlib.suppress(*CHANGED_INTERFACE):
+        speed_up_loading(selection)
     return [name for name in super()._args_to_suite_names(selection, *args) if name not in LEFT_OUT]
 
   def _create_progress_indicators(self, *_):
@@ -203,6 +240,10 @@ if not hasattr(standard_runner, 'ExecutionProc'):
   sys.exit('standard_runner.py has no ExecutionProc')
 standard_runner.ExecutionProc = Listing
 standard_runner.ProgressProc = NoProgress
-code = Runner().execute(sys.argv[2:])
+if IS_FAST:
+  cache_resolved_paths()
+  # The loaded tests live until the end, so the cycle collector would only scan them again and again.
+  gc.disable()
+code = Runner().execute(ARGUMENTS)
 # The exit code is 2 if no test would run.
 sys.exit(0 if code == 2 else code)

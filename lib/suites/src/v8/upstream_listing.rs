@@ -33,7 +33,8 @@ const CORE_MODULES: [&str; 7] = [
 /// their whole suites, since the length of a command line is limited.
 const MAX_NAMED: usize = 100;
 
-/// Returns the query that lists the tests of these selectors.
+/// Returns the query for `runner verify`, which lists the tests of these selectors with V8's
+/// unmodified loader.
 pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     let run = &tree.run;
     let mut args = options(run);
@@ -90,7 +91,7 @@ pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
             selections.extend(covering_selections(selector));
         }
     }
-    let mut args = vec![OsString::new()];
+    let mut args = vec![OsString::new(), "--fast".into()];
     args.extend(options(run));
     args.extend(selections.into_iter().map(OsString::from));
     RunnerQuery {

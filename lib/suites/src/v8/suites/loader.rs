@@ -153,7 +153,12 @@ impl SuiteOpener<'_> {
         {
             problems.clear();
         }
-        let unknown_path = unknown_code(tree, name, &suite.config_file());
+        let mut unknown_path = unknown_code(tree, name, &suite.config_file());
+        // test262's `testcfg.py` imports code from the data, so a query would only give a traceback.
+        // The planner explains how to fetch the data.
+        if suite.has_frontmatter() && !dir.join("data/test").is_dir() {
+            unknown_path = None;
+        }
         let unknown_judging = unknown_judging(tree, name, &suite.config_file());
         let unreadable = match read_tables(&mut suite) {
             Err(error) if unknown_path.is_none() => return Err(error),
