@@ -669,3 +669,26 @@ fn a_run_with_one_job_ends_with_the_first_failure() {
         says(&ran, 1, &[&format!(": {failures} failed, ")]);
     }
 }
+
+#[test]
+fn an_absent_preparser_suite_is_only_a_warning_beside_another_argument() {
+    let tree = Fixture::with(&[("a", "")]);
+    let expected = ["preparser is ignored", "1 passed"];
+    says(&tree.run(&["mjsunit", "preparser"]), 0, &expected);
+    says(&tree.run(&["preparser"]), 2, &["preparser"]);
+    says(&tree.run(&["mjsunit", "preparsr"]), 2, &["preparsr"]);
+    says(&tree.run(&["mjsunit/b", "preparser"]), 2, &["mjsunit/b"]);
+    tree.file("test/preparser/testcfg.pyc", "");
+    says(&tree.run(&["mjsunit", "preparser"]), 0, &expected);
+}
+
+#[test]
+fn a_named_test_that_runs_in_no_selected_variant_is_reported() {
+    let tree = Fixture::with(&[("a", ""), ("b", "")]);
+    tree.status("[[ALWAYS, {'b': [PASS, NO_VARIANTS]}]]");
+    says(
+        &tree.run(&["--variants=stress", "mjsunit/a", "mjsunit/b"]),
+        0,
+        &["skipped: mjsunit/b: it does not run in", "1 passed"],
+    );
+}

@@ -155,8 +155,8 @@ fn without_python_the_run_says_which_suites_are_in_doubt() {
         0,
         &[doubt, "upstream runner: parallel sequential", "3 passed"],
     );
-    let refusal = "the suite wpt is rejected: test/wpt/testcfg.py: `import json` is not understood";
-    says(&without_python(&[]), 5, &[refusal, "3 passed"]);
+    let doubt = "test/wpt/testcfg.py matches no known version";
+    says(&without_python(&["--list"]), 0, &[doubt, "wpt/test-url"]);
 }
 
 #[test]
@@ -211,4 +211,24 @@ fn a_listed_test_is_selected_by_a_name_that_ends_like_a_file() {
         names(&tree, &["wpt/test-url/a.any.js"]),
         "wpt/test-url/a.any.js"
     );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn the_makefile_may_name_ffi_in_a_version_without_it() {
+    for tree in [checkout(""), Fixture::node(&[("sequential/test-b.js", "")])] {
+        let expected = ["ffi is ignored", "1 passed"];
+        says(&tree.run(&["sequential", "ffi"]), 0, &expected);
+        says(&tree.run(&["sequential", "fii"]), 2, &["fii"]);
+        says(&tree.run(&["ffi"]), 2, &["ffi"]);
+        tree.file("test/ffi/build/leftover", "");
+        says(&tree.run(&["sequential", "ffi"]), 0, &expected);
+        // Without the suite, the word is a subsystem.
+        tree.file(
+            "test/pummel/testcfg.py",
+            support::node::testcfg("Simple", "pummel"),
+        );
+        tree.file("test/pummel/test-ffi-a.js", "");
+        says(&tree.run(&["sequential", "ffi"]), 0, &["2 passed"]);
+    }
 }

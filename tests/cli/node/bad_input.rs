@@ -11,8 +11,8 @@ fn tree() -> Fixture {
 }
 
 #[test]
-fn a_suite_with_an_unknown_testcfg_is_refused_and_the_others_run() {
-    let tree = Fixture::node(&[("parallel/test-a.js", ""), ("odd/test-b.js", "touch ran")]);
+fn a_suite_with_an_unknown_testcfg_and_no_usual_tests_is_refused_and_the_others_run() {
+    let tree = Fixture::node(&[("parallel/test-a.js", ""), ("odd/b.js", "touch ran")]);
     tree.file(
         "test/odd/testcfg.py",
         testcfg("Simple", "odd").replace("  return", "  open('executed', 'w')\n  return"),
@@ -28,7 +28,7 @@ fn a_suite_with_an_unknown_testcfg_is_refused_and_the_others_run() {
 }
 
 #[test]
-fn a_subsystem_does_not_pass_over_a_refused_suite_that_has_such_tests() {
+fn the_usual_tests_of_an_unknown_testcfg_run_with_a_warning() {
     let tree = Fixture::node(&[
         ("parallel/test-fs-a.js", ""),
         ("odd/test-fs-b.js", ""),
@@ -36,8 +36,8 @@ fn a_subsystem_does_not_pass_over_a_refused_suite_that_has_such_tests() {
     ]);
     says(
         &tree.run(&["fs"]),
-        5,
-        &["the suite odd is rejected", "1 passed"],
+        0,
+        &["test/odd/testcfg.py matches no known version", "2 passed"],
     );
 }
 

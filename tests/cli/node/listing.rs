@@ -294,3 +294,21 @@ fn verify_compares_with_test_py() {
     ];
     says(&verify(&["--expectations=known.txt"]), 1, &differs);
 }
+
+#[test]
+fn suites_are_parallel_by_default_if_testpy_has_serial_classes() {
+    for (class, file, parallel) in [
+        ("Simple", "s/test-a.js", 1),
+        ("Abort", "s/test-a.js", 1),
+        ("Addon", "s/a/test.js", 1),
+        ("Serial", "s/test-a.js", 0),
+        ("SerialAddon", "s/a/test.js", 0),
+    ] {
+        let tree = Fixture::node(&[(file, &format!("[ $TEST_PARALLEL = {parallel} ]"))]);
+        tree.file("test/testpy/__init__.py", "class SerialTestConfiguration:");
+        tree.file("test/s/testcfg.py", support::node::testcfg(class, "s"));
+        let ran = tree.run(&["s"]);
+        says(&ran, 0, &["1 passed"]);
+        assert_eq!(ran.stderr(), "", "{class}");
+    }
+}

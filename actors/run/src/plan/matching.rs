@@ -23,6 +23,14 @@ pub(super) fn resolve_and_check(
 ) -> Result<(), PlanError> {
     let mut unmatched = products.unmatched();
     names.retain_unmatched(&mut unmatched, |entry| &entry.selector);
+    for entry in unmatched.extract_if(.., |entry| entry.is_optional) {
+        if request.outputs.prints_header() {
+            notice!(
+                "runner: warning: {} is ignored: this checkout has no such tests",
+                entry.selector
+            );
+        }
+    }
     let mut lines = Vec::new();
     for entry in &unmatched {
         lines.push(omitted::no_match_message(entry));

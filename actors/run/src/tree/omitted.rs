@@ -221,7 +221,9 @@ pub fn print_not_understood(part_count: usize) {
 /// The message for a selector without tests: `no test matches 'mjsunit/marc'; did you mean
 /// 'mjsunit/mark'?`
 pub fn no_match_message(unmatched: &Unmatched) -> String {
-    let Unmatched { selector, nearest } = unmatched;
+    let Unmatched {
+        selector, nearest, ..
+    } = unmatched;
     let hint = hint(nearest.as_deref());
     format!("no test matches '{selector}'{hint}")
 }

@@ -282,6 +282,8 @@ pub struct Unmatched {
     pub selector: String,
     /// A suggestion for what the user may have meant.
     pub nearest: Option<String>,
+    /// Whether it names a suite that only some versions have, so that the run can continue.
+    pub is_optional: bool,
 }
 
 /// Suggests an alternative for a selector that matched none of `names`, in the form that the user

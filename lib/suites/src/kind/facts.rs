@@ -62,6 +62,13 @@ pub struct RunFacts {
 }
 
 impl RunFacts {
+    /// Whether a TESTS argument may match nothing: it is the [optional
+    /// suite](TreeRules::optional_suite), and there is another argument.
+    pub fn is_optional(&self, text: &str) -> bool {
+        self.rules.optional_suite == Some(text)
+            && self.options.tests.iter().any(|other| other != text)
+    }
+
     /// Returns the facts of a tree that has one variant and no groups.
     ///
     /// # Errors
@@ -259,6 +266,8 @@ pub struct TreeRules {
     /// Whether the tree is newer than all known versions. If so, anything that is not understood
     /// makes the results unreliable.
     pub is_newer: bool,
+    /// A suite that Node's Makefile names although some versions lack it.
+    pub optional_suite: Option<&'static str>,
     /// The upstream runner's conventions for a run.
     pub conventions: Conventions,
 }
@@ -280,6 +289,7 @@ impl TreeRules {
             has_v8_runner: false,
             has_product: false,
             is_newer: false,
+            optional_suite: None,
             conventions: Conventions::PASSES_SEED,
         }
     }

@@ -40,6 +40,8 @@ pub struct UpstreamRules {
     pub reads_env: bool,
     /// Whether `// RLIMIT_AS:` is supported.
     pub reads_address_space: bool,
+    /// Whether tests run in parallel unless their suite's class is a serial one.
+    pub parallel_by_default: bool,
     /// Whether addon tests run in parallel.
     pub parallel_addons: bool,
 }
@@ -73,6 +75,7 @@ impl UpstreamRules {
                 ("NODE_SKIP_FLAG_CHECK", "true"),
             ),
         ];
+        let parallel_by_default = testpy.contains("class SerialTestConfiguration");
         let addons = testpy
             .split("\nclass ")
             .find(|class| class.starts_with("AddonTestConfiguration"));
@@ -104,7 +107,9 @@ impl UpstreamRules {
             },
             reads_env: testpy.contains("ENV_PATTERN"),
             reads_address_space: testpy.contains("RLIMIT_AS_PATTERN"),
-            parallel_addons: addons.is_some_and(|class| class.contains(".parallel = True")),
+            parallel_by_default,
+            parallel_addons: parallel_by_default
+                || addons.is_some_and(|class| class.contains(".parallel = True")),
         }
     }
 }

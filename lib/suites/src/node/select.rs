@@ -40,9 +40,9 @@ pub fn check(
             ),
         };
     }
-    Ok((is_non_suite_entry(text, test_root, suites)
-        && matching(text, test_root, suites, &|_| false).is_none())
-    .then(|| format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")))
+    Ok(is_ignored_entry(text, test_root, suites).then(|| {
+        format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")
+    }))
 }
 
 /// Suggests the test or subsystem that an unmatched argument may have been meant to select.
@@ -63,14 +63,17 @@ pub fn suggestion(word: &str, test_root: &ReadRoot, suites: &[String]) -> Option
     nearest(word, subsystems.iter().map(String::as_str)).map(String::from)
 }
 
-/// Whether `text` refers to a file or directory in `test/` that is not a suite.
-fn is_non_suite_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
+/// Whether `text` refers to a file or directory in `test/` that is neither a suite nor a subsystem.
+fn is_ignored_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
     let name = text
         .strip_prefix("test/")
         .unwrap_or(text)
         .trim_end_matches('/');
     let is_name = !name.is_empty() && !name.contains('/') && !name.starts_with('.');
-    is_name && !suites.iter().any(|suite| suite == name) && test_root.join(name).exists()
+    is_name
+        && !suites.iter().any(|suite| suite == name)
+        && test_root.join(name).exists()
+        && matching(text, test_root, suites, &|_| false).is_none()
 }
 
 /// Whether a path in `test/` refers to a direct child of a suite that cannot be a test. Expanding
@@ -109,11 +112,11 @@ pub fn selectors(
     if text
         .strip_prefix("test/")
         .is_some_and(|path| is_non_test_entry(path, test_root))
+        || is_ignored_entry(text, test_root, suites)
     {
         return Some(Vec::new());
     }
     matching(text, test_root, suites, is_listed_upstream)
-        .or_else(|| is_non_suite_entry(text, test_root, suites).then(Vec::new))
 }
 
 fn matching(

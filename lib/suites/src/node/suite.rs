@@ -62,7 +62,10 @@ impl NodeSuite {
 pub fn is_serial(class: SuiteClass, checkout: &NodeCheckout) -> bool {
     match class {
         SuiteClass::Parallel | SuiteClass::Message | SuiteClass::Terminal => false,
-        SuiteClass::Simple | SuiteClass::Abort | SuiteClass::WasmAllocation => true,
+        SuiteClass::Simple | SuiteClass::Abort | SuiteClass::WasmAllocation => {
+            !checkout.upstream.parallel_by_default
+        }
+        SuiteClass::Serial | SuiteClass::SerialAddon => true,
         SuiteClass::Addon => !checkout.upstream.parallel_addons,
         SuiteClass::SingleExecutable => !has_room_for_copies(checkout).unwrap_or(false),
     }
@@ -205,7 +208,10 @@ impl SuiteKind for Arc<NodeSuite> {
         Ok(Needs {
             paths,
             engines,
-            native: self.config.class == SuiteClass::Addon,
+            native: matches!(
+                self.config.class,
+                SuiteClass::Addon | SuiteClass::SerialAddon
+            ),
             may_read_whole_tree: false,
         })
     }

@@ -12,15 +12,19 @@ pub enum SuiteClass {
     /// Files `test-*.js` and `test-*.mjs`, which may run in parallel.
     Parallel,
     /// As `Parallel`, but one at a time.
+    Serial,
+    /// `Parallel` in checkouts that define `Serial`, and `Serial` in older ones.
     Simple,
     /// As `Simple`, without core files.
     Abort,
     /// As `Simple`, with 5 GiB of address space.
     WasmAllocation,
-    /// `Parallel` if the disk has room for copies of the binary, else `Simple`.
+    /// `Parallel` if the disk has room for copies of the binary, else `Serial`.
     SingleExecutable,
     /// Files `*/*.js` beside native addons.
     Addon,
+    /// As `Addon`, but always one at a time.
+    SerialAddon,
     /// All scripts, each with its expected output.
     Message,
     /// As `Message`, in a terminal.
@@ -55,8 +59,8 @@ pub enum TestcfgError {
 }
 
 /// The `testcfg.py` files that contain real logic: the kind of suite, the file's last line, and the
-/// hashes of its [`code`] in Node 18 to 25.
-const PROGRAMS: [(SuiteClass, &str, &[u64]); 3] = [
+/// hashes of its [`code`] from Node 18 on.
+const PROGRAMS: [(SuiteClass, &str, &[u64]); 4] = [
     (
         SuiteClass::Message,
         "return MessageTestConfiguration(context, root, 'message')",
@@ -71,6 +75,11 @@ const PROGRAMS: [(SuiteClass, &str, &[u64]); 3] = [
         SuiteClass::SingleExecutable,
         "return testpy.ParallelTestConfiguration(context, root, 'sea')",
         &[0x7622_2ee2_325d_fd47],
+    ),
+    (
+        SuiteClass::SingleExecutable,
+        "return testpy.SimpleTestConfiguration(context, root, 'sea')",
+        &[0x61b9_60bd_989b_2454],
     ),
 ];
 const SEARCH_PATH: &str = "sys.path.append(os.path.join(os.path.dirname(__file__), '..'))";
@@ -90,7 +99,7 @@ impl Testcfg {
     /// precedence.
     pub fn guess(suite: &str) -> Self {
         Self {
-            class: SuiteClass::Simple,
+            class: SuiteClass::Serial,
             section: suite.into(),
             negative: false,
             reads_env: false,
@@ -113,7 +122,7 @@ impl Testcfg {
         // The usual file imports `testpy` and defines one function that returns
         // `testpy.KINDTestConfiguration(context, root, SECTION)`. A suite whose tests must fail
         // first copies the context and sets `expect_fail` in it. Any other line could change which
-        // tests run, so such a file is rejected.
+        // tests run, so such a file is not recognized.
         let (context, return_line, extra_line) = match &rest.collect::<Vec<_>>()[..] {
             &[
                 FUNCTION,
@@ -139,6 +148,8 @@ impl Testcfg {
         let class = match class {
             "Parallel" => SuiteClass::Parallel,
             "Simple" => SuiteClass::Simple,
+            "Serial" => SuiteClass::Serial,
+            "SerialAddon" => SuiteClass::SerialAddon,
             "Abort" => SuiteClass::Abort,
             "WasmAllocation" => SuiteClass::WasmAllocation,
             "Addon" => SuiteClass::Addon,
@@ -210,7 +221,7 @@ pub fn find(dir: &ReadRoot, class: SuiteClass) -> Result<Vec<NodeTest>, ReadErro
     let mut files = match class {
         SuiteClass::Message => names(dir, is_script)?,
         SuiteClass::Terminal => names(dir, |name| name.ends_with(".js"))?,
-        SuiteClass::Addon => {
+        SuiteClass::Addon | SuiteClass::SerialAddon => {
             let mut files = Vec::new();
             for addon in names(dir, |name| dir.join(name).is_dir())? {
                 let scripts = names(&dir.at(&addon), |name| name.ends_with(".js"))?;

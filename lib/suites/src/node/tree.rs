@@ -84,15 +84,10 @@ impl NodeTree {
         let file = shown.join(TESTCFG);
         let config = testcfg(&self.run.root().at(dir.path()));
         let is_exact = config.as_ref().is_ok_and(|config| config.is_exact);
-        let unreadable = config.as_ref().err().map(ToString::to_string);
+        let mut unreadable = config.as_ref().err().map(ToString::to_string);
         let has_runner = self.run.root().join(RUNNER).is_file();
-        if !has_runner && let Some(reason) = &unreadable {
-            let refused = format!("the suite {name} is rejected: {}: {reason}", file.display());
-            return Ok(Opened {
-                refused: Some(refused),
-                ..Opened::default()
-            });
-        }
+        // Without a runner, a file that resembles a known program only gets a warning.
+        let is_unknown = !is_exact && (has_runner || config.is_err());
         let config = config.unwrap_or_else(|_| Testcfg::guess(name));
         let mut warnings = Vec::new();
         let checkout = Arc::clone(self.get_or_open_checkout(&mut warnings)?);
@@ -104,7 +99,7 @@ impl NodeTree {
                 .text(&file)
                 .is_some_and(|text| text.contains("IsFailureOutput"))
         };
-        if !is_exact && (!has_runner || may_judge()) {
+        if !is_exact && (!is_unknown || may_judge()) {
             let rules = if has_runner {
                 "rules for output"
             } else {
@@ -115,12 +110,16 @@ impl NodeTree {
                 file.display()
             ));
         }
-        let path = if has_runner && !is_exact {
+        let path = if is_unknown {
             Some(file)
         } else {
             self.unknown_runner.map(PathBuf::from)
         };
         let tests = find(&self.run.root().at(dir.path()), config.class)?;
+        // If the guess finds tests, it is good enough for doubtful results.
+        if !tests.is_empty() {
+            unreadable = None;
+        }
         let target = RuleTarget {
             name,
             file: &shown.join(format!("{}.status", config.section)),
@@ -154,6 +153,9 @@ impl NodeTree {
 
     /// Returns the query whose result replaces our own listing of the suites of `selectors`.
     pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+        if !self.run.root().join(RUNNER).is_file() {
+            return Err("that requires tools/test.py");
+        }
         if !upstream_listing::is_built(&self.run) {
             return Err("that requires a Node binary");
         }
@@ -384,6 +386,7 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
         sharding: Sharding::Files,
         conventions: Conventions::empty(),
         has_product: release.is_some(),
+        optional_suite: Some("ffi"),
         ..TreeRules::new(Layout::Node, NODE, TIMEOUT)
     };
     let facts = RunFacts {

@@ -316,6 +316,8 @@ impl<'a> SelectionContext<'a> {
                 Some(suite) if exists => suites.push(suite),
                 // Groups may list suites that a checkout does not contain.
                 _ if !is_named && !exists => {}
+                // The selector is reported later, as one that matches no test.
+                _ if self.run.is_optional(&selector.text) => {}
                 None if !is_named => skipped.unsupported.push(selector.suite.clone()),
                 None if exists => {
                     let name = selector.suite.clone();

@@ -336,6 +336,7 @@ impl<'a> SuiteNames<'a> {
         Unmatched {
             selector: selector.text.clone(),
             nearest,
+            is_optional: tree.run.is_optional(&selector.text),
         }
     }
 }

@@ -248,6 +248,7 @@ fn rules(detected: &Detected, build: &V8Build, has_v8_runner: bool) -> TreeRules
         has_v8_runner,
         has_product: is_v8,
         is_newer: detected.newer,
+        optional_suite: Some("preparser"),
         conventions,
     }
 }
