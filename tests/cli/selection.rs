@@ -675,6 +675,11 @@ fn an_absent_preparser_suite_is_only_a_warning_beside_another_argument() {
     let tree = Fixture::with(&[("a", "")]);
     let expected = ["preparser is ignored", "1 passed"];
     says(&tree.run(&["mjsunit", "preparser"]), 0, &expected);
+    says(
+        &tree.run(&["--rerun-failed", "mjsunit", "preparser"]),
+        0,
+        &[],
+    );
     says(&tree.run(&["preparser"]), 2, &["preparser"]);
     says(&tree.run(&["mjsunit", "preparsr"]), 2, &["preparsr"]);
     says(&tree.run(&["mjsunit/b", "preparser"]), 2, &["mjsunit/b"]);

@@ -230,5 +230,10 @@ fn the_makefile_may_name_ffi_in_a_version_without_it() {
         );
         tree.file("test/pummel/test-ffi-a.js", "");
         says(&tree.run(&["sequential", "ffi"]), 0, &["2 passed"]);
+        tree.file(
+            "test/ffi/testcfg.py",
+            support::node::testcfg("Simple", "ffi"),
+        );
+        says(&tree.run(&["sequential", "test/ffi"]), 0, &expected);
     }
 }

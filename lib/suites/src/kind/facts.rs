@@ -65,7 +65,7 @@ impl RunFacts {
     /// Whether a TESTS argument may match nothing: it is the [optional
     /// suite](TreeRules::optional_suite), and there is another argument.
     pub fn is_optional(&self, text: &str) -> bool {
-        self.rules.optional_suite == Some(text)
+        self.rules.optional_suite == Some(text.trim_start_matches("test/"))
             && self.options.tests.iter().any(|other| other != text)
     }
 

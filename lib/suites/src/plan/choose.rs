@@ -242,7 +242,10 @@ impl<'a> SelectionContext<'a> {
 
     /// Checks that the suite of a selector exists, if the user named it.
     fn check_suite(&self, selector: &Selector) -> Result<(), OpenError> {
-        if selector.origin == Origin::Named && !self.directories.contains(&selector.suite) {
+        if selector.origin == Origin::Named
+            && !self.directories.contains(&selector.suite)
+            && !self.run.is_optional(&selector.text)
+        {
             return Err(self.unknown_suite(selector));
         }
         Ok(())
