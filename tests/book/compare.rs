@@ -17,8 +17,9 @@ static VARYING: LazyLock<Regex> = LazyLock::new(|| {
     let durations = r"\b\d+(\.\d+)? ?(µs|ms|s|min)\b";
     let sizes = r"\b\d+(\.\d+)? ?[kKMG]i?B\b";
     let digests = r"\b(0x)?[0-9a-f]{8,}\b";
+    let shares = r"\d+% of test time";
     let seeds = r"--random-seed=-?\d+";
-    Regex::new(&[dates, clocks, durations, sizes, digests, seeds].join("|")).unwrap()
+    Regex::new(&[dates, clocks, durations, sizes, digests, shares, seeds].join("|")).unwrap()
 });
 
 fn shown(command: &Command, varying: &[Regex]) -> Vec<String> {

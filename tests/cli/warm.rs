@@ -591,3 +591,28 @@ fn a_list_gets_no_outcome_that_only_a_warm_engine_has_had() {
     );
     assert!(!text(&tree, "known.txt").contains("t0"));
 }
+
+#[test]
+fn a_workers_engine_is_kept_until_the_end_and_its_exit_is_checked() {
+    let tree = with(&["true"; 4]);
+    edit_host(&tree, "done'''", "done; echo leak >&2; exit 23'''");
+    let store = tempfile::tempdir().unwrap();
+    let launch = format!(
+        "--launch='{}' worker -j1 --store '{}'",
+        support::runner_path(),
+        store.path().display()
+    );
+    let ran = run_warm(
+        &tree,
+        &["--warm=100", CHECK_NONE, "--local-jobs=0", &launch],
+    );
+    says(
+        &ran,
+        5,
+        &[
+            "exited with code 23",
+            "Files it had run: 4",
+            "0 tests ran on this machine",
+        ],
+    );
+}

@@ -241,7 +241,7 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
         assert_eq!(client.message().await, WorkMessage::Want(vec![root]));
         client.say(pack(root, &blob));
         let said = client.refusal().await;
-        assert!(said.contains("cannot run your tests"), "{said}");
+        assert!(said.contains("points outside the tree"), "{said}");
     }
     // A directory whose encoded bytes were changed: a plain name became one that leads out, of the
     // same length.
@@ -259,7 +259,7 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
     client.say_packet(&client.packet(&files, root));
     assert_eq!(client.message().await, WorkMessage::Want(vec![root]));
     client.say(pack(root, &blob));
-    assert!(client.refusal().await.contains("cannot run your tests"));
+    assert!(client.refusal().await.contains("is not a directory"));
     assert_eq!(fs::read(home.join("data/identity.key")).unwrap(), before);
     let workspace = home
         .join("work")

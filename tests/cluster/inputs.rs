@@ -115,7 +115,7 @@ async fn an_engine_outside_of_the_tree_is_sent_with_its_libraries() {
     // An engine whose library is missing gives no verdict.
     let ran = run(vec!["--shell".into(), other.clone()], None).await;
     assert!(
-        ran.stderr().contains("the engine does not work here"),
+        ran.stderr().contains("the engine does not work"),
         "{}",
         ran.all()
     );

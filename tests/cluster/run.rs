@@ -99,6 +99,7 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         ..Native::here()
     });
     PeersOptions {
+        warnings: Vec::new(),
         identity: Arc::new(home.identity().unwrap()),
         peers: of.iter().map(target).collect(),
         launch: Default::default(),

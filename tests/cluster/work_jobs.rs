@@ -457,7 +457,7 @@ async fn a_test_that_this_machine_cannot_run_has_no_verdict() {
     client.say_packet(&packet);
     let refusal = client.refusal().await;
     assert!(
-        refusal.contains("the engine does not work here") && refusal.contains("interpreter"),
+        refusal.contains("the engine does not work") && refusal.contains("interpreter"),
         "{refusal}"
     );
     cluster.end().await;

@@ -5,8 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use support::machine::Machine;
-use support::{Fixture, Ran, runner_path};
+use support::machine::{Lan, Machine, befriend, until};
+use support::terminal::Terminal;
+use support::{Fixture, Ran, runner_path, says};
 
 /// Sets up a machine that works for others, and one that runs tests; they trust each other.
 fn two() -> (Machine, Machine) {
@@ -159,7 +160,7 @@ fn the_exit_code_of_a_networked_run_is_not_inverted_and_reports_agree() {
             )),
             "{line}"
         );
-        assert!(line.ends_with(" sent)."), "{line}");
+        assert!(line.ends_with("(100% of test time)."), "{line}");
         assert!(out.contains("\n127.0.0.1:1 was not used: "), "{out}");
         assert!(
             out.contains(&format!("mjsunit/a default: pass (on {address})")),
@@ -350,4 +351,79 @@ fn a_home_without_identity_is_reported_if_it_was_given() {
     assert_eq!(ran.code(), Some(0));
     assert!(ran.stderr().contains("peerd start"), "{}", ran.all());
     assert_eq!(fixture.run(&[]).stderr(), "", "and to nobody else");
+}
+
+/// Starts a machine that has discovered usable peers with these names.
+fn with_discovered(names: &[&str]) -> (Machine, Vec<Machine>) {
+    let lan = Lan::new();
+    let own = Machine::new();
+    lan.start(&own);
+    let peers = Vec::from_iter(names.iter().map(|name| Machine::with_page(name)));
+    for peer in &peers {
+        befriend(&own, peer);
+        lan.start(peer);
+        until("the peer is usable", || {
+            own.peer(&peer.name())["usable"] == true
+        });
+    }
+    (own, peers)
+}
+
+#[test]
+fn a_peer_is_selected_by_its_listed_name() {
+    let (own, peers) = with_discovered(&["spare", "ci", "ci"]);
+    let tree = Fixture::with(&[("a", "")]);
+    let on = |name: &str| {
+        Ran(
+            runner(&own, &tree.root(), &["--local-jobs=0", "--peer", name])
+                .output()
+                .unwrap(),
+        )
+    };
+    says(&on("spare"), 0, &["spare joined"]);
+    let full_name = format!("ci ({})", peers[2].ports().unwrap().work);
+    says(&on("ci"), 2, &["several peers are called ci", &full_name]);
+    says(&on(&full_name), 0, &[&format!("{full_name} joined")]);
+}
+
+#[test]
+fn coverage_keeps_a_run_away_from_discovered_peers() {
+    let (own, _peers) = with_discovered(&["spare"]);
+    let tree = Fixture::with(&[("a", "")]);
+    let output = |option| {
+        let mut command = runner(&own, &tree.root(), &[option]);
+        Ran(command
+            .env("LLVM_PROFILE_FILE", "a.profraw")
+            .output()
+            .unwrap())
+        .all()
+    };
+    assert!(
+        output("--network-min-seconds=0")
+            .contains("paired machines were not used: LLVM_PROFILE_FILE")
+    );
+    assert!(!output("--network-min-seconds=600").contains("LLVM_PROFILE_FILE"));
+    assert!(output("--local-jobs=0").contains("warning: LLVM_PROFILE_FILE"));
+}
+
+#[test]
+fn a_long_run_on_a_terminal_suggests_starting_the_daemon_of_a_paired_machine() {
+    const LONG: &str = "--network-min-seconds=0";
+    let own = Machine::new();
+    let tree = Fixture::with(&[("a", "")]);
+    let suggests = |args: &[&str]| {
+        let mut terminal = Terminal::new(80);
+        let mut child = terminal.start(&[], "\"$@\"", &runner(&own, &tree.root(), args));
+        assert_eq!(terminal.wait(&mut child), Some(0));
+        terminal.text().contains("peerd start")
+    };
+    assert!(!suggests(&[LONG]));
+    befriend(&own, &Machine::new());
+    assert!(suggests(&[LONG]));
+    assert!(!suggests(&[LONG, "--no-network"]));
+    assert!(!suggests(&["--network-min-seconds=600"]));
+    assert_eq!(
+        runner(&own, &tree.root(), &[LONG]).output().unwrap().stderr,
+        b""
+    );
 }

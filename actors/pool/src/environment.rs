@@ -4,6 +4,8 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use flotilla_messages::case::with_root;
+
 /// Whether a client's environment variable may be forwarded to its tests. Variables that affect
 /// which code runs, or that are specific to this machine, are not forwarded.
 pub fn is_passed_on(name: &str) -> bool {
@@ -37,6 +39,7 @@ pub fn is_passed_on(name: &str) -> bool {
 /// machine's owner. `libraries` is the search path for the libraries that the client sent. Also
 /// returns the names of the client variables that were dropped.
 pub fn guest_environment(
+    root: &Path,
     tmp: &Path,
     libraries: Option<OsString>,
     client: &[(String, String)],
@@ -52,7 +55,7 @@ pub fn guest_environment(
     let mut dropped = Vec::new();
     for (name, value) in client {
         if is_passed_on(name) && !value.contains('\0') {
-            set(&mut env, name.into(), value.into());
+            set(&mut env, name.into(), with_root(value, root).into());
         } else {
             dropped.push(name.clone());
         }
@@ -77,7 +80,7 @@ mod tests {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let client = [
             pair("LANG", "de_DE.UTF-8"),
-            pair("ASAN_OPTIONS", "a=1"),
+            pair("ASAN_OPTIONS", "a=%{root}/b"),
             pair("LD_PRELOAD", "/x.so"),
             pair("PATH", "/evil"),
             pair("LD_LIBRARY_PATH", "/evil"),
@@ -85,6 +88,7 @@ mod tests {
             pair("A=B", "c"),
         ];
         let (env, dropped) = guest_environment(
+            Path::new("/w"),
             Path::new("/t"),
             Some("/w/lib".into()),
             &client,
@@ -106,7 +110,7 @@ mod tests {
             found.first().map(|(_, value)| value.to_str().unwrap())
         };
         assert_eq!(get("LANG"), Some("de_DE.UTF-8"));
-        assert_eq!(get("ASAN_OPTIONS"), Some("a=1"));
+        assert_eq!(get("ASAN_OPTIONS"), Some("a=/w/b"));
         assert_eq!(get("PATH"), Some("/usr/local/bin:/usr/bin:/bin"));
         assert_eq!(
             (get("HOME"), get("TMPDIR"), get("SLOW")),

@@ -35,10 +35,12 @@ pub struct Lease {
     /// Whether this is a serial test being retried with nothing else running. If so, it runs
     /// without a private network namespace.
     pub alone: bool,
+    /// See [`TestCase::retires_engines`].
+    pub retires_engines: bool,
 }
 
 impl Lease {
-    /// Builds the lease's test case so that it can be sent to another process. Reads files.
+    /// Builds the lease's test case. Reads files.
     ///
     /// # Errors
     /// Fails if the test is unrunnable or if building its case panics.
@@ -46,6 +48,7 @@ impl Lease {
         match catch_unwind(AssertUnwindSafe(|| cases.case(self.test))) {
             Ok(Ok(case)) => Ok(Box::new(TestCase {
                 earlier_attempts: self.attempt.saturating_sub(1),
+                retires_engines: self.retires_engines,
                 ..case
             })),
             Ok(Err(unrunnable)) => Err(Box::new(Failed::unrunnable(*unrunnable))),
@@ -134,6 +137,11 @@ pub enum ExecutorEventKind {
     Drained,
     /// The executor is lost, along with all its unanswered leases.
     Lost {
+        /// The reason, for display.
+        reason: String,
+    },
+    /// Like `Lost`, for a job process in which the engine fails its probe or its smoke test.
+    EngineFailed {
         /// The reason, for display.
         reason: String,
     },

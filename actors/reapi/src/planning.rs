@@ -56,7 +56,7 @@ impl Planner {
             }
             _ => None,
         };
-        let (env, _) = guest_environment(Path::new(TMP), libraries, &packet.env, &[]);
+        let (env, _) = guest_environment(&tree, Path::new(TMP), libraries, &packet.env, &[]);
         let env = env
             .into_iter()
             .map(|(name, value)| (text(name), text(value)))

@@ -7,6 +7,7 @@
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_messages::{PeerUpdate, Reporter};
 use flotilla_pool::pool::Permits;
@@ -14,6 +15,7 @@ use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 
 use crate::machines::{MachineReport, NetworkNeeds};
+use crate::outputs::Reporters;
 use crate::request::{Machines, Request};
 
 /// Why there are no peers. Never constructed, because a run that requests peers is rejected
@@ -89,6 +91,10 @@ impl Network {
     pub fn permits(&self, _max_heavy: usize) -> Option<Arc<Permits>> {
         None
     }
+
+    pub(crate) fn report_omitted_trees(&self, _: &Reporters<'_>) {}
+
+    pub fn explain_unused_peers(&self, _: &Machines, _elapsed: Duration) {}
 
     pub fn progress(&self, _root: &Path) -> Option<Box<dyn Reporter>> {
         None

@@ -204,6 +204,10 @@ pub struct TestCase {
     /// The number of earlier attempts at this test.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub earlier_attempts: u32,
+    /// Whether the executor shuts down its warm engines instead of running the test. Their exits
+    /// are judged by this case's rules.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub retires_engines: bool,
 }
 
 impl TestCase {
@@ -240,6 +244,7 @@ impl TestCase {
             random_seed: None,
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
+            retires_engines: false,
         }
     }
 
@@ -274,6 +279,13 @@ impl TestCase {
             _ => arg.resolve(root),
         }));
         argv
+    }
+
+    /// Whether an attempt that took this long could time out on a slower or busier machine, which
+    /// is assumed from a twentieth of the timeout on. At a peer's priority, a test takes 4 to 13
+    /// times as long beside one to four other processes per core.
+    pub fn is_near_timeout(&self, duration: Duration) -> bool {
+        duration >= self.timeout / 20
     }
 
     /// The test's environment variables on a machine with this root.
@@ -555,7 +567,8 @@ impl Arg {
     }
 }
 
-fn with_root(text: &str, root: &Path) -> String {
+/// Replaces each [`ROOT`] in a string.
+pub fn with_root(text: &str, root: &Path) -> String {
     text.replace(ROOT, &root.to_string_lossy())
 }
 

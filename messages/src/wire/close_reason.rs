@@ -26,9 +26,15 @@ pub enum CloseReason {
     #[error("key no longer trusted{}", after_colon(.0))]
     Distrusted(String),
     /// The peer cannot store the inputs, for example because its disk is full.
-    #[error("cannot run your tests: {0}")]
+    #[error("{0}")]
     StoreUnusable(String),
-    /// The peer cannot run these tests, for example because the engine does not start there.
+    /// The inputs exceed one of the peer's limits.
+    #[error("{0}")]
+    InputsTooLarge(String),
+    /// The engine fails its probe or its smoke test on the peer.
+    #[error("the engine does not work: {0}")]
+    EngineFails(String),
+    /// The peer cannot run these tests for any other reason, such as its architecture.
     #[error("{0}")]
     Unfit(String),
     /// Any reason that needs no special handling.
@@ -43,12 +49,25 @@ impl CloseReason {
     pub fn sanitized(mut self, limit: usize) -> Self {
         if let Self::Distrusted(text)
         | Self::StoreUnusable(text)
+        | Self::InputsTooLarge(text)
+        | Self::EngineFails(text)
         | Self::Unfit(text)
         | Self::Other(text) = &mut self
         {
             *text = untrusted_text(&*text, limit);
         }
         self
+    }
+
+    /// Whether the sender cannot run the receiver's tests.
+    pub fn is_unfit(&self) -> bool {
+        matches!(
+            self,
+            Self::StoreUnusable(_)
+                | Self::InputsTooLarge(_)
+                | Self::EngineFails(_)
+                | Self::Unfit(_)
+        )
     }
 
     /// Describes the reason for a user on the receiving end, referring to the sender as "it".
@@ -60,6 +79,10 @@ impl CloseReason {
             }
             Self::ShuttingDown => "it is shutting down".to_owned(),
             Self::Drained => self.to_string(),
+            Self::EngineFails(_) => {
+                format!("{self}; install what it needs there, or send that with --inputs")
+            }
+            _ if self.is_unfit() => self.to_string(),
             _ => format!("{preface}: {self}"),
         }
     }
@@ -104,6 +127,8 @@ impl From<CloseReason> for WireForm {
             CloseReason::Distrusted(text) => (5, text),
             CloseReason::StoreUnusable(text) => (6, text),
             CloseReason::Unfit(text) => (7, text),
+            CloseReason::InputsTooLarge(text) => (8, text),
+            CloseReason::EngineFails(text) => (9, text),
         };
         Self { code, text }
     }
@@ -120,6 +145,8 @@ impl From<WireForm> for CloseReason {
             5 => Self::Distrusted(text),
             6 => Self::StoreUnusable(text),
             7 => Self::Unfit(text),
+            8 => Self::InputsTooLarge(text),
+            9 => Self::EngineFails(text),
             _ => Self::Other(format!("reason {code} of a newer version: {text}")),
         }
     }

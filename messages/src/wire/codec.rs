@@ -197,6 +197,7 @@ mod tests {
         TestCase {
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
+            retires_engines: false,
             name: TestName {
                 suite: "test262".into(),
                 name: "built-ins/Array/length".into(),

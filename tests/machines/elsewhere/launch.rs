@@ -73,7 +73,7 @@ fn a_worker_ends_with_a_runner_that_is_killed_and_keeps_only_its_store() {
             &[&launch, "--local-jobs=0", "mjsunit/a"],
         ),
         0,
-        &["(nothing sent)"],
+        &["(nothing to send)"],
     );
 }
 
@@ -134,9 +134,9 @@ fn what_a_run_writes_into_the_tree_is_no_input() {
         says(&Ran(command.output().unwrap()), 0, &[]);
         std::fs::read_to_string(tree.path("printed")).unwrap()
     };
-    assert!(!run().contains("(nothing sent)"));
+    assert!(!run().contains("(nothing to send)"));
     let second = run();
-    assert!(second.contains("(nothing sent)"), "{second}");
+    assert!(second.contains("(nothing to send)"), "{second}");
 }
 
 #[test]

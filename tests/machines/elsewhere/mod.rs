@@ -1,11 +1,12 @@
 //! End-to-end tests of remote workers, reached through a launch command, by joining, over ssh,
 //! through Slurm or through the Remote Execution API.
 //!
-//! All modules except `inputs`, `join`, `launch` and `stand_ins` need root and the real programs,
+//! All modules except `conditions`, `inputs`, `join`, `launch` and `stand_ins` need root and the real programs,
 //! which `.ci/full` installs; see `site.sh`.
 
 #[cfg(feature = "remote")]
 mod buildbox;
+mod conditions;
 mod cross_checks;
 mod fleet;
 mod inputs;
@@ -109,7 +110,7 @@ fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
             &[there, &["--local-jobs=0", "mjsunit/passes"]].concat(),
         ),
         0,
-        &["(nothing sent)"],
+        &["(nothing to send)"],
     );
 }
 

@@ -38,7 +38,7 @@ pub enum AdmissionError {
     #[error("the engine is for {} {}, but the peer is {OS} {ARCH}", untrusted_text(.os, NAME), untrusted_text(.arch, NAME))]
     OtherPlatform { os: String, arch: String },
     /// The engine needs a library or a processor that this machine lacks.
-    #[error("{0}")]
+    #[error("{0}; build the engine for that machine")]
     Lacking(String),
     #[error("{0}")]
     Malformed(&'static str),
@@ -351,7 +351,7 @@ pub(super) mod tests {
         let refusal = needs("libc.so.6", "GLIBC_2.38").unwrap_err();
         assert_eq!(
             refusal,
-            "the engine needs GLIBC_2.38, but the peer has GLIBC_2.31 (libc.so.6)"
+            "the engine needs GLIBC_2.38, but the peer has GLIBC_2.31 (libc.so.6); build the engine for that machine"
         );
         assert!(
             needs("libc.so.6", "GLIBC_2.38\n\x1b[2J")
@@ -372,7 +372,7 @@ pub(super) mod tests {
         .unwrap_err();
         assert_eq!(
             refusal,
-            "the engine needs an x86-64-v3 processor, but the peer has x86-64-v2"
+            "the engine needs an x86-64-v3 processor, but the peer has x86-64-v2; build the engine for that machine"
         );
     }
 

@@ -45,8 +45,7 @@ pub struct StoreSettings {
     pub user: Option<u32>,
 }
 
-/// Why a job's inputs cannot be provided. The message is worded to follow "cannot run your tests:
-/// ".
+/// Why a job's inputs cannot be provided.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// A system call failed.
@@ -102,12 +101,21 @@ pub enum StoreError {
 }
 
 impl StoreError {
+    /// Whether the inputs exceed a limit of this machine.
+    pub(super) fn is_about_size(&self) -> bool {
+        matches!(
+            self,
+            Self::TooLarge(_)
+                | Self::Blob(BlobError::NoRoom { .. })
+                | Self::Tree(InventoryError::TooMuch { .. })
+        )
+    }
+
     /// Whether the error is caused by the store's directory, rather than by data from the client.
     pub(super) fn is_about_disk(&self) -> bool {
         matches!(
             self,
             Self::Io { .. }
-                | Self::TooLarge(_)
                 | Self::Blob(BlobError::Disk(_))
                 | Self::Workspace(
                     WorkspaceError::Disk(_) | WorkspaceError::Blob(BlobError::Disk(_))

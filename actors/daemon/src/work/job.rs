@@ -330,6 +330,7 @@ fn report_stored(session: &Addr<WorkSession>, stored: Result<StoredPack, StoreEr
 fn input_for_error(error: &StoreError) -> Input {
     match error {
         StoreError::Crowded => Input::Stop(error.to_string().into()),
+        _ if error.is_about_size() => Input::Refuse(CloseReason::InputsTooLarge(error.to_string())),
         _ if error.is_about_disk() => Input::Refuse(CloseReason::StoreUnusable(error.to_string())),
         _ => Input::Broken(error.to_string()),
     }
@@ -526,6 +527,9 @@ impl Handler<ExecutorEvent> for WorkSession {
                 finished
             }
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
+            ExecutorEventKind::EngineFailed { reason } => {
+                Input::Refuse(CloseReason::EngineFails(reason))
+            }
             ExecutorEventKind::Died { reason } => Input::JobDied(reason),
             ExecutorEventKind::Ready { .. } => Input::Prepared,
             ExecutorEventKind::Suspected | ExecutorEventKind::Recovered => return,
@@ -571,7 +575,9 @@ impl Failures {
                 }
             }
             // A damaged engine fails as early as its probe, before any test has a result.
-            ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. } => {
+            ExecutorEventKind::Lost { .. }
+            | ExecutorEventKind::EngineFailed { .. }
+            | ExecutorEventKind::Died { .. } => {
                 self.may_be_damaged = true;
             }
             _ => {}
@@ -615,6 +621,7 @@ impl Failures {
 fn may_be_workspace_damage(ending: &LeaseResult) -> bool {
     match ending {
         LeaseResult::Withdrawn => false,
+        LeaseResult::Judged(judged) if judged.case.retires_engines => false,
         LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Skip => true,
         _ => ending.as_expected() != Some(true),
     }
@@ -692,7 +699,13 @@ pub fn job_setup(
         Engine::Builtin => None,
     };
     let libraries = native.and_then(|native| library_path(job_dirs, &native.libraries));
-    let (env, left_out) = guest_environment(&job_dirs.tmp, libraries, &packet.env, &settings.env);
+    let (env, left_out) = guest_environment(
+        &job_dirs.root,
+        &job_dirs.tmp,
+        libraries,
+        &packet.env,
+        &settings.env,
+    );
     if !left_out.is_empty() {
         log::info!(
             "environment variables not passed on: {}",

@@ -376,9 +376,7 @@ impl WorkPort {
         )
         .await
         {
-            Some(End::Closed(reason @ (CloseReason::Unfit(_) | CloseReason::StoreUnusable(_)))) => {
-                Err(WorkerError::Unfit(reason))
-            }
+            Some(End::Closed(reason)) if reason.is_unfit() => Err(WorkerError::Unfit(reason)),
             end => Ok(end),
         }
     }

@@ -6,7 +6,7 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flotilla_messages::{Baseline, CaseId, Cases, TestCase, Unrunnable};
+use flotilla_messages::{Baseline, CaseId, Cases, TestCase};
 use flotilla_os::process::{Orphans, PausedProcess, StopStage, StopSwitch};
 
 use super::budget::Budget;
@@ -15,7 +15,7 @@ use super::persistent::PersistentProcesses;
 use super::prerequisites::{SetupCommands, SmokeTests};
 use super::services::Services;
 use super::setup::Setup;
-use crate::executor::LeaseId;
+use crate::executor::{Failed, Lease, LeaseId};
 
 /// The shared state of a pool's threads. Can stop them from any thread, even after the pool's actor
 /// has stopped.
@@ -40,8 +40,6 @@ pub struct Control {
     switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
     idle: Condvar,
-    /// Signalled when leases are enqueued.
-    arrival: Condvar,
 }
 
 #[derive(Default)]
@@ -83,7 +81,6 @@ impl Control {
             switches,
             state: Mutex::default(),
             idle: Condvar::new(),
-            arrival: Condvar::new(),
         })
     }
 
@@ -115,16 +112,6 @@ impl Control {
             }
             state.waiting.insert(at, test);
         }
-        self.arrival.notify_all();
-    }
-
-    /// Blocks for up to `timeout` until a lease is queued. Returns whether there is a queued lease.
-    pub(super) fn await_lease(&self, timeout: Duration) -> bool {
-        let waited = self
-            .arrival
-            .wait_timeout_while(self.state(), timeout, |state| state.queued.is_empty());
-        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        !state.queued.is_empty()
     }
 
     /// Takes the next lease for the calling thread.
@@ -253,7 +240,7 @@ pub struct QueuedTest {
     pub test: LeasedTest,
     /// Whether other tests are blocked on this one. If so, it starts before non-urgent leases.
     pub urgent: bool,
-    /// See [`Lease::alone`](crate::executor::Lease::alone).
+    /// See [`Lease::alone`].
     pub alone: bool,
 }
 
@@ -261,10 +248,8 @@ pub struct QueuedTest {
 pub enum LeasedTest {
     /// The case is built on the thread that runs the test.
     Id {
-        /// Identifies the test within its run.
-        id: CaseId,
-        /// The attempt number, starting at 1.
-        attempt: u32,
+        /// The scheduler's lease.
+        lease: Lease,
         /// Builds the case.
         cases: Arc<dyn Cases>,
     },
@@ -274,13 +259,10 @@ pub enum LeasedTest {
 
 impl LeasedTest {
     /// Returns the case. Building it may read files.
-    pub(super) fn into_case(self) -> Result<TestCase, Box<Unrunnable>> {
+    pub(super) fn into_case(self) -> Result<Box<TestCase>, Box<Failed>> {
         match self {
-            Self::Id { id, attempt, cases } => Ok(TestCase {
-                earlier_attempts: attempt.saturating_sub(1),
-                ..cases.case(id)?
-            }),
-            Self::Case(case) => Ok(*case),
+            Self::Id { lease, cases } => lease.make_case(&*cases),
+            Self::Case(case) => Ok(case),
         }
     }
 
@@ -288,7 +270,7 @@ impl LeasedTest {
     /// the lease, this is the lease's number.
     pub(super) fn id(&self, lease: LeaseId) -> CaseId {
         match self {
-            Self::Id { id, .. } => *id,
+            Self::Id { lease, .. } => lease.test,
             Self::Case(_) => CaseId(lease.0),
         }
     }

@@ -99,8 +99,7 @@ impl Handler<Order> for LocalPool {
                 let queued = |lease: Lease| QueuedTest {
                     lease: lease.id,
                     test: LeasedTest::Id {
-                        id: lease.test,
-                        attempt: lease.attempt,
+                        lease,
                         cases: Arc::clone(&self.cases),
                     },
                     urgent: lease.urgent,

@@ -90,11 +90,6 @@ impl PersistentProcesses {
         self.idle().pop_first().map(|(_, process)| process)
     }
 
-    /// Whether any process is idle.
-    pub(super) fn has_idle(&self) -> bool {
-        !self.idle().is_empty()
-    }
-
     pub(super) fn is_enabled(&self) -> bool {
         self.failures.load(Relaxed) < MAX_FAILURES
     }

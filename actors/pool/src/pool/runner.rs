@@ -113,10 +113,8 @@ impl ProcessRunner {
                 }
             };
             let case = match test.into_case() {
-                Ok(case) => case,
-                Err(unrunnable) => {
-                    return LeaseResult::Failed(Box::new(Failed::unrunnable(*unrunnable)));
-                }
+                Ok(case) => *case,
+                Err(failed) => return LeaseResult::Failed(failed),
             };
             let attempt = Attempt {
                 on_baseline_check: &|check| event_sink(ExecutorEventKind::BaselineTried(check)),

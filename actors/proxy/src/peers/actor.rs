@@ -544,6 +544,9 @@ impl Handler<ProxyEvent> for Peers {
                     after,
                 };
                 self.handle(joined, context);
+                for warning in std::mem::take(&mut self.options.warnings) {
+                    self.notice(warning);
+                }
             }
             ProxyEventKind::Over { key, end } => {
                 self.proxies.remove(&peer);

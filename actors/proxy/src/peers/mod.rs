@@ -52,6 +52,8 @@ pub struct PeersOptions {
     pub bases_dir: Option<PathBuf>,
     /// Environment variables for the tests on peers.
     pub env: Vec<(String, String)>,
+    /// Warnings to show when the first peer joins.
+    pub warnings: Vec<String>,
     /// How long a peer may go without progress, on top of the time allowed for its current work.
     pub timeout: Duration,
     /// How long a run that depends on peers waits for a peer to reconnect.

@@ -10,6 +10,7 @@ use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
     SpawnHandle, WrapFuture,
 };
+use flotilla_messages::amount::bytes;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::WorkMessage;
@@ -314,6 +315,20 @@ impl PeerProxy {
         }
     }
 
+    /// Adds what only this machine knows about how to avoid a refusal.
+    fn add_remedy(&self, reason: &mut CloseReason) {
+        if let CloseReason::InputsTooLarge(text) = reason
+            && let Some((dir, size)) = self.inputs.tree.largest_part()
+        {
+            *text += &format!("; the largest input is {} ({})", dir.display(), bytes(size));
+        }
+        if let CloseReason::StoreUnusable(text) = reason
+            && let Reach::Worker(start) = &self.target.reach
+        {
+            *text += &format!("; {}", start.store_advice());
+        }
+    }
+
     fn packet(&self) -> WorkPacket {
         let link = self.daemon_link.unwrap_or_else(LinkIdentity::anonymous);
         let issued = flotilla_os::unix_seconds();
@@ -465,7 +480,11 @@ impl CoreActor for PeerProxy {
                     (&mut message, &self.inputs.platform.engine)
                 {
                     for lease in leases {
-                        relocate(&mut lease.case, &native.elsewhere);
+                        relocate(
+                            &mut lease.case,
+                            &self.job.packet.client_root,
+                            &native.elsewhere,
+                        );
                     }
                 }
                 self.send(message);
@@ -525,11 +544,7 @@ impl Handler<LinkUpdate<WorkMessage>> for PeerProxy {
             }
             LinkEvent::Message(WorkMessage::Refused { mut reason }) if !self.core.is_over() => {
                 self.report_service(Some(reason.to_string()));
-                if let (CloseReason::StoreUnusable(text), Reach::Worker(start)) =
-                    (&mut reason, &self.target.reach)
-                {
-                    *text = format!("{text}; {}", start.store_advice());
-                }
+                self.add_remedy(&mut reason);
                 Input::Received(WorkMessage::Refused { reason })
             }
             LinkEvent::Message(message) => Input::Received(message),

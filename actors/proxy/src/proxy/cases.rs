@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, Handler, Message, Recipient, SyncArbiter, SyncContext};
+use flotilla_messages::case::ROOT;
 use flotilla_messages::packet::Elsewhere;
 use flotilla_messages::{
     Arg, Cases, ChangedInputs, Checks, Judge, Part, Program, SetupCommand, SubtestRule, TestCase,
@@ -103,7 +104,16 @@ impl Handler<Make> for CaseMaker {
 
 /// Converts a case to its wire form: the path of an engine outside the root is replaced by its path
 /// in the input tree.
-pub(super) fn relocate(case: &mut TestCase, elsewhere: &[Elsewhere]) {
+pub(super) fn relocate(case: &mut TestCase, root: &str, elsewhere: &[Elsewhere]) {
+    // V8's suites copy the user's sanitizer options into each case.
+    for (name, value) in &mut case.env {
+        if name.ends_with("SAN_OPTIONS") {
+            *value = value.replace(
+                &format!("suppressions={root}/"),
+                &format!("suppressions={ROOT}/"),
+            );
+        }
+    }
     let before = case
         .preparing_commands_mut()
         .map(|command| &mut command.program);

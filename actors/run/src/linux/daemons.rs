@@ -15,6 +15,7 @@ use flotilla_options::Seconds;
 use flotilla_os::unix_seconds;
 use flotilla_proxy::daemon_client::{Client, ConnectError, DaemonSession};
 use flotilla_proxy::proxy::{PeerNames, Reach, Target};
+use flotilla_report::format::clause;
 use tokio::task::JoinHandle;
 
 use super::no_peers::{PeersError, Reliance, UnusablePeer, list_obstacles};
@@ -106,15 +107,17 @@ impl DaemonSearch {
         if reliance == Reliance::Named {
             // The daemon applies the user's trust settings. Explicit peers also work without one,
             // but then only if they were approved on this machine.
-            let trusted = match response {
-                Ok(peers) => trusted_keys(&peers),
+            let trusted = match &response {
+                Ok(peers) => trusted_keys(peers),
                 Err(reason) => {
                     log::info!("only approved peers are trusted: {reason}");
                     approved_keys(home)?
                 }
             };
             return Ok(Found {
-                targets: self.named_peers(&machines.peer).await?,
+                targets: self
+                    .named_peers(&machines.peer, &response.unwrap_or_default())
+                    .await?,
                 trusted,
                 others_join: false,
                 identity,
@@ -162,11 +165,15 @@ impl DaemonSearch {
     ///
     /// # Errors
     /// Fails if none of them can be resolved.
-    async fn named_peers(&mut self, names: &[String]) -> Result<Vec<Target>, PeersError> {
+    async fn named_peers(
+        &mut self,
+        names: &[String],
+        known: &[PeerView],
+    ) -> Result<Vec<Target>, PeersError> {
         let mut targets = Vec::new();
         let mut unknown = Vec::new();
         for name in names {
-            match named_peer(name).await {
+            match named_peer(name, known).await {
                 Ok(target) => targets.push(target),
                 Err(error) => unknown.push((name, error)),
             }
@@ -216,6 +223,7 @@ impl DaemonSearch {
                     source: Box::new(source),
                 })
             }
+            Ok(Err(error @ ConnectError::Unreachable { .. })) => Err(PeersError::NotRunning(error)),
             Ok(Err(error)) => Err(error.into()),
             Err(_) => Err(PeersError::DaemonTimeout(address, timeout)),
         }
@@ -238,10 +246,14 @@ fn in_dialing_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
 /// in every run.
 fn reportable_obstacle(peer: &PeerView) -> Option<String> {
     if peer.present && !peer.chain.is_empty() {
-        peer.obstacle.clone()
+        obstacle_with_remedy(peer)
     } else {
         None
     }
+}
+
+fn obstacle_with_remedy(peer: &PeerView) -> Option<String> {
+    Some(peer.obstacle.clone()? + &clause(": ", peer.remedy.as_ref(), ""))
 }
 
 /// Returns why each unusable machine cannot be used, for the run's events.
@@ -252,7 +264,7 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
         .filter(|peer| peer.chain.is_empty() && peer.present);
     let mut updates = Vec::new();
     for peer in trusted.chain(untrusted.take(MAX_UNTRUSTED)) {
-        let Some(obstacle) = &peer.obstacle else {
+        let Some(reason) = obstacle_with_remedy(peer) else {
             continue;
         };
         let mut name = names.name(peer);
@@ -260,23 +272,39 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
             // An untrusted peer can use the name of a trusted one.
             name += &format!(" ({})", peer.fingerprint.short());
         }
-        let role = match (reportable_obstacle(peer), &peer.remedy) {
-            (Some(reason), _) => PeerRole::Out { reason },
-            (None, Some(remedy)) => PeerRole::Idle {
-                reason: format!("{obstacle}: {remedy}"),
-            },
-            (None, None) => PeerRole::Idle {
-                reason: obstacle.clone(),
-            },
+        let role = if reportable_obstacle(peer).is_some() {
+            PeerRole::Out { reason }
+        } else {
+            PeerRole::Idle { reason }
         };
         updates.push(PeerUpdate { peer: name, role });
     }
     updates
 }
 
-/// Resolves a peer given on the command line.
-async fn named_peer(name: &str) -> Result<Target, PeersError> {
+/// Resolves a peer given on the command line. The names of the daemon's usable peers take
+/// precedence over DNS.
+async fn named_peer(name: &str, known: &[PeerView]) -> Result<Target, PeersError> {
+    let names = PeerNames::new(known);
+    // An untrusted machine can claim any name.
+    let mut matching = Vec::from_iter(known.iter().filter(|peer| !peer.chain.is_empty()));
+    matching.retain(|peer| peer.name.as_deref() == Some(name) || names.name(peer) == name);
+    if matching.len() > 1 {
+        let full_names = matching.iter().map(|peer| names.name(peer)).collect();
+        return Err(PeersError::AmbiguousName(name.into(), full_names));
+    }
+    if let Some(target) = matching
+        .first()
+        .and_then(|peer| Target::reported(peer, &names))
+    {
+        return Ok(target);
+    }
     let address = host::look_up(name, WORK_PORT).await;
+    if address.is_err()
+        && let Some(obstacle) = matching.first().and_then(|peer| obstacle_with_remedy(peer))
+    {
+        return Err(PeersError::Unusable(name.into(), obstacle));
+    }
     let address = address.map_err(|source| PeersError::Lookup {
         name: name.into(),
         source,
@@ -292,6 +320,11 @@ async fn named_peer(name: &str) -> Result<Target, PeersError> {
 fn trusted_keys(peers: &[PeerView]) -> Vec<Fingerprint> {
     let trusted = peers.iter().filter(|peer| !peer.chain.is_empty());
     trusted.map(|peer| peer.fingerprint).collect()
+}
+
+/// Whether this machine has approved another one.
+pub fn is_paired(home: Option<PathBuf>) -> bool {
+    Home::find(home).is_some_and(|home| approved_keys(&home).is_ok_and(|keys| !keys.is_empty()))
 }
 
 /// Reads the keys that were approved on this machine, which every trust policy accepts.

@@ -1,17 +1,19 @@
-//! Fingerprints engines that are wrapper scripts. Only the script is sent to other machines, so it
-//! may start a different program on each of them.
+//! Fingerprints engines that may differ between machines. A wrapper script may start a different
+//! program on each of them, and a packaged engine may live in a system library, which is not sent.
 
 use std::path::Path;
 
 use flotilla_messages::packet::{EngineFingerprint, VersionAnswer};
 use flotilla_messages::{Exit, ListRunner};
+use flotilla_os::PathExt;
 use flotilla_store::engine::arch_of;
 use flotilla_suites::Inputs;
 
 use crate::engine_version::{VersionQueryError, query_version, version_args};
 use crate::request::Request;
 
-/// Queries the version of each engine that is a script, and warns if the output is unusable.
+/// Queries the version of each script among the main programs, and of the run's engine. Warns if
+/// a script's output is unusable.
 pub(super) fn fingerprints(
     request: &Request,
     inputs: &Inputs,
@@ -22,12 +24,27 @@ pub(super) fn fingerprints(
     if args.is_empty() {
         return fingerprints;
     }
-    for script in inputs.main_programs.iter().filter(|path| is_script(path)) {
-        let place = match inputs.outside.iter().find(|file| file.source == *script) {
+    for program in &inputs.main_programs {
+        let is_native = !is_script(program);
+        // Other native programs may ignore the arguments. GoogleTest would run all its tests.
+        if is_native && !inputs.shells.contains(program) {
+            continue;
+        }
+        let place = match inputs.outside.iter().find(|file| file.source == *program) {
             Some(outside) => &outside.place,
-            None => script.strip_prefix(&request.subject.root).unwrap_or(script),
+            None => program
+                .strip_prefix(&request.subject.root)
+                .unwrap_or(program),
         };
-        let answer = query_twice(runner, script, args);
+        let answer = query_twice(runner, program, args);
+        // Many native engines have no such option, and most need no comparison.
+        if is_native
+            && !answer
+                .as_ref()
+                .is_ok_and(|answer| is_plain_version(answer, program))
+        {
+            continue;
+        }
         let problem = match answer {
             Ok(answer) => {
                 // A usage message may include the version too, so the output is still compared.
@@ -43,7 +60,7 @@ pub(super) fn fingerprints(
             notice!(
                 "runner: warning: other machines may test another engine: {} is a script, and with {}, {problem}\n\
                  help: set fingerprint-args in runner.toml to arguments that print its version, or to []",
-                script.display(),
+                program.display(),
                 args.join(" ")
             );
         }
@@ -51,17 +68,24 @@ pub(super) fn fingerprints(
     fingerprints
 }
 
-fn is_script(path: &Path) -> bool {
+/// Whether the program accepted the query, and printed nothing that depends on its location.
+fn is_plain_version(answer: &VersionAnswer, program: &Path) -> bool {
+    let mut paths = std::iter::once(program.to_owned()).chain(program.real_path());
+    answer.exit.success() && !paths.any(|path| answer.text.contains(&*path.to_string_lossy()))
+}
+
+/// Whether a program is not a native executable.
+pub(super) fn is_script(path: &Path) -> bool {
     path.is_file() && arch_of(path).is_none()
 }
 
 fn query_twice(
     runner: &dyn ListRunner,
-    script: &Path,
+    program: &Path,
     args: &[String],
 ) -> Result<VersionAnswer, VersionQueryError> {
-    let answer = query_version(runner, script, args)?;
-    if query_version(runner, script, args)? != answer {
+    let answer = query_version(runner, program, args)?;
+    if query_version(runner, program, args)? != answer {
         return Err(VersionQueryError::Varies);
     }
     Ok(answer)

@@ -7,6 +7,7 @@
 //!   daemon.
 //! - [`check_machines`] checks whether the machines in a request are usable, for `runner peers`.
 
+mod build_trees;
 mod check;
 mod daemons;
 mod executors;
@@ -15,6 +16,7 @@ mod foreign;
 mod network;
 mod no_peers;
 mod outside_files;
+mod peer_environment;
 mod peer_inputs;
 
 pub use check::check_machines;

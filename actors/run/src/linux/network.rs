@@ -1,7 +1,9 @@
 //! Finds the peers that can run tests for this run, or the reason why none can.
 
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_messages::{PeerUpdate, Reporter};
 use flotilla_net::link::Timing;
@@ -14,18 +16,22 @@ use flotilla_report::ReportFiles;
 use flotilla_scheduler::ASSUMED_SLOTS;
 use flotilla_scheduler::peers::PeerSource;
 
-use super::daemons::{DaemonSearch, Found, LocalDaemon};
+use super::build_trees::OmittedTrees;
+use super::daemons::{DaemonSearch, Found, LocalDaemon, is_paired};
 use super::executors::{Executors, ExecutorsError};
 use super::foreign::{ForeignBuild, foreign_builds};
 use super::no_peers::{NoPeers, PeersError, Reliance};
-use super::peer_inputs::{platforms, with_time_zone};
+use super::peer_environment::{PeerEnvironment, with_time_zone};
+use super::peer_inputs::platforms;
 use crate::machines::NetworkNeeds;
+use crate::outputs::{Reporters, Stage};
 use crate::request::{CacheMode, Machines, Request};
 use crate::slots::descriptors_for;
-use crate::tree::environment;
 
 /// The default for `--network-min-seconds`. A shorter run would end before its inputs were sent.
 const DEFAULT_NETWORK_MIN_SECONDS: Seconds = Seconds::new(1);
+/// A run that takes this long suggests starting the daemon.
+const LONG_RUN: Seconds = Seconds::new(5);
 /// The default for `peer-timeout`, in seconds.
 const DEFAULT_PEER_TIMEOUT: Seconds = Seconds::new(120);
 /// The default for `--infra-wait`, in seconds.
@@ -58,6 +64,7 @@ pub struct NetworkSetup {
     pub(super) foreign: Vec<ForeignBuild>,
     /// The executors that the run launches or calls directly.
     executors: Executors,
+    environment: PeerEnvironment,
 }
 
 impl NetworkSetup {
@@ -73,7 +80,11 @@ impl NetworkSetup {
             0 => Vec::new(),
             _ => foreign_builds(needs.tree, needs.request),
         };
-        Ok(Self { foreign, executors })
+        Ok(Self {
+            foreign,
+            executors,
+            environment: PeerEnvironment::new(needs),
+        })
     }
 
     /// Opens the port on which workers join, if the run has one. Must be called inside an actix
@@ -142,10 +153,12 @@ impl NetworkSetup {
         let reliance = self.reliance(needs);
         let mut search = DaemonSearch::default();
         let mut why_no_daemons = None;
+        let mut omitted_trees = OmittedTrees::default();
         let found = if needs.request.machines.no_network {
             Err(PeersError::Off)
         } else {
-            match search.find(needs, reliance, !self.is_needed(needs)).await {
+            let found = search.find(needs, reliance, !self.is_needed(needs)).await;
+            match found.and_then(|found| self.check_environment(found, reliance)) {
                 Err(error) if !self.executors.is_empty() => {
                     why_no_daemons = Some(reliance.no_peers(error));
                     Ok(Found::none(needs.request))
@@ -162,7 +175,8 @@ impl NetworkSetup {
                 let is_wanted = reliance.is_requested()
                     || !found.targets.is_empty()
                     || !self.executors.is_empty();
-                let options = self.options(needs, found, search.daemon.as_ref());
+                let options =
+                    self.options(needs, found, search.daemon.as_ref(), &mut omitted_trees);
                 options.map_err(|reason| NoPeers {
                     reason: Box::new(reason),
                     is_expected: !is_wanted,
@@ -173,8 +187,19 @@ impl NetworkSetup {
             setup: self,
             peers,
             why_no_daemons,
+            omitted_trees,
             unusable: search.unusable,
             daemon: search.daemon,
+        }
+    }
+
+    /// Rejects peers that were merely discovered, if tests would lack a variable there.
+    fn check_environment(&self, found: Found, reliance: Reliance) -> Result<Found, PeersError> {
+        match self.environment.local_only.first() {
+            None => Ok(found),
+            Some(_) if reliance.is_requested() => Ok(found),
+            Some(_) if found.targets.is_empty() => Err(PeersError::NoneUsable(Vec::new())),
+            Some(name) => Err(PeersError::LocalVariable(name.clone())),
         }
     }
 
@@ -197,9 +222,10 @@ impl NetworkSetup {
         needs: &NetworkNeeds<'_>,
         mut found: Found,
         daemon: Option<&LocalDaemon>,
+        omitted_trees: &mut OmittedTrees,
     ) -> Result<PeersOptions, PeersError> {
         let machines = &needs.request.machines;
-        let platforms = platforms(needs)?;
+        let platforms = platforms(needs, &self.environment.files, omitted_trees)?;
         let Executors {
             targets,
             launch,
@@ -238,10 +264,8 @@ impl NetworkSetup {
                 .cache_directory
                 .as_ref()
                 .map(|dir| dir.join("bases")),
-            env: with_time_zone(environment::for_peers(
-                needs.request,
-                needs.tree.environment_rules(),
-            )),
+            env: with_time_zone(self.environment.sent.clone()),
+            warnings: self.environment.warnings(),
             timeout: machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).0,
             infra_wait: machines.infra_wait.unwrap_or(infra_wait).0,
             timing: Timing::default(),
@@ -259,6 +283,7 @@ pub struct Network {
     /// Machines that were discovered or specified but that the run cannot use, with the reasons.
     pub unusable: Vec<PeerUpdate>,
     daemon: Option<LocalDaemon>,
+    omitted_trees: OmittedTrees,
 }
 
 impl Network {
@@ -310,6 +335,36 @@ impl Network {
     pub fn progress(&self, root: &Path) -> Option<Box<dyn Reporter>> {
         let session = self.daemon.as_ref()?.session.clone();
         Some(Box::new(ProgressReporter::new(session, root)))
+    }
+
+    /// Adds the reporter that names the directories which peers do not get, if there are any.
+    pub(crate) fn report_omitted_trees(&self, reporters: &Reporters<'_>) {
+        if !self.omitted_trees.names.is_empty() {
+            reporters.add(Stage::Live, self.omitted_trees.clone());
+        }
+    }
+
+    /// Says why paired machines did not help, after a run that was long enough for them.
+    pub fn explain_unused_peers(&self, machines: &Machines, elapsed: Duration) {
+        let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers()) else {
+            return;
+        };
+        let outlasted = |default| elapsed >= machines.network_min_seconds.unwrap_or(default).0;
+        match *why.reason {
+            // The reason was printed before the run.
+            _ if !why.is_expected => {}
+            PeersError::LocalVariable(_) if outlasted(DEFAULT_NETWORK_MIN_SECONDS) => {
+                notice!("runner: paired machines were not used: {why}");
+            }
+            PeersError::NotRunning(_)
+                if outlasted(LONG_RUN)
+                    && io::stderr().is_terminal()
+                    && is_paired(machines.home.clone()) =>
+            {
+                notice!("runner: to use your paired machines, run `peerd start`");
+            }
+            _ => {}
+        }
     }
 
     /// Estimates the number of slots that peers will add to the run.

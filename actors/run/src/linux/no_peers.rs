@@ -46,11 +46,11 @@ impl Reliance {
     /// peers are simply not set up.
     pub fn no_peers(self, reason: PeersError) -> NoPeers {
         let is_expected = match reason {
-            PeersError::Off => true,
+            PeersError::Off | PeersError::LocalVariable(_) => true,
             PeersError::NoIdentity(_) => self == Self::Optional,
-            PeersError::NoHome
-            | PeersError::NoneUsable(_)
-            | PeersError::Connect(ConnectError::Unreachable { .. }) => !self.is_requested(),
+            PeersError::NoHome | PeersError::NoneUsable(_) | PeersError::NotRunning(_) => {
+                !self.is_requested()
+            }
             _ => false,
         };
         NoPeers {
@@ -75,6 +75,14 @@ pub enum PeersError {
     Home(#[from] HomeError),
     #[error(transparent)]
     Connect(#[from] ConnectError),
+    #[error("{0}; start it with `peerd start`")]
+    NotRunning(#[source] ConnectError),
+    #[error("{0} refers to files on this machine; to use peers anyway, pass --network")]
+    LocalVariable(String),
+    #[error("several peers are called {} (--peer): choose one of '{}'", .0, .1.join("', '"))]
+    AmbiguousName(String, Vec<String>),
+    #[error("cannot use {0} (--peer): {1}")]
+    Unusable(String, String),
     #[error("{source} (this home is {})", home.display())]
     OtherIdentity {
         home: PathBuf,

@@ -1,16 +1,16 @@
-//! Determines what peers need in order to run the tests: files, libraries and environment.
+//! Determines what peers need in order to run the tests: files and libraries.
 
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_os::ReadRoot;
-use flotilla_os::linux::time_zone::system_zone;
 use flotilla_proxy::proxy::Platform;
 use flotilla_store::engine::{arch_of, requirements, runs_here, runs_on};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Inputs, Outside, RESERVED};
 
+use super::build_trees::{OmittedTrees, omit_build_trees};
 use super::executors::credential_files;
 use super::fingerprint::fingerprints;
 use super::no_peers::PeersError;
@@ -19,25 +19,13 @@ use crate::machines::NetworkNeeds;
 use crate::request::Request;
 use crate::tree::environment;
 
-/// Sets `TZ` to this machine's zone, unless it already specifies one. Otherwise each peer would use
-/// its own.
-pub fn with_time_zone(mut env: Vec<(String, String)>) -> Vec<(String, String)> {
-    // This common value stands for the zone of whichever machine reads it.
-    env.retain(|(name, value)| name != "TZ" || !value.ends_with("/etc/localtime"));
-    if env.iter().all(|(name, _)| name != "TZ") {
-        match system_zone() {
-            Some(zone) => env.push(("TZ".into(), zone)),
-            None => notice!(
-                "runner: warning: cannot determine this machine's time zone, so other machines use their own\nhelp: set TZ"
-            ),
-        }
-    }
-    env
-}
-
 /// Returns the inputs to send to peers: for each architecture among the builds, the builds that run
-/// on it.
-pub fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, PeersError> {
+/// on it. `files` are added to each, and `omitted` receives the build trees that are left out.
+pub fn platforms(
+    needs: &NetworkNeeds<'_>,
+    files: &[PathBuf],
+    omitted: &mut OmittedTrees,
+) -> Result<Vec<(Platform, Selection)>, PeersError> {
     let builds = needs.tree.inputs_of_builds()?;
     // A build without an architecture has only the built-in shell, which runs everywhere.
     let mut archs = Vec::new();
@@ -63,6 +51,10 @@ pub fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>,
                 lacks.push(build);
             }
         }
+        omitted
+            .names
+            .extend(omit_build_trees(needs.request, &mut inputs));
+        inputs.chosen.extend_from_slice(files);
         let (engine, libraries) = engine(needs, &inputs, peer_arch)?;
         let selection = selection(needs.request, inputs, libraries)?;
         platforms.push((Platform { engine, lacks }, selection));

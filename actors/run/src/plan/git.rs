@@ -209,14 +209,22 @@ impl<'a> Git<'a> {
                 });
             changed.extend(files?);
         }
-        let ignored = self.run(
-            tests,
-            &[&UNTRACKED[..], &["--ignored", "--directory"]].concat(),
-        )?;
-        for path in paths(tests, &ignored).filter(|path| is_repository(path)) {
-            changed.extend(self.differing(&path, "HEAD")?);
+        for path in self.ignored(tests, &[])? {
+            if is_repository(&path) {
+                changed.extend(self.differing(&path, "HEAD")?);
+            }
         }
         Ok(changed)
+    }
+
+    /// Returns the absolute paths of what git ignores in these entries of `dir`, or without entries,
+    /// in all of it. A directory is only listed if it has no tracked files.
+    ///
+    /// # Errors
+    /// Fails if git fails.
+    pub fn ignored(&self, dir: &Path, entries: &[&str]) -> Result<Vec<PathBuf>, GitError> {
+        let args = [&UNTRACKED[..], &["--ignored", "--directory", "--"], entries].concat();
+        Ok(paths(dir, &self.run(dir, &args)?).collect())
     }
 
     /// Returns the top directory of the working tree that contains `dir`.

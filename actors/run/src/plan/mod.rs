@@ -28,7 +28,7 @@ use self::change::Change;
 pub use self::change::ChangeError;
 pub use self::error::PlanError;
 pub use self::files::RunFiles;
-use self::git::Git;
+pub(crate) use self::git::Git;
 pub use self::git::GitError;
 pub use self::header::{HeaderParts, header};
 pub use self::names::PrintedNames;

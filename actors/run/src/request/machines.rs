@@ -44,7 +44,8 @@ option_group! {
         #[arg(long, alias = "nonetwork", conflicts_with = "peer")]
         pub no_network: bool [clears "network"],
 
-        /// Use this peer instead of choosing peers automatically. It is used from the start of the
+        /// Use this peer instead of choosing peers automatically: a name from `runner peers`, a host
+        /// name or an address. It is used from the start of the
         /// run. The two machines must trust each other. Can be repeated.
         #[arg(long, value_name = "HOST[:PORT]")]
         pub peer: Vec<String> [clears "no-network"],
@@ -64,7 +65,7 @@ option_group! {
         #[arg(skip)]
         pub peer_timeout: Option<Seconds> [key_only],
 
-        /// Arguments that make an engine's wrapper script print its version. Machines that report a
+        /// Arguments that make an engine, or its wrapper script, print its version. Machines that report a
         /// different version are skipped. Set this to an empty list to disable the check [default:
         /// --version].
         #[arg(skip)]

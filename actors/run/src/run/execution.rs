@@ -86,6 +86,9 @@ impl Execution<'_> {
         };
         let reporters = reporting.start(Arc::clone(&cases), context)?;
         let verdicts = Verdicts::default();
+        if outputs.prints_header() {
+            executors.network.report_omitted_trees(&reporters);
+        }
         if outputs.keeps_reports {
             reporters.add(Stage::Live, verdicts.clone());
         }
@@ -122,6 +125,11 @@ impl Execution<'_> {
         let are_results_accepted = finished.end.is_accepted && !writes_unread_list;
         let history = self.plan.for_run.history.take();
         let is_history_ok = history.is_none_or(|history| history.close(are_results_accepted));
+        if outputs.prints_header() {
+            executors
+                .network
+                .explain_unused_peers(&request.machines, finished.end.summary.elapsed);
+        }
         executors.network.close().await;
         // The history and the record share a directory and a disk, so one error message is enough.
         if is_history_ok && let Some(why) = &finished.why_unrecorded {

@@ -67,32 +67,6 @@ pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, O
     env
 }
 
-/// Whether a variable affects the output of tests or sanitizers. Such variables are passed to peers
-/// without `--env`.
-pub fn affects_output(name: &str) -> bool {
-    name.starts_with("LC_")
-        || name.ends_with("SAN_OPTIONS")
-        || name.ends_with("_SYMBOLIZER_PATH")
-        || ["LANG", "TZ"].contains(&name)
-}
-
-/// Returns the variables to pass to tests on peers: those that [affect their
-/// output](affects_output), and those listed with `--env`.
-pub fn for_peers(request: &Request, rules: EnvironmentRules) -> Vec<(String, String)> {
-    let is_sent =
-        |name: &str| affects_output(name) || request.machines.env.iter().any(|asked| asked == name);
-    let text = |(name, value): (OsString, OsString)| {
-        Some((name.into_string().ok()?, value.into_string().ok()?))
-    };
-    let env = for_tests(request, rules).into_iter().filter_map(text);
-    let mut env: Vec<_> = env.filter(|(name, _)| is_sent(name)).collect();
-    if !env.iter().any(|(name, _)| name == "LANG") {
-        // An empty value overrides the peer's default.
-        env.push(("LANG".into(), String::new()));
-    }
-    env
-}
-
 /// Returns the directories in LD_LIBRARY_PATH. Relative paths are resolved against the root, where
 /// tests run.
 pub fn library_path(request: &Request) -> Vec<PathBuf> {

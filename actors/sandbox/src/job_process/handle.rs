@@ -293,7 +293,7 @@ impl JobChannel {
                     }
                 }
             }
-            JobEvent::SmokeTestFailed(reason) => events(ExecutorEventKind::Lost { reason }),
+            JobEvent::EngineFailed(reason) => events(ExecutorEventKind::EngineFailed { reason }),
         }
     }
 

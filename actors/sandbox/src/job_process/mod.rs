@@ -84,7 +84,7 @@ pub struct JobSetup {
     pub client: Option<ClientPaths>,
     /// Commands that must run before the job is ready. Each program is relative to the root.
     pub probes: Vec<Vec<String>>,
-    /// The fingerprints that script-based engines must match before the job is ready.
+    /// The fingerprints that the engines must match before the job is ready.
     pub fingerprints: Vec<flotilla_messages::packet::EngineFingerprint>,
     /// The time zone that this machine must have in its database.
     pub time_zone: Option<String>,
@@ -142,7 +142,7 @@ enum JobEvent {
     /// The reply to `Reclaim`. No results will be sent for these leases.
     Reclaimed(Vec<u64>),
     /// An engine cannot run any test, for this reason.
-    SmokeTestFailed(String),
+    EngineFailed(String),
 }
 
 /// Reads exactly one frame from the owner, without buffering, because two processes read from the

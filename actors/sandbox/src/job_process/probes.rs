@@ -33,7 +33,7 @@ const MAX_PROBE_OUTPUT: usize = 500;
 /// Why this machine cannot run a client's engine. Messages use the client's paths.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProbeError {
-    #[error("the engine does not work here: {0}")]
+    #[error("{0}")]
     Fails(String),
     #[error("{0}")]
     Differs(String),
@@ -208,10 +208,7 @@ mod tests {
             ),
         ] {
             let refusal = probed(&script).unwrap_err();
-            assert!(
-                refusal.starts_with("the engine does not work here: ") && refusal.contains(words),
-                "{refusal}"
-            );
+            assert!(refusal.contains(words), "{refusal}");
             // A refusal shows no path of this machine.
             assert!(!refusal.contains("/tmp/"), "{refusal}");
         }

@@ -30,20 +30,15 @@ const BATCH_TIME: Duration = Duration::from_millis(10);
 /// How long to wait for killed tests to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Tells the owner why the engine cannot run any test, instead of starting the pool.
+pub(super) fn report_engine_failure(reason: String) -> io::Result<()> {
+    Outbox::new(0)?.send(&JobEvent::EngineFailed(reason));
+    Ok(())
+}
+
 /// Runs the pool until the owner closes `orders`.
 pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
-    let state = Mutex::new(OutboxState {
-        pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
-        codec: Codec::new(EVENT_LIMITS),
-        frames: BytesMut::new(),
-        result_count: 0,
-        open: BTreeMap::new(),
-    });
-    let outbox = Arc::new(Outbox {
-        state,
-        thread_count: setup.jobs.get(),
-        batch_started: Notify::new(),
-    });
+    let outbox = Arc::new(Outbox::new(setup.jobs.get())?);
     let for_smoke_tests = Arc::clone(&outbox);
     let mut review: Option<Review> = None;
     if let Some(limits) = setup.limits
@@ -67,7 +62,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         isolates_serial: false,
         review,
         smoke_test_failed: Arc::new(move |reason| {
-            for_smoke_tests.send(&JobEvent::SmokeTestFailed(reason));
+            for_smoke_tests.send(&JobEvent::EngineFailed(reason));
         }),
         viewer: None,
     };
@@ -169,6 +164,21 @@ struct OutboxState {
 }
 
 impl Outbox {
+    fn new(thread_count: usize) -> io::Result<Self> {
+        let state = Mutex::new(OutboxState {
+            pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
+            codec: Codec::new(EVENT_LIMITS),
+            frames: BytesMut::new(),
+            result_count: 0,
+            open: BTreeMap::new(),
+        });
+        Ok(Self {
+            state,
+            thread_count,
+            batch_started: Notify::new(),
+        })
+    }
+
     fn state(&self) -> MutexGuard<'_, OutboxState> {
         flotilla_os::lock(&self.state)
     }

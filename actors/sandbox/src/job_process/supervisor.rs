@@ -88,7 +88,12 @@ fn run(inside: bool) -> Result<(), JobError> {
     }
     let _ = rustix::thread::set_name(JOB_NAME);
     confine(&setup)?;
-    probes::run(&setup)?;
+    match probes::run(&setup) {
+        Err(ProbeError::Fails(reason)) => {
+            return Ok(relay::report_engine_failure(reason).doing("report a failed probe")?);
+        }
+        probed => probed?,
+    }
     let served = relay::serve(setup, orders).doing("run tests");
     // The supervisor does this too, unless it was killed.
     kill_descendants();

@@ -132,9 +132,7 @@ impl Scheduler {
                 // up.
                 self.aggregator.do_send(message);
             }
-            Effect::Stuck { reason } => {
-                self.report_broken(format!("no executor is left: {reason}"));
-            }
+            Effect::Stuck { reason } => self.report_broken(reason),
         }
     }
 

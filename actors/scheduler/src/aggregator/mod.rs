@@ -43,7 +43,8 @@ impl Attempt {
         self.ending.as_expected() == Some(true)
     }
 
-    fn has_outcome(&self, outcome: Outcome) -> bool {
+    /// Whether the test ran, and had this outcome.
+    pub fn has_outcome(&self, outcome: Outcome) -> bool {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == outcome)
     }
 

@@ -245,6 +245,7 @@ impl SchedulerCore {
             attempt,
             urgent,
             alone,
+            retires_engines: false,
         };
         self.outbox.assignments.entry(id).or_default().push(order);
         let place = self.executors.place(id);

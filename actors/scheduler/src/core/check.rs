@@ -6,11 +6,13 @@
 //!    test is flaky, and the original result counts as a local failure would.
 //! 3. Otherwise the machines *differ*, and this machine's result counts.
 //!
+//! A long test that only times out on the peer is a difference at once: the peer was probably busy.
+//!
 //! docs/design/cross-checks.md explains the rule and its limits.
 
 use std::time::Instant;
 
-use flotilla_messages::{CrossCheck, Finding, Place};
+use flotilla_messages::{CrossCheck, Finding, Outcome, Place};
 use flotilla_pool::executor::ExecutorId;
 
 use super::SchedulerCore;
@@ -146,6 +148,9 @@ impl SchedulerCore {
             let is_original_better = check.ran_with_changes() && !original.ran_with_changes();
             let position = if is_original_better { ORIGINAL } else { CHECK };
             return Step::Count(position, Some(Finding::InputsChanged));
+        }
+        if is_slow_peer(original, check) {
+            return Step::Count(CHECK, Some(Finding::Overruled));
         }
         match stage {
             Stage::Check if latest.as_expected() => Step::Run(Stage::Repeat),
@@ -385,6 +390,19 @@ impl SchedulerCore {
         self.further.unchecked(id) >= executor.slots()
             || (executor.live() >= executor.slots() && self.health.is_failing(&executor.place))
     }
+}
+
+/// Whether a peer's timeout is explained by its speed. Repeats could not tell, because its load
+/// changes. A quick test that times out has probably hung instead.
+fn is_slow_peer(original: &Attempt, check: &Attempt) -> bool {
+    original.has_outcome(Outcome::Timeout)
+        && !original.as_expected()
+        && check.place == Place::Local
+        && check.as_expected()
+        && check
+            .ending
+            .case()
+            .is_some_and(|case| case.is_near_timeout(check.duration()))
 }
 
 /// Compares a peer's result with the local one that replaces it.

@@ -51,6 +51,7 @@ impl SchedulerCore {
         effects: &mut Vec<Effect>,
     ) -> Option<(Executor, Vec<Leased>)> {
         self.outbox.forget(executor);
+        self.abandon_warm_engines(executor, effects);
         let gone = self.executors.remove(executor)?;
         let lost_leases = self.leases.remove_all_of(executor);
         for leased in &lost_leases {

@@ -34,7 +34,9 @@ mod rerun;
 mod table;
 #[cfg(test)]
 mod tests;
+mod warm;
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{EventKind, TestName, Times};
@@ -56,6 +58,7 @@ use self::leases::{Leased, Leases};
 use self::lost::Loss;
 use self::rerun::RerunState;
 use self::table::{Index, Table, TypicalLength};
+use self::warm::{RETIREMENT, WarmEngines, take_warm_doubt};
 use crate::aggregator::{AggregatorMsg, Attempt};
 use crate::options::{CheckPolicy, SchedulerOptions};
 
@@ -73,6 +76,8 @@ pub struct SchedulerCore {
     /// fell behind with its checks.
     genuine_streak: u32,
     health: Health,
+    /// The executors whose warm engines have yet to exit.
+    warm_engines: BTreeMap<ExecutorId, WarmEngines>,
     reruns: RerunState,
     baseline_ok: BaselineOk,
     /// Whether this machine has failed to run a test.
@@ -107,6 +112,7 @@ impl SchedulerCore {
             check_policy: options.check_policy,
             genuine_streak: 0,
             health: Health::default(),
+            warm_engines: BTreeMap::new(),
             reruns: RerunState::new(options.reruns),
             baseline_ok: BaselineOk::new(options.baseline_ok),
             has_local_error: false,
@@ -298,6 +304,10 @@ impl SchedulerCore {
             ExecutorEventKind::BaselineTried(baseline_check) => {
                 self.baseline_ok.note(baseline_check);
             }
+            ExecutorEventKind::Finished {
+                lease: RETIREMENT,
+                ending,
+            } => self.on_retired(id, ending, effects),
             ExecutorEventKind::Finished { lease, ending } => {
                 self.finished(now, id, lease, ending, effects);
             }
@@ -309,7 +319,9 @@ impl SchedulerCore {
             }
             ExecutorEventKind::Recovered => executor.suspected = false,
             ExecutorEventKind::Drained => self.on_lost(now, id, Loss::Drained, effects),
-            ExecutorEventKind::Lost { reason } | ExecutorEventKind::Died { reason } => {
+            ExecutorEventKind::Lost { reason }
+            | ExecutorEventKind::EngineFailed { reason }
+            | ExecutorEventKind::Died { reason } => {
                 self.on_lost(now, id, Loss::Other(&reason), effects);
             }
         }
@@ -423,7 +435,7 @@ impl SchedulerCore {
     /// Forwards a result's findings about warm engines to the aggregator. This is done separately
     /// because the result itself may not count, for example if it is only a repeat.
     fn pass_on_warm_evidence(
-        &self,
+        &mut self,
         leased: &Leased,
         ending: &mut LeaseResult,
         effects: &mut Vec<Effect>,
@@ -431,11 +443,11 @@ impl SchedulerCore {
         let LeaseResult::Judged(judged) = ending else {
             return;
         };
-        if let Some(diagnosis) = &mut judged.run.output.diagnosis
-            && let Some(doubt) = diagnosis.warm_doubt.take()
-        {
-            effects.push(Effect::Tell(AggregatorMsg::WarmEngineUnreliable(doubt)));
+        if judged.run.output.warm {
+            self.warm_engines
+                .insert(leased.executor, WarmEngines::Running(leased.index));
         }
+        effects.extend(take_warm_doubt(judged));
         if let Some(run) = judged.run.warm_attempt.take() {
             let attempt = Attempt {
                 ending: LeaseResult::Judged(Box::new(Judged::new(judged.case.clone(), *run))),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::{
-    Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
+    Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Place, Reporter, RunEnd, StopReason,
     Summary, TestName, TestReport,
 };
 
@@ -15,7 +15,7 @@ use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{FailedTests, Ranking, joined};
 use crate::results::failure::seed_option;
 use crate::results::summary::{SubtestCounts, summary_after_update};
-use crate::text::format::{and_more, bytes, clause, counted};
+use crate::text::format::{and_more, clause, counted};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
@@ -57,6 +57,7 @@ pub struct Footer {
     /// The argument that selected the tests, if it was matched as a substring of their names.
     name_part: Option<String>,
     subtests: SubtestCounts,
+    shares: Shares,
 }
 
 impl Footer {
@@ -89,6 +90,7 @@ impl Footer {
             baseline_counts: BTreeMap::new(),
             name_part: None,
             subtests: SubtestCounts::default(),
+            shares: Shares::default(),
         }
     }
 
@@ -125,7 +127,7 @@ impl Footer {
             ));
         }
         lines.extend(self.without_verdict(end));
-        lines.extend(where_tests_ran(end));
+        lines.extend(where_tests_ran(end, &self.shares));
         lines.extend(
             end.omissions
                 .iter()
@@ -290,6 +292,7 @@ impl Reporter for Footer {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
+            self.shares.note(report);
             self.subtests.note(report);
             self.fixed += u64::from(report.is_fixed());
             if let Some(comparison) = report.comparison() {
@@ -363,23 +366,56 @@ fn flaky_line(test: &FlakyTest) -> String {
 /// If more peers than this have the same status, they share a line.
 const MAX_SINGLE_PEERS: usize = 3;
 
-/// Formats `12 tests ran on this machine, 30 on 10.0.0.7 (4.0 MB sent).`, plus a line for each peer
+/// What each machine contributed to a run.
+#[derive(Default)]
+struct Shares {
+    /// The run time of the attempts that became verdicts, in seconds.
+    seconds: BTreeMap<Place, f64>,
+    /// The number of results that another machine overruled.
+    differences: BTreeMap<Place, u64>,
+}
+
+impl Shares {
+    fn note(&mut self, report: &TestReport) {
+        *self.seconds.entry(report.place.clone()).or_default() += report.duration().as_secs_f64();
+        if let Some(overruled) = report.overruled() {
+            *self.differences.entry(overruled.place.clone()).or_default() += 1;
+        }
+    }
+
+    /// Formats ` (71% of test time, 2 differences)`, without the parts that are zero.
+    fn describe(&self, place: &Place) -> String {
+        let mut parts = Vec::new();
+        if let Some(&seconds) = self.seconds.get(place)
+            && seconds > 0.0
+        {
+            let total: f64 = self.seconds.values().sum();
+            parts.push(format!("{:.0}% of test time", 100.0 * seconds / total));
+        }
+        if let Some(count) = self.differences.get(place) {
+            parts.push(counted(count, "difference"));
+        }
+        clause(" (", (!parts.is_empty()).then(|| parts.join(", ")), ")")
+    }
+}
+
+/// Formats `0 tests ran on this machine, 30 on bob (100% of test time).`, plus a line for each peer
 /// that was unused or dropped out. Returns `None` if no peer was contacted.
-pub fn where_tests_ran(end: &RunEnd) -> Option<String> {
+fn where_tests_ran(end: &RunEnd, shares: &Shares) -> Option<String> {
     let was_used = |peer: &PeerShare| peer.tests > 0 || peer.sent.is_some();
     if !end.peers.values().any(|peer| peer.asked || was_used(peer)) {
         return None;
     }
     let there = end.peers.values().map(|peer| peer.tests).sum();
     let here = end.summary.counts.finished().saturating_sub(there);
-    let mut text = format!("{} ran on this machine", counted(here, "test"));
+    let mut text = format!(
+        "{} ran on this machine{}",
+        counted(here, "test"),
+        shares.describe(&Place::Local)
+    );
     for (name, peer) in end.peers.iter().filter(|(_, peer)| was_used(peer)) {
-        let sent = match peer.sent {
-            Some(0) => " (nothing sent)".to_owned(),
-            Some(sent) => format!(" ({} sent)", bytes(sent)),
-            None => String::new(),
-        };
-        text.push_str(&format!(", {} on {name}{sent}", peer.tests));
+        let share = shares.describe(&Place::Peer(name.clone()));
+        text.push_str(&format!(", {} on {name}{share}", peer.tests));
     }
     text.push('.');
     let status = |peer: &PeerShare| match (
@@ -657,9 +693,9 @@ mod tests {
     }
 
     #[test]
-    fn peers_are_summed_up_with_what_they_were_sent_and_why_not() {
+    fn peers_are_summed_up_with_their_shares_or_why_they_were_not_used() {
         let mut end = end();
-        assert_eq!(where_tests_ran(&end), None);
+        assert_eq!(where_tests_ran(&end, &Shares::default()), None);
         let out = |reason: &str| Some(reason.to_owned());
         for (peer, asked, sent, out) in [
             ("anna", true, Some(4_000_000), None),
@@ -678,9 +714,15 @@ mod tests {
                 },
             );
         }
+        let anna = Place::Peer("anna".into());
+        let shares = Shares {
+            seconds: [(Place::Local, 1.0), (anna.clone(), 3.0)].into(),
+            differences: [(anna, 2)].into(),
+        };
         assert_eq!(
-            where_tests_ran(&end).unwrap(),
-            "0 tests ran on this machine, 0 on anna (4.0 MB sent), 0 on bob (nothing sent).\n\
+            where_tests_ran(&end, &shares).unwrap(),
+            "0 tests ran on this machine (25% of test time), \
+             0 on anna (75% of test time, 2 differences), 0 on bob.\n\
              bob was used for only part of the run: its link is cut.\n\
              carl was not used: it is full.\n\
              dora was not used: it does not trust this machine.\n\
@@ -699,7 +741,7 @@ mod tests {
         end.peers
             .extend((1..=8).map(|number| (format!("slurm-{number}"), share.clone())));
         assert_eq!(
-            where_tests_ran(&end).unwrap(),
+            where_tests_ran(&end, &Shares::default()).unwrap(),
             "0 tests ran on this machine.\nslurm-1 and 7 others were not used: no queue."
         );
     }
@@ -714,6 +756,6 @@ mod tests {
                 ..PeerShare::default()
             },
         );
-        assert_eq!(where_tests_ran(&end), None);
+        assert_eq!(where_tests_ran(&end, &Shares::default()), None);
     }
 }

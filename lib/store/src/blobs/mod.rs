@@ -54,7 +54,7 @@ pub enum BlobError {
     Disk(#[from] DiskError),
     /// The store's size limit is too low for everything that is currently in use.
     #[error(
-        "cannot keep a blob of {size} bytes: the store is limited to {limit} bytes, of which {pinned} are in use"
+        "cannot keep a file of {size} bytes: the store is limited to {limit} bytes (work.store-limit), of which {pinned} are in use"
     )]
     NoRoom {
         /// The size of the file in bytes.

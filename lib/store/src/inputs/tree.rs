@@ -32,6 +32,18 @@ pub struct Tree {
 }
 
 impl Tree {
+    /// Returns the largest entry of the root, or file outside it, with its size in bytes.
+    pub fn largest_part(&self) -> Option<(&Path, u64)> {
+        let mut sizes = BTreeMap::new();
+        for Source { path, size, .. } in self.files.values() {
+            let top = path
+                .ancestors()
+                .find(|part| part.parent() == Some(&self.on_disk));
+            *sizes.entry(top.unwrap_or(path)).or_default() += size;
+        }
+        sizes.into_iter().max_by_key(|(_, size)| *size)
+    }
+
     /// Returns the batches to send for `WantAll`: the directories level by level, followed by the
     /// files.
     pub fn all_blobs(&self) -> Vec<Vec<Digest>> {

@@ -89,6 +89,21 @@ impl CustomSuite {
         std::iter::once(&self.command).chain(self.override_commands.iter().flatten())
     }
 
+    /// Returns the arguments of the suite's commands, without the values of any one test.
+    fn shared_args(&self) -> impl Iterator<Item = Arg> {
+        let filled = self.commands().flat_map(|command| {
+            command
+                .args
+                .fill(&self.placeholder_values)
+                .unwrap_or_default()
+        });
+        let of_setups = self
+            .setup_and_service_commands
+            .iter()
+            .flat_map(|setup| setup.args.clone());
+        filled.chain(of_setups)
+    }
+
     fn programs(&self) -> Vec<&Program> {
         let mut programs = Vec::new();
         for command in self.commands() {
@@ -195,20 +210,10 @@ impl CustomSuite {
         if let Some(path) = &self.records.outside {
             return Err(LocalOnly::Argument(path.clone()));
         }
-        let filled = self.commands().flat_map(|command| {
-            command
-                .args
-                .fill(&self.placeholder_values)
-                .unwrap_or_default()
-        });
-        let of_setups = self
-            .setup_and_service_commands
-            .iter()
-            .flat_map(|setup| setup.args.clone());
         // The engine is sent to the other machine, but its path is rewritten only where it is the
         // program of a command.
         if let Some(shell @ Arg::Text(path)) = &self.placeholder_values.shell
-            && filled.chain(of_setups).any(|arg| arg == *shell)
+            && self.shared_args().any(|arg| arg == *shell)
         {
             return Err(LocalOnly::Argument(path.clone()));
         }
@@ -368,5 +373,19 @@ impl SuiteKind for Arc<CustomSuite> {
                 .any(|command| matches!(command.program, TestProgram::PerTest(_))),
             may_read_whole_tree: self.has_directory,
         })
+    }
+
+    fn mentions(&self) -> Vec<String> {
+        let mut texts = self.config.flags.clone();
+        texts.extend(self.config.env.values().cloned());
+        texts.extend(self.shared_args().map(|arg| arg.relative()));
+        for record in self.listed.iter().flat_map(|test| &test.record) {
+            if let Ok(record) = self.records.get(record) {
+                texts.extend(record.command);
+                texts.extend(record.env.into_values());
+                texts.extend(record.cwd);
+            }
+        }
+        texts
     }
 }

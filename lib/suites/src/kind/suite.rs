@@ -93,6 +93,12 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     /// # Errors
     /// The reason why the tests can run only on this machine.
     fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, LocalOnly>;
+
+    /// Returns the user-written arguments and values of variables, which may mention files that the
+    /// tests need.
+    fn mentions(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// The properties shared by all tests in a suite.
@@ -488,6 +494,7 @@ impl CaseContext<'_> {
         TestCase {
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
+            retires_engines: false,
             name: self.name,
             id: self.id,
             prefix: self.run.prefix.clone(),

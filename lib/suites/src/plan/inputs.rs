@@ -25,6 +25,12 @@ const ENGINES: &str = "engine";
 pub struct Inputs {
     /// Directories and files, with everything below them.
     pub chosen: Vec<PathBuf>,
+    /// The entries of the root that are `chosen` only because tests may read any file.
+    pub optional: BTreeSet<PathBuf>,
+    /// Arguments and values of variables, which may mention files in `optional` directories.
+    pub mentions: BTreeSet<String>,
+    /// The absolute path of each build's JavaScript shell, such as that of `--shell`.
+    pub shells: Vec<PathBuf>,
     /// The engines' files. For a symlink, the target is sent instead.
     pub engines: Vec<PathBuf>,
     /// Files of engines that are outside the tree.
@@ -73,8 +79,12 @@ impl Tree {
         }
         let mut inputs = Inputs {
             builds: Vec::from_iter(run.build.dir.clone()),
+            mentions: BTreeSet::from_iter(run.build.extra_flags.clone()),
             ..Inputs::default()
         };
+        if let Program::Shell(shell) = run.engine() {
+            inputs.shells.push(shell.resolve(root).into());
+        }
         let mut dirs = Vec::new();
         let mut may_need_more = false;
         for suite in &self.suites {
@@ -85,6 +95,7 @@ impl Tree {
                 may_read_whole_tree,
             } = suite.kind.needs(&suite.name, &suite.filter)?;
             inputs.chosen.extend(paths);
+            inputs.mentions.extend(suite.kind.mentions());
             inputs.native |= native;
             may_need_more |= may_read_whole_tree;
             for engine in engines {
@@ -100,7 +111,10 @@ impl Tree {
         // A V8 checkout has gigabytes that no test reads. In any other tree, tests may load any
         // file.
         if !root.join("tools/testrunner").is_dir() && may_need_more {
-            inputs.chosen.extend(all_but_the_build(run));
+            inputs.optional = all_but_the_build(run)
+                .filter(|entry| !inputs.chosen.contains(entry))
+                .collect();
+            inputs.chosen.extend(inputs.optional.clone());
         }
 
         inputs
@@ -124,6 +138,9 @@ impl Inputs {
     pub fn merge(&mut self, other: Self) {
         let Self {
             chosen,
+            optional,
+            mentions,
+            shells,
             engines,
             outside,
             programs,
@@ -181,6 +198,9 @@ impl Inputs {
         }
         self.outside.extend(more);
         self.chosen.extend(chosen);
+        self.optional.extend(optional);
+        self.mentions.extend(mentions);
+        self.shells.extend(shells);
         self.engines.extend(engines);
         for program in programs {
             if !self.programs.contains(&program) {

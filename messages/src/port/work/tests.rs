@@ -19,6 +19,7 @@ fn messages() -> Vec<WorkMessage> {
     let case = TestCase {
         reason_patterns: Vec::new(),
         earlier_attempts: 0,
+        retires_engines: false,
         name: name.clone(),
         id: "mjsunit/a/b".into(),
         prefix: vec!["nice".into()],

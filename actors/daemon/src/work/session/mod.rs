@@ -57,7 +57,7 @@ pub enum Input {
     /// The workspace cannot be laid out, because blobs have disappeared from the store or are
     /// damaged.
     Lacking,
-    /// The job cannot run. The message is worded to follow "cannot run your tests: ".
+    /// The job cannot run, for this reason.
     Broken(String),
     /// The job process died while it had tests, for this reason.
     JobDied(String),
@@ -314,7 +314,6 @@ impl Session {
             }
             (Input::Lacking, SessionState::Preparing) => self.scan(effects),
             (Input::Broken(reason), _) => {
-                let reason = format!("cannot run your tests: {reason}");
                 self.refuse(CloseReason::Unfit(reason), effects);
             }
             (Input::JobDied(reason), _) => {
@@ -587,7 +586,9 @@ impl Session {
         let Some(out) = self.out.get_mut(&lease) else {
             return;
         };
-        if let LeaseResult::Judged(judged) = &ending {
+        if let LeaseResult::Judged(judged) = &ending
+            && !judged.case.retires_engines
+        {
             // The test might have passed with its full timeout, so this is not a TIMEOUT.
             if out.is_capped && judged.run.output.timed_out {
                 let seconds = self.timeouts.test.as_secs();

@@ -49,6 +49,9 @@ pub(super) struct Attempt<'a> {
 impl<'a> Attempt<'a> {
     /// Runs the test and judges it.
     pub(super) fn run(mut self, case: TestCase) -> LeaseResult {
+        if case.retires_engines {
+            return self.retire_engines(case);
+        }
         let setup = self.setup();
 
         // Tests from other runs on this machine may conflict with this one. The daemon coordinates
@@ -120,7 +123,7 @@ impl<'a> Attempt<'a> {
     fn run_prepared(&mut self, case: TestCase) -> LeaseResult {
         let mut result = self.run_warm_or_cold(case);
         if let LeaseResult::Judged(judged) = &mut result {
-            self.retire_if_last_and_attach_warning(judged);
+            self.attach_warm_warning(judged);
             if judged.run.judgement.outcome == Outcome::Pass {
                 self.try_baseline(&judged.case);
             }

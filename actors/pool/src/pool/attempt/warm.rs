@@ -27,8 +27,6 @@ const LIMITS: Limits = Limits {
     abort: false,
     cap: 64 << 10,
 };
-/// How long to wait for another lease before assuming that this machine may have run its last test.
-const NEXT_LEASE_TIMEOUT: Duration = Duration::from_millis(200);
 /// A warm timeout is treated as a hang if the cold run is at least this many times faster.
 /// Otherwise the test may just be slow.
 const HANG_FACTOR: u32 = 4;
@@ -153,16 +151,23 @@ impl Attempt<'_> {
         }
     }
 
-    /// Attaches any pending warning about unreliable warm results to `judged`. If this may be the
-    /// last test, shuts down the idle engines first, because there would be no later result with
-    /// which to report a crash on exit.
-    pub(super) fn retire_if_last_and_attach_warning(&mut self, judged: &mut Judged) {
-        let control = self.control;
-        if control.warm_engines.has_idle() && !control.await_lease(NEXT_LEASE_TIMEOUT) {
-            while let Some(engine) = control.warm_engines.take_idle() {
-                self.retire(engine, &judged.case);
-            }
+    /// Shuts down the idle engines at the end of a run. The result only carries the warning about
+    /// one that exits badly.
+    pub(super) fn retire_engines(&mut self, case: TestCase) -> LeaseResult {
+        while let Some(engine) = self.control.warm_engines.take_idle() {
+            self.retire(engine, &case);
         }
+        let judgement = Judgement {
+            outcome: Outcome::Pass,
+            why: None,
+        };
+        let mut judged = Judged::from_output(case, Output::default(), judgement);
+        self.attach_warm_warning(&mut judged);
+        LeaseResult::Judged(Box::new(judged))
+    }
+
+    /// Attaches any pending warning about unreliable warm results to `judged`.
+    pub(super) fn attach_warm_warning(&mut self, judged: &mut Judged) {
         if let Some(warning) = self.warm_warning.take() {
             judged.run.output.diagnosis_mut().warm_doubt = Some(warning);
         }

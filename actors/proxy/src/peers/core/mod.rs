@@ -876,10 +876,10 @@ impl PeersCore {
             self.none_left = true;
             let reasons = match self.reasons.as_slice() {
                 [] => "there are no peers".to_owned(),
-                reasons => reasons.join("; "),
+                reasons => reasons.join("\n  "),
             };
             effects.push(Effect::NoneLeft {
-                reason: format!("no usable peers: {reasons}"),
+                reason: format!("no usable peers\n  {reasons}"),
             });
         }
     }

@@ -340,7 +340,7 @@ fn without_local_jobs_a_peer_is_dialed_a_few_times_before_the_run_ends() {
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
     let effects = world.over(Some(KEY), false, true);
-    let reason = "no usable peers: bob is not used: reset".to_owned();
+    let reason = "no usable peers\n  bob is not used: reset".to_owned();
     assert_eq!(effects.last(), Some(&Effect::NoneLeft { reason }));
     assert!(notices(&effects).is_empty(), "the reason is told once");
 }
@@ -390,7 +390,7 @@ fn without_peers_and_local_jobs_a_run_says_so() {
             now: Instant::now(),
         };
         let effects = world.handle(Input::Unusable("no inputs".into()));
-        let reason = "no usable peers: no inputs".to_owned();
+        let reason = "no usable peers\n  no inputs".to_owned();
         let notice = Effect::Notice("all tests run on this machine: no inputs".into());
         assert_eq!(
             effects,

@@ -28,6 +28,7 @@ fn lease(id: u64) -> Lease {
         attempt: 1,
         urgent: false,
         alone: false,
+        retires_engines: false,
     }
 }
 

@@ -338,3 +338,39 @@ fn a_peer_that_starts_with_a_failure_gets_no_tests_to_queue() {
         assert_eq!(run.tests_at(BOB).len() == 6, is_refilled);
     }
 }
+
+/// Returns a pass that took this many milliseconds of a ten-second timeout.
+fn pass_after(millis: u64) -> Box<Judged> {
+    let mut result = judged(Pass, millis);
+    result.case.timeout = Duration::from_secs(10);
+    result
+}
+
+#[test]
+fn only_a_long_test_that_times_out_on_a_peer_is_overruled_without_repeats() {
+    for (on_peer, millis_here, verdicts) in [
+        (
+            Outcome::Timeout,
+            500,
+            vec![passed(1).found(Finding::Overruled)],
+        ),
+        (Outcome::Timeout, 499, vec![]),
+        (Fail, 500, vec![]),
+    ] {
+        let mut run = checked_here();
+        play(&mut run, &[(BOB, on_peer)]);
+        assert_eq!(
+            run.end_oldest(HERE, pass_after(millis_here)).verdicts(),
+            verdicts
+        );
+    }
+}
+
+#[test]
+fn another_peer_cannot_attribute_a_timeout_to_slowness() {
+    let mut run = bob_has_a_test(SchedulerOptions::default(), 0);
+    add_working_peer(&mut run);
+    play(&mut run, &[(BOB, Outcome::Timeout)]);
+    assert_eq!(run.end_oldest(ADA, pass_after(5000)).verdicts(), []);
+    assert_eq!(run.tests_at(BOB), [1]);
+}

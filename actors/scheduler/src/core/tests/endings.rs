@@ -62,3 +62,40 @@ fn a_test_that_this_machine_cannot_run_gets_no_verdict_and_the_others_go_on() {
     let effects = run.end(HERE, 2, Outcome::Pass);
     assert_eq!(effects.last(), Some(&over(&[1], true)));
 }
+
+/// Returns a run whose only test has passed in a warm engine on bob.
+fn retiring() -> Run {
+    let mut run = Run::new();
+    run.join(BOB, 3);
+    run.find_last(plain([1]));
+    let mut result = judged(Outcome::Pass, 10);
+    result.run.output.warm = true;
+    let effects = run.end_oldest(BOB, result);
+    assert!(effects.assigned()[0].1.retires_engines && !effects.ends_run());
+    assert!(run.tick().assigned().is_empty());
+    run
+}
+
+#[test]
+fn a_run_ends_only_after_its_warm_engines_have_exited() {
+    let mut result = judged(Outcome::Pass, 0);
+    result.run.output.diagnosis_mut().warm_doubt = Some("leak".into());
+    let effects = retiring().answer(BOB, RETIREMENT.0, LeaseResult::Judged(result));
+    assert_eq!(
+        effects[0],
+        Effect::Tell(AggregatorMsg::WarmEngineUnreliable("leak".into()))
+    );
+    assert!(effects.ends_run() && effects.verdicts().is_empty());
+}
+
+#[test]
+fn warm_engines_whose_exit_is_not_observed_are_reported() {
+    for effects in [
+        retiring().lose(BOB),
+        retiring().answer(BOB, RETIREMENT.0, LeaseResult::Withdrawn),
+    ] {
+        assert!(effects.notices()[0].contains("were not checked"));
+        assert!(effects.ends_run() && !effects.is_stuck());
+    }
+    assert!(retiring().interrupt(false).ends_run());
+}

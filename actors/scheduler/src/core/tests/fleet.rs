@@ -1,9 +1,10 @@
-//! Simulated runs with flaky, hanging and machine-dependent tests, on healthy and broken machines.
-//! `flotilla-simulator` adds network faults, but its runs are too short for a backlog of checks.
+//! Simulated runs with flaky, hanging and machine-dependent tests, on healthy, busy and broken
+//! machines. `flotilla-simulator` adds network faults, but its runs are too short for a backlog of checks.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
 use std::num::NonZeroUsize;
+use std::ops::Range;
 
 use fastrand::Rng;
 use flotilla_messages::{PeerRole, PeerUpdate};
@@ -46,11 +47,22 @@ impl Nature {
 
 /// How many times longer a hanging test takes.
 const HANG_FACTOR: u64 = 10;
+/// The timeout of the tests that do not hang.
+const TIMEOUT_MILLIS: u64 = 2000;
+
+/// A period in which a machine's owner keeps it busy.
+#[derive(Default)]
+struct Load {
+    millis: Range<u64>,
+    /// How many times longer the tests take that start in this period.
+    slowdown: u64,
+}
 
 struct Machine {
     place: Place,
     slots: usize,
     defect: Option<Defect>,
+    load: Load,
     waiting: VecDeque<Lease>,
     running: usize,
     started: usize,
@@ -83,6 +95,7 @@ struct History {
     failures_seen: usize,
     failures_reported: usize,
     executions: usize,
+    timeouts: usize,
     is_invalid: bool,
     is_over: bool,
 }
@@ -107,6 +120,7 @@ impl History {
             failures_seen: 0,
             failures_reported: 0,
             executions: 0,
+            timeouts: 0,
             is_invalid: false,
             is_over: false,
         };
@@ -173,6 +187,7 @@ impl History {
             },
             slots,
             defect,
+            load: Load::default(),
             waiting: VecDeque::new(),
             running: 0,
             started: 0,
@@ -207,7 +222,9 @@ impl History {
                 millis,
             } => {
                 machine.running -= 1;
+                self.timeouts += usize::from(outcome == Outcome::Timeout);
                 let mut result = judged(outcome, millis);
+                result.case.timeout = Duration::from_millis(TIMEOUT_MILLIS);
                 if self.tests[test as usize].0 == Nature::FailsAsExpected {
                     result.case.expectation.outcomes = vec![Outcome::Fail];
                 }
@@ -238,11 +255,15 @@ impl History {
             machine.started += 1;
             self.executions += 1;
             let test = lease.test.0;
-            let (nature, millis) = self.tests[test as usize];
+            let (nature, mut millis) = self.tests[test as usize];
+            if machine.load.millis.contains(&self.millis) {
+                millis *= machine.load.slowdown;
+            }
             let (outcome, millis) = match (machine.defect, nature) {
                 (Some(Defect::PassesEverything), _) => (Outcome::Pass, 2),
                 (Some(Defect::FailsEverything), _) => (Outcome::Fail, 2),
                 (Some(Defect::GoesBad(after)), _) if machine.started > after => (Outcome::Fail, 2),
+                _ if millis > TIMEOUT_MILLIS => (Outcome::Timeout, TIMEOUT_MILLIS),
                 (_, Nature::Hangs) => (Outcome::Timeout, HANG_FACTOR * millis),
                 (_, Nature::NeedsClient) if number > 0 => (Outcome::Fail, millis),
                 (_, Nature::Flaky(percent)) if self.dice.u32(..100) < percent => {
@@ -385,6 +406,32 @@ fn check_healthy_machines(seed: u64) {
     );
 }
 
+/// Returns the number of timeouts that the load caused.
+fn check_busy_machines(seed: u64) -> usize {
+    // Two real failures are too few for this machine to leave checks to the peers.
+    const FAILURES: usize = 2;
+    let mut run = History::random(seed, &[Nature::FailsAsExpected]);
+    for (_, millis) in run.tests.iter_mut().step_by(10) {
+        *millis = run.dice.u64(200..TIMEOUT_MILLIS);
+    }
+    run.tests[50..][..FAILURES].fill((Nature::Fails, 100));
+    run.machines[0].slots = run.dice.usize(1..=4);
+    for peer in &mut run.machines[1..] {
+        let start = run.dice.u64(..3000);
+        peer.load = Load {
+            millis: start..start + run.dice.u64(..5000),
+            slowdown: run.dice.u64(2..=10),
+        };
+    }
+    let run = run.play();
+    for (&test, attempt) in &run.verdicts {
+        let local = run.tests[test as usize].0.local_outcome().unwrap();
+        assert!(attempt.has_outcome(local), "seed {seed}, test {test}");
+    }
+    assert_eq!(run.failures_reported, run.failures_seen, "seed {seed}");
+    run.timeouts
+}
+
 fn check_broken_machines(seed: u64) {
     let run = History::random(seed, &MESSY)
         .with_broken(Defect::FailsEverything)
@@ -423,6 +470,12 @@ fn healthy_machines_give_the_verdicts_of_a_local_run_and_lose_no_failure() {
 }
 
 #[test]
+fn busy_machines_give_the_verdicts_of_a_local_run() {
+    let timeouts: usize = (0..25).map(check_busy_machines).sum();
+    assert!(timeouts > 25, "{timeouts}");
+}
+
+#[test]
 fn a_broken_machine_causes_no_false_failure() {
     (0..25).for_each(check_broken_machines);
 }
@@ -432,6 +485,7 @@ fn a_broken_machine_causes_no_false_failure() {
 fn the_properties_hold_for_ten_thousand_seeds() {
     for seed in 0..10_000 {
         check_healthy_machines(seed);
+        check_busy_machines(seed);
         check_broken_machines(seed);
     }
 }

@@ -814,6 +814,7 @@ impl From<TestCase> for CaseForm {
             source,
             reason_patterns: _,
             earlier_attempts: _,
+            retires_engines: _,
             serial,
             marked_flaky,
             prefix,

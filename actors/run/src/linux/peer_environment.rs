@@ -1,0 +1,207 @@
+//! Decides which environment variables tests get on other machines. The environment contains
+//! secrets, so only well-known variables and those of `--env` are sent, and values are never printed.
+
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::Program;
+use flotilla_messages::case::ROOT;
+use flotilla_os::PathExt;
+use flotilla_os::linux::time_zone::system_zone;
+use flotilla_sandbox::confine::is_installed;
+
+use crate::machines::NetworkNeeds;
+use crate::tree::environment;
+
+/// The variables of a run's tests, sorted by what happens to them on peers.
+#[derive(Default)]
+pub struct PeerEnvironment {
+    /// The variables that are sent. Values may contain [`ROOT`].
+    pub sent: Vec<(String, String)>,
+    /// The files that these variables refer to, relative to the root.
+    pub files: Vec<PathBuf>,
+    /// The names of the variables that refer to files which only this machine has.
+    pub local_only: Vec<String>,
+    /// The names of the variables that seem to be for the engine, but are not sent.
+    unsent: Vec<String>,
+}
+
+impl PeerEnvironment {
+    /// Sorts the variables that local tests get.
+    pub fn new(NetworkNeeds { request, tree, .. }: &NetworkNeeds<'_>) -> Self {
+        let prefix = variable_prefix(&tree.main_engine());
+        let mut sorted = Self::default();
+        for (name, value) in environment::for_tests(request, tree.environment_rules()) {
+            let (Ok(name), Ok(mut value)) = (name.into_string(), value.into_string()) else {
+                continue;
+            };
+            let is_local = refers_to_this_machine(&name, &value);
+            if is_local {
+                sorted.local_only.push(name.clone());
+            }
+            if name.ends_with("SAN_OPTIONS") {
+                value = sorted.with_portable_suppressions(&name, value, &request.subject.root);
+            }
+            if request.machines.env.contains(&name) || (is_well_known(&name) && !is_local) {
+                sorted.sent.push((name, value));
+            } else if prefix
+                .as_ref()
+                .is_some_and(|prefix| name.starts_with(prefix))
+            {
+                sorted.unsent.push(name);
+            }
+        }
+        if sorted.sent.iter().all(|(name, _)| name != "LANG") {
+            // An empty value overrides the peer's default.
+            sorted.sent.push(("LANG".into(), String::new()));
+        }
+        sorted
+    }
+
+    /// Returns the warnings for a run that uses peers.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for name in &self.local_only {
+            warnings.push(format!(
+                "warning: {name} refers to files on this machine, which tests on other machines cannot use"
+            ));
+        }
+        for name in &self.unsent {
+            warnings.push(format!(
+                "warning: {name} is not sent to other machines; if tests need it, pass it with --env"
+            ));
+        }
+        warnings
+    }
+
+    /// Records the suppressions file in a sanitizer's options, and returns options that find it on
+    /// a peer.
+    fn with_portable_suppressions(&mut self, name: &str, options: String, root: &Path) -> String {
+        let Some([before, file, after]) = split_at_suppressions(&options) else {
+            return options;
+        };
+        // A missing file has the same effect everywhere.
+        let Ok(real) = root.join(file).real_path() else {
+            return options;
+        };
+        if let Ok(inside) = real.strip_prefix(root) {
+            self.files.push(inside.into());
+            return format!("{before}{ROOT}/{}{after}", inside.display());
+        }
+        if !is_installed(&real) {
+            self.local_only.push(name.into());
+        }
+        options
+    }
+}
+
+/// Whether a variable is known to affect engines, sanitizers or their output.
+fn is_well_known(name: &str) -> bool {
+    ["LC_", "JSC_", "BUN_JSC_", "MALLOC_"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
+        || name.ends_with("SAN_OPTIONS")
+        || name.ends_with("_SYMBOLIZER_PATH")
+        || ["LANG", "TZ", "NODE_OPTIONS", "JS_GC_ZEAL", "DENO_V8_FLAGS"].contains(&name)
+}
+
+/// Whether a variable makes tests load code from this machine, or write coverage to it.
+fn refers_to_this_machine(name: &str, value: &str) -> bool {
+    match name {
+        "LD_PRELOAD" | "LLVM_PROFILE_FILE" | "NODE_V8_COVERAGE" => !value.is_empty(),
+        "NODE_OPTIONS" => value
+            .split([' ', '=', '"'])
+            .any(|word| word.starts_with('/') || word.starts_with("file:")),
+        _ => false,
+    }
+}
+
+/// Returns the likely prefix of an engine's own variables, such as `MYJS_`. The runtimes have none,
+/// because version managers and containers set many harmless ones, such as `NODE_VERSION`.
+fn variable_prefix(engine: &Program) -> Option<String> {
+    let Program::Shell(path) = engine else {
+        return None;
+    };
+    let name = Path::new(&path.relative())
+        .file_stem()?
+        .to_str()?
+        .to_uppercase();
+    let is_runtime = ["NODE", "DENO", "BUN"].contains(&name.as_str());
+    (!is_runtime).then(|| name.replace('-', "_") + "_")
+}
+
+/// Splits options around the value of the last `suppressions` option, which may be quoted (compiler-rt
+/// `sanitizer_flag_parser.cpp`).
+fn split_at_suppressions(options: &str) -> Option<[&str; 3]> {
+    const SEPARATORS: [char; 3] = [' ', ',', ':'];
+    const QUOTES: [char; 2] = ['"', '\''];
+    // `print_suppressions` is another option.
+    let (at, key) = options
+        .rmatch_indices("suppressions=")
+        .find(|(at, _)| !options[..*at].ends_with('_'))?;
+    let is_quoted = options[at + key.len()..].starts_with(QUOTES);
+    let (before, rest) = options.split_at(at + key.len() + usize::from(is_quoted));
+    let end = if is_quoted {
+        rest.find(QUOTES)
+    } else {
+        rest.find(SEPARATORS)
+    };
+    let (file, after) = rest.split_at(end.unwrap_or(rest.len()));
+    (!file.is_empty()).then_some([before, file, after])
+}
+
+/// Sets `TZ` to this machine's zone, unless it already specifies one. Otherwise each peer would use
+/// its own.
+pub fn with_time_zone(mut env: Vec<(String, String)>) -> Vec<(String, String)> {
+    // This common value stands for the zone of whichever machine reads it.
+    env.retain(|(name, value)| name != "TZ" || !value.ends_with("/etc/localtime"));
+    if env.iter().all(|(name, _)| name != "TZ") {
+        match system_zone() {
+            Some(zone) => env.push(("TZ".into(), zone)),
+            None => notice!(
+                "runner: warning: cannot determine this machine's time zone, so other machines use their own\nhelp: set TZ"
+            ),
+        }
+    }
+    env
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_suppressions_file_is_found_among_other_options() {
+        for (options, parts) in [
+            ("suppressions=supp", Some(["suppressions=", "supp", ""])),
+            (
+                "suppressions=a:print_suppressions=0",
+                Some(["suppressions=", "a", ":print_suppressions=0"]),
+            ),
+            (
+                "x=1 suppressions='a b',y=2",
+                Some(["x=1 suppressions='", "a b", "',y=2"]),
+            ),
+            ("print_suppressions=0", None),
+            ("suppressions=:x=1", None),
+        ] {
+            assert_eq!(split_at_suppressions(options), parts, "{options}");
+        }
+    }
+
+    #[test]
+    fn node_options_are_local_only_with_an_absolute_path() {
+        for value in [
+            "-r /a.js",
+            "--require=/a.js",
+            "-r \"/a b\"",
+            "--import file:///a",
+        ] {
+            assert!(refers_to_this_machine("NODE_OPTIONS", value), "{value}");
+        }
+        assert!(!refers_to_this_machine(
+            "NODE_OPTIONS",
+            "--jitless -r ./a/b.js"
+        ));
+        assert!(!refers_to_this_machine("LD_PRELOAD", ""));
+    }
+}

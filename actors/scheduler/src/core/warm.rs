@@ -1,0 +1,78 @@
+//! Checks how warm engines exit, once all tests have their verdicts.
+//!
+//! Leaks only show up when an engine exits, and an executor cannot know which test is its last. So
+//! each executor with a warm result gets one more lease, which shuts down its engines.
+
+use flotilla_pool::executor::{ExecutorId, Judged, Lease, LeaseId, LeaseResult};
+
+use super::SchedulerCore;
+use super::effect::Effect;
+use super::table::Index;
+use crate::aggregator::AggregatorMsg;
+
+/// The lease that shuts down an executor's engines. Those of tests are numbered from 1.
+pub(super) const RETIREMENT: LeaseId = LeaseId(0);
+
+/// The state of an executor's warm engines.
+#[derive(Clone, Copy)]
+pub(super) enum WarmEngines {
+    /// They may still be running, and one of them has run this test.
+    Running(Index),
+    /// The executor has the [`RETIREMENT`] lease.
+    Retiring,
+}
+
+impl SchedulerCore {
+    /// Orders the executors to shut down their engines. Returns whether all have done so.
+    pub(super) fn retire_warm_engines(&mut self, effects: &mut Vec<Effect>) -> bool {
+        for (&executor, engines) in &mut self.warm_engines {
+            // A withdrawn lease may still be using an engine.
+            if let WarmEngines::Running(index) = *engines
+                && self.leases.held_by(executor).next().is_none()
+            {
+                *engines = WarmEngines::Retiring;
+                let leases = vec![Lease {
+                    id: RETIREMENT,
+                    test: self.table.id(index),
+                    attempt: 1,
+                    urgent: true,
+                    alone: false,
+                    retires_engines: true,
+                }];
+                effects.push(Effect::Assign { executor, leases });
+            }
+        }
+        self.warm_engines.is_empty()
+    }
+
+    /// Handles the answer to the [`RETIREMENT`] lease.
+    pub(super) fn on_retired(
+        &mut self,
+        executor: ExecutorId,
+        ending: LeaseResult,
+        effects: &mut Vec<Effect>,
+    ) {
+        if let LeaseResult::Judged(mut judged) = ending {
+            self.warm_engines.remove(&executor);
+            effects.extend(take_warm_doubt(&mut judged));
+        } else {
+            self.abandon_warm_engines(executor, effects);
+        }
+    }
+
+    /// Stops waiting for an executor's engines, and tells the user if it had any.
+    pub(super) fn abandon_warm_engines(&mut self, executor: ExecutorId, effects: &mut Vec<Effect>) {
+        if self.warm_engines.remove(&executor).is_some() && !self.ending.has_begun() {
+            let place = self.executors.place(executor);
+            effects.push(Effect::notice(format!(
+                "the last warm engines on {place} were not checked for leaks or crashes on exit"
+            )));
+        }
+    }
+}
+
+/// Removes a result's warning about unreliable warm results, and returns the effect that reports it.
+pub(super) fn take_warm_doubt(judged: &mut Judged) -> Option<Effect> {
+    let doubt = judged.run.output.diagnosis.as_mut()?.warm_doubt.take()?;
+    Some(Effect::Tell(AggregatorMsg::WarmEngineUnreliable(doubt)))
+}
