@@ -108,12 +108,15 @@ fn a_suppressions_file_is_sent_only_from_inside_the_project() {
 
 #[test]
 fn build_trees_are_left_out_except_for_what_is_named() {
-    let settings = "inputs = ['target/input']\nflags = ['--lib=target/flag']\n";
+    let settings = "inputs = ['target/input']\nflags = ['--lib=target/flag', '-Itarget/include']\n\
+        stdin = '{root}/target/stdin/{name}'\n# Build into target/ first.\n";
     let project = Project::new("find . -type f; exit 1", settings);
     let sent = [
         "target/release/libmyjs.so",
         "target/input",
         "target/flag",
+        "target/include/a",
+        "target/stdin/a",
         "target/option",
         "build-unmarked/a",
         "build-tracked/CMakeCache.txt",
@@ -148,6 +151,11 @@ fn build_trees_are_left_out_except_for_what_is_named() {
         ran.all()
     );
 
+    // A versioned library is both beside the engine and in the input.
+    let link = project.tree.path("target/release/libmyjs.so.1");
+    std::os::unix::fs::symlink("libmyjs.so", link).unwrap();
+    says(&run(project.command("").arg("--inputs=target")), 0, &[]);
+
     // A script may need anything.
     project.tree.program(
         "target/release/myjs",
@@ -159,11 +167,11 @@ fn build_trees_are_left_out_except_for_what_is_named() {
 #[test]
 fn a_refused_transfer_names_its_largest_directory() {
     let project = Project::new("", "");
-    let mut data = vec![0; 5 << 20];
-    fastrand::Rng::with_seed(1).fill(&mut data);
-    project.tree.file("corpus/deep/a", data);
-    let ran = run(&mut project.command("--set work.store-limit=3"));
-    says(&ran, 5, &["work.store-limit", "/corpus (5.2 MB)"]);
+    project.tree.file("corpus/deep/a", "");
+    let sparse = std::fs::File::create(project.tree.path("corpus/deep/a")).unwrap();
+    sparse.set_len(1_100_000_000).unwrap();
+    let ran = run(&mut project.command("--set work.store-limit=1"));
+    says(&ran, 5, &["the largest input is ", "/corpus (1.1 GB)"]);
 }
 
 #[test]
@@ -195,4 +203,24 @@ fn an_unused_worker_gets_one_line_with_a_remedy() {
             "--inputs",
         ],
     );
+}
+
+#[test]
+fn an_engine_that_lacks_a_file_is_not_called_different() {
+    let project = Project::new("", "");
+    project.tree.file("target/data", "");
+    project.compile_engine("puts(\"1.0\"); return !fopen(\"target/data\", \"r\");");
+    let ran = run(&mut project.command(""));
+    says(&ran, 5, &["the engine does not work: ", "--inputs"]);
+    says(
+        &run(project.command("").arg("--inputs=target/data")),
+        0,
+        &[],
+    );
+}
+
+#[test]
+fn env_takes_only_a_name() {
+    let ran = run(Project::new("", "").command("").arg("--env=MYJS_GC=1"));
+    says(&ran, 0, &["--env takes only names"]);
 }

@@ -512,6 +512,10 @@ impl Handler<ProxyEvent> for Peers {
         let Some(&peer) = self.executors.get(&executor) else {
             return;
         };
+        // These may also explain why the first peer refuses the run.
+        for warning in std::mem::take(&mut self.options.warnings) {
+            self.notice(warning);
+        }
         let name = self.core.name(peer).unwrap_or_default();
         match kind {
             _ if self.over => {}
@@ -544,9 +548,6 @@ impl Handler<ProxyEvent> for Peers {
                     after,
                 };
                 self.handle(joined, context);
-                for warning in std::mem::take(&mut self.options.warnings) {
-                    self.notice(warning);
-                }
             }
             ProxyEventKind::Over { key, end } => {
                 self.proxies.remove(&peer);

@@ -52,7 +52,7 @@ pub struct PeersOptions {
     pub bases_dir: Option<PathBuf>,
     /// Environment variables for the tests on peers.
     pub env: Vec<(String, String)>,
-    /// Warnings to show when the first peer joins.
+    /// Warnings to show once a peer is contacted.
     pub warnings: Vec<String>,
     /// How long a peer may go without progress, on top of the time allowed for its current work.
     pub timeout: Duration,

@@ -29,16 +29,26 @@ pub fn omit_build_trees(request: &Request, inputs: &mut Inputs) -> Vec<String> {
             .split(['=', ':', ',', ' ', '"', '\''])
             .chain([text.as_str()])
         {
-            let path = normalize(&root.join(word));
-            if let Ok(inside) = path.strip_prefix(root)
-                && omitted.iter().any(|dir| inside.starts_with(dir))
-                && path.exists()
-            {
-                inputs.chosen.push(inside.into());
-            }
+            let paths = omitted
+                .iter()
+                .filter_map(|dir| mentioned_path(word, dir, root));
+            inputs.chosen.extend(paths);
         }
     }
     omitted
+}
+
+/// Returns the existing path in the top-level directory `dir` that `word` seems to mention.
+fn mentioned_path(word: &str, dir: &str, root: &Path) -> Option<PathBuf> {
+    let word = word.replace(&format!("{}/", root.display()), "");
+    // Skip a prefix such as `-I` or `../`.
+    let mut path = &word[word.find(&format!("{dir}/")).unwrap_or(0)..];
+    if let Some((fixed, _)) = path.split_once('{') {
+        // The placeholder varies by test, so its whole directory is needed.
+        (path, _) = fixed.rsplit_once('/')?;
+    }
+    let path = normalize(Path::new(path));
+    (path.starts_with(dir) && root.join(&path).exists()).then_some(path)
 }
 
 /// Returns the top-level directories that git ignores, and that contain the engine or a marker.
@@ -87,11 +97,13 @@ impl Reporter for OmittedTrees {
                     && report.finding() != Some(Finding::Flaky);
                 self.may_be_needed |= failed_only_on_peers || report.overruled().is_some();
             }
-            EventKind::RunFinished(_) if self.may_be_needed => notice!(
-                "runner: build directories were not sent to other machines: {}\n\
+            EventKind::RunFinished(end) if self.may_be_needed || !end.infra_errors.is_empty() => {
+                notice!(
+                    "runner: build directories were not sent to other machines: {}\n\
                  help: if tests need files from them, add those with --inputs",
-                Vec::from_iter(self.names.clone()).join(", ")
-            ),
+                    Vec::from_iter(self.names.clone()).join(", ")
+                )
+            }
             _ => {}
         }
     }

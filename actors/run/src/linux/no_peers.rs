@@ -96,7 +96,7 @@ pub enum PeersError {
     NoneUsable(Vec<UnusablePeer>),
     #[error("the limit of {limit} open files (ulimit -n) is too low for {peers} peers")]
     OpenFileLimit { limit: u64, peers: usize },
-    #[error("cannot look up {name} (--peer): {source}")]
+    #[error("cannot look up {name} (--peer): {source}; `runner peers` lists your paired machines")]
     Lookup { name: String, source: HostError },
     #[error(transparent)]
     LocalOnly(#[from] LocalOnly),

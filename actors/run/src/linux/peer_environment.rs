@@ -23,13 +23,19 @@ pub struct PeerEnvironment {
     pub local_only: Vec<String>,
     /// The names of the variables that seem to be for the engine, but are not sent.
     unsent: Vec<String>,
+    /// Whether `--env` was given an assignment or a pattern.
+    has_invalid_name: bool,
 }
 
 impl PeerEnvironment {
     /// Sorts the variables that local tests get.
     pub fn new(NetworkNeeds { request, tree, .. }: &NetworkNeeds<'_>) -> Self {
         let prefix = variable_prefix(&tree.main_engine());
-        let mut sorted = Self::default();
+        let requested = &request.machines.env;
+        let mut sorted = Self {
+            has_invalid_name: requested.iter().any(|name| name.contains(['=', '*'])),
+            ..Self::default()
+        };
         for (name, value) in environment::for_tests(request, tree.environment_rules()) {
             let (Ok(name), Ok(mut value)) = (name.into_string(), value.into_string()) else {
                 continue;
@@ -41,7 +47,7 @@ impl PeerEnvironment {
             if name.ends_with("SAN_OPTIONS") {
                 value = sorted.with_portable_suppressions(&name, value, &request.subject.root);
             }
-            if request.machines.env.contains(&name) || (is_well_known(&name) && !is_local) {
+            if requested.contains(&name) || (is_well_known(&name) && !is_local) {
                 sorted.sent.push((name, value));
             } else if prefix
                 .as_ref()
@@ -69,6 +75,10 @@ impl PeerEnvironment {
             warnings.push(format!(
                 "warning: {name} is not sent to other machines; if tests need it, pass it with --env"
             ));
+        }
+        if self.has_invalid_name {
+            warnings
+                .push("warning: --env takes only names; values and patterns are ignored".into());
         }
         warnings
     }

@@ -45,8 +45,8 @@ option_group! {
         pub no_network: bool [clears "network"],
 
         /// Use this peer instead of choosing peers automatically: a name from `runner peers`, a host
-        /// name or an address. It is used from the start of the
-        /// run. The two machines must trust each other. Can be repeated.
+        /// name or an address. It is used from the start of the run. The two machines must trust each
+        /// other. Can be repeated.
         #[arg(long, value_name = "HOST[:PORT]")]
         pub peer: Vec<String> [clears "no-network"],
 

@@ -150,6 +150,10 @@ impl Builder {
                 .or_insert_with(|| BuilderNode::Leaf(leaf.clone()))
             {
                 BuilderNode::Leaf(there) if *there == leaf => {}
+                // An engine's file is placed with its content, even if its directory is chosen too
+                // and has a symlink there.
+                BuilderNode::Leaf(there @ EntryKind::Symlink { .. }) => *there = leaf,
+                BuilderNode::Leaf(_) if matches!(leaf, EntryKind::Symlink { .. }) => {}
                 _ => {
                     return Err(ScanError::Conflict(
                         tree_path.join(os_string(name.as_bytes())),

@@ -458,6 +458,7 @@ impl Open for CustomOpening<'_> {
             dir: self.dir,
             test_dir: self.test_dir,
             config: self.config,
+            text: self.text.clone(),
             placeholder_values: self.placeholder_values,
         };
         suite

@@ -26,6 +26,8 @@ use crate::syntax::python::Problem;
 pub struct CustomSuite {
     /// The contents of the `suite.toml`.
     pub config: Config,
+    /// The text of the `suite.toml`.
+    pub text: String,
     /// The values of placeholders that all tests share.
     pub placeholder_values: Values,
     /// The suite's directory.
@@ -379,6 +381,13 @@ impl SuiteKind for Arc<CustomSuite> {
         let mut texts = self.config.flags.clone();
         texts.extend(self.config.env.values().cloned());
         texts.extend(self.shared_args().map(|arg| arg.relative()));
+        // Many other settings can have a path, such as `stdin` and the flags of `[[expect]]`.
+        let build = self.placeholder_values.build.as_ref().map(Arg::relative);
+        let text = self.text.replace("{build}", &build.unwrap_or_default());
+        for line in text.lines().filter(|line| !line.starts_with('#')) {
+            let paths = line.split_whitespace().filter(|word| word.contains('/'));
+            texts.extend(paths.map(String::from));
+        }
         for record in self.listed.iter().flat_map(|test| &test.record) {
             if let Ok(record) = self.records.get(record) {
                 texts.extend(record.command);
