@@ -18,7 +18,7 @@ use flotilla_net::Endpoint;
 use flotilla_net::trust::identity::{Home, HomeError, Identity, Ports};
 use flotilla_proxy::daemon_client::{AskError, Client, ConnectError};
 use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::error::{CommandError, END_TIMEOUT, ServeError, StopError};
@@ -191,11 +191,8 @@ fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
         .ok_or(failed(Errno::SRCH))?;
     // Open the pidfd first, then check that the process is the daemon. If the daemon exits in
     // between and its pid is reused, the signal goes to the dead process, which is harmless.
-    let process = match pidfd_open(target, PidfdFlags::empty()) {
-        Err(Errno::SRCH) if home.daemon_pid()? != Some(pid) => return Ok(()),
-        Err(Errno::SRCH) => return Err(StopError::Elsewhere { pid }),
-        opened => opened.map_err(failed)?,
-    };
+    // Kernels before Linux 5.3 have no pidfds, so that short window remains there.
+    let pidfd = pidfd_open(target, PidfdFlags::empty());
     let held = home.held_by(pid);
     // If the daemon is still running, the pidfd refers to it, unless it runs on another machine.
     if home.daemon_pid()? != Some(pid) {
@@ -204,7 +201,11 @@ fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
     if !held {
         return Err(StopError::Elsewhere { pid });
     }
-    match pidfd_send_signal(process, Signal::TERM) {
+    let sent = match pidfd {
+        Ok(pidfd) => pidfd_send_signal(pidfd, Signal::TERM),
+        Err(_) => kill_process(target, Signal::TERM),
+    };
+    match sent {
         Err(Errno::SRCH) => Ok(()),
         sent => sent.map_err(failed),
     }

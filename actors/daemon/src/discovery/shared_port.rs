@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use actix::Recipient;
+use rustix::io::Errno;
 
 use super::sockets::{InterfaceAddress, InterfaceSockets, Network, Received, choose};
 
@@ -112,12 +113,15 @@ fn warn(warned: &mut BTreeMap<String, String>, subject: String, error: &io::Erro
     /// The maximum number of warnings remembered, which is more than any host should need. It is
     /// reached only if a machine's addresses keep changing, and warnings are then repeated.
     const MAX_WARNINGS: usize = 1024;
-    // A new IPv6 address is unusable until duplicate address detection has finished, so this error
-    // is expected and logged at info level only.
-    let is_tentative = error.kind() == io::ErrorKind::AddrNotAvailable;
+    // A new IPv6 address is unusable until duplicate address detection has finished, and a sandbox
+    // may forbid IPv6 altogether. Discovery works without it, so neither deserves a warning.
+    let is_expected = matches!(
+        Errno::from_io_error(error),
+        Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT)
+    );
     let error = error.to_string();
     if warned.get(&subject) != Some(&error) {
-        let level = if is_tentative {
+        let level = if is_expected {
             log::Level::Info
         } else {
             log::Level::Warn

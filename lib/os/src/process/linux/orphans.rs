@@ -18,11 +18,10 @@ use std::time::{Duration, Instant};
 use flotilla_messages::output::MAX_LEFT_BEHIND;
 use flotilla_messages::untrusted::NAME;
 use flotilla_messages::{LeaseId, LeftBehind, untrusted_text};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::pread;
 use rustix::process::{
-    Pid, PidfdFlags, Signal, WaitOptions, getpid, kill_process, pidfd_open, set_child_subreaper,
-    waitpid,
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, set_child_subreaper,
+    waitid, waitpid,
 };
 
 use super::procfs;
@@ -280,14 +279,17 @@ fn wait_and_reap(killed: &[Pid]) {
     }
 }
 
-/// Waits up to `until` for a process to exit. Returns whether it has, or true if that cannot be
-/// determined.
+/// Waits up to `until` for a child to exit, without reaping it. Returns whether it has exited.
 fn exits_by(pid: Pid, until: Instant) -> bool {
-    let Ok(held) = pidfd_open(pid, PidfdFlags::empty()) else {
-        return true;
-    };
-    let rest = Timespec::try_from(until.saturating_duration_since(Instant::now())).ok();
-    poll(&mut [PollFd::new(&held, PollFlags::IN)], rest.as_ref()).is_ok_and(|ready| ready > 0)
+    // This is rare enough to poll, which also works on kernels without pidfds.
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    while matches!(waitid(WaitId::Pid(pid), options), Ok(None)) {
+        if Instant::now() >= until {
+            return false;
+        }
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    true
 }
 
 /// Reaps a zombie; returns whether it is gone.
