@@ -11,6 +11,7 @@ use flotilla_daemon::work::{ClientTimeouts, WorkSettings};
 use flotilla_messages::Extent;
 use flotilla_options::options;
 use flotilla_run::helper_commands::{job_process_command, shell_command};
+use flotilla_run::slots::{raise_limit_or_reduce, wanted_slots};
 use flotilla_sandbox::confine::JobNetwork;
 use flotilla_sandbox::limits::JobLimits;
 use serde::{Deserialize, Serialize};
@@ -162,6 +163,19 @@ impl Work {
             || u16::try_from(processors()).unwrap_or(u16::MAX),
             NonZeroU16::get,
         )
+    }
+
+    /// Like [`Self::jobs`], but reduced with a warning if there are too few file descriptors.
+    pub fn jobs_within_file_limit(&self) -> u16 {
+        let wanted = wanted_slots(Some(self.jobs().into()));
+        match raise_limit_or_reduce(wanted, |warning| log::warn!("{warning}")) {
+            Ok(jobs) => jobs.get() as u16,
+            Err(error) => {
+                // The estimate is generous, so one test may still fit.
+                log::warn!("{error}");
+                1
+            }
+        }
     }
 
     /// The maximum number of clients to serve at once.

@@ -112,7 +112,7 @@ async fn prepare_daemon(settings: &config::Settings) -> Settings {
     Settings {
         work: settings.work.address,
         status: settings.status.address,
-        slots: settings.work.jobs(),
+        slots: settings.work.jobs_within_file_limit(),
         discovery,
         trust: settings.trust.policy(),
         work_settings: set_up_work(&settings.work),

@@ -21,7 +21,7 @@ mod role;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
-use std::{env, thread};
+use std::{env, fs, thread};
 
 use machine::Machine;
 use role::Role;
@@ -68,7 +68,24 @@ fn demo() -> Result {
     runner.arg("--home").arg(anna.home());
     // By default, a run uses peers only once it has lasted for a second.
     runner.args(["--network", "--network-min-seconds=0", "--jobs=1"]);
-    run_suite(runner)
+    let events = anna.home().join("events.ndjson");
+    runner.arg("--events").arg(&events);
+    run_suite(runner)?;
+    if !has_result_from_peer(&events)? {
+        println!("\nwarning: no peer could be used, so anna ran all tests; the run above says why");
+    }
+    Ok(())
+}
+
+/// Whether a run's event log has a test that finished on another machine.
+fn has_result_from_peer(events: &Path) -> Result<bool> {
+    for line in fs::read_to_string(events)?.lines() {
+        let event: serde_json::Value = serde_json::from_str(line)?;
+        if event["type"] == "test_finished" && event["peer"].is_string() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn local_demo() -> Result {

@@ -26,8 +26,8 @@ impl Extent {
         match self {
             Self::Full => None,
             Self::Partial => Some(
-                "confinement is partial: tests can see other processes and write to all of the tree, and have no \
-                 unix sockets, no /tmp and no loopback of their own",
+                "confinement is partial: tests can see other processes and change their inputs, and cannot use \
+                 unix sockets, /tmp or loopback; on Ubuntu, install the AppArmor profile conf/apparmor/flotilla",
             ),
             Self::Off => Some("confinement is off: tests can do whatever their user can"),
         }

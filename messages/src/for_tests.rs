@@ -2,7 +2,7 @@
 //! enables.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -111,20 +111,4 @@ impl ListRunner for PlainListRunner {
             stderr: output.stderr,
         })
     }
-}
-
-/// Returns the number of live processes with this working directory. The process ids that a
-/// confined test sees are meaningless outside its job.
-pub fn processes_in(dir: &Path) -> usize {
-    let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
-    let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes
-        .filter(|process| {
-            process
-                .path()
-                .join("cwd")
-                .read_link()
-                .is_ok_and(|cwd| cwd == dir)
-        })
-        .count()
 }

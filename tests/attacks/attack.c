@@ -4,8 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <linux/filter.h>
-#include <linux/seccomp.h>
 #include <sched.h>
 #include <signal.h>
 #include <stddef.h>
@@ -27,18 +25,7 @@
 
 #define IS(word) (!strcmp(name, word))
 #define TRY(call) ({ long result = (call); if (result < 0) return -1; result; })
-#define LANDLOCK_CREATE_RULESET 444
 #define IO_URING_SETUP 425
-
-// Runs a command for which a system call fails, as in a container or on an older kernel.
-static int without(int call, int error, char **command) {
-  struct sock_filter filter[] = {
-      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, 0), BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1),
-      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | error), BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)};
-  TRY(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0));
-  TRY(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){4, filter}));
-  return execv(command[0], command);
-}
 
 static long sockets(const char *name, const char *text) {
   struct sockaddr_in ip = {AF_INET, htons(atoi(text)), {htonl(INADDR_LOOPBACK)}};
@@ -62,8 +49,6 @@ static long attack(const char *name, char **args) {
   long number = atol(text);
   static char zeros[1 << 20];
   cpu_set_t first = {{1}};
-  if (IS("without-namespaces")) return without(SYS_unshare, EPERM, args);
-  if (IS("without-landlock")) return without(LANDLOCK_CREATE_RULESET, ENOSYS, args);
   if (IS("read")) return open(text, O_RDONLY);
   if (IS("write")) return open(text, O_WRONLY | O_CREAT, 0600);
   if (IS("chmod")) return chmod(text, 0755);

@@ -8,10 +8,9 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
 use std::process::{Command, Stdio};
 
-use flotilla_messages::for_tests::processes_in;
 use rustix::process::{Pid, Signal, kill_process};
 use support::Ran;
-use support::machine::{Machine, until};
+use support::machine::{Machine, processes_in, until};
 
 use crate::guest::{
     EACCES, ECONNREFUSED, ENOENT, ENOSYS, EPERM, EROFS, ESRCH, Guest, assert_results,

@@ -88,9 +88,10 @@ impl Guest {
     pub fn start(mut peer: Machine, extent: &str, settings: &str) -> Self {
         let own = Machine::new();
         let tree = hostile_tree();
+        peer.require_confinement();
         match extent {
-            "partial" => peer.wrap(&tree.path("attack"), "without-namespaces"),
-            "off" => peer.wrap(&tree.path("attack"), "without-landlock"),
+            "partial" => peer.remove_features("namespaces"),
+            "off" => peer.remove_features("landlock"),
             _ => {}
         }
         fs::write(

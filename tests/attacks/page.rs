@@ -167,7 +167,7 @@ fn other_host_names_and_methods_are_refused_even_with_the_cookie() {
     }
     assert_eq!(code(&ask("POST", "localhost")), "405");
     assert_eq!(code(&whole(http.send("\0\x1b nonsense\r\n\r\n"))), "400");
-    assert!(!machine.log().contains(" error "), "{}", machine.log());
+    assert!(!machine.log().contains("Z error "), "{}", machine.log());
 }
 
 #[test]

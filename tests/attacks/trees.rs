@@ -70,7 +70,7 @@ impl User {
         let launch = format!(
             "--launch=exec {runner} worker -j1 --store={}",
             self.path("store").display(),
-            runner = runner_path()
+            runner = support::quoted_runner()
         );
         self.run(
             tree,

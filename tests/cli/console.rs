@@ -85,7 +85,9 @@ fn screens(new_tree: impl Fn() -> Fixture) -> String {
         let text = text.replace(&tree.root().display().to_string(), "ROOT");
         all.push_str(&format!("------ {title}\n{text}"));
     }
-    let all = all.replace(runner_path(), "RUNNER");
+    let all = all
+        .replace(&support::quoted_runner(), "RUNNER")
+        .replace(runner_path(), "RUNNER");
     let all = Regex::new(r"\(\d+\.\d+ s\)")
         .unwrap()
         .replace_all(&all, "(TIME)");

@@ -203,7 +203,7 @@ fn a_failure_that_only_a_peer_has_is_in_every_report() {
     let launch = format!(
         "--launch={runner} worker -j1 --store={}",
         meeting.path("store").display(),
-        runner = runner_path()
+        runner = support::quoted_runner()
     );
     let reports = [
         "--junitout=r.xml",
@@ -243,7 +243,7 @@ fn a_failure_that_only_a_peer_has_is_in_every_report() {
 #[ignore = "needs root, namespaces"]
 fn a_worker_that_cannot_start_programs_fails_no_test() {
     let script = r#"mkdir store; mount -t tmpfs -o noexec store store
-        $RUNNER --no-config --local-jobs=0 --infra-wait=1 --launch "$RUNNER worker --store=$PWD/store/s""#;
+        "$RUNNER" --no-config --local-jobs=0 --infra-wait=1 --launch "'$RUNNER' worker --store=$PWD/store/s""#;
     let ran = with_mounts(&scripts("", &[("a", "")]), script);
     says(&ran, 5, &["mounted noexec"]);
 }
@@ -256,7 +256,7 @@ fn a_large_file_on_a_file_system_without_reliable_times_is_read_in_each_run() {
     let tree = scripts("", &[("a", "head -c1 data/large | grep -q 0")]);
     let script = r#"mkdir data; mount -t tmpfs data data; yes 0 | head -c 2000000 >data/large
         until [ $(($(date +%s) - $(stat -c %Z data/large))) -gt 3 ]; do sleep 0.1; done
-        run() { $RUNNER --no-config --local-jobs=0 --launch "$RUNNER worker --store=$XDG_CACHE_HOME/s"; }
+        run() { "$RUNNER" --no-config --local-jobs=0 --launch "'$RUNNER' worker --store=$XDG_CACHE_HOME/s"; }
         run
         python3 -c 'import mmap; f = open("data/large", "r+b"); m = mmap.mmap(f.fileno(), 0); m[0] += 1'
         run"#;

@@ -174,7 +174,7 @@ pub fn run_on_worker(tree: &Fixture, words: &[&str]) -> Ran {
     let machine = Machine::new();
     let worker = format!(
         "{} worker --store {}",
-        runner_path(),
+        support::quoted_runner(),
         machine.path("store").display()
     );
     let mut command = tree.in_environment(runner_path());

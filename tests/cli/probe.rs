@@ -3,13 +3,16 @@
 use std::fs;
 
 use support::test262::{checkout, verdicts};
-use support::{Fixture, Ran, runner_path, says};
+use support::{Fixture, Ran, says};
 
 /// Adds a shell `myjs`: a script that may use `$JS`, a real engine.
 fn with_shell(tree: Fixture, script: &str) -> Fixture {
     tree.program(
         "myjs",
-        format!("#!/bin/sh\nJS='{} shell'\n{script}\n", runner_path()),
+        format!(
+            "#!/bin/sh\n{}\nJS='runner shell'\n{script}\n",
+            support::add_runner_to_path()
+        ),
     );
     tree
 }

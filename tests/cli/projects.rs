@@ -18,7 +18,10 @@ fn project() -> Fixture {
     copy(&checkout().root(), &tree.path("vendor/test262"));
     tree.program(
         "build/myjs",
-        format!("#!/bin/sh\nexec {} shell \"$1\"\n", runner_path()),
+        format!(
+            "#!/bin/sh\nexec {} shell \"$1\"\n",
+            support::quoted_runner()
+        ),
     );
     tree
 }

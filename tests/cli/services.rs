@@ -4,7 +4,7 @@ use std::fs;
 
 use support::machine::Machine;
 use support::runs::text;
-use support::{Fixture, Ran, runner_path, says, until};
+use support::{Fixture, Ran, says, until};
 
 /// Answers each connection with `hello`, on all its ports. It ends when it is told `die`.
 const SERVER: &str = r#"import os, socket, sys, threading
@@ -129,7 +129,7 @@ fn a_worker_has_a_service_of_its_own() {
     let own = Machine::new();
     let worker = format!(
         "{} worker -j2 --store {}",
-        runner_path(),
+        support::quoted_runner(),
         own.path("store").display()
     );
     let run = || {

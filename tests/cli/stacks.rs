@@ -139,7 +139,7 @@ fn on_a_worker_the_debugger_is_confined_too() {
         "crash",
         &format!("echo >{}; exec ./program crash", escaped.display()),
     );
-    let launch = format!("--launch={} worker", support::runner_path());
+    let launch = format!("--launch={} worker", support::quoted_runner());
     let ran = tree.run(&[
         "--no-variants",
         "--stacks=1",

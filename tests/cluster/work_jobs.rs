@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_daemon::Settings;
-use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::port::local::{Answer, Question};
@@ -16,6 +15,7 @@ use crate::cables::Cable;
 use crate::harness::{Cluster, Polls, serial};
 use crate::hostile::{in_two_chunks, pack};
 use support::client::{Client, Files, lease};
+use support::machine::processes_in;
 
 /// The number of the peer that runs tests.
 const PEER: usize = 0;

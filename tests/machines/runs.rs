@@ -427,3 +427,78 @@ fn a_long_run_on_a_terminal_suggests_starting_the_daemon_of_a_paired_machine() {
         b""
     );
 }
+
+#[test]
+fn a_peer_that_loses_landlock_offers_no_slots_and_says_why() {
+    let lan = Lan::new();
+    let own = Machine::new();
+    let mut peer = Machine::with_page("spare");
+    befriend(&own, &peer);
+    lan.start(&own);
+    lan.start(&peer);
+    until("the peer is usable", || {
+        own.peer(&peer.name())["usable"] == true
+    });
+    peer.done(&["stop"]);
+    peer.remove_features("landlock");
+    peer.require_confinement();
+
+    let explanation = [
+        "cannot use Landlock",
+        "With \"off\", any trusted machine can",
+    ];
+    says(
+        &Ran(lan.start_command(&peer, "127.0.0.1").output().unwrap()),
+        0,
+        &explanation,
+    );
+    says(&Ran(peer.run(&["status"])), 0, &explanation);
+    until("the peer has no slots", || {
+        own.done(&["status"]).contains("offers no job slots")
+    });
+    let tree = Fixture::with(&[("a", "")]);
+    let ran = Ran(runner(&own, &tree.root(), &["--local-jobs=0"])
+        .output()
+        .unwrap());
+    says(
+        &ran,
+        2,
+        &["spare: offers no job slots: run `peerd status` there"],
+    );
+
+    let address = format!("--peer={}", peer.ports().unwrap().work);
+    let home = format!("--home={}", own.path("").display());
+    let listed = tree.subcommand(&["peers", &home, &address]).all();
+    assert!(listed.contains("offers no job slots"), "{listed}");
+}
+
+#[test]
+fn a_peer_reduces_its_slots_to_the_file_limit_and_leaves_unchanged_limits_alone() {
+    let own = Machine::new();
+    let mut peer = Machine::new();
+    befriend(&own, &peer);
+    peer.remove_features("rlimit_nice");
+    let start = peer.serving("start", &["--set", "work.jobs=128"]);
+    let mut limited = Command::new("bash");
+    let script = "ulimit -n 1024; [ $(ulimit -He) = 0 ] || ulimit -e 0; exec \"$@\"";
+    limited
+        .args(["-c", script, "bash"])
+        .arg(start.get_program())
+        .args(start.get_args())
+        .env("FLOTILLA_HOME", peer.path(""));
+    says(
+        &Ran(limited.output().unwrap()),
+        0,
+        &["too low for 128 parallel tests: running 96"],
+    );
+    says(&Ran(peer.run(&["status"])), 0, &["jobs       96:"]);
+
+    let tree = Fixture::with(&[("a", "")]);
+    let address = peer.ports().unwrap().work.to_string();
+    let ran = Ran(
+        runner(&own, &tree.root(), &["--local-jobs=0", "--peer", &address])
+            .output()
+            .unwrap(),
+    );
+    says(&ran, 0, &[]);
+}

@@ -37,7 +37,9 @@ pub fn local_slots(machines: &Machines) -> Result<usize, TooFewDescriptors> {
     match machines.local_jobs {
         Some(0) => Ok(0),
         local => {
-            raise_limit_or_reduce(wanted_slots(local.or(machines.jobs))).map(NonZeroUsize::get)
+            let warn = |warning| notice!("runner: warning: {warning}");
+            raise_limit_or_reduce(wanted_slots(local.or(machines.jobs)), warn)
+                .map(NonZeroUsize::get)
         }
     }
 }
@@ -60,7 +62,10 @@ const FIXED_DESCRIPTORS: u64 = 64;
 ///
 /// # Errors
 /// [`TooFewDescriptors`] if there are too few even for one slot.
-fn raise_limit_or_reduce(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
+pub fn raise_limit_or_reduce(
+    jobs: NonZeroUsize,
+    warn: impl FnOnce(String),
+) -> Result<NonZeroUsize, TooFewDescriptors> {
     let available = raise_open_file_limit(descriptors_for(jobs.get()));
     let affordable =
         usize::try_from(available.saturating_sub(FIXED_DESCRIPTORS) / DESCRIPTORS_PER_SLOT)
@@ -72,10 +77,10 @@ fn raise_limit_or_reduce(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescr
         limit: available,
         needed: descriptors_for(1),
     })?;
-    notice!(
-        "runner: warning: the limit of {available} open files (ulimit -n) is too low for {jobs} parallel \
-         tests: running {fewer}"
-    );
+    warn(format!(
+        "the limit of {available} open files (ulimit -n) is too low for {jobs} parallel tests: \
+         running {fewer}"
+    ));
     Ok(fewer)
 }
 

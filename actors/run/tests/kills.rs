@@ -295,7 +295,7 @@ fn a_panic_leaves_the_terminal_as_it_was() {
     fs::write(&commands, format!("{changed}\nsleep 1000\n")).unwrap();
     let program = env!("CARGO_BIN_EXE_run-commands");
     let shell = format!(
-        "stty sane; before=$(stty -g); export TTY=$(tty); {program} --jobs 2 --panic {}; echo code $?; \
+        "stty sane; before=$(stty -g); export TTY=$(tty); '{program}' --jobs 2 --panic {}; echo code $?; \
          [ \"$before\" = \"$(stty -g)\" ] && echo restored",
         commands.display()
     );

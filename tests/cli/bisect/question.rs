@@ -252,7 +252,7 @@ fn a_bug_on_a_merged_branch_is_found() {
 #[test]
 fn a_project_finds_its_good_commit_in_a_recorded_run() {
     let project = Project::new(
-        "commit good; sh build.sh; $RUNNER --no-network; engine SUM=5; commit bug later",
+        "commit good; sh build.sh; \"$RUNNER\" --no-network; engine SUM=5; commit bug later",
     );
     let mut command = project.command(support::runner_path());
     command.args(["bisect", "--no-network", "s/sum", "--build", "sh build.sh"]);

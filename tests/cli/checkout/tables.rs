@@ -254,7 +254,7 @@ fn python_runs_neither_for_other_commands_nor_in_older_trees() {
     let runner = |words: &str| {
         tree.shell(&format!(
             "cd $FIXTURE; PATH='{path}' {} {words}",
-            support::runner_path()
+            support::quoted_runner()
         ))
     };
     for words in [

@@ -418,7 +418,7 @@ fn no_machine_to_run_on() {
 fn a_refused_suite() {
     let change = |tree: &Fixture| {
         tree.file("test/odd/testcfg.py", "import something");
-        tree.file("test/odd/test-d.js", "exit 1");
+        tree.file("test/odd/d.py", "");
     };
     end(node(), change, "", 5).is_seen_as(Seen::Incomplete);
 }

@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 
 use serde_json::{Value, json};
 use support::runs::{lines, listed, mixed, printed, runner};
-use support::{Fixture, Ran, runner_path};
+use support::{Fixture, Ran};
 
 const LOG: &str = include_str!("logs/1.0.ndjson");
 const STORE: &str = "out/.flotilla/history.runs";
@@ -125,7 +125,7 @@ fn noisy_run(tree: &Fixture, before: &str) -> Ran {
     Ran(tree.shell(&format!(
         "cd {} && {before} {runner} --no-config --no-variants --show-output=all",
         root.display(),
-        runner = runner_path()
+        runner = support::quoted_runner()
     )))
 }
 
@@ -152,7 +152,7 @@ fn an_incomplete_record_does_not_replace_that_of_the_previous_round() {
     let ran = Ran(tree.shell(&format!(
         "cd {} && ulimit -f 500 && {} --no-config --no-variants --until-fail",
         tree.root().display(),
-        runner_path()
+        support::quoted_runner()
     )));
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     assert_eq!(listed(&tree).len(), 2);

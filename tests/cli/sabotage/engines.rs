@@ -3,7 +3,7 @@
 use std::fs;
 
 use support::runs::text;
-use support::{Fixture, runner_path, says};
+use support::{Fixture, says};
 
 use super::project::{Defect, ENGINE, Project, THOROUGH_HOST};
 
@@ -92,7 +92,7 @@ fn a_known_name_does_not_save_an_engine_its_smoke_tests() {
     for name in ["qjs", "jsc", "boa"] {
         let script = format!(
             "#!/bin/sh\n{drops_options}\n{} shell \"$@\" | cat\n",
-            runner_path()
+            support::quoted_runner()
         );
         project.tree.program(name, script);
         let ran = project
@@ -259,7 +259,7 @@ fn init_takes_only_a_program_that_runs_javascript_and_writes_what_it_has() {
     let build = |own: &str| {
         let script = format!(
             "#!/bin/sh\nexec {} shell -e '{own}' \"$@\"\n",
-            runner_path()
+            support::quoted_runner()
         );
         tree.program("build/myjs", script);
     };

@@ -470,7 +470,7 @@ fn on_launched_workers_that_check_each_other() {
     let [first, second] = ["first", "second"].map(|store| {
         format!(
             "{} worker -j1 --store {}",
-            runner_path(),
+            support::quoted_runner(),
             own.path(store).display()
         )
     });

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use support::{Fixture, Ran, runner_path};
+use support::{Fixture, Ran};
 
 /// The path of the engine.
 pub const ENGINE: &str = "harness/myjs";
@@ -206,7 +206,8 @@ impl Project {
     pub fn build(&self, path: &str, Defect { before, after }: Defect) {
         let script = format!(
             r#"#!/bin/sh
-real='{} shell'
+{}
+real='runner shell'
 [ -x {SHELL_COPY} ] && real='{SHELL_COPY} shell'
 for file; do :; done
 has() {{ [ $code = 87 ] || grep -qs "$1" "$file"; }}
@@ -216,7 +217,7 @@ code=$?
 [ $code = 87 ] && code=0
 exit $code
 "#,
-            runner_path()
+            support::add_runner_to_path()
         );
         self.tree.program("linking", script);
         fs::rename(self.tree.path("linking"), self.tree.path(path)).unwrap();

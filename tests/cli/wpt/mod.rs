@@ -9,7 +9,7 @@ use std::fs;
 use serde_json::json;
 use support::runs::text;
 use support::wpt::project;
-use support::{Fixture, json, runner_path, says};
+use support::{Fixture, json, says};
 
 /// A file with one subtest that passes, and one that fails.
 const HALF: &str = r#"test(() => {}, "good"); test(() => assert_equals(1, 2), "bad");"#;
@@ -19,7 +19,7 @@ const KNOWN: [&str; 2] = ["--expectations", "known.txt"];
 fn build(tree: &Fixture, path: &str, first: &str) {
     let script = format!(
         "#!/bin/sh\nexec {} shell -e '{first}' \"$@\"\n",
-        runner_path()
+        support::quoted_runner()
     );
     tree.program(path, script);
 }
@@ -189,7 +189,10 @@ fn a_known_crash_tolerates_no_error_before_it_unless_the_file_allows_errors() {
     let test = "test(() => {}, 'a'); promise_test(() => quit(86), 'z'); throw 'new';";
     let tree = project(&[("url/a.any.js", test)]);
     let crashes = "code=$?; [ $code = 86 ] && kill -SEGV $$; exit $code";
-    let script = format!("#!/bin/sh\n{} shell \"$@\"\n{crashes}\n", runner_path());
+    let script = format!(
+        "#!/bin/sh\n{} shell \"$@\"\n{crashes}\n",
+        support::quoted_runner()
+    );
     tree.program("myjs", script);
     tree.file(
         "known.txt",
@@ -494,7 +497,7 @@ fn the_score_page_names_its_date_its_engine_and_its_revision() {
         "myjs",
         format!(
             "#!/bin/sh\n{version}\nexec {} shell \"$@\"\n",
-            runner_path()
+            support::quoted_runner()
         ),
     );
     let commit = "0123456789".repeat(4);

@@ -53,7 +53,7 @@ fn the_check_reports_output_on_standard_error() {
         "myrt",
         format!(
             "#!/bin/sh\nexec {} shell \"$@\" >&2\n",
-            support::runner_path()
+            support::quoted_runner()
         ),
     );
     says(

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Child, Command};
 
-use support::{Fixture, Ran, runner_path, says};
+use support::{Fixture, Ran, says};
 
 use super::join::{LISTEN, ended, listening, worker};
 use super::{Running, command};
@@ -145,7 +145,7 @@ fn a_worker_without_the_clients_time_zone_is_not_used() {
 fn on_a_worker(tree: &Fixture, home: &Fixture, prefix: &str) -> Command {
     let launch = format!(
         "--launch={prefix} {} worker --store {}",
-        runner_path(),
+        support::quoted_runner(),
         home.path("store").display()
     );
     command(&tree.root(), &home.root(), &["--local-jobs=0", &launch])

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::command;
-use support::{Fixture, Ran, runner_path, says};
+use support::{Fixture, Ran, says};
 
 const SIZE: usize = 3 << 20;
 
@@ -13,7 +13,7 @@ fn on_worker(tree: &Fixture, home: &Fixture, args: &[&str]) -> (Ran, usize) {
     let dir = home.root().display().to_string();
     let launch = format!(
         "--launch=tee {dir}/sent | {} worker -j1 --store={dir}/store",
-        runner_path()
+        support::quoted_runner()
     );
     let mut runner = command(&tree.root(), &home.root(), &[&launch, "--local-jobs=0"]);
     let ran = Ran(runner.args(args).output().unwrap());
@@ -143,7 +143,10 @@ fn runner_peers_says_no_to_machines_that_no_build_fits() {
     let tree = with_foreign_build();
     let home = Fixture::new();
     let store = home.root().display().to_string();
-    let launch = format!("--launch={} worker --store={store}", runner_path());
+    let launch = format!(
+        "--launch={} worker --store={store}",
+        support::quoted_runner()
+    );
     let asked = |builds| {
         let mut peers = command(&tree.root(), &home.root(), &["peers", &launch, builds]);
         Ran(peers.output().unwrap())

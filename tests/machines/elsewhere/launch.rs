@@ -6,7 +6,7 @@ use std::path::Path;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ALL_PASSED, Running, command, is_as_here, sleepers};
-use support::{Fixture, Ran, runner_path, says, until};
+use support::{Fixture, Ran, says, until};
 
 /// Returns the option for a worker that notes its process id, and whose processes
 /// [`Fixture::processes`] finds.
@@ -14,7 +14,7 @@ fn worker(home: &Fixture) -> String {
     format!(
         "--launch=echo $$ >{0}/pid; FIXTURE={0} exec {runner} worker -j2",
         home.root().display(),
-        runner = runner_path()
+        runner = support::quoted_runner()
     )
 }
 
@@ -168,7 +168,7 @@ fn credentials_reach_neither_a_worker_nor_a_message() {
     let mut with_variable = command(&tree.root(), &home.root(), &["--local-jobs=0"]);
     with_variable.env(
         "FLOTILLA_RUNNER__LAUNCH__COMMANDS",
-        format!("{runner} worker", runner = runner_path()),
+        format!("{runner} worker", runner = support::quoted_runner()),
     );
     says(&Ran(with_variable.output().unwrap()), 0, &["1 on launch-1"]);
     for line in [
@@ -181,4 +181,19 @@ fn credentials_reach_neither_a_worker_nor_a_message() {
         says(&refused, 2, &["line 2"]);
         assert!(!refused.all().contains("SECRET"), "{}", refused.all());
     }
+}
+
+#[test]
+fn a_worker_reduces_its_slots_to_the_file_limit() {
+    let tree = Fixture::with(&[("a", "")]);
+    let launch = format!(
+        "--launch=ulimit -n 1024; exec {} worker -j128",
+        support::quoted_runner()
+    );
+    let args = [&launch, "--local-jobs=0", "--events=-"];
+    says(
+        &ran(&tree.root(), &Fixture::new(), &args),
+        0,
+        &[r#""slots":96"#],
+    );
 }

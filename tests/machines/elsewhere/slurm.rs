@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::site::Site;
 use super::{ALL_PASSED, Running, is_as_here, sleepers};
-use support::{Fixture, runner_path, says, until};
+use support::{Fixture, says, until};
 
 const ON_BOTH: [&str; 3] = ["--slurm=2", "--slurm-args=-c 2", "--local-jobs=0"];
 
@@ -89,7 +89,7 @@ fn a_pilot_needs_the_token_of_its_run() {
     let address = run.seen.split_whitespace().last().unwrap();
     site.run(&format!(
         "{} worker --join={address} --join-secret-file={} --pilot=1 --store=store 2>said; [ $? = 2 ]",
-        runner_path(),
+        support::quoted_runner(),
         other.display()
     ));
     let said = fs::read_to_string(site.path("said")).unwrap();

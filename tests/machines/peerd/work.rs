@@ -4,13 +4,12 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
-use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::packet::Engine;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Outcome, Program};
 use rustix::process::Signal;
 use support::client::{Client, Files, lease};
-use support::machine::{Machine, succeeded, until};
+use support::machine::{Machine, processes_in, succeeded, until};
 
 /// Starts a machine that works for others, and connects a client that it trusts.
 async fn connected(settings: &str) -> (Machine, Machine, Client) {

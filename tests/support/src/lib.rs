@@ -42,6 +42,16 @@ pub fn runner_path() -> &'static str {
     &PATH
 }
 
+/// Returns the path of the real `runner` as one word of a shell command.
+pub fn quoted_runner() -> String {
+    String::from_utf8(flotilla_messages::shell_words::word(runner_path())).unwrap()
+}
+
+/// Returns a shell command that makes the real `runner` available by its name.
+pub fn add_runner_to_path() -> String {
+    format!("runner={}; PATH=${{runner%/*}}:$PATH", quoted_runner())
+}
+
 /// Returns the path of the real `peerd`.
 pub fn peerd_path() -> &'static str {
     static PATH: LazyLock<String> = LazyLock::new(|| built_program("peerd"));
@@ -247,6 +257,7 @@ impl Fixture {
     pub fn redact(&self, text: &str) -> String {
         let mut text = text
             .replace(self.root().to_str().unwrap(), "[root]")
+            .replace(&quoted_runner(), "[runner]")
             .replace(runner_path(), "[runner]");
         for (pattern, replacement) in [
             (r"\b\d+(\.\d+)? m?s\b", "[time]"),
@@ -315,14 +326,13 @@ impl Fixture {
     }
 }
 
-/// Makes a program available at `to`, by a hard link or else by a copy.
+/// Copies a program. A hard link would change its ctime, so that the runs of other tests would stop
+/// because their engine has changed.
 pub fn place_program(program: &str, to: &Path) {
-    if fs::hard_link(program, to).is_err() {
-        // If this process wrote the copy, a child that another test starts meanwhile would keep the
-        // file busy.
-        let copied = Command::new("cp").arg(program).arg(to).status().unwrap();
-        assert!(copied.success());
-    }
+    // If this process wrote the copy, a child that another test starts meanwhile would keep the file
+    // busy.
+    let copied = Command::new("cp").arg(program).arg(to).status().unwrap();
+    assert!(copied.success());
 }
 
 /// Copies a directory.

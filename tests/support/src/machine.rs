@@ -34,6 +34,8 @@ pub struct Machine {
     words: Vec<PathBuf>,
     /// The user and group id of its processes, if not those of the test.
     user: Option<u32>,
+    /// Unless this is set, the daemon confines tests only as far as this kernel allows.
+    requires_confinement: bool,
 }
 
 impl Machine {
@@ -43,6 +45,7 @@ impl Machine {
             dir: tempfile::tempdir().unwrap(),
             words: vec![crate::peerd_path().into()],
             user: None,
+            requires_confinement: false,
         }
     }
 
@@ -80,14 +83,26 @@ impl Machine {
             dir,
             words: vec![program],
             user: Some(id),
+            requires_confinement: false,
         };
         machine.done(&["setup"]);
         machine
     }
 
-    /// From now on, starts `peerd` through a program with this first argument.
-    pub fn wrap(&mut self, program: &Path, argument: &str) {
-        self.words.splice(..0, [program.into(), argument.into()]);
+    /// From now on, `peerd` lacks these comma-separated kernel features; see `without.c`.
+    pub fn remove_features(&mut self, features: &str) {
+        let launcher = self.dir.path().join("without");
+        let mut cc = Command::new("cc");
+        cc.arg(crate::repository("tests/support/without.c"))
+            .arg("-o")
+            .arg(&launcher);
+        assert!(cc.status().unwrap().success());
+        self.words.splice(..0, [launcher, features.into()]);
+    }
+
+    /// From now on, the daemon requires the confinement that its settings specify.
+    pub fn require_confinement(&mut self) {
+        self.requires_confinement = true;
     }
 
     /// Returns the path of this machine's `peerd`.
@@ -138,6 +153,9 @@ impl Machine {
     /// meets no others.
     pub fn serving(&self, word: &str, args: &[&str]) -> Command {
         let mut command = self.command(&[word]);
+        if !self.requires_confinement {
+            command.args(["--set", "work.confine=off"]);
+        }
         command.args(ALONE).args(args);
         command
     }
@@ -285,6 +303,11 @@ impl Lan {
 
     /// Starts a daemon whose Work port listens on this host.
     pub fn start_on(&self, machine: &Machine, host: &str) {
+        succeeded(self.start_command(machine, host).output().unwrap());
+    }
+
+    /// Returns the command for [`Self::start_on`].
+    pub fn start_command(&self, machine: &Machine, host: &str) -> Command {
         let port = format!("discovery.port={}", self.0);
         let work = format!("work.address={host}:0");
         let settings = [
@@ -293,7 +316,10 @@ impl Lan {
             &port,
             &work,
         ];
-        machine.start(&settings.map(|setting| ["--set", setting]).concat());
+        machine.serving(
+            "start",
+            &settings.map(|setting| ["--set", setting]).concat(),
+        )
     }
 }
 
@@ -324,4 +350,27 @@ pub fn failed(output: Output, code: i32, parts: &[&str]) {
 #[track_caller]
 pub fn until(what: &str, holds: impl FnMut() -> bool) {
     crate::within(Duration::from_secs(20), what, holds);
+}
+
+/// Returns the number of a job's live processes with this working directory. The process ids that a
+/// confined test sees are meaningless outside its job.
+pub fn processes_in(dir: &Path) -> usize {
+    let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+    let count = |shell: &mut Command| {
+        let output = shell
+            .args(["-c", "readlink /proc/[0-9]*/cwd"])
+            .output()
+            .unwrap();
+        let directories = String::from_utf8_lossy(&output.stdout);
+        directories
+            .lines()
+            .filter(|cwd| Path::new(cwd) == dir)
+            .count()
+    };
+    let visible = count(&mut Command::new("/bin/sh"));
+    if !geteuid().is_root() {
+        return visible;
+    }
+    // Root's jobs run as nobody. In a container, root may not inspect other users' processes.
+    visible.max(count(Command::new("/bin/sh").uid(65534).gid(65534)))
 }

@@ -209,7 +209,7 @@ fn unfit(record: &PeerRecord) -> Option<Unusable> {
         return without_remedy("connecting");
     }
     if record.jobs() == Some(0) {
-        return without_remedy("offers no job slots");
+        return with_remedy("offers no job slots", "run `peerd status` there to see why");
     }
     if record.load.is_some_and(|load| load.draining) {
         return without_remedy("draining");

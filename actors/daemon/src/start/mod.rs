@@ -100,6 +100,10 @@ impl Daemon {
         };
         let confinement = detect_confinement(home, &settings.work_settings, &mut warnings).await;
         let extent = confinement.as_ref().ok().map(|found| found.extent);
+        if extent.is_none() {
+            // Every job would be rejected, so other machines must not count on this one.
+            settings.slots = 0;
+        }
         // All jobs share a single memory limit, which they coordinate through this path.
         let board = std::path::absolute(home.work().join("memory"));
         settings.work_settings.limits.board = board.ok().map(Into::into);
@@ -330,7 +334,13 @@ async fn detect_confinement(
             Ok(best.confinement)
         }
         Err(why) => {
-            let warning = format!("this machine cannot run tests for others: {why}");
+            let warning = format!(
+                "this machine cannot run tests for others: {why}. Confinement needs Landlock. Full \
+                 confinement, or any before Linux 6.2, also needs user namespaces (on Ubuntu, install \
+                 conf/apparmor/flotilla). Enable what is missing, or lower work.confine in peerd.toml to \
+                 \"partial\" or \"off\". With \"off\", any trusted machine can read and change this user's \
+                 files, including peerd's key, and use this machine's network"
+            );
             log::warn!("{warning}");
             warnings.push(warning);
             Err(why)

@@ -141,7 +141,7 @@ impl WorkSession {
         };
         if let Err(reason) = &self.deps.confinement {
             // Fail now, before the client wastes time sending its inputs.
-            context.notify(Input::Broken(reason.to_string()));
+            context.notify(Input::Broken(format!("{reason}; see `peerd status` there")));
             return;
         }
         let LinkedClient { id, key, .. } = self.client;

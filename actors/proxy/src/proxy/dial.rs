@@ -63,6 +63,9 @@ pub enum CheckError {
     /// The peer cannot run any build.
     #[error(transparent)]
     Unfit(#[from] UnfitError),
+    /// The peer rejects all runs.
+    #[error("offers no job slots: run `peerd status` there to see why")]
+    NoSlots,
     /// The link's actor has died.
     #[error(transparent)]
     Stopped(#[from] oneshot::error::RecvError),
@@ -97,6 +100,9 @@ pub async fn check_port(
     let result = answered.await?;
     settings.open.drained().await;
     let Hello { os, arch, jobs, .. } = result?;
+    if jobs == 0 {
+        return Err(CheckError::NoSlots);
+    }
     if !fits(&arch) {
         return Err(UnfitError(untrusted_text(arch, NAME)).into());
     }

@@ -127,7 +127,10 @@ impl JobLimits {
                 current,
                 maximum: current,
             };
-            setrlimit(resource, limit).doing("set resource limits")?;
+            // gVisor rejects some limits even if they do not change.
+            if getrlimit(resource) != limit {
+                setrlimit(resource, limit).doing("set resource limits")?;
+            }
         }
         Ok(())
     }

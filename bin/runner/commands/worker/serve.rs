@@ -102,7 +102,7 @@ impl WorkerCommand {
         if let Some(jobs) = self.jobs {
             work.jobs = NonZeroU16::new(jobs);
         }
-        let jobs = work.jobs();
+        let jobs = work.jobs_within_file_limit();
         raise_open_file_limit(1024 + 10 * u64::from(jobs));
         let settings = work.settings(Some(&flotilla_os::machine::program_path()?));
         let mut term = signal(SignalKind::terminate())?;
