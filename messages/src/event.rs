@@ -16,7 +16,7 @@ use crate::output::Output;
 use crate::place::Place;
 use crate::reason::Reason;
 use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
-use crate::subtests::Subtests;
+use crate::subtests::{Subtests, is_fix};
 
 /// An event of a run, with its time and the counts so far. The aggregator alone computes times,
 /// counts and the conclusion; reporters only show them.
@@ -216,13 +216,7 @@ impl TestReport {
 
     /// Whether the only unexpected result is that the test, or some of its subtests, passed.
     pub fn is_fixed(&self) -> bool {
-        match self.outcome {
-            Outcome::Pass => !self.as_expected,
-            Outcome::Fail => {
-                !self.as_expected && self.subtests().is_some_and(Subtests::has_only_fixes)
-            }
-            _ => false,
-        }
+        !self.as_expected && is_fix(self.outcome, self.subtests())
     }
 
     /// The [explanation](Self::why), split into location and message.

@@ -64,6 +64,11 @@ impl SubtestStatus {
         !matches!(self, Self::Pass | Self::Skip)
     }
 
+    /// Whether a subtest with this status never finished.
+    pub fn is_unfinished(self) -> bool {
+        matches!(self, Self::Timeout | Self::NotRun)
+    }
+
     /// Returns the keyword, such as `NOTRUN`.
     pub fn as_str(self) -> &'static str {
         Self::WORDS[self as usize].1
@@ -134,7 +139,7 @@ impl Subtest {
 
     /// Whether the subtest never finished.
     pub fn is_unfinished(&self) -> bool {
-        matches!(self.status, SubtestStatus::Timeout | SubtestStatus::NotRun)
+        self.status.is_unfinished()
     }
 
     /// Returns the name as written in expectation lists: quoted, or [`HARNESS_WORD`].
@@ -230,6 +235,15 @@ impl Subtests {
     }
 }
 
+/// Whether an unexpected outcome only means that the test, or some of its subtests, passed.
+pub fn is_fix(outcome: Outcome, subtests: Option<&Subtests>) -> bool {
+    match outcome {
+        Outcome::Pass => true,
+        Outcome::Fail => subtests.is_some_and(Subtests::has_only_fixes),
+        _ => false,
+    }
+}
+
 /// What is expected of a test with subtests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubtestExpectation {
@@ -238,6 +252,17 @@ pub struct SubtestExpectation {
     /// The outcomes that are expected of the process. If it crashes or times out as expected, an
     /// unexpected result of a subtest makes the outcome FAIL.
     pub process: Vec<Outcome>,
+}
+
+impl SubtestExpectation {
+    /// Also allows those subtests to pass that are expected not to finish.
+    pub fn allow_unfinished_to_pass(&mut self) {
+        for rule in &mut self.rules {
+            if rule.statuses.iter().any(|status| status.is_unfinished()) {
+                rule.statuses.push(SubtestStatus::Pass);
+            }
+        }
+    }
 }
 
 /// A rule from an expectation list, for some of a file's subtests.

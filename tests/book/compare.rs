@@ -15,7 +15,7 @@ static VARYING: LazyLock<Regex> = LazyLock::new(|| {
     let dates = r"\b\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?( ?UTC|Z)?)?";
     let clocks = r"\b\d\d:\d\d[:.\d]*";
     let durations = r"\b\d+(\.\d+)? ?(µs|ms|s|min)\b";
-    let sizes = r"\b\d+(\.\d+)? ?[kKMG]i?B\b";
+    let sizes = r"\b\d+(\.\d+)? ?([kKMG]i?B|bytes)\b";
     let digests = r"\b(0x)?[0-9a-f]{8,}\b";
     let shares = r"\d+% of test time";
     let seeds = r"--random-seed=-?\d+";

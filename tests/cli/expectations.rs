@@ -285,14 +285,10 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
     let text = fs::read_to_string(&list).unwrap();
     let lines: Vec<&str> = text.lines().collect();
     let others = [
-        "bad (default) FAIL",
-        "bad (jitless) FAIL",
-        "crash (default) CRASH",
-        "crash (jitless) CRASH",
-        "d/bad (default) FAIL",
-        "d/bad (jitless) FAIL",
-        "slow (default) TIMEOUT",
-        "slow (jitless) TIMEOUT",
+        "bad FAIL",
+        "crash CRASH",
+        "d/bad FAIL",
+        "slow TIMEOUT",
         "sometimes (jitless) FAIL",
     ];
     assert_eq!(lines[1..], others.map(|line| format!("mjsunit/{line}")));
@@ -333,7 +329,7 @@ fn updated(tree: &Fixture, tests: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn a_line_keeps_its_spelling_and_the_variants_that_did_not_run() {
+fn a_line_keeps_its_spelling_and_its_comment() {
     let tree = Fixture::with(&[("a", "")]);
     tree.file(
         "test/own/suite.toml",
@@ -346,11 +342,7 @@ fn a_line_keeps_its_spelling_and_the_variants_that_did_not_run() {
     );
     assert_eq!(
         updated(&tree, &["mjsunit", "own", "--variants=default"]),
-        [
-            "mjsunit/a FAIL",
-            "mjsunit/a (default) PASS",
-            "test/own/f.sh SLOW PASS # bug 8"
-        ]
+        ["test/own/f.sh SLOW PASS # bug 8"]
     );
     says(
         &run(&tree, &[], &["--write-expectations=known.toml"]),
@@ -374,20 +366,10 @@ fn a_list_keeps_what_it_says_of_variants_that_did_not_run() {
         &["3 failed"],
     );
     let first = updated(&tree, &["--variants=default"]);
-    assert_eq!(
-        first[1..],
-        [
-            "mjsunit/a (jitless) FAIL",
-            "mjsunit/b (default) FAIL",
-            "mjsunit/b (jitless) FAIL"
-        ]
-    );
+    assert_eq!(first[1..], ["mjsunit/a (jitless) FAIL", "mjsunit/b FAIL"]);
     says(&run(&tree, &["known.txt"], &[both]), 0, &[]);
     tree.test("b", "case $* in *--jitless*) exit 1;; esac");
-    assert_eq!(
-        updated(&tree, &["--variants=default"])[2..],
-        ["mjsunit/b (jitless) FAIL"]
-    );
+    assert_eq!(updated(&tree, &[both])[2..], ["mjsunit/b (jitless) FAIL"]);
     says(
         &run(&tree, &["known.txt"], &[both]),
         0,
@@ -412,13 +394,7 @@ fn a_list_keeps_what_it_says_of_the_half_that_did_not_run() {
     );
     tree.file("known.txt", "test262/built-ins/a FAIL\n");
     let strict = updated(&tree, &["test262/built-ins/a (default, strict)"]);
-    assert_eq!(
-        strict,
-        [
-            "test262/built-ins/a FAIL",
-            "test262/built-ins/a (default, strict) PASS"
-        ]
-    );
+    assert_eq!(strict, ["test262/built-ins/a (sloppy) FAIL"]);
     says(
         &run(&tree, &["known.txt"], &["test262", "--variants=default"]),
         0,
@@ -445,7 +421,7 @@ fn a_list_keeps_what_it_says_of_the_half_that_did_not_run() {
     assert!(
         fs::read_to_string(&list)
             .unwrap()
-            .ends_with("\ntest262/built-ins/a (default, sloppy) FAIL\n")
+            .ends_with("\ntest262/built-ins/a (sloppy) FAIL\n")
     );
 }
 
@@ -471,7 +447,7 @@ fn a_flaky_test_that_counts_as_a_failure_is_in_the_list() {
     assert!(
         fs::read_to_string(&list)
             .unwrap()
-            .ends_with("\nmjsunit/a (default) PASS FAIL\n")
+            .ends_with("\nmjsunit/a PASS FAIL\n")
     );
     fs::remove_file(tree.path("test/mjsunit/a.js.ran")).unwrap();
     says(&run(&tree, &["known.txt"], &args), 0, &["1 known failure"]);

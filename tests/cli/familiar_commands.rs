@@ -75,6 +75,7 @@ fn no_report_overwrites_a_file_of_a_suite() {
     ] {
         let [of_file, of_suite] = match option {
             "--write-expectations" => ["which selects tests"; 2],
+            "--html" => ["it is a file of the suite mjsunit", "which selects tests"],
             _ => ["it is a file of the suite mjsunit", "it is a suite"],
         };
         says(&tree.subcommand(&[option, test]), 2, &[of_file]);

@@ -308,3 +308,222 @@ fn nothing_is_accepted_twice_or_into_a_lost_list() {
     let lost = tree.subcommand(&["--write-expectations=/dev/full"]);
     assert_eq!(lost.code(), Some(5), "{}", lost.all());
 }
+
+/// Returns a project whose suite `s` has shell scripts and these settings, with a variant `jit`.
+fn shell_project(settings: &str) -> Fixture {
+    let tree = Fixture::empty();
+    tree.file(
+        "runner.toml",
+        "no-network = true\nvariant-flags.jit = ['--jit']",
+    );
+    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file} {flags}'\nvariants = true\n";
+    tree.file("test/s/suite.toml", [suite, settings].concat());
+    tree
+}
+
+#[test]
+fn a_variant_that_another_source_skips_does_not_follow_default() {
+    let tree = shell_project("[[expect]]\ntests = 'a'\nwhen = 'variant == jit'\noutcomes = 'SKIP'");
+    tree.file("test/s/s.status", "[['variant == jit', {'b': [SKIP]}]]");
+    for name in ["a", "b", "c"] {
+        tree.file(&format!("test/s/{name}.sh"), "false");
+    }
+    let lines = "+ s/a (default) FAIL\n+ s/b (default) FAIL\n+ s/c FAIL\n";
+    says(&tree.subcommand(&["--write-expectations"]), 0, &[lines]);
+    says(
+        &tree.subcommand(&["--variants=jit"]),
+        0,
+        &["1 known failure, 2 skipped"],
+    );
+}
+
+#[test]
+fn with_several_lists_the_hints_name_the_one_to_update() {
+    let tree = shell_project("");
+    tree.file(
+        "runner.toml",
+        "no-network = true\nexpectations = ['debug.txt', 'arm.txt']",
+    );
+    tree.file("known-failures.txt", "s/b FAIL\n");
+    tree.file("debug.txt", "s/a FAIL\n");
+    tree.file("arm.txt", "");
+    tree.file("test/s/a.sh", "");
+    tree.file("test/s/b.sh", "false");
+    let fixed = tree.subcommand(&[]);
+    says(&fixed, 1, &["--write-expectations ./arm.txt"]);
+    says(
+        &tree.subcommand(&["--write-expectations"]),
+        2,
+        &["needs a file name"],
+    );
+    says(
+        &tree.subcommand(&["runs", "replay", "--write-expectations"]),
+        2,
+        &["specify the list"],
+    );
+    says(
+        &paste(&tree, &fixed, "For a general change: "),
+        0,
+        &["debug.txt: 1 removed, 0 added"],
+    );
+}
+
+#[test]
+fn a_repair_keeps_the_lines_of_skipped_tests() {
+    let tree = project(&[("a", ""), ("b", "")]);
+    tree.file("skip.txt", "s/a");
+    tree.file(
+        "known.txt",
+        "<<<<<<<\ns/a CRASH\n=======\ns/b FAIL\n>>>>>>>\n",
+    );
+    says(
+        &tree.subcommand(&["--skip-list=skip.txt", "--write-expectations"]),
+        0,
+        &[],
+    );
+    assert_eq!(
+        std::fs::read_to_string(tree.path("known.txt")).unwrap(),
+        "s/a CRASH\n"
+    );
+}
+
+#[test]
+fn a_slow_test_keeps_its_timeout() {
+    // The rule is about the time that a test takes: here, a twentieth of the timeout.
+    let tree = shell_project("timeout = 20");
+    tree.file("test/s/passes.sh", "sleep 1");
+    tree.file("test/s/fails.sh", "sleep 1; false");
+    tree.file("test/s/in-table.sh", "sleep 1");
+    tree.file(
+        "test/s/s.expect.toml",
+        "[[expect]]\ntests = 'in-table'\noutcomes = 'TIMEOUT'",
+    );
+    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\njudge.subtests = 'tap'\n";
+    tree.file(
+        "test/t/suite.toml",
+        format!("{suite}timeout = 20\n[[expect]]\ntests = 'quick'\ntimeout = 2000"),
+    );
+    tree.file(
+        "test/t/slow.sh",
+        "sleep 1; printf '1..3\\nok 1 a\\nok 2 b\\nnot ok 3 c\\n'",
+    );
+    tree.file("test/t/quick.sh", "printf '1..1\\nok 1 a\\n'");
+    tree.file(
+        "known-failures.txt",
+        "s/fails TIMEOUT\ns/passes TIMEOUT\ns/passes FAIL\nt/quick TIMEOUT\n\
+         t/slow TIMEOUT\nt/slow :: \"a\" PASS\nt/slow :: \"b\" NOTRUN\n",
+    );
+    says(
+        &tree.subcommand(&["-j5", "--write-expectations"]),
+        0,
+        &["still slow:\n  s/passes\n"],
+    );
+    assert_eq!(
+        std::fs::read_to_string(tree.path("known-failures.txt")).unwrap(),
+        "s/fails FAIL TIMEOUT\ns/in-table PASS\ns/passes TIMEOUT\n\
+         t/slow TIMEOUT\nt/slow :: \"a\" PASS\nt/slow :: \"b\" NOTRUN\nt/slow :: \"c\" FAIL MISSING\n"
+    );
+    says(&tree.subcommand(&["-j5"]), 0, &[]);
+}
+
+#[test]
+fn fixed_subtests_count_towards_no_limit() {
+    let tree = shell_project("judge.subtests = 'tap'");
+    tree.file("known-failures.txt", "s/a* :: \"x\" FAIL\n");
+    for name in ["a1", "a2", "a3"] {
+        tree.file(&format!("test/s/{name}.sh"), "echo 1..1; echo ok 1 x");
+    }
+    tree.file(
+        "test/s/z.sh",
+        "echo 1..1; [ -e seen ] && echo ok 1 x; : >seen",
+    );
+    let args = [
+        "-j1",
+        "--order=listed",
+        "--max-fail=2",
+        "--retries=1",
+        "--rerun-failures-max=1",
+    ];
+    says(
+        &tree.subcommand(&args),
+        1,
+        &["3 passed unexpectedly", "1 flaky"],
+    );
+}
+
+#[test]
+fn a_large_update_retries_every_failure() {
+    let tree = shell_project("");
+    for number in 0..101 {
+        tree.file(&format!("test/s/{number}.sh"), "false");
+    }
+    tree.file("test/s/z.sh", "[ -e seen ] || { : >seen; false; }");
+    let args = [
+        "--order=listed",
+        "--retries=1",
+        "--flaky=pass",
+        "--write-expectations",
+    ];
+    says(&tree.subcommand(&args), 0, &["0 removed, 101 added"]);
+}
+
+#[test]
+fn a_log_can_neither_read_outside_files_nor_add_its_own_lines() {
+    let tree = shell_project("");
+    tree.file("test/s/a.sh", "false");
+    tree.file("other.txt", "");
+    let outside = Fixture::empty();
+    outside.file("secret", "token=CANARY");
+    tree.subcommand(&[
+        "--variants=jit",
+        "--expectations=other.txt",
+        "--events=log.ndjson",
+    ]);
+    let log = std::fs::read_to_string(tree.path("log.ndjson")).unwrap();
+    for (old, new, code, message) in [
+        (
+            "other.txt",
+            outside.path("secret").to_str().unwrap(),
+            2,
+            "outside the project",
+        ),
+        (
+            "\"jit\"",
+            r#""jit)\ns/* SKIP\ns/a (jit""#,
+            5,
+            "control character",
+        ),
+    ] {
+        tree.file("log.ndjson", log.replace(old, new));
+        let ran = tree.subcommand(&[
+            "runs",
+            "replay",
+            "log.ndjson",
+            "--write-expectations=new.txt",
+        ]);
+        says(&ran, code, &[message]);
+        assert!(!tree.path("new.txt").exists());
+    }
+}
+
+#[test]
+fn a_list_that_is_named_twice_counts_once() {
+    let tree = project(&[("a", "throw 1")]);
+    let ran = tree.subcommand(&["--expectations=./known.txt", "--write-expectations"]);
+    says(&ran, 0, &["known.txt: 0 removed, 1 added"]);
+}
+
+#[test]
+fn a_mistyped_command_writes_nothing() {
+    let tree = project(&[("a", "")]);
+    says(&tree.subcommand(&["--html", "s/a"]), 2, &["selects tests"]);
+    assert!(!tree.path("s").exists());
+
+    std::fs::remove_file(tree.path("runner.toml")).unwrap();
+    says(
+        &tree.subcommand(&["init", "--shell=biuld/js"]),
+        2,
+        &["does not exist"],
+    );
+    assert!(!tree.path("runner.toml").exists());
+}

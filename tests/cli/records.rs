@@ -347,7 +347,7 @@ fn a_missing_working_directory_is_named_as_the_cause() {
 fn an_invalid_record_is_an_error_with_its_line() {
     #[rustfmt::skip]
     let cases = [
-        (r#"{"name": "a", "command": ["true"]}"#, "the test 'a' is listed twice"),
+        (r#"{"name": "a", "command": ["true"]}"#, "listed twice (in the record \"a\")"),
         (r#"{"name": "a", "command": ["true"], "mode": "default"}"#, "listed twice"),
         (r#"{"name": "b", "command": ["true"], "timout": 1}"#, "unknown field `timout`"),
         (r#"{"name": "b", "command": []}"#, "the command is empty"),
@@ -355,6 +355,7 @@ fn an_invalid_record_is_an_error_with_its_line() {
         (r#"{"name": "", "command": ["true"]}"#, "the name is empty"),
         (r#"{"name": "b"}"#, "missing field `command`"),
         (r#"{"name": "b", "comm"#, "EOF while parsing"),
+        (r#"{"name": "b", "command": ["sh", "{shell}"]}"#, "{shell} is not expanded"),
         ("Loading...", "expected value"),
         (r#"{"name": "b", "command": ["true"], "mode": "a,b"}"#, "the name of a variant"),
         (r#"{"name": "b", "command": ["true"], "timeout": 0}"#, "greater than 0"),

@@ -6,10 +6,7 @@ use crate::tree::{Tree, has};
 fn a_written_list_of_failures_makes_the_next_run_green() {
     let tree = Tree::v8(&[("good", ""), ("deep/bad", "exit 1")]);
     tree.run(&["--write-expectations=known.txt"]).says(0, &[]);
-    has(
-        &tree.text("known.txt"),
-        &["mjsunit/deep/bad (default) FAIL"],
-    );
+    has(&tree.text("known.txt"), &["mjsunit/deep/bad FAIL"]);
     tree.run(&["--expectations=known.txt"])
         .says(0, &["1 passed, 1 known failure"]);
 }

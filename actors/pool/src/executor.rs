@@ -290,7 +290,7 @@ impl LeaseResult {
     /// Whether the verdict matches the status files' expectation, or `None` if there is no verdict.
     pub fn as_expected(&self) -> Option<bool> {
         match self {
-            Self::Judged(judged) => Some(judged.run.meets(&judged.case.expectation)),
+            Self::Judged(judged) => Some(judged.run.meets(&judged.case)),
             Self::Failed(_) => Some(false),
             Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => None,
         }

@@ -183,7 +183,7 @@ impl Attempts {
         expected: Option<&[u8]>,
         watch: &Watch<'_>,
     ) -> Result<JudgedRun, RemoteError> {
-        let mut judging = Judging::new(&case.judge, expected);
+        let mut judging = Judging::of_case(case, expected);
         // A further attempt must really run, or a cached pass would hide a failure.
         let mut may_be_cached = case.earlier_attempts == 0;
         let (mut output, judgement) = loop {
@@ -197,7 +197,7 @@ impl Attempts {
                     .as_ref()
                     .is_some_and(|judgement| is_expected_pass(case, judgement))
             {
-                judging = Judging::new(&case.judge, expected);
+                judging = Judging::of_case(case, expected);
                 continue;
             }
             // Without a judgement, run the test again, as tests on predictable builds require.

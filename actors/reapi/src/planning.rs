@@ -149,7 +149,7 @@ impl Planner {
             let argv = setup.argv(&self.tree, &self.builtin);
             steps.push(Step {
                 argv: argv.into_iter().map(text).collect(),
-                env: self.env(&setup.env, &setup.unset_env),
+                env: self.env(&setup.env_at(&self.tree), &setup.unset_env),
                 timeout: setup.timeout,
                 ..Step::default()
             });

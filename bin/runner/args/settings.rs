@@ -56,8 +56,8 @@ options! {
         #[command(flatten)] #[serde(flatten)]
         pub policy: Policy [group],
 
-        /// Record this run's results in a list of known failures [default FILE: the last plain list
-        /// in --expectations, or known-failures.txt].
+        /// Record this run's results in a list of known failures [default FILE: the run's only plain
+        /// list, or known-failures.txt].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub write_expectations: Option<Option<PathBuf>> [command_line_only],
 

@@ -67,8 +67,10 @@ pub enum CommandError {
     List(#[source] io::Error),
     #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
-    #[error("{} already exists and was not changed", .0.display())]
+    #[error("{} already exists and was not changed; edit or delete it", .0.display())]
     Exists(PathBuf),
+    #[error("the engine '{}' does not exist\nhelp: build it first; if it needs arguments, pass them with --extra-flags", .0.display())]
+    NoShell(PathBuf),
     #[error("cannot write {}: {}", .0.display(), .1)]
     Create(PathBuf, #[source] io::Error),
     #[error("this is a checkout of {0}, which needs no runner.toml\nhelp: see 'runner help {0}'")]
@@ -149,6 +151,7 @@ impl CommandError {
             | Self::FilteredHistory
             | Self::NoMatch(_)
             | Self::Exists(_)
+            | Self::NoShell(_)
             | Self::NeedsNoInit(_)
             | Self::ScoreOfMatrix
             | Self::ListOfMatrix

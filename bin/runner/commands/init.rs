@@ -84,6 +84,12 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
         return Err(CommandError::Exists(SETTINGS_FILE.into()));
     }
+    if let Some(shell) = &shell
+        && shell != Path::new(BUILTIN)
+        && !is_built(shell)
+    {
+        return Err(CommandError::NoShell(shell.clone()));
+    }
     let mut args = Args::default();
     args.tree.root = Some(root.clone());
     let subject = resolve(&args, &Mode::Inquiry, environment, &|_| ())?.subject;
@@ -146,6 +152,10 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     }
     print(&text)?;
     Ok(ExitCode::Success)
+}
+
+fn is_built(shell: &Path) -> bool {
+    shell.is_file() || which::which(shell).is_ok()
 }
 
 /// Whether probing a program failed because it does not run JavaScript.
@@ -248,8 +258,7 @@ impl Project {
         environment: &Environment,
     ) -> Result<Option<String>, CommandError> {
         self.shells = vec![shell.strip_prefix(root).unwrap_or(&shell).to_owned()];
-        let is_there = shell.is_file() || which::which(&shell).is_ok();
-        if !self.needs_host() || !is_there {
+        if !self.needs_host() || !is_built(&shell) {
             return Ok(None);
         }
         let has_tests = self.test262.is_some() || self.wpt.is_some() || self.has_users_test262;

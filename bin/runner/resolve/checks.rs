@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use flotilla_messages::with_bytes_shown;
 use flotilla_run::Request;
+use flotilla_suites::expectations::may_be_plain_list;
 
 use super::error::ResolveError;
 use super::groups::ResolveInputs;
@@ -24,6 +25,19 @@ pub fn check(given: &ResolveInputs<'_>, request: &Request) -> Result<(), Resolve
         .or_else(|| conflict(given, request).map(String::from))
     {
         return Err(ResolveError::Refused(reason));
+    }
+    let lists = request.subject.suites.expectations.iter();
+    let lists = Vec::from_iter(lists.filter(|list| may_be_plain_list(list)));
+    if args.settings.write_expectations == Some(None)
+        && let [first, .., last] = lists[..]
+    {
+        return Err(ResolveError::Refused(format!(
+            "this run has several lists, so --write-expectations needs a file name\n\
+             help: for a general change: --write-expectations {}\n\
+             help: for this configuration only: --write-expectations {}",
+            request.path_argument(first),
+            request.path_argument(last)
+        )));
     }
     if *mode == Mode::Verify {
         check_verifiable(request)?;

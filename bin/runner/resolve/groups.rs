@@ -1,11 +1,13 @@
 //! Builds each part of a request from the options and the merged settings.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::System;
 use flotilla_options::Values;
+use flotilla_os::PathExt;
 use flotilla_report::{GithubStep, ProgressStyle};
 use flotilla_run::request::{
     BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines,
@@ -82,18 +84,20 @@ impl ResolveInputs<'_> {
         }
     }
 
-    /// Returns the options for suites. Unless the settings name other lists, the run reads
-    /// known-failures.txt if that exists.
+    /// Returns the options for suites. The run also reads known-failures.txt if that exists.
     fn suites(&self) -> SuiteOptions {
         let mut suites = self.settings.suites.clone();
         let list = self.located.root.join(KNOWN_FAILURES);
-        let are_configured =
-            suites.expectations.len() > self.args.settings.suites.expectations.len();
-        let is_named = suites
+        let identity = |path: &PathBuf| {
+            let path = self.located.root.join(path);
+            path.real_path().unwrap_or(path)
+        };
+        let mut named = BTreeSet::new();
+        suites
             .expectations
-            .iter()
-            .any(|path| path.ends_with(KNOWN_FAILURES));
-        if !are_configured && !is_named && !self.args.tree.no_config && list.is_file() {
+            .retain(|path| named.insert(identity(path)));
+        let is_named = named.contains(&identity(&list));
+        if !is_named && !self.args.tree.no_config && list.is_file() {
             // The list overrides imported ones, and a platform's list overrides it in turn.
             let lists = &mut suites.expectations;
             let first_plain = lists.iter().position(|list| may_be_plain_list(list));
@@ -252,6 +256,10 @@ impl ResolveInputs<'_> {
             baseline,
             ..settings.policy.clone()
         };
+        if self.expectations_to_write().is_some() {
+            // Without its retries, a flaky test would be recorded as a failure.
+            policy.rerun_failures_max.get_or_insert(u64::MAX);
+        }
         if args.no_sorting {
             policy.order = Some(Order::Listed);
         }
@@ -439,7 +447,7 @@ impl ResolveInputs<'_> {
         }
     }
 
-    /// Returns the file of `--write-expectations`. By default, that is the last plain list that the
+    /// Returns the file of `--write-expectations`. By default, that is the only plain list that the
     /// run reads.
     fn expectations_to_write(&self) -> Option<PathBuf> {
         if self.args.settings.write_expectations != Some(None) {

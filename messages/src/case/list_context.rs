@@ -25,6 +25,10 @@ pub struct ListContext {
     pub overridden_lists: usize,
     /// Whether that source also records the failure's message.
     pub inherits_message: bool,
+    /// The variants in which `inherited` may differ, because a rule depends on them.
+    pub special_variants: Vec<String>,
+    /// The index of the last plain list with outcomes for the test, or else 0.
+    pub deciding_list: usize,
 }
 
 impl ListContext {

@@ -21,6 +21,7 @@ use self::warm::WarmRun;
 use crate::judge::Judge;
 use crate::name::TestName;
 use crate::outcome::Outcome;
+use crate::output::Output;
 use crate::recipe::{Part, Recipe, harness_path};
 use crate::system::System;
 use crate::untrusted::with_bytes_shown;
@@ -86,6 +87,9 @@ pub struct Expectation {
     /// message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Whether a plain list expects TIMEOUT, which may have been recorded on a slower machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_listed_timeout: bool,
     /// What `--write-expectations` needs to know. Other machines don't.
     #[serde(skip)]
     pub list_context: Box<ListContext>,
@@ -99,6 +103,7 @@ impl Expectation {
             reason: None,
             doubt: None,
             message: None,
+            has_listed_timeout: false,
             list_context: Box::default(),
         }
     }
@@ -288,10 +293,16 @@ impl TestCase {
         duration >= self.timeout / 20
     }
 
+    /// Whether a test with a listed timeout has finished, but so slowly that it is not fixed.
+    pub fn is_still_slow(&self, output: &Output) -> bool {
+        self.expectation.has_listed_timeout
+            && !output.timed_out
+            && self.is_near_timeout(output.duration)
+    }
+
     /// The test's environment variables on a machine with this root.
     pub fn env_at(&self, root: &Path) -> BTreeMap<String, String> {
-        let resolved = |(name, value): (&String, &String)| (name.clone(), with_root(value, root));
-        self.env.iter().map(resolved).collect()
+        env_with_root(&self.env, root)
     }
 
     /// The arguments of the test, and those of its warm engine.
@@ -404,6 +415,11 @@ pub struct SetupCommand {
 }
 
 impl SetupCommand {
+    /// The command's environment variables on a machine with this root.
+    pub fn env_at(&self, root: &Path) -> BTreeMap<String, String> {
+        env_with_root(&self.env, root)
+    }
+
     /// Returns the command line on a given machine, like [`TestCase::argv`].
     pub fn argv(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
         let mut argv = self.program.argv_prefix(root, builtin);
@@ -565,6 +581,12 @@ impl Arg {
             Self::Harness => HARNESS.into(),
         }
     }
+}
+
+/// Replaces each [`ROOT`] in the values of variables.
+pub fn env_with_root(env: &BTreeMap<String, String>, root: &Path) -> BTreeMap<String, String> {
+    let resolved = |(name, value): (&String, &String)| (name.clone(), with_root(value, root));
+    env.iter().map(resolved).collect()
 }
 
 /// Replaces each [`ROOT`] in a string.

@@ -224,3 +224,21 @@ fn env_takes_only_a_name() {
     let ran = run(Project::new("", "").command("").arg("--env=MYJS_GC=1"));
     says(&ran, 0, &["--env takes only names"]);
 }
+
+#[test]
+fn directories_are_expanded_in_variables_and_flags() {
+    let settings = r#"
+        env = { DIRS = '{root}/target:{suite}', TEXT = '${root} {"a": {b}}' }
+        flags = ['-I{dir}']
+        setup = ['sh', '-c', 'test "$DIRS" = "$PWD/target:$PWD/test/s"']
+    "#;
+    let script = r#"test "$1 $DIRS $TEXT" = "-I$PWD/test/s $PWD/target:$PWD/test/s "'${root} {"a": {b}}' && test -f target/a"#;
+    let project = Project::new(script, settings);
+    project.tree.file("target/a", "");
+    says(&run(&mut project.command("")), 0, &["1 passed"]);
+
+    for setting in ["env.A = '{build}/lib'", "flags = ['--{build}']"] {
+        let ran = run(&mut Project::new("", setting).command(""));
+        says(&ran, 5, &["suite.toml:", "{build} is not allowed here"]);
+    }
+}

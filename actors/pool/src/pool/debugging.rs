@@ -85,7 +85,8 @@ pub fn debug(
     let marker = run.value(LeaseId(0));
     if let Some(setup) = &case.setup {
         let argv = setup.argv(launcher.root(), builtin);
-        let launch = Launch::plain(&argv, &setup.env, &setup.unset_env, &marker);
+        let env = setup.env_at(launcher.root());
+        let launch = Launch::plain(&argv, &env, &setup.unset_env, &marker);
         let mut command = launcher.command(launch)?;
         share_terminal(&mut command);
         let status = command.status();

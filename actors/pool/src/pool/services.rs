@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::recipe::escape_js_string;
 use flotilla_messages::service::{KEY_SUFFIX, ServiceAccess, port_placeholder};
-use flotilla_messages::{Arg, LeaseId, Service, SetupCommand, System, shell_words};
+use flotilla_messages::{Arg, LeaseId, Service, System, shell_words};
 use flotilla_os::process::{
     Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Worker, scratch,
 };
@@ -87,8 +87,8 @@ impl Server {
         let marker = setup.run.value(LEASE);
         let stop = Arc::clone(&switch);
         let supervise = move || {
-            let SetupCommand { env, unset_env, .. } = &command;
-            let launch = Launch::plain(&argv, env, unset_env, &marker);
+            let env = command.env_at(launcher.root());
+            let launch = Launch::plain(&argv, &env, &command.unset_env, &marker);
             run_to_end(worker, &launcher, launch, &stop)
                 .unwrap_or_else(|error| format!("cannot run: {error}"))
         };

@@ -41,6 +41,7 @@ pub fn omit_build_trees(request: &Request, inputs: &mut Inputs) -> Vec<String> {
 /// Returns the existing path in the top-level directory `dir` that `word` seems to mention.
 fn mentioned_path(word: &str, dir: &str, root: &Path) -> Option<PathBuf> {
     let word = word.replace(&format!("{}/", root.display()), "");
+    let word = word.rsplit("{root}/").next()?;
     // Skip a prefix such as `-I` or `../`.
     let mut path = &word[word.find(&format!("{dir}/")).unwrap_or(0)..];
     if let Some((fixed, _)) = path.split_once('{') {

@@ -88,6 +88,9 @@ pub enum PlanError {
         list = .0.display()
     )]
     ListNamesTests(PathBuf),
+    /// The argument after `--html` was meant as a TESTS argument.
+    #[error("will not write to '{}', which selects tests\nhelp: --html takes a file name, such as report.html", .0.display())]
+    PageNamesTests(PathBuf),
     /// The selected tests have no conformance score.
     #[error(
         "--conformance works only for test262 and WPT on any engine, or in a checkout of Node.js"
@@ -186,6 +189,7 @@ impl PlanError {
                 ExitCode::Broken
             }
             Self::ListNamesTests(_)
+            | Self::PageNamesTests(_)
             | Self::SeveralScores
             | Self::Products(_)
             | Self::Filter(_)

@@ -79,6 +79,14 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
         {
             PlanError::LateSubcommand(name)
         }
+        PlanError::Open(OpenError::UnknownSuite { ref name, .. })
+            if subject.root.join(name).is_dir() =>
+        {
+            PlanError::WithHelp {
+                help: format!("if you meant a path in the directory {name}, no test has that file"),
+                source: Box::new(error),
+            }
+        }
         PlanError::Engine(_)
             if subject
                 .builds

@@ -97,6 +97,13 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
     {
         return Err(PlanError::ListNamesTests(list.clone()));
     }
+    if let Some(page) = &request.outputs.live.html
+        && intent == Intent::Run
+        && !page.is_file()
+        && selects_tests(page, request)
+    {
+        return Err(PlanError::PageNamesTests(page.clone()));
+    }
     let mut setup = TreeSetup::for_tests(request, intent)?;
     setup.options.listings.end = deadline;
     let snapshot = snapshot::take_snapshot_in(&setup, request)
@@ -109,18 +116,18 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
     })
 }
 
-/// Whether the `--write-expectations` path would select tests if it were a TESTS argument.
-fn selects_tests(list: &Path, request: &Request) -> bool {
-    if list
+/// Whether the path of an output would select tests if it were a TESTS argument.
+fn selects_tests(path: &Path, request: &Request) -> bool {
+    if path
         .extension()
-        .is_some_and(|end| end == "txt" || end == "list")
+        .is_some_and(|end| end == "txt" || end == "list" || end == "html")
     {
         return false;
     }
     let as_tests = Request {
         selection: Selection {
-            tests: vec![list.to_string_lossy().into_owned()],
-            allows_substring: !list.exists(),
+            tests: vec![path.to_string_lossy().into_owned()],
+            allows_substring: !path.exists(),
             ..Selection::default()
         },
         outputs: Outputs::default(),

@@ -10,7 +10,6 @@ use flotilla_options::{Values, args_for_option, keys, long_option_args, shortene
 use flotilla_report::Rerun;
 use flotilla_report::format::command_line;
 use flotilla_report::record::{RequestForm, RunRef};
-use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{SelectOptions, SuiteOptions};
 
 use super::{Builds, DEFAULT_MAX_FAILURES, Invocation, Request};
@@ -84,21 +83,33 @@ impl Request {
         }
     }
 
-    /// Returns the command that runs the same tests and updates the list of known failures. Returns
-    /// `None` if the run has no such list, or if no short command selects exactly these tests: one
-    /// that ran more could record new failures.
-    pub fn update_command(&self) -> Option<String> {
-        let mut lists = self.subject.suites.expectations.iter();
-        lists.find(|list| may_be_plain_list(list))?;
+    /// Returns, for each of the run's plain lists, the command that runs the same tests and updates
+    /// it. Returns nothing if no short command selects exactly these tests: one that ran more could
+    /// record new failures.
+    pub fn update_commands(&self, lists: &[String]) -> Vec<String> {
         let selection = &self.selection;
         let is_partial = selection.shard.is_some() || selection.rerun_failed.is_some();
         if is_partial || !can_be_pasted(&selection.tests) {
-            return None;
+            return Vec::new();
         }
         let mut args = selection.selection_args();
         args.extend(test_args(&selection.tests));
         args.push("--write-expectations".into());
-        Some(format!("{} {}", self.test_command(&[]), command_line(args)))
+        let command = format!("{} {}", self.test_command(&[]), command_line(args));
+        if lists.len() == 1 {
+            return vec![command];
+        }
+        let with_name = |list: &String| format!("{command} {}", self.path_argument(list.as_ref()));
+        lists.iter().map(with_name).collect()
+    }
+
+    /// Formats a path, which may be relative to the root, for a command in the current directory.
+    pub fn path_argument(&self, path: &Path) -> String {
+        let path = self.subject.root.join(path);
+        command_line([OsString::from(shortened(
+            &path,
+            self.environment.here.as_deref(),
+        ))])
     }
 
     /// Returns the command that opens the last run's HTML page from the current directory.
@@ -375,9 +386,9 @@ mod tests {
 
     #[test]
     fn the_update_command_never_runs_more_tests_than_the_run() {
-        let mut request = with_tests(vec!["s".into()]);
-        request.subject.suites.expectations = vec!["known.txt".into()];
-        let command = request.update_command().unwrap();
+        let request = with_tests(vec!["s".into()]);
+        let lists = ["known.txt".into()];
+        let command = &request.update_commands(&lists)[0];
         assert!(command.ends_with(" s --write-expectations"), "{command}");
 
         let mut many = request.clone();
@@ -387,7 +398,7 @@ mod tests {
         let mut shard = request;
         shard.selection.shard = flotilla_suites::Shard::new(1, 2);
         for request in [many, rerun, shard] {
-            assert_eq!(request.update_command(), None);
+            assert!(request.update_commands(&lists).is_empty());
         }
     }
 

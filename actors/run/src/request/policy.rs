@@ -53,7 +53,8 @@ option_group! {
         #[serde(alias = "rerun-failures-count")]
         pub retries: Option<u32>,
 
-        /// Skip reruns if more than N tests fail [default: 100].
+        /// Skip reruns if more than N tests fail [default: 100, or no limit with
+        /// --write-expectations].
         #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
         pub rerun_failures_max: Option<u64>,
 

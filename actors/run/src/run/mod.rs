@@ -103,7 +103,11 @@ fn finish_with_error(
     };
     // If the tests have no scores, leave the `--conformance` file untouched.
     let writes_conformance = !matches!(error, RunError::Plan(PlanError::NoConformance));
-    let record = unstarted::finish(request, context, end, writes_conformance);
+    let mut request = request.clone();
+    if let RunError::Plan(PlanError::PageNamesTests(_)) = error {
+        request.outputs.live.html = None;
+    }
+    let record = unstarted::finish(&request, context, end, writes_conformance);
     if has_console && record.end.summary.stopped == Some(StopReason::NothingToRerun) {
         Console::monochrome().line(&error.to_string());
     }

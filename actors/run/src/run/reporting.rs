@@ -107,7 +107,7 @@ pub(super) fn report_context(
         test_command: request.test_command(&[]),
         lists: plan.products.plain_lists(),
         all_variants: plan.products.all_variants(),
-        update_command: request.update_command().unwrap_or_default(),
+        update_commands: request.update_commands(&plan.products.plain_lists()),
         // With `--test-list`, write no lists: they would soon evict the one that the user is
         // working on.
         cause_lists_dir: match selection.test_list {
@@ -219,7 +219,7 @@ impl<'a> Reporting<'a> {
             let runner = runner.clone()?;
             let command = ListCommand {
                 argv: command.argv(&root, &builtin),
-                env: command.env.clone(),
+                env: command.env_at(&root),
                 unset_env: command.unset_env.clone(),
                 timeout: command.timeout,
                 max_output: MAX_OUTPUT,
@@ -234,7 +234,11 @@ impl<'a> Reporting<'a> {
         if self.plan.for_run.history.is_none() || !self.outputs.history {
             return None;
         }
-        Some(self.request.rerun_command())
+        let mut rerun = self.request.rerun_command();
+        if !self.plan.products.limits_failures() && self.request.policy.max_fail.is_none() {
+            rerun.limit = None;
+        }
+        Some(rerun)
     }
 
     /// Returns the scorer that counts passed tests by label, if the tests have labels.

@@ -190,9 +190,11 @@ impl OmittedReporter {
         }
         if let Some(file) = self.products.host_file()
             && !reasons.is_empty()
+            && self.is_verbose
         {
             notice!(
-                "help: {} skips them; to probe again, delete it and run 'runner host init'",
+                "help: {} skips them; if the engine has improved, delete it and run 'runner host init'; \
+                 to silence this warning, put the tests in a --skip-list",
                 file.display()
             );
         }

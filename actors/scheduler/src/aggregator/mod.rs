@@ -12,6 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Message, WrapFuture};
 use flotilla_messages::confinement::denial;
+use flotilla_messages::subtests::is_fix;
 use flotilla_messages::{
     CaseId, Cases, Comparison, CrashRule, CrossCheck, Event, EventKind, InfraError, Moment,
     Outcome, Place, Reporter, RunStatus, Times,
@@ -41,6 +42,15 @@ impl Attempt {
     /// Whether the outcome is the expected one.
     pub fn as_expected(&self) -> bool {
         self.ending.as_expected() == Some(true)
+    }
+
+    /// Whether the only unexpected result is that the test, or some of its subtests, passed.
+    pub fn is_fixed(&self) -> bool {
+        let LeaseResult::Judged(judged) = &self.ending else {
+            return false;
+        };
+        let subtests = judged.run.output.subtests.as_deref();
+        !self.as_expected() && is_fix(judged.run.judgement.outcome, subtests)
     }
 
     /// Whether the test ran, and had this outcome.

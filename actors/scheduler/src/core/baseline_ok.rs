@@ -9,9 +9,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use flotilla_messages::{
-    Baseline, CaseId, Comparison, CrossCheck, Finding, Outcome, Program, StopReason,
-};
+use flotilla_messages::{Baseline, CaseId, Comparison, CrossCheck, Outcome, Program, StopReason};
 use flotilla_pool::executor::{BaselineCheck, LeaseResult};
 
 use super::SchedulerCore;
@@ -123,20 +121,7 @@ impl SchedulerCore {
                 }
             }
         }
-        let finding = verdict.cross_check.as_ref().map(|check| check.finding);
-        // Fixes must not stop a run before it has found the regressions.
-        let is_fix = !verdict.attempt.as_expected()
-            && matches!(&verdict.attempt.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Pass);
-        if finding != Some(Finding::Unconfirmed) && !is_fix {
-            self.failures
-                .count_verdict(verdict.attempt.as_expected(), !verdict.earlier.is_empty());
-        }
-        effects.push(Effect::Tell(AggregatorMsg::Verdict {
-            test: verdict.test,
-            attempt: verdict.attempt,
-            earlier: verdict.earlier,
-            cross_check: verdict.cross_check,
-        }));
+        self.issue_verdict(verdict, effects);
     }
 
     /// Concludes the baseline check if no more evidence is coming, and issues the verdicts that

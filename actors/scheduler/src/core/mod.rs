@@ -39,7 +39,7 @@ mod warm;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{EventKind, TestName, Times};
+use flotilla_messages::{EventKind, Finding, TestName, Times};
 use flotilla_pool::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
@@ -536,6 +536,22 @@ impl SchedulerCore {
             cross_check: trail.cross_check,
         };
         self.issue_or_hold_verdict(verdict, effects);
+    }
+
+    /// Counts a verdict towards `--max-fail`, and reports it.
+    fn issue_verdict(&mut self, verdict: PendingVerdict, effects: &mut Vec<Effect>) {
+        let finding = verdict.cross_check.as_ref().map(|check| check.finding);
+        // Fixes must not stop a run before it has found the regressions.
+        if finding != Some(Finding::Unconfirmed) && !verdict.attempt.is_fixed() {
+            self.failures
+                .count_verdict(verdict.attempt.as_expected(), !verdict.earlier.is_empty());
+        }
+        effects.push(Effect::Tell(AggregatorMsg::Verdict {
+            test: verdict.test,
+            attempt: verdict.attempt,
+            earlier: verdict.earlier,
+            cross_check: verdict.cross_check,
+        }));
     }
 
     /// Orders an executor to drop this lease, whose result will be ignored. The caller must deal

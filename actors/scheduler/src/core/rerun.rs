@@ -147,7 +147,7 @@ impl SchedulerCore {
         if retries == 0 {
             return None;
         }
-        self.reruns.first_failures += 1;
+        self.reruns.first_failures += u64::from(!attempt.is_fixed());
         let unexpected = self.reruns.first_failures;
         if unexpected <= self.reruns.policy.max_tests {
             return Some(Reason::Retry);

@@ -118,12 +118,12 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
         context.cause_lists_dir = records.environment.cause_lists_dir();
     }
     // A log may come from anyone, so it can only choose among the project's existing lists.
-    if args.write_expectations == Some(None)
-        && context
-            .lists
-            .last()
-            .is_some_and(|list| !is_generated_list(list, records))
-    {
+    let has_default_list = match &context.lists[..] {
+        [] => true,
+        [only] => is_generated_list(only, records),
+        _ => false,
+    };
+    if args.write_expectations == Some(None) && !has_default_list {
         return Err(CommandError::ListNotNamed);
     }
     let outputs = args.outputs(&context, records);

@@ -1,10 +1,12 @@
 //! Turns a test's output into a judgement: applies the rules common to all judges, then dispatches
 //! to the specific one.
 
+use std::borrow::Cow;
+
 use flotilla_messages::judge::{
     Checks, END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge, Stream,
 };
-use flotilla_messages::{Exit, Outcome, Output, Subtests};
+use flotilla_messages::{Exit, Outcome, Output, Subtests, TestCase};
 
 use crate::allocations::Allocations;
 use crate::golden::Golden;
@@ -20,6 +22,7 @@ use crate::{checks, crash, exception, filecheck, grokdump, node, template, test2
 /// A fully captured stream is judged after the process exits. A longer stream must be fed to
 /// [`LongStream::read`] as it arrives.
 pub struct Judging<'a> {
+    case: Option<&'a TestCase>,
     judge: &'a Judge,
     expected: &'a [u8],
     allocations: Allocations,
@@ -66,6 +69,15 @@ impl LongStream<'_> {
 }
 
 impl<'a> Judging<'a> {
+    /// Like [`Self::new`], but also applies the rule for tests that are
+    /// [still slow](TestCase::is_still_slow) to subtests.
+    pub fn of_case(case: &'a TestCase, expected: Option<&'a [u8]>) -> Self {
+        Self {
+            case: Some(case),
+            ..Self::new(&case.judge, expected)
+        }
+    }
+
     /// Prepares to judge a test. `expected` is the contents of the expected file, if the judge uses
     /// one.
     pub fn new(judge: &'a Judge, expected: Option<&'a [u8]>) -> Self {
@@ -88,6 +100,7 @@ impl<'a> Judging<'a> {
             stdout: long(Stream::Stdout),
             stderr: long(Stream::Stderr),
             subtests: None,
+            case: None,
         }
     }
 
@@ -159,7 +172,11 @@ impl<'a> Judging<'a> {
             }
             records.add_rejections(rejections);
         }
-        let (judgement, results) = subtests::judge(records, expected, output.exit, of_process);
+        let mut expected = Cow::Borrowed(expected);
+        if self.case.is_some_and(|case| case.is_still_slow(output)) {
+            expected.to_mut().allow_unfinished_to_pass();
+        }
+        let (judgement, results) = subtests::judge(records, &expected, output.exit, of_process);
         self.subtests = results.map(Box::new);
         judgement
     }

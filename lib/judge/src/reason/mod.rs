@@ -290,6 +290,7 @@ impl FailedAttempt<'_> {
 /// Returns the first line that mentions a problem or, failing that, the first one with a word.
 pub(crate) fn informative_line(streams: &[Cow<'_, [u8]>]) -> Option<String> {
     let mut first = None;
+    let mut assertion = None;
     for stream in streams {
         for line in String::from_utf8_lossy(stream).lines() {
             let lowercase = line.to_lowercase();
@@ -301,16 +302,20 @@ pub(crate) fn informative_line(streams: &[Cow<'_, [u8]>]) -> Option<String> {
                 continue;
             }
             let shown = || untrusted_text(&*without_scratch_paths(line.trim()), MAX_MESSAGE);
-            if ["error:", "exception", "fatal", "assert", "failed"]
+            if ["error:", "exception", "fatal", "failed"]
                 .iter()
                 .any(|word| lowercase.contains(word))
             {
                 return Some(shown());
             }
+            // This may only be a source line in a traceback, which an error then follows.
+            if lowercase.contains("assert") {
+                assertion.get_or_insert_with(shown);
+            }
             first.get_or_insert_with(shown);
         }
     }
-    first
+    assertion.or(first)
 }
 
 /// Returns the first line of the test's source file that `text` mentions. In a stack trace, that is

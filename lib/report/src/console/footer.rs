@@ -1,13 +1,13 @@
 //! The footer of a run, printed in every style: failed, flaky and unfinished tests, where tests
 //! ran, and the summary line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::{
-    Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Place, Reporter, RunEnd, StopReason,
-    Summary, TestName, TestReport,
+    Cases, Comparison, Event, EventKind, FlakyTest, Outcome, PeerShare, Place, Reporter, RunEnd,
+    StopReason, Summary, TestName, TestReport,
 };
 
 use crate::record::Rerun;
@@ -39,8 +39,12 @@ pub struct Footer {
     writes_list: bool,
     /// Whether the run updates the expected output of failing tests.
     updates_expected: bool,
-    /// The command that updates the list of known failures; empty if the run has no such list.
-    update_command: String,
+    /// See [`Context::update_commands`].
+    update_commands: Vec<String>,
+    /// The indices of the lists that expected the fixed tests to fail.
+    outdated_lists: BTreeSet<usize>,
+    /// Whether a test that is not marked SLOW has timed out unexpectedly.
+    has_new_timeout: bool,
     /// The number of known failures that now pass and have no other unexpected result.
     fixed: u64,
     /// How to rerun the failed tests, if known.
@@ -80,7 +84,9 @@ impl Footer {
             is_brief,
             writes_list: context.shows.blocks == BlockCount::None,
             updates_expected: context.updates_expected,
-            update_command: context.update_command.clone(),
+            update_commands: context.update_commands.clone(),
+            outdated_lists: BTreeSet::new(),
+            has_new_timeout: false,
             fixed: 0,
             rerun,
             skips: Skips::default(),
@@ -134,12 +140,17 @@ impl Footer {
                 .map(|omission| format!("Excluded: {}", on_one_line(&omission.reason))),
         );
         lines.extend(notes(&end.summary));
+        if self.has_new_timeout && (self.writes_list || !self.update_commands.is_empty()) {
+            lines.push(
+                "If a test that timed out only needs longer, mark it SLOW in the list.".into(),
+            );
+        }
         // Wrap only these lines: commands must stay whole so that they can be copied.
         for line in &mut lines[first_wrapped_line..] {
             *line = self.console.fitted(4, line);
         }
         lines.extend(self.rerun_hints(end));
-        lines.extend(self.update_hint(end));
+        lines.extend(self.update_hints(end));
         lines.extend(
             self.subtests
                 .line()
@@ -175,17 +186,30 @@ impl Footer {
         }
     }
 
-    /// Returns a hint on updating the list after known failures were fixed.
-    fn update_hint(&self, end: &RunEnd) -> Option<String> {
+    /// Returns hints on updating the lists after known failures were fixed.
+    fn update_hints(&self, end: &RunEnd) -> Vec<String> {
         if self.fixed == 0 || self.writes_list {
-            return None;
+            return Vec::new();
         }
         let fixed = format!("Fixed {}.", counted(self.fixed, "known failure"));
-        // Omit the command, which would also record the new failures as known.
-        if end.summary.counts.unexpected > self.fixed || self.update_command.is_empty() {
-            return Some(fixed);
+        match &self.update_commands[..] {
+            // Omit the commands, which would also record the new failures as known.
+            _ if end.summary.counts.unexpected > self.fixed => vec![fixed],
+            [] => vec![fixed],
+            [only] => vec![format!("{fixed} Update the list: {only}")],
+            [general @ .., last] => {
+                let mut lines = vec![format!("{fixed} Update a list:")];
+                for command in self
+                    .outdated_lists
+                    .iter()
+                    .filter_map(|list| general.get(*list))
+                {
+                    lines.push(format!("  For a general change: {command}"));
+                }
+                lines.push(format!("  For this configuration only: {last}"));
+                lines
+            }
         }
-        Some(format!("{fixed} Update the list: {}", self.update_command))
     }
 
     /// Groups many failures by cause, or lists a few individually unless their blocks are still on
@@ -295,6 +319,14 @@ impl Reporter for Footer {
             self.shares.note(report);
             self.subtests.note(report);
             self.fixed += u64::from(report.is_fixed());
+            if let Some(case) = &report.case {
+                self.has_new_timeout |=
+                    report.outcome == Outcome::Timeout && !report.as_expected && !case.slow;
+                if report.is_fixed() {
+                    self.outdated_lists
+                        .insert(case.expectation.list_context.deciding_list);
+                }
+            }
             if let Some(comparison) = report.comparison() {
                 *self.baseline_counts.entry(comparison).or_default() += 1;
             }

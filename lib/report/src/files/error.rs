@@ -43,6 +43,11 @@ pub enum ReportError {
     /// Another of the run's lists cannot be read.
     #[error("cannot read {}: {}\nhelp: the run used that list too, so the update depends on it", .0.display(), .1)]
     OtherList(PathBuf, #[source] io::Error),
+    /// A replayed run had a list that a log must not refer to.
+    #[error(
+        "cannot update a list from this log: the run also used {0}, which is outside the project"
+    )]
+    OutsideList(String),
 }
 
 impl ReportError {
@@ -62,6 +67,7 @@ impl ReportError {
             | Self::ProtectedFile(..)
             | Self::SuspiciousName(..)
             | Self::NotPlainListName(_)
+            | Self::OutsideList(_)
             | Self::OtherList(..) => ExitCode::Usage,
         }
     }

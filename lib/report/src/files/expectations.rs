@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Event, EventKind, Reporter, RunEnd, StopReason};
-use flotilla_os::Access;
+use flotilla_os::{Access, PathExt};
 use flotilla_suites::Products;
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::expectations::update::{
@@ -63,6 +63,11 @@ impl Expectations {
                 is_read = true;
                 continue;
             }
+            // A log may come from anyone, and a syntax error would quote the file.
+            let real = files.root.join(list).real_path();
+            if products.is_none() && real.is_ok_and(|real| !real.starts_with(&*files.root)) {
+                return Err(ReportError::OutsideList(untrusted_text(list, LONG)));
+            }
             let bytes = files
                 .root
                 .read(list)
@@ -88,6 +93,7 @@ impl Expectations {
         };
         let initial_text = decode(path, bytes)?;
         updater.read_list(path, &initial_text).map_err(invalid)?;
+        updater.check_repairable(&initial_text).map_err(invalid)?;
         Ok(Self {
             file,
             initial_text,
@@ -168,12 +174,16 @@ impl Expectations {
             ));
             lines.extend(first_few("  ", &updated.unmatched));
         }
+        if !updated.slow.is_empty() {
+            lines.push("Kept TIMEOUT for these tests, which passed but are still slow:".into());
+            lines.extend(first_few("  ", &updated.slow));
+        }
         match NextRun::after(end, updated.unrecorded.len() as u64) {
             NextRun::Passes => self.file.delivery.accept(),
             next_run => lines.push(format!("A new run {next_run}.")),
         }
         if !updated.unrecorded.is_empty() {
-            lines.push("These tests have no reliable result, or a SKIP, a pattern or a later list decides:".into());
+            lines.push("Cannot record these tests: they have no reliable result, or a SKIP, a pattern or a later list decides:".into());
             lines.extend(first_few("  ", &updated.unrecorded));
         }
         let [old, new] = [&old_text, &updated.text].map(|text| entry_lines(&self.updater, text));

@@ -91,7 +91,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         start.run.label = None;
         // The first part's commands would run the wrong configuration for tests from other parts.
         start.run.test_command.clear();
-        start.run.update_command.clear();
+        start.run.update_commands.clear();
         start.run.matrix = matrix;
     }
     merger.parts = parts;

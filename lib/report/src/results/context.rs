@@ -72,9 +72,8 @@ pub struct Context {
     /// The shortest command that, when followed by a test name, reruns that test from the run's
     /// working directory. Empty if unknown.
     pub test_command: String,
-    /// The command that updates the list of known failures for the same tests; empty if there is no
-    /// such list.
-    pub update_command: String,
+    /// For each of `lists`, the command that updates it for the same tests. May be empty.
+    pub update_commands: Vec<String>,
     /// The run's plain lists: [`RunInfo::lists`].
     pub lists: Vec<String>,
     /// The project's variants, whether selected or not.
@@ -116,7 +115,7 @@ impl Context {
             again_argv: self.again.iter().map(text_of).collect(),
             again_env: self.again_env.clone(),
             test_command: self.test_command.clone(),
-            update_command: self.update_command.clone(),
+            update_commands: self.update_commands.clone(),
             lists: self.lists.clone(),
             all_variants: self.all_variants.clone(),
             shard: (count > 1).then_some(ShardForm {
@@ -152,7 +151,7 @@ impl Context {
             again: words(&info.again_argv),
             again_env: info.again_env.clone(),
             test_command: info.test_command.clone(),
-            update_command: info.update_command.clone(),
+            update_commands: info.update_commands.clone(),
             lists: info.lists.clone(),
             all_variants: info.all_variants.clone(),
             cause_lists_dir: None,

@@ -229,9 +229,10 @@ impl CustomPrepared {
     /// Returns the values of the placeholders in the test's command.
     fn values(&self, test: &CustomTest, context: &CaseContext<'_>) -> Values {
         let suite = &self.suite;
+        let expanded = |flag: &String| Arg::Text(suite.placeholder_values.with_directories(flag));
         let named_file = |file: &String| suite.test_dir.arg_normalized(suite.run.root(), file);
         Values {
-            flags: self.flags(context).into_iter().map(Arg::Text).collect(),
+            flags: self.flags(context).iter().map(expanded).collect(),
             files: self.directives.files.iter().map(named_file).collect(),
             seed: context.run.options.random_seed.to_string(),
             ..suite.placeholder_values.of_test(test)
@@ -283,6 +284,9 @@ impl CustomPrepared {
                 start.program = values.program(command)?;
                 start.args = command.args.fill(values).map_err(no_value_message)?;
             }
+        }
+        for value in start.env.values_mut() {
+            *value = values.with_directories(value);
         }
         start.process.streams = judge.streams;
         if self.crash_rule(judge) != CrashRule::V8 {

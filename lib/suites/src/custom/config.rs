@@ -16,7 +16,7 @@ use super::keys::{
     RawReplacement, RawStream, SuiteToml,
 };
 use super::patterns::{FilePatterns, expression};
-use super::template::{Allowed, Placeholder, Template};
+use super::template::{Allowed, Placeholder, Template, check_directory_placeholders};
 use crate::expectations::skips::line_finder;
 use crate::expectations::table::{Expect, OneOrMany, offset_in, seconds, toml_problem};
 use crate::syntax::python::{Diagnostic, Problem};
@@ -403,7 +403,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         fresh_dir: raw.fresh_dir,
         overrides,
         test_dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
-        flags: raw.flags,
+        flags: raw.flags.into_iter().map(Spanned::into_inner).collect(),
         env: raw
             .env
             .into_iter()
@@ -537,6 +537,10 @@ fn check_values(raw: &SuiteToml) -> Result<(), Problem> {
     }
     for (name, value) in &raw.env {
         check_variable(name.get_ref(), value).map_err(|why| Problem::in_value(name, why))?;
+        check_directory_placeholders(value).map_err(|why| Problem::in_value(name, why))?;
+    }
+    for flag in &raw.flags {
+        check_directory_placeholders(flag.get_ref()).map_err(|why| Problem::in_value(flag, why))?;
     }
     Ok(())
 }

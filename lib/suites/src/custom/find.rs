@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::path::Path;
 
+use flotilla_messages::case::env_with_root;
 use flotilla_messages::{Arg, shell_words};
 
 use super::config::{Config, CustomKind};
@@ -170,10 +171,11 @@ impl CustomOpening<'_> {
         run: impl FnOnce(ListingCommand, &ListingContext) -> Result<T, ListError>,
     ) -> Result<T, OpenError> {
         let Config { env, unset_env, .. } = &self.config;
-        let command = shell_words::command_in(self.run.root(), env, unset_env, &argv);
+        let env = env_with_root(env, self.run.root());
+        let command = shell_words::command_in(self.run.root(), &env, unset_env, &argv);
         let list_command = ListingCommand {
             argv,
-            env: env.clone(),
+            env,
             unset: unset_env.clone(),
         };
         run(list_command, &self.run.options.listings).map_err(|source| OpenError::ListCommand {

@@ -62,7 +62,8 @@ pub struct SuiteToml {
     pub dir: Option<Spanned<String>>,
     /// Flags to pass to every test through the `{flags}` placeholder.
     #[serde(default)]
-    pub flags: Vec<String>,
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    pub flags: Vec<Spanned<String>>,
     /// Environment variables to set for tests, the `list` command, setup commands and the service.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]

@@ -185,7 +185,7 @@ impl Loader for CustomLoader {
         let run = &self.run;
         let root = run.root();
         let binary = self.binary(name);
-        let (config, text) = match binary {
+        let (mut config, text) = match binary {
             Some(binary) => binary.config(root)?,
             None => config(root, &dir)?,
         };
@@ -207,6 +207,9 @@ impl Loader for CustomLoader {
             flags: Vec::new(),
             files: Vec::new(),
         };
+        for value in config.env.values_mut() {
+            *value = placeholder_values.with_directories(value);
+        }
         // Selecting a variant must not drop a project's tests. In a V8 checkout, a suite
         // without variants follows the rule of the suites around it.
         let always_runs = !config.uses_variants && run.rules.layout != Layout::V8;

@@ -18,6 +18,7 @@ use super::config::{Config, JudgeConfig, check_variable, judge_of_record};
 use super::find::CustomTest;
 use super::keys::Record;
 use super::loader::program_named;
+use super::template::Placeholder;
 use crate::expectations::plain::{unknown_word, word};
 use crate::expectations::table::timeout_from_secs;
 use crate::expectations::{Entry, Outcomes};
@@ -222,6 +223,12 @@ impl Reader<'_> {
     fn add(&mut self, bytes: &[u8], byte_range: Range<usize>) -> Result<(), String> {
         let record: Record = serde_json::from_slice(bytes.trim_ascii_end())
             .map_err(|error| error.to_string().replace("line 1 column", "column"))?;
+        let name = record.name.clone();
+        self.add_record(record, byte_range)
+            .map_err(|why| format!("{why} (in the record {name:?})"))
+    }
+
+    fn add_record(&mut self, record: Record, byte_range: Range<usize>) -> Result<(), String> {
         check(&record)?;
         let judges = self.judges_of(&record)?;
         if judges[0].expected.is_some()
@@ -250,7 +257,7 @@ impl Reader<'_> {
             if modes.contains(&record.mode)
                 || is_default(&record.mode) && modes.iter().any(is_default)
             {
-                return Err(format!("the test '{}' is listed twice", record.name));
+                return Err("the test is listed twice".into());
             }
             modes.push(record.mode.clone());
         }
@@ -358,6 +365,19 @@ fn check(record: &Record) -> Result<(), String> {
     }
     if record.command.first().is_none_or(String::is_empty) {
         return Err("the command is empty".into());
+    }
+    for word in &record.command[1..] {
+        let name = word
+            .strip_prefix('{')
+            .and_then(|rest| rest.strip_suffix('}'));
+        if name
+            .and_then(Placeholder::named)
+            .is_some_and(|found| found != Placeholder::Flags)
+        {
+            return Err(format!(
+                "{word} is not expanded in a record's arguments; have the list command print its value"
+            ));
+        }
     }
     if let Some(mode) = &record.mode {
         check_variant_name(mode)?;

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use flotilla_messages::Arg;
-use flotilla_messages::case::normalize;
+use flotilla_messages::case::{ROOT, normalize};
 use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::service::port_placeholder;
 use flotilla_os::ReadRoot;
@@ -58,6 +58,17 @@ const PLACEHOLDERS: [(&str, Placeholder); 12] = [
 ];
 
 impl Placeholder {
+    /// Returns the placeholder with this name, without braces.
+    pub fn named(name: &str) -> Option<Self> {
+        let (_, placeholder) = PLACEHOLDERS.iter().find(|(known, _)| *known == name)?;
+        Some(*placeholder)
+    }
+
+    /// Whether the placeholder is one of the directories that every suite has.
+    fn is_directory(self) -> bool {
+        matches!(self, Self::Root | Self::Suite | Self::Dir)
+    }
+
     /// Returns the name of the placeholder, without braces.
     pub fn name(self) -> &'static str {
         PLACEHOLDERS
@@ -209,10 +220,7 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
         };
         let whole = &here[..=end];
         let name = &here[1..end];
-        let placeholder = PLACEHOLDERS
-            .iter()
-            .find(|(known, _)| *known == name)
-            .map(|(_, placeholder)| *placeholder);
+        let placeholder = Placeholder::named(name);
         let placeholder = placeholder
             .filter(|placeholder| allowed.contains(placeholder))
             .ok_or_else(|| {
@@ -334,6 +342,25 @@ pub struct Values {
 }
 
 impl Values {
+    /// Expands `{root}`, `{suite}` and `{dir}` in the value of a variable or flag. The result may
+    /// contain [`ROOT`], so that it is valid on other machines.
+    pub fn with_directories(&self, mut text: &str) -> String {
+        let mut expanded = String::new();
+        while let Some((before, placeholder, after)) = split_at_placeholder(text) {
+            expanded += before;
+            expanded += &match self.one(placeholder) {
+                Some(dir) if placeholder.is_directory() => {
+                    normalize(dir.resolve(ROOT.as_ref()).as_ref())
+                        .display()
+                        .to_string()
+                }
+                _ => format!("{{{}}}", placeholder.name()),
+            };
+            text = after;
+        }
+        expanded + text
+    }
+
     /// Returns the value of a placeholder that is not a list, or `None` if it has no value.
     fn one(&self, placeholder: Placeholder) -> Option<Arg> {
         match placeholder {
@@ -350,6 +377,37 @@ impl Values {
             Placeholder::Flags | Placeholder::Files => None,
         }
     }
+}
+
+/// Finds the first placeholder in the value of a variable or flag. Other braces are literal there,
+/// as in JSON or `${name}`. Returns the text before it, the placeholder, and the text after it.
+fn split_at_placeholder(text: &str) -> Option<(&str, Placeholder, &str)> {
+    for (at, _) in text.match_indices('{') {
+        let (name, after) = text[at + 1..].split_once('}')?;
+        if let Some(placeholder) = Placeholder::named(name)
+            && !text[..at].ends_with(['$', '%', '{'])
+        {
+            return Some((&text[..at], placeholder, after));
+        }
+    }
+    None
+}
+
+/// Checks that the value of a variable or flag has only placeholders that are expanded there.
+///
+/// # Errors
+/// Returns a message for the user.
+pub fn check_directory_placeholders(mut text: &str) -> Result<(), String> {
+    while let Some((_, placeholder, after)) = split_at_placeholder(text) {
+        if !placeholder.is_directory() {
+            let name = placeholder.name();
+            return Err(format!(
+                "{{{name}}} is not allowed here (placeholders: {{root}} {{suite}} {{dir}})"
+            ));
+        }
+        text = after;
+    }
+    Ok(())
 }
 
 /// Returns the message for a placeholder without a value.

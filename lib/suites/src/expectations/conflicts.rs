@@ -14,8 +14,10 @@ use crate::syntax::python::Problem;
 pub enum Region {
     /// The line is outside any conflict.
     Merged,
-    /// The line is on one of the sides of a conflict.
-    Side,
+    /// The line is on the first side of a conflict.
+    Ours,
+    /// The line is on the second side.
+    Theirs,
     /// The line is a marker, or belongs to the common ancestor that git's `diff3` style shows.
     Markup,
 }
@@ -26,7 +28,8 @@ pub fn regions(text: &str) -> Vec<Region> {
     let mut current = Region::Merged;
     for line in text.split('\n') {
         let next = match line.get(..7) {
-            Some("<<<<<<<" | "=======") => Region::Side,
+            Some("<<<<<<<") => Region::Ours,
+            Some("=======") => Region::Theirs,
             Some("|||||||") => Region::Markup,
             Some(">>>>>>>") => Region::Merged,
             _ => {

@@ -68,8 +68,8 @@ pub struct Entry {
     /// The variant that the entry is limited to, as an index into the run's variants, or `None` for
     /// all variants.
     pub variant: Option<usize>,
-    /// The variant's name, if the entry gives one in parentheses after the test's name, as reports
-    /// do.
+    /// The variant's name, if it is in parentheses after the test's name, or comes from a table's
+    /// condition.
     pub variant_name: Option<String>,
     /// The mode that the entry is limited to, or `None` for all modes.
     pub mode: Option<String>,
@@ -109,6 +109,11 @@ impl Entry {
     pub fn is_test_name(&self) -> bool {
         let is_wpt_file = self.text.split('/').next() == Some(WPT) && self.extension().is_some();
         self.quoted || !(self.is_pattern() || is_wpt_file)
+    }
+
+    /// Returns whether the entry skips a pattern or a directory.
+    pub fn is_skip_pattern(&self) -> bool {
+        self.outcomes.has(Outcomes::SKIP) && !self.is_test_name()
     }
 
     /// Returns a key that is greater for the more specific of two lines in a plain list.

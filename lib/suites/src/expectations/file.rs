@@ -1,7 +1,7 @@
 //! A status file evaluated for one run: the rules that apply, merged as V8 merges them and indexed
 //! by test name.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 
 use super::outcomes::Outcomes;
@@ -19,6 +19,8 @@ pub struct StatusFile {
     /// Rules that may or may not apply, because their condition or one of their keywords is not
     /// understood. These occur in trees newer than the supported versions.
     pub(super) uncertain: RulesByVariant,
+    /// The outcomes that depend on the variant, by its name. Includes unselected variants.
+    pub(super) special: BTreeMap<String, Rules>,
     pub(super) has_flags: bool,
     /// Whether the rules were matched to tests before they were added. If so, rules that match no
     /// test have already been reported in `warnings`.
@@ -72,6 +74,15 @@ impl StatusFile {
     /// Returns the outcomes of a test that hold in all variants.
     pub fn outcomes(&self, test: &str) -> Outcomes {
         union(self.certain.always.matching(test))
+    }
+
+    /// Returns the variants, selected or not, that have outcomes of their own for a test.
+    pub fn special_variants(&self, test: &str) -> impl Iterator<Item = &String> {
+        let matching = self
+            .special
+            .iter()
+            .filter(move |(_, rules)| rules.matching(test).next().is_some());
+        matching.map(|(variant, _)| variant)
     }
 
     /// Returns the outcomes that one variant's rules add to [`Self::outcomes`].

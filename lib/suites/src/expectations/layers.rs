@@ -7,6 +7,7 @@
 //! the outcome. In other files, every matching rule applies, as in V8.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use flotilla_messages::case::ListContext;
@@ -120,12 +121,27 @@ impl Expectations {
         strict: bool,
     ) -> ListContext {
         let mut context = ListContext::default();
+        let mut special_variants = BTreeSet::from_iter(self.base.special_variants(test.name));
         let mut plain_count = 0;
         for layer in &self.layers {
             if layer.file.plain {
+                if layer
+                    .matching(test, Some((variant, strict)))
+                    .any(Entry::decides)
+                {
+                    context.deciding_list = plain_count;
+                }
                 plain_count += 1;
                 continue;
             }
+            let entries = layer
+                .entries_of(test)
+                .map(|index| &layer.file.entries[index]);
+            special_variants.extend(
+                entries
+                    .filter(|entry| entry.decides())
+                    .flat_map(|entry| &entry.variant_name),
+            );
             let of_layer = layer_outcomes(layer, test, Some((variant, strict)));
             if of_layer.has(Outcomes::DECIDING) {
                 outcomes = of_layer;
@@ -135,12 +151,20 @@ impl Expectations {
                     .any(|entry| entry.message.is_some());
             }
         }
+        context.special_variants = special_variants.into_iter().cloned().collect();
         context.inherited = if outcomes.has(Outcomes::SKIP) {
             vec![Outcome::Skip]
         } else {
             outcomes.expected(strict)
         };
         context
+    }
+
+    /// Whether the file of a rule is a plain list.
+    pub fn is_plain_list(&self, path: &Path) -> bool {
+        self.layers
+            .iter()
+            .any(|layer| layer.file.plain && layer.file.path == path)
     }
 
     /// Whether any layer skips tests by their features.
@@ -291,7 +315,23 @@ fn layer_outcomes(
     for equals in entries.chunk_by(are_equals) {
         outcomes = outcomes.over(equals.iter().map(|entry| entry.outcomes).collect());
     }
+    if layer.file.plain && is_skipped_by_pattern(&entries) {
+        outcomes |= Outcomes::SKIP;
+    }
     outcomes
+}
+
+/// Whether a test is skipped by a pattern or directory, given the lines of one plain list that apply
+/// to it. People skip what crashes or hangs, and such tests usually have generated lines already,
+/// so only an own line with PASS makes an exception.
+pub(super) fn is_skipped_by_pattern(entries: &[&Entry]) -> bool {
+    let deciding = entries
+        .iter()
+        .filter(|entry| entry.outcomes.has(Outcomes::DECIDING));
+    let is_exempt = deciding
+        .max_by_key(|entry| entry.precedence())
+        .is_some_and(|top| top.is_test_name() && top.outcomes.has(Outcomes::PASS));
+    !is_exempt && entries.iter().any(|entry| entry.is_skip_pattern())
 }
 
 impl<'a> AppliedRule<'a> {

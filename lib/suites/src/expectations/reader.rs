@@ -216,6 +216,15 @@ impl Reader<'_> {
     /// Adds a rule to the rules of `variant`, or of all variants. If a part of it is not
     /// understood, adds it to the rules that may hold.
     fn add(&mut self, source: SourceRule, variant: Option<&str>) {
+        if let Some(variant) = variant
+            && source
+                .outcomes
+                .difference(Outcomes::PASS)
+                .has(Outcomes::DECIDING)
+        {
+            let rules = self.file.special.entry(variant.into()).or_default();
+            rules.add(&source.rule, Rule::default(), Outcomes::join);
+        }
         let by_variant = match source.unknown {
             None if source.outcomes.is_empty() && source.flags.is_empty() => return,
             None => &mut self.file.certain,

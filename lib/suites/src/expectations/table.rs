@@ -277,7 +277,6 @@ pub fn entries(
             None => Some(vec![None]),
             Some(when) => matching_variants(text, when, reading)?,
         };
-        // The list is empty if the condition holds only for variants that this run doesn't have.
         let depends_on_variant = variants.as_ref().is_some_and(|list| *list != [None]);
         for feature in &table.features.texts {
             let at = feature.span().start;
@@ -299,6 +298,12 @@ pub fn entries(
                 .flatten()
                 .map(move |variant| (test, *variant))
         }) {
+            // An update of a plain list needs to know the outcomes of unselected variants too.
+            if variant.is_some_and(|name| !reading.selected.contains(&name))
+                && !outcomes.has(Outcomes::DECIDING)
+            {
+                continue;
+            }
             file.entries.push(Entry {
                 condition: table
                     .when
@@ -308,11 +313,12 @@ pub fn entries(
                 flags: table.flags.clone(),
                 settings: settings.clone(),
                 reason: table.reason.clone(),
-                variant,
+                variant_name: variant.map(String::from),
                 ..entry(test.get_ref(), line_of(test.span().start), outcomes)
             });
         }
     }
+    file.resolve_variants(reading.selected);
     Ok(file)
 }
 
@@ -327,15 +333,15 @@ fn entry(text: &str, line: usize, outcomes: Outcomes) -> Entry {
     }
 }
 
-/// The variants for which a condition holds, as indices into the run's variants. `Some(vec![None])`
-/// stands for all variants; `None` means that the condition does not hold.
-type MatchingVariants = Option<Vec<Option<usize>>>;
+/// The variants for which a condition holds. `Some(vec![None])` stands for all variants;
+/// `None` means that the condition does not hold.
+type MatchingVariants<'a> = Option<Vec<Option<&'a str>>>;
 
-fn matching_variants(
+fn matching_variants<'a>(
     text: &str,
     when: &Spanned<String>,
-    reading: Reading<'_>,
-) -> Result<MatchingVariants, Problem> {
+    reading: Reading<'a>,
+) -> Result<MatchingVariants<'a>, Problem> {
     let condition = when.get_ref();
     let start = offset_in(text, &when.span(), condition);
     let evaluate = |variant| {
@@ -355,11 +361,7 @@ fn matching_variants(
     let mut held = Vec::new();
     for variant in reading.all_variants {
         if evaluate(Some(variant))? == Some(true) {
-            let selected = reading
-                .selected
-                .iter()
-                .position(|selected| selected == variant);
-            held.extend(selected.map(Some));
+            held.push(Some(*variant));
         }
     }
     Ok(Some(held))
@@ -543,7 +545,13 @@ mod tests {
         assert_eq!(with("arch == x64"), ["2 a FAIL None"]);
         assert!(with("arch != x64").is_empty());
         assert_eq!(with("variant == default"), ["2 a FAIL Some(1)"]);
-        assert_eq!(with("variant != default"), ["2 a FAIL Some(0)"]);
+        assert_eq!(
+            with("variant != default"),
+            [
+                "2 a FAIL Some(0)",
+                &format!("2 a FAIL Some({})", usize::MAX)
+            ]
+        );
     }
 
     /// Regression: if the run didn't have that variant, the feature was skipped in all the others.

@@ -249,7 +249,7 @@ pub enum OpenError {
         command: String,
     },
     /// A plain list has conflict markers, or lines that contradict each other.
-    #[error("{}\nhelp: to repair the list, run the tests with --write-expectations {}", .0, .0.file.display())]
+    #[error("{}\nhelp: to repair the list, repeat this command with --write-expectations {}\nhelp: if it is for a platform that you do not have, take either side instead, and replay that platform's log", .0, .0.file.display())]
     ListConflict(#[source] Diagnostic),
     /// An expectations file or skip list may be in an unsupported format.
     #[error("{0}\n    {KNOWN_FORMATS}")]

@@ -548,6 +548,10 @@ impl<'a> Instance<'a> {
             reason,
             doubt,
             message,
+            has_listed_timeout: self.outcomes.has(Outcomes::TIMEOUT)
+                && self
+                    .rule_with(Outcomes::TIMEOUT)
+                    .is_some_and(|rule| suite.status.is_plain_list(rule.file)),
             list_context: Box::default(),
         }
     }

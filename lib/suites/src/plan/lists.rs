@@ -59,6 +59,11 @@ impl Products {
         );
         lines.all.extend(unused.iter().map(|(entry, _)| entry.line));
         for suite in &tree.suites {
+            for entry in &list.entries {
+                if list.within(&suite.name, entry).is_some() && !lines.all.contains(&entry.line) {
+                    lines.matched.insert(entry.line);
+                }
+            }
             let forms = path_forms(suite);
             for (entry, _) in &unused {
                 if let Some(name) = list.within(&suite.name, entry)

@@ -173,10 +173,12 @@ pub struct JudgedRun {
 
 impl JudgedRun {
     /// Whether the result is the expected one.
-    pub fn meets(&self, expectation: &crate::Expectation) -> bool {
+    pub fn meets(&self, case: &TestCase) -> bool {
         let diagnosis = self.output.diagnosis.as_ref();
         let is_other_failure = diagnosis.is_some_and(|found| found.lacks_known_message);
-        expectation.allows(self.judgement.outcome) && !is_other_failure
+        let outcome = self.judgement.outcome;
+        let is_slow_pass = outcome == Outcome::Pass && case.is_still_slow(&self.output);
+        (case.expectation.allows(outcome) && !is_other_failure) || is_slow_pass
     }
 }
 

@@ -205,7 +205,8 @@ impl<'a> Attempt<'a> {
         let setup = self.setup();
         let argv = command.argv(setup.launcher.root(), &setup.builtin);
         let marker = setup.run.value(self.lease);
-        let launch = Launch::plain(&argv, &command.env, &command.unset_env, &marker);
+        let env = command.env_at(setup.launcher.root());
+        let launch = Launch::plain(&argv, &env, &command.unset_env, &marker);
         let limits = Limits {
             timeout: command.timeout,
             grace: Some(SETUP_GRACE),

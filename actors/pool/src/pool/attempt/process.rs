@@ -148,7 +148,7 @@ pub(super) fn until_judged<E>(
     limits: Limits,
     once: &mut impl FnMut(Limits, [LongOutputSink<'_>; 2]) -> Result<Ended, E>,
 ) -> Result<Ran, E> {
-    let mut judging = Judging::new(&case.judge, expected);
+    let mut judging = Judging::of_case(case, expected);
     let mut spent = Duration::ZERO;
     let mut started = None;
     loop {

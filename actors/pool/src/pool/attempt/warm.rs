@@ -75,7 +75,7 @@ impl Attempt<'_> {
         match self.try_warm(&case, warm) {
             None if self.switch.is_raised() => LeaseResult::Withdrawn,
             None => self.run_cold(case),
-            Some(WarmResult::Judged(run)) if run.meets(&case.expectation) && !warm.checked => {
+            Some(WarmResult::Judged(run)) if run.meets(&case) && !warm.checked => {
                 LeaseResult::Judged(Box::new(Judged::new(case, run)))
             }
             Some(WarmResult::Judged(run) | WarmResult::Unexplained(run)) => {

@@ -100,9 +100,8 @@ forms! {
         again_env: BTreeMap<String, String>,
         /// The shortest command that reruns a test from `cwd` when followed by its name.
         test_command: String,
-        /// The command that runs the same tests and updates the list of known failures, if the run
-        /// has one.
-        update_command: String,
+        /// For each of `lists`, the command that runs the same tests and updates it.
+        update_commands: Vec<String>,
         /// The plain lists of known failures in order, relative to the root if they are inside it.
         lists: Vec<String>,
         /// The project's variants, whether selected or not.

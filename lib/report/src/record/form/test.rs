@@ -763,6 +763,10 @@ forms! {
         overridden_lists: usize,
         /// Whether that source records the failure's message.
         inherits_message: bool,
+        /// The variants in which `inherited` may differ.
+        special_variants: Vec<String>,
+        /// The index of the last plain list with outcomes for the test.
+        deciding_list: usize,
     }
 }
 
@@ -778,6 +782,8 @@ impl From<ListContext> for ListContextForm {
             has_subtests: context.has_subtests,
             overridden_lists: context.overridden_lists,
             inherits_message: context.inherits_message,
+            special_variants: context.special_variants,
+            deciding_list: context.deciding_list,
         }
     }
 }
@@ -794,6 +800,8 @@ impl From<ListContextForm> for ListContext {
             has_subtests: form.has_subtests,
             overridden_lists: form.overridden_lists,
             inherits_message: form.inherits_message,
+            special_variants: form.special_variants,
+            deciding_list: form.deciding_list,
         }
     }
 }
@@ -839,6 +847,8 @@ impl From<TestCase> for CaseForm {
             doubt,
             // The rule quotes it.
             message: _,
+            // The verdict has taken it into account.
+            has_listed_timeout: _,
             list_context,
         } = expectation;
         let mut form = Self {
@@ -976,6 +986,7 @@ impl CaseForm {
                 reason: self.rule,
                 doubt: self.doubt,
                 message: None,
+                has_listed_timeout: false,
                 list_context: Box::new(self.list_context.into()),
             },
             slow: self.slow,

@@ -18,6 +18,8 @@ pub struct Document {
     pub added: Vec<String>,
     /// The numbers of the lines that are in a conflict, and that no result has settled yet.
     pub disputed: BTreeSet<usize>,
+    /// The numbers of the lines whose test ran in some variant and mode.
+    pub tested: BTreeSet<usize>,
     line_ending: &'static str,
 }
 
@@ -38,22 +40,28 @@ fn is_comment(line: &str) -> bool {
 }
 
 impl Document {
-    /// Splits a text into lines.
+    /// Splits a text into lines. A line that both sides of a conflict have is kept once.
     pub fn new(text: &str) -> Self {
         let mut document = Self {
             lines: BTreeMap::new(),
             added: Vec::new(),
             disputed: BTreeSet::new(),
+            tested: BTreeSet::new(),
             line_ending: if text.contains("\r\n") { "\r\n" } else { "\n" },
         };
         let text = if text.is_empty() { HEADING } else { text };
+        let mut ours = BTreeSet::new();
         for ((number, line), region) in (1..).zip(text.lines()).zip(regions(text)) {
-            if region != Region::Markup {
-                document.lines.insert(number, line.to_owned());
+            if region == Region::Markup || (region == Region::Theirs && ours.remove(line)) {
+                continue;
             }
-            if region == Region::Side {
+            if region == Region::Ours {
+                ours.insert(line);
+            }
+            if region != Region::Merged {
                 document.disputed.insert(number);
             }
+            document.lines.insert(number, line.to_owned());
         }
         document
     }

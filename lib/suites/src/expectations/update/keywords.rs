@@ -69,6 +69,11 @@ pub fn is_flaky(keywords: &Keywords) -> bool {
     keywords.range(..Keyword::Missing).count() > 1
 }
 
+/// Whether the test is skipped or may have several outcomes, so that no run can refute the line.
+pub fn is_lenient(keywords: &Keywords) -> bool {
+    is_flaky(keywords) || keywords.contains(&Keyword::Test(Outcome::Skip))
+}
+
 /// Whether a line has something that the results of one run cannot restore.
 pub fn is_handwritten(entry: &Entry) -> bool {
     let generated = Outcomes::PASS | Outcomes::FAIL | Outcomes::CRASH | Outcomes::TIMEOUT;

@@ -1,8 +1,9 @@
 //! Updates a plain list with the results of a run (`--write-expectations`).
 //!
 //! As in a lock file, the generated lines depend only on the results, and not on earlier updates.
-//! What people wrote is kept, and so is the expectation of anything that did not run. Nothing here
-//! reads a file or a tree, so live runs and replays give the same list.
+//! What people wrote is kept, and so is the expectation of anything that did not run, except that
+//! variants follow `default`. Nothing here reads a file or a tree, so live runs and replays give
+//! the same list.
 
 mod cover;
 mod document;
@@ -16,11 +17,12 @@ use std::sync::Arc;
 
 use self::document::Document;
 pub use self::document::HEADING;
-use self::keywords::{Topic, is_handwritten};
+use self::keywords::{Topic, is_handwritten, is_lenient, keywords_of};
 use self::one_test::OneTest;
 pub use self::results::Results;
-use super::conflicts::contradictions;
-use super::entries::{EntryFile, Layer, Naming, TEST262};
+use self::results::TestId;
+use super::conflicts::{Region, contradictions, regions};
+use super::entries::{Entry, EntryFile, Layer, Naming, TEST262};
 use super::plain;
 use crate::syntax::python::Diagnostic;
 
@@ -32,9 +34,18 @@ pub enum UpdateError {
     Syntax(#[from] Diagnostic),
     /// The line with this number and text is in a conflict, and the run has no result for it.
     #[error(
-        "line {0} is in a conflict, and this run has no result for it\n    {1}\nhelp: run that test too; if it is skipped or deleted, resolve this conflict by hand"
+        "line {0} is in a conflict, and this run has no result for it\n    {1}\nhelp: run that test in all variants (--variants exhaustive) and without later lists, or resolve this conflict by hand"
     )]
     Unsettled(usize, String),
+    /// These lines, each with its number, would hide a regression if one branch has deleted them.
+    #[error(
+        "only one side of a conflict has these lines, and a run cannot tell if they are still needed\n    {}\nhelp: delete each line, or move it outside the conflict markers",
+        .0.join("\n    ")
+    )]
+    OneSided(Vec<String>),
+    /// A name in a replayed log would break this line.
+    #[error("a name has a control character: {0:?}")]
+    ControlCharacter(String),
 }
 
 /// The lines of a list that match no test, by their numbers.
@@ -44,6 +55,9 @@ pub struct UnmatchedLines {
     pub all: BTreeSet<usize>,
     /// Those whose test's file is gone.
     pub deleted: BTreeSet<usize>,
+    /// The other lines of the suites that ran completely. If such a line's test has no result, it
+    /// was skipped.
+    pub matched: BTreeSet<usize>,
 }
 
 /// A run's other plain lists, and its project's variants.
@@ -68,6 +82,8 @@ pub struct UpdatedList {
     pub pruned: Vec<String>,
     /// The full names of the tests whose unexpected results were not recorded.
     pub unrecorded: Vec<String>,
+    /// The full names of the tests that passed, but too slowly to lose their TIMEOUT.
+    pub slow: Vec<String>,
 }
 
 fn without_byte_order_mark(text: &str) -> &str {
@@ -89,6 +105,42 @@ impl Updater {
         )?)
     }
 
+    /// Checks that both sides of a list's conflicts have the same lines with SKIP or several outcomes.
+    ///
+    /// # Errors
+    /// [`UpdateError::OneSided`]
+    pub fn check_repairable(&self, text: &str) -> Result<(), UpdateError> {
+        let text = without_byte_order_mark(text);
+        let mut lenient = Vec::new();
+        for ((number, line), side) in (1..).zip(text.lines()).zip(regions(text)) {
+            if matches!(side, Region::Ours | Region::Theirs)
+                && let Ok(Some(entry)) = plain::entry(line, 0, &[])
+                && is_lenient(&keywords_of(&entry))
+            {
+                let meaning = Entry {
+                    has_comment: false,
+                    reason: None,
+                    ..entry
+                };
+                lenient.push((side, meaning, format!("line {number}: {line}")));
+            }
+        }
+        let mut one_sided = Vec::new();
+        for (side, meaning, line) in &lenient {
+            if !lenient
+                .iter()
+                .any(|(other_side, other, _)| other_side != side && other == meaning)
+            {
+                one_sided.push(line.clone());
+            }
+        }
+        if one_sided.is_empty() {
+            Ok(())
+        } else {
+            Err(UpdateError::OneSided(one_sided))
+        }
+    }
+
     /// Updates the list at `path`, which has this text.
     ///
     /// # Errors
@@ -100,6 +152,7 @@ impl Updater {
         results: &Results,
         find_unmatched: impl FnOnce(&Arc<EntryFile>) -> UnmatchedLines,
     ) -> Result<UpdatedList, UpdateError> {
+        self.check_repairable(text)?;
         let mut lists = self.earlier.clone();
         lists.push(self.read_list(path, text)?);
         lists.extend_from_slice(&self.later);
@@ -114,9 +167,11 @@ impl Updater {
         });
         let generated = BTreeSet::from_iter(generated.map(|entry| entry.line));
         document.disputed.retain(|line| generated.contains(line));
+        let mut contradicting = BTreeSet::new();
         for (first, second) in contradictions(entries) {
-            document.disputed.extend([first.line, second.line]);
+            contradicting.extend([first.line, second.line]);
         }
+        document.disputed.extend(&contradicting);
 
         let mut unrecorded = BTreeSet::from_iter(&results.unrecordable);
         let mut layers_by_suite: HashMap<&str, Vec<Layer>> = HashMap::new();
@@ -145,6 +200,19 @@ impl Updater {
             pruned.extend(document.lines.remove(line));
             document.disputed.remove(line);
         }
+        // The lines of skipped tests are kept, unless the list would remain invalid.
+        for line in unmatched.matched.difference(&contradicting) {
+            if !document.tested.contains(line) {
+                document.disputed.remove(line);
+            }
+        }
+        if let Some(line) = document
+            .added
+            .iter()
+            .find(|line| line.contains(char::is_control))
+        {
+            return Err(UpdateError::ControlCharacter(line.clone()));
+        }
         if let Some(&number) = document.disputed.first() {
             let line = text.lines().nth(number - 1).unwrap_or_default();
             return Err(UpdateError::Unsettled(number, line.to_owned()));
@@ -156,10 +224,8 @@ impl Updater {
         Ok(UpdatedList {
             pruned,
             unmatched: unmatched.cloned().collect(),
-            unrecorded: unrecorded
-                .iter()
-                .map(|id| format!("{}/{}", id.suite, id.name))
-                .collect(),
+            unrecorded: unrecorded.into_iter().map(TestId::full_name).collect(),
+            slow: results.slow_passes.iter().map(TestId::full_name).collect(),
             text: document.into_text(),
         })
     }

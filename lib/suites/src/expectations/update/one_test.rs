@@ -15,15 +15,22 @@ use flotilla_messages::{Outcome, SubtestStatus};
 
 use super::cover::{Goal, KeptLines, Scope, fewest_lines};
 use super::document::Document;
-use super::keywords::{Keyword, Keywords, Topic, is_flaky, is_handwritten, keywords_of, spelled};
+use super::keywords::{
+    Keyword, Keywords, Topic, is_flaky, is_handwritten, is_lenient, keywords_of, spelled,
+};
 use super::results::{InstanceResult, TestId};
 use crate::expectations::entries::Layer;
+use crate::expectations::layers::is_skipped_by_pattern;
 use crate::expectations::plain::{ANY_VARIANT, with_new_outcomes, written};
 use crate::expectations::subtests::SEPARATOR;
-use crate::expectations::{Entry, Subject};
+use crate::expectations::{Entry, Outcomes, Subject};
+
+/// The variant that the others follow if they did not run.
+const DEFAULT: &str = "default";
 
 const PASS: Keyword = Keyword::Test(Outcome::Pass);
 const FAIL: Keyword = Keyword::Test(Outcome::Fail);
+const TIMEOUT: Keyword = Keyword::Test(Outcome::Timeout);
 const SKIP: Keyword = Keyword::Test(Outcome::Skip);
 const SUBTEST_PASS: Keyword = Keyword::Subtest(SubtestStatus::Pass);
 
@@ -46,6 +53,19 @@ struct Lines<'a> {
     own: Vec<&'a Entry>,
     /// The other lines, each with the index of its list.
     others: Vec<(usize, &'a Entry)>,
+}
+
+impl<'a> Lines<'a> {
+    /// Returns the own line that is in force in a variant and mode.
+    fn own_line(&self, variant: &str, mode: &str) -> Option<&'a Entry> {
+        let covering = self
+            .own
+            .iter()
+            .copied()
+            .filter(|entry| entry.covers(variant, mode));
+        // In a conflict, a slow test must find its TIMEOUT on either side.
+        covering.max_by_key(|entry| (entry.precedence(), entry.outcomes.has(Outcomes::TIMEOUT)))
+    }
 }
 
 impl<'a> OneTest<'a> {
@@ -160,11 +180,14 @@ impl<'a> OneTest<'a> {
     /// Updates the own lines about one topic. Returns whether they now describe all unexpected
     /// results.
     fn update_topic(&self, topic: &Topic, lines: &Lines<'a>, document: &mut Document) -> bool {
+        document
+            .tested
+            .extend(lines.own.iter().map(|entry| entry.line));
         let mut kept = KeptLines::new();
-        for entry in lines.own.iter().filter(|entry| is_handwritten(entry)) {
+        for entry in lines.own.iter().filter(|entry| self.is_kept(entry)) {
             let fixed = kept.entry(Scope::of(entry)).or_default();
             let keywords = keywords_of(entry);
-            if is_flaky(&keywords) || keywords.contains(&SKIP) {
+            if is_lenient(&keywords) {
                 fixed.get_or_insert_default().extend(keywords);
             }
         }
@@ -174,21 +197,25 @@ impl<'a> OneTest<'a> {
         let mut goals = Vec::new();
         let mut old_scopes = Vec::new();
         for (mode, variant) in self.instances() {
-            let own_line = lines.own.iter().rfind(|entry| entry.covers(variant, mode));
-            let old_scope = own_line.map(|entry| Scope::of(entry));
-            let own = own_line.map(|entry| keywords_of(entry));
-            let result = self
-                .results
-                .iter()
-                .find(|result| result.is_in(variant, mode));
-            let goal = result.and_then(|result| {
-                let below = self.below(topic, result, &lines.others)?;
-                goal(topic, result, own.as_ref(), below)
-            });
+            let own_line = lines.own_line(variant, mode);
+            let old_scope = own_line.map(Scope::of);
+            let own = own_line.map(keywords_of);
+            let result = self.result_in(variant, mode);
+            let goal = match result {
+                Some(result) => self.goal_in(variant, topic, result, lines),
+                None => self.goal_following_default(variant, mode, topic, lines),
+            };
             if goal.is_none() {
                 let observed = result.and_then(|result| result.topics.get(topic));
                 is_recorded &= observed.is_none_or(|observed| !observed.is_unexpected);
-                unsettled.extend(old_scope);
+                let is_skipped = lines.others.iter().any(|(list, entry)| {
+                    *list >= self.target
+                        && entry.outcomes.has(Outcomes::SKIP)
+                        && entry.covers(variant, mode)
+                });
+                if !is_skipped {
+                    unsettled.extend(old_scope);
+                }
             }
             // Without a result to record, the expectation must stay as it is.
             let goal = goal.unwrap_or(Goal {
@@ -227,16 +254,99 @@ impl<'a> OneTest<'a> {
         is_recorded
     }
 
-    /// Returns the expectation below the own lines, or `None` if a later list overrides them.
+    /// Whether a line has to remain. `FAIL TIMEOUT` does not once its test is fixed: an update writes
+    /// that for a slow failure, and with PASS added, it would accept a regression.
+    fn is_kept(&self, entry: &Entry) -> bool {
+        let is_quick_pass = |result: &InstanceResult| {
+            let observed = result.topics.get(&Topic::Test);
+            !result.is_still_slow
+                && observed.is_some_and(|observed| observed.keywords == [PASS].into())
+        };
+        let is_fixed = entry.outcomes == Outcomes::FAIL | Outcomes::TIMEOUT
+            && !entry.has_comment
+            && self.results.iter().all(is_quick_pass);
+        is_handwritten(entry) && !is_fixed
+    }
+
+    fn result_in(&self, variant: &str, mode: &str) -> Option<&'a InstanceResult> {
+        self.results
+            .iter()
+            .find(|result| result.is_in(variant, mode))
+    }
+
+    /// Whether the updated list has a pattern that skips the test, unless an own line has PASS.
+    fn has_skip_pattern(&self, variant: &str, mode: &str, lines: &Lines<'_>) -> bool {
+        lines.others.iter().any(|(list, entry)| {
+            *list == self.target && entry.is_skip_pattern() && entry.covers(variant, mode)
+        })
+    }
+
+    /// Decides what the own lines must say if `variant` has this result. Returns `None` if that
+    /// cannot be recorded.
+    fn goal_in(
+        &self,
+        variant: &'a str,
+        topic: &Topic,
+        result: &'a InstanceResult,
+        lines: &Lines<'_>,
+    ) -> Option<Goal<'a>> {
+        let mode = result.context.mode();
+        let own = lines.own_line(variant, mode).map(keywords_of);
+        let below = self.below(variant, topic, result, &lines.others)?;
+        let goal = goal(topic, result, own.as_ref(), below)?;
+        if self.has_skip_pattern(variant, mode, lines) {
+            // Adding or removing PASS would change whether the test runs. A flaky line only grows.
+            let own = own?;
+            let keeps_pass = is_flaky(&own) || goal.keywords.as_ref()?.contains(&PASS);
+            if !own.contains(&PASS) || !keeps_pass {
+                return None;
+            }
+        }
+        Some(Goal { variant, ..goal })
+    }
+
+    /// Applies the result of `default` to a variant that did not run, if both had the same
+    /// expectation. A wrong guess fails that variant's next run, which can then record its result.
+    fn goal_following_default(
+        &self,
+        variant: &'a str,
+        mode: &str,
+        topic: &Topic,
+        lines: &Lines<'_>,
+    ) -> Option<Goal<'a>> {
+        let result = self.result_in(DEFAULT, mode)?;
+        let below = |variant| self.below(variant, topic, result, &lines.others);
+        let old = |variant| {
+            lines
+                .own_line(variant, mode)
+                .map(keywords_of)
+                .or(below(variant))
+        };
+        let default_goal = self.goal_in(DEFAULT, topic, result, lines)?;
+        let new = if default_goal.needs_line {
+            default_goal.keywords
+        } else {
+            below(DEFAULT)
+        };
+        // A variant that has the new expectation already would follow in the next update.
+        if ![old(DEFAULT), new].contains(&old(variant)) {
+            return None;
+        }
+        self.goal_in(variant, topic, result, lines)
+    }
+
+    /// Returns the expectation below the own lines in a variant and the mode of `result`, or `None`
+    /// if a later list overrides them.
     fn below(
         &self,
+        variant: &str,
         topic: &Topic,
         result: &InstanceResult,
         others: &[(usize, &Entry)],
     ) -> Option<Keywords> {
         let context = &result.context;
         let mut others = others.to_vec();
-        others.retain(|(_, entry)| entry.covers(&result.variant, context.mode()));
+        others.retain(|(_, entry)| entry.covers(variant, context.mode()));
         if others.iter().any(|(list, _)| *list > self.target) {
             return None;
         }
@@ -255,15 +365,20 @@ impl<'a> OneTest<'a> {
         if context.overridden_lists > self.target {
             return None;
         }
+        let is_special = |name: &String| name == variant || *name == result.variant;
         let mut keywords: Keywords = match others.last() {
             Some(&(top_list, top)) if top_list >= context.overridden_lists => {
-                others.retain(|(list, entry)| {
-                    *list == top_list && entry.precedence() == top.precedence()
-                });
-                others
-                    .iter()
-                    .flat_map(|(_, entry)| keywords_of(entry))
-                    .collect()
+                others.retain(|(list, _)| *list == top_list);
+                let mut entries = Vec::from_iter(others.iter().map(|(_, entry)| *entry));
+                if is_skipped_by_pattern(&entries) {
+                    return Some([SKIP].into());
+                }
+                entries.retain(|entry| entry.precedence() == top.precedence());
+                entries.into_iter().flat_map(keywords_of).collect()
+            }
+            // The result does not say what this variant inherits. Like a SKIP, that is left alone.
+            _ if variant != result.variant && context.special_variants.iter().any(is_special) => {
+                [SKIP].into()
             }
             _ => context
                 .inherited
@@ -288,7 +403,7 @@ impl<'a> OneTest<'a> {
         document: &mut Document,
     ) {
         let mut own = own.to_vec();
-        own.sort_by_key(|entry| !is_handwritten(entry));
+        own.sort_by_key(|entry| !self.is_kept(entry));
         let mut present = BTreeSet::new();
         for entry in own {
             let scope = Scope::of(entry);
@@ -299,7 +414,7 @@ impl<'a> OneTest<'a> {
                     .mode
                     .is_some_and(|mode| ![SLOPPY, STRICT].contains(&mode) && !self.has_mode(mode));
             match wanted.get(&scope) {
-                Some(keywords) if is_first || is_handwritten(entry) => {
+                Some(keywords) if is_first || self.is_kept(entry) => {
                     if *keywords != keywords_of(entry)
                         && let Some(line) = document.lines.get_mut(&entry.line)
                     {
@@ -307,7 +422,7 @@ impl<'a> OneTest<'a> {
                             .unwrap_or_else(|| self.line(topic, scope, keywords));
                     }
                 }
-                None if is_handwritten(entry) || is_foreign => {}
+                None if self.is_kept(entry) || is_foreign => {}
                 _ => {
                     document.lines.remove(&entry.line);
                 }
@@ -401,6 +516,9 @@ fn goal<'a>(
     if observed.attempt_count < result.attempt_count || was_missed_elsewhere {
         keywords.insert(Keyword::Missing);
     }
+    if result.is_still_slow {
+        keep_slower_results(&mut keywords, own.unwrap_or(&below));
+    }
     if is_flaky(&below) {
         // Someone has exempted this test from a flaky pattern.
         if own == Some(&keywords)
@@ -415,11 +533,27 @@ fn goal<'a>(
         );
     }
     // Without a line that shows how far the file gets, a known error would hide an earlier one.
-    let marks_progress = observed.is_last_reached && may_be_missing;
+    let was_last_reached = result.is_still_slow && own == Some(&keywords);
+    let marks_progress = (observed.is_last_reached || was_last_reached) && may_be_missing;
     let has_new_message = result.context.inherits_message
         && keywords.contains(&FAIL)
         && (observed.is_unexpected || own.is_some());
     let needs_line =
         !keywords.is_subset(&below) || below.contains(&SKIP) || marks_progress || has_new_message;
     goal(keywords, needs_line)
+}
+
+/// Adds the `listed` results that a slower machine would still have.
+fn keep_slower_results(keywords: &mut Keywords, listed: &Keywords) {
+    for &keyword in listed {
+        let is_timeout = keyword == TIMEOUT
+            || matches!(keyword, Keyword::Subtest(status) if status.is_unfinished());
+        if is_timeout {
+            // A listed timeout allows a slow pass already.
+            keywords.retain(|other| ![PASS, SUBTEST_PASS].contains(other));
+        }
+        if is_timeout || keyword == Keyword::Missing {
+            keywords.insert(keyword);
+        }
+    }
 }

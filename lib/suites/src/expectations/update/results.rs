@@ -16,6 +16,8 @@ pub struct Results {
     pub(super) names_by_file: HashMap<String, String>,
     /// The tests with an unexpected result that no line can describe.
     pub(super) unrecordable: BTreeSet<TestId>,
+    /// The tests whose pass was expected only because they are still slow.
+    pub(super) slow_passes: BTreeSet<TestId>,
 }
 
 /// A test, regardless of its variant and mode.
@@ -25,6 +27,13 @@ pub struct TestId {
     pub name: String,
     /// See [`ListContext::file`].
     pub file: Option<String>,
+}
+
+impl TestId {
+    /// Returns the name with the suite.
+    pub fn full_name(&self) -> String {
+        format!("{}/{}", self.suite, self.name)
+    }
 }
 
 /// The results of a test in one variant and mode, across all attempts, rounds and builds.
@@ -38,6 +47,8 @@ pub struct InstanceResult {
     pub ended_early: bool,
     /// Whether an attempt crashed or timed out, so that its last subtest depends on the machine.
     pub was_killed: bool,
+    /// Whether an attempt finished instead of timing out, but would time out on a slower machine.
+    pub is_still_slow: bool,
     /// The labels of the lines that matched no subtest.
     pub missing: BTreeSet<String>,
 }
@@ -78,6 +89,10 @@ impl Results {
         if let Some(file) = case.source_file() {
             self.names_by_file
                 .insert(file.to_owned(), report.name.path());
+        }
+
+        if report.as_expected && !case.expectation.allows(report.outcome) {
+            self.slow_passes.insert(id.clone());
         }
 
         let context = &*case.expectation.list_context;
@@ -130,9 +145,14 @@ impl InstanceResult {
     }
 
     fn add(&mut self, attempt: &TestReport, case: &TestCase) {
-        if attempt.output.is_none() {
+        let Some(output) = &attempt.output else {
             return;
-        }
+        };
+        // If a slow pass is unexpected, the TIMEOUT comes from a status file.
+        self.is_still_slow |= case.expectation.allows(Outcome::Timeout)
+            && !output.timed_out
+            && case.is_near_timeout(output.duration)
+            && (attempt.as_expected || attempt.outcome != Outcome::Pass);
         self.attempt_count += 1;
         let Some(subtests) = attempt.subtests() else {
             self.observe(
@@ -146,7 +166,7 @@ impl InstanceResult {
         self.observe(
             Topic::Test,
             Keyword::Test(process),
-            case.expectation.allows(process),
+            attempt.as_expected || case.expectation.allows(process),
         );
         for subtest in &subtests.results {
             self.observe(

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use flotilla_messages::Outcome::{self, Crash, Fail, Pass, Timeout};
+use flotilla_messages::Outcome::{self, Crash, Fail, Pass, Skip, Timeout};
 use flotilla_messages::case::ListContext;
 use flotilla_messages::{Output, TestCase, TestReport};
 use proptest::prelude::*;
@@ -25,9 +25,12 @@ fn expected(lists: &[&str], name: &str, instance: usize) -> Vec<Outcome> {
         expectations.layers.push(Layer::new(&Arc::new(file), "s"));
     }
     let variant_and_mode = Some((instance / 2, instance % 2 == 1));
-    expectations
-        .layered(Subject::named(name), Outcomes::empty(), variant_and_mode)
-        .expected(false)
+    let outcomes = expectations.layered(Subject::named(name), Outcomes::empty(), variant_and_mode);
+    if outcomes.has(Outcomes::SKIP) {
+        vec![Skip]
+    } else {
+        outcomes.expected(false)
+    }
 }
 
 fn list(text: &str) -> EntryFile {
@@ -72,6 +75,7 @@ fn try_update(lists: [&str; 3], run: &Run, is_complete: bool) -> Result<UpdatedL
         UnmatchedLines {
             deleted: all.clone(),
             all,
+            ..UnmatchedLines::default()
         }
     })
 }
@@ -133,7 +137,7 @@ fn what_did_not_run_keeps_its_expectation() {
         "a:P-P-",
         "s/a (strict) FAIL; s/b FAIL",
     );
-    check("", "a:F---", "s/a (default, sloppy) FAIL");
+    check("", "a:--F-", "s/a (jit, sloppy) FAIL");
     check("s/a (strict) FAIL", "a:F-F-", "s/a FAIL");
     check("s/a (other) FAIL", "a:PPPP", "s/a (other) FAIL");
 }
@@ -144,6 +148,8 @@ fn what_people_wrote_is_kept() {
     check("s/a SLOW FAIL", "a:CCCC", "s/a SLOW CRASH");
     check("s/a SLOW", "a:FFFF", "s/a SLOW; s/a FAIL");
     check("s/a SKIP; s/b", "a:PPPP b:FFFF", "s/a SKIP; s/b");
+    check("s/a FAIL TIMEOUT", "a:TTTT", "s/a FAIL TIMEOUT");
+    check("s/a FAIL TIMEOUT", "a:PPPP", "");
     check("s/a PASS FAIL", "a:PPPP", "s/a PASS FAIL");
     check("s/a PASS FAIL", "a:PTPP", "s/a PASS FAIL TIMEOUT");
     check("s/ FAIL", "a:PPPP b:FFFF", "s/ FAIL; s/a PASS");
@@ -152,7 +158,64 @@ fn what_people_wrote_is_kept() {
         "a:PPPP b:FFFF",
         "s/* PASS FAIL; s/a PASS",
     );
-    check("s/* SKIP; s/a FAIL", "a:PPPP", "s/* SKIP; s/a PASS");
+    check("s/* SKIP; s/a FAIL", "a:PPPP", "s/* SKIP; s/a FAIL");
+}
+
+#[test]
+fn variants_follow_default_if_they_had_its_expectation() {
+    check("", "a:FF--", "s/a FAIL");
+    check("s/a FAIL", "a:PP--", "");
+    check(
+        "s/a FAIL; s/a (jit, strict) CRASH",
+        "a:PP--",
+        "s/a (jit, strict) CRASH",
+    );
+    for other in ["s/* (jit) CRASH", "s/* (jit) SKIP"] {
+        let line = "s/a (default, sloppy) FAIL";
+        check_lists([other, "", ""], "a:FP--", line);
+        check_lists(["", "", other], "a:FP--", line);
+        check(other, "a:FP--", &format!("{other}; {line}"));
+    }
+    // The common list has caught up with a platform's.
+    check_lists(["s/a FAIL", "s/a FAIL", ""], "a:FF--", "");
+}
+
+#[test]
+fn only_an_own_pass_overrides_a_skipped_directory() {
+    assert_eq!(expected(&["s/ SKIP\ns/a (jit) CRASH"], "a", 2), [Skip]);
+    assert_eq!(expected(&["s/ SKIP\ns/a* (jit) PASS"], "a", 2), [Skip]);
+    assert_eq!(expected(&["s/ SKIP\ns/a PASS FAIL"], "a", 0), [Fail, Pass]);
+    assert_eq!(expected(&["s/ SKIP", "s/a FAIL"], "a", 0), [Fail]);
+
+    let text = "s/ SKIP\ns/a PASS\n";
+    let updated = try_update(["", text, ""], &run("a:FFFF"), false).unwrap();
+    assert_eq!(updated.text, text);
+    assert_eq!(updated.unrecorded, ["s/a"]);
+}
+
+#[test]
+fn a_repair_does_not_restore_a_line_that_would_hide_a_regression() {
+    for line in [
+        "s/b SKIP",
+        "s/b PASS FAIL",
+        "s/ SKIP",
+        "feature:Temporal SKIP",
+    ] {
+        let text = format!("<<<<<<<\n{line}\n|||||||\n{line}\n=======\n>>>>>>>\n");
+        let updated = try_update(["", &text, ""], &run("a:PPPP"), false);
+        let wanted = [format!("line 2: {line}")];
+        assert!(matches!(updated, Err(UpdateError::OneSided(lines)) if lines == wanted));
+        check(
+            &format!("<<<<<<<; {line}; =======; {line}; >>>>>>>"),
+            "a:PPPP",
+            line,
+        );
+        check(
+            &format!("<<<<<<<; s/a; |||||||; {line}; =======; >>>>>>>"),
+            "a:PP--",
+            "",
+        );
+    }
 }
 
 #[test]
@@ -189,8 +252,13 @@ fn a_list_has_only_its_differences() {
 
 #[test]
 fn conflicts_are_repaired_only_with_results() {
-    let diff3 = "<<<<<<< HEAD; s/a; # ours; ||||||| base; s/old; =======; s/b SKIP; >>>>>>> topic";
-    check(diff3, "a:CCCC", "s/a CRASH; # ours; s/b SKIP");
+    let diff3 = "<<<<<<< HEAD; s/a; # ours; ||||||| base; s/old; =======; s/b SLOW; >>>>>>> topic";
+    check(diff3, "a:CCCC", "s/a CRASH; # ours; s/b SLOW");
+    check_lists(
+        ["", "<<<<<<<; s/a; =======; >>>>>>>", "s/a (jit) SKIP"],
+        "a:FF-F",
+        "s/a",
+    );
     check("s/a PASS; s/a FAIL", "a:FFFF", "s/a FAIL");
     check(
         "s/a CRASH; s/a PASS FAIL # flaky",
@@ -200,7 +268,7 @@ fn conflicts_are_repaired_only_with_results() {
     for text in [diff3, "s/a PASS; s/a FAIL", "s/* PASS; s/* FAIL"] {
         let text = text.replace("; ", "\n");
         assert!(list(&text).conflict.is_some());
-        let updated = try_update(["", &text, ""], &run("a:FF--"), false);
+        let updated = try_update(["", &text, ""], &run("a:--FF"), false);
         assert!(matches!(updated, Err(UpdateError::Unsettled(..))), "{text}");
     }
     assert!(
@@ -223,7 +291,56 @@ fn any_run(is_complete: bool) -> impl Strategy<Value = Run> {
     )
 }
 
+/// Generates lines that a person might add to a list.
+fn any_patterns() -> impl Strategy<Value = String> {
+    let lines = vec![
+        "s/a* SKIP\n",
+        "s/b* (jit) SKIP\n",
+        "s/c* FAIL\n",
+        "s/* (jit, strict) CRASH\n",
+    ];
+    prop::sample::subsequence(lines, 0..3).prop_map(|lines| lines.concat())
+}
+
 proptest! {
+    #[test]
+    fn an_update_of_either_list_makes_its_run_green_and_is_stable(
+        history in [any_run(false), any_run(false)],
+        patterns in [any_patterns(), any_patterns()],
+        mut last in any_run(false),
+        target in 0..2_usize,
+    ) {
+        let common = try_update(["", "", ""], &history[0], false).unwrap().text;
+        let platform = try_update([&common, "", ""], &history[1], false).unwrap().text;
+        let old = [common + &patterns[0], platform + &patterns[1]];
+        let expects = |lists: &[String; 2], name: &str, instance| expected(&[&lists[0], &lists[1]], name, instance);
+        for (name, outcomes) in &mut last {
+            for (instance, outcome) in outcomes.iter_mut().enumerate() {
+                if expects(&old, name, instance) == [Skip] {
+                    *outcome = None;
+                }
+            }
+        }
+        let update = |[common, platform]: &[String; 2]| {
+            let lists = if target == 0 { ["", common, platform] } else { [common, platform, ""] };
+            try_update(lists, &last, false).unwrap()
+        };
+
+        let updated = update(&old);
+        let mut new = old.clone();
+        new[target] = updated.text;
+        prop_assert_eq!(&update(&new).text, &new[target]);
+        for (name, outcomes) in &last {
+            for (instance, outcome) in outcomes.iter().enumerate() {
+                let allowed = expects(&new, name, instance);
+                prop_assert_eq!(allowed == [Skip], expects(&old, name, instance) == [Skip]);
+                if let Some(outcome) = outcome && updated.unrecorded.is_empty() {
+                    prop_assert!(allowed.contains(outcome));
+                }
+            }
+        }
+    }
+
     #[test]
     fn a_complete_update_does_not_depend_on_the_history(
         common in any_run(false),
