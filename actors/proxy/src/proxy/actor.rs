@@ -322,7 +322,7 @@ impl PeerProxy {
         {
             *text += &format!("; the largest input is {} ({})", dir.display(), bytes(size));
         }
-        if let CloseReason::StoreUnusable(text) = reason
+        if let CloseReason::StoreUnusable(text) | CloseReason::InputsTooLarge(text) = reason
             && let Reach::Worker(start) = &self.target.reach
         {
             *text += &format!("; {}", start.store_advice());

@@ -101,9 +101,9 @@ impl Reporter for OmittedTrees {
             EventKind::RunFinished(end) if self.may_be_needed || !end.infra_errors.is_empty() => {
                 notice!(
                     "runner: build directories were not sent to other machines: {}\n\
-                 help: if tests need files from them, add those with --inputs",
+                     help: if tests need files from them, add those with --inputs",
                     Vec::from_iter(self.names.clone()).join(", ")
-                )
+                );
             }
             _ => {}
         }
