@@ -46,7 +46,8 @@ fn mentioned_path(word: &str, dir: &str, root: &Path) -> Option<PathBuf> {
     let mut path = &word[word.find(&format!("{dir}/")).unwrap_or(0)..];
     if let Some((fixed, _)) = path.split_once('{') {
         // The placeholder varies by test, so its whole directory is needed.
-        (path, _) = fixed.rsplit_once('/')?;
+        let (directory, _) = fixed.rsplit_once('/')?;
+        path = directory;
     }
     let path = normalize(Path::new(path));
     (path.starts_with(dir) && root.join(&path).exists()).then_some(path)
