@@ -237,7 +237,11 @@ fn directories_are_expanded_in_variables_and_flags() {
     project.tree.file("target/a", "");
     says(&run(&mut project.command("")), 0, &["1 passed"]);
 
-    for setting in ["env.A = '{build}/lib'", "flags = ['--{build}']"] {
+    for setting in [
+        "env.A = '{build}/lib'",
+        "flags = ['--{build}']",
+        "[[expect]]\ntests = 'a'\nflags = ['-I{build}']",
+    ] {
         let ran = run(&mut Project::new("", setting).command(""));
         says(&ran, 5, &["suite.toml:", "{build} is not allowed here"]);
     }

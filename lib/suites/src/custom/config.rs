@@ -539,6 +539,12 @@ fn check_values(raw: &SuiteToml) -> Result<(), Problem> {
         check_variable(name.get_ref(), value).map_err(|why| Problem::in_value(name, why))?;
         check_directory_placeholders(value).map_err(|why| Problem::in_value(name, why))?;
     }
+    for table in &raw.expect {
+        for flag in &table.get_ref().flags {
+            check_directory_placeholders(flag)
+                .map_err(|why| Problem::new(table.span().start, why))?;
+        }
+    }
     for flag in &raw.flags {
         check_directory_placeholders(flag.get_ref()).map_err(|why| Problem::in_value(flag, why))?;
     }

@@ -42,7 +42,7 @@ pub struct Expect {
     #[cfg_attr(test, schemars(with = "String"))]
     reason: Option<String>,
     /// Additional flags to pass to the tests.
-    flags: Vec<String>,
+    pub flags: Vec<String>,
     /// The timeout in seconds. Not affected by timeout factors.
     #[cfg_attr(test, schemars(with = "Seconds"))]
     timeout: Option<Spanned<Seconds>>,
