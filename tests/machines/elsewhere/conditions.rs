@@ -107,6 +107,19 @@ fn a_suppressions_file_is_sent_only_from_inside_the_project() {
 }
 
 #[test]
+fn suppressions_beside_the_engine_or_of_a_suite_are_sent() {
+    let project = Project::new(
+        "cat target/release/lsan .ci/asan .ci/tsan",
+        "env.ASAN_OPTIONS = 'suppressions=.ci/asan'\nenv.TSAN_OPTIONS = 'suppressions={root}/.ci/tsan'\n",
+    );
+    for file in ["target/release/lsan", ".ci/asan", ".ci/tsan"] {
+        project.tree.file(file, "");
+    }
+    let ran = run(project.command("").env("LSAN_OPTIONS", "suppressions=lsan"));
+    says(&ran, 0, &[]);
+}
+
+#[test]
 fn build_trees_are_left_out_except_for_what_is_named() {
     let settings = "inputs = ['target/input']\nflags = ['--lib=target/flag', '-Itarget/include']\n\
         stdin = '{root}/target/stdin/{name}'\n# Build into target/ first.\n";

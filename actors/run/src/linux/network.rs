@@ -225,7 +225,7 @@ impl NetworkSetup {
         omitted_trees: &mut OmittedTrees,
     ) -> Result<PeersOptions, PeersError> {
         let machines = &needs.request.machines;
-        let platforms = platforms(needs, &self.environment.files, omitted_trees)?;
+        let platforms = platforms(needs, &self.environment, omitted_trees)?;
         let Executors {
             targets,
             launch,

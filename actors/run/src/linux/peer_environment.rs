@@ -1,13 +1,14 @@
 //! Decides which environment variables tests get on other machines. The environment contains
 //! secrets, so only well-known variables and those of `--env` are sent, and values are never printed.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use flotilla_messages::Program;
-use flotilla_messages::case::ROOT;
+use flotilla_messages::case::{ROOT, with_root};
 use flotilla_os::PathExt;
 use flotilla_os::linux::time_zone::system_zone;
 use flotilla_sandbox::confine::is_installed;
+use flotilla_suites::Inputs;
 
 use crate::machines::NetworkNeeds;
 use crate::tree::environment;
@@ -17,8 +18,6 @@ use crate::tree::environment;
 pub struct PeerEnvironment {
     /// The variables that are sent. Values may contain [`ROOT`].
     pub sent: Vec<(String, String)>,
-    /// The files that these variables refer to, relative to the root.
-    pub files: Vec<PathBuf>,
     /// The names of the variables that refer to files which only this machine has.
     pub local_only: Vec<String>,
     /// The names of the variables that seem to be for the engine, but are not sent.
@@ -63,6 +62,25 @@ impl PeerEnvironment {
         sorted
     }
 
+    /// Adds the project's suppressions files that these variables or a suite name to `inputs`.
+    pub fn add_suppressions(&self, inputs: &mut Inputs, root: &Path) {
+        let values = self.sent.iter().map(|(_, value)| value);
+        for options in values.chain(&inputs.mentions) {
+            let Some([_, file, _]) = split_at_suppressions(options) else {
+                continue;
+            };
+            // Sanitizers look in the working directory, and beside the program.
+            let beside = inputs.programs.iter().filter_map(|path| path.parent());
+            for dir in beside.chain([root]) {
+                if let Ok(real) = dir.join(with_root(file, root)).real_path()
+                    && let Ok(inside) = real.strip_prefix(root)
+                {
+                    inputs.chosen.push(inside.into());
+                }
+            }
+        }
+    }
+
     /// Returns the warnings for a run that uses peers.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
@@ -83,18 +101,16 @@ impl PeerEnvironment {
         warnings
     }
 
-    /// Records the suppressions file in a sanitizer's options, and returns options that find it on
-    /// a peer.
+    /// Rewrites a sanitizer's options so that they find their suppressions file on a peer.
     fn with_portable_suppressions(&mut self, name: &str, options: String, root: &Path) -> String {
         let Some([before, file, after]) = split_at_suppressions(&options) else {
             return options;
         };
-        // A missing file has the same effect everywhere.
+        // A file that is missing, or beside the engine, has the same effect everywhere.
         let Ok(real) = root.join(file).real_path() else {
             return options;
         };
         if let Ok(inside) = real.strip_prefix(root) {
-            self.files.push(inside.into());
             return format!("{before}{ROOT}/{}{after}", inside.display());
         }
         if !is_installed(&real) {

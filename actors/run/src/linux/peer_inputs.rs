@@ -15,15 +15,16 @@ use super::executors::credential_files;
 use super::fingerprint::fingerprints;
 use super::no_peers::PeersError;
 use super::outside_files::{home_with_key, outside_files};
+use super::peer_environment::PeerEnvironment;
 use crate::machines::NetworkNeeds;
 use crate::request::Request;
 use crate::tree::environment;
 
 /// Returns the inputs to send to peers: for each architecture among the builds, the builds that run
-/// on it. `files` are added to each, and `omitted` receives the build trees that are left out.
+/// on it. `omitted` receives the build trees that are left out.
 pub fn platforms(
     needs: &NetworkNeeds<'_>,
-    files: &[PathBuf],
+    variables: &PeerEnvironment,
     omitted: &mut OmittedTrees,
 ) -> Result<Vec<(Platform, Selection)>, PeersError> {
     let builds = needs.tree.inputs_of_builds()?;
@@ -54,7 +55,7 @@ pub fn platforms(
         omitted
             .names
             .extend(omit_build_trees(needs.request, &mut inputs));
-        inputs.chosen.extend_from_slice(files);
+        variables.add_suppressions(&mut inputs, &needs.request.subject.root);
         let (engine, libraries) = engine(needs, &inputs, peer_arch)?;
         let selection = selection(needs.request, inputs, libraries)?;
         platforms.push((Platform { engine, lacks }, selection));
