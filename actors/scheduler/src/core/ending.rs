@@ -98,7 +98,8 @@ impl SchedulerCore {
             let has_local_leases = self.executors.local().any(|executor| executor.leased > 0);
             !has_local_leases && (self.leases.live() == 0 || !in_grace_period)
         } else {
-            self.is_complete() && self.retire_warm_engines(effects)
+            self.retire_warm_engines(effects);
+            self.is_complete() && self.warm_engines.is_empty()
         };
         if ended {
             self.over = true;

@@ -145,7 +145,7 @@ pub(super) struct Executor {
     pub(super) lacks: Vec<u32>,
     /// Whether the executor has been silent for several seconds.
     pub(super) suspected: bool,
-    /// Whether the executor is reserved for a suspect or for a test that must run alone.
+    /// Whether the executor is reserved for a suspect, or for another lease that must run alone.
     pub(super) isolated: bool,
     /// Number of outstanding leases.
     pub(super) leased: usize,

@@ -1,4 +1,4 @@
-//! Checks how warm engines exit, once all tests have their verdicts.
+//! Checks how warm engines exit, once their executor gets no more tests.
 //!
 //! Leaks only show up when an engine exits, and an executor cannot know which test is its last. So
 //! each executor with a warm result gets one more lease, which shuts down its engines.
@@ -23,13 +23,18 @@ pub(super) enum WarmEngines {
 }
 
 impl SchedulerCore {
-    /// Orders the executors to shut down their engines. Returns whether all have done so.
-    pub(super) fn retire_warm_engines(&mut self, effects: &mut Vec<Effect>) -> bool {
+    /// Orders executors to shut down their engines: all of them if the run is complete, and
+    /// otherwise those without credit, which are about to leave.
+    pub(super) fn retire_warm_engines(&mut self, effects: &mut Vec<Effect>) {
+        let is_complete = self.is_complete();
         for (&executor, engines) in &mut self.warm_engines {
             // A withdrawn lease may still be using an engine.
             if let WarmEngines::Running(index) = *engines
-                && self.leases.held_by(executor).next().is_none()
+                && let Some(holder) = self.executors.get_mut(executor)
+                && holder.leased == 0
+                && (is_complete || holder.credit == 0)
             {
+                holder.isolated = true;
                 *engines = WarmEngines::Retiring;
                 let leases = vec![Lease {
                     id: RETIREMENT,
@@ -42,7 +47,6 @@ impl SchedulerCore {
                 effects.push(Effect::Assign { executor, leases });
             }
         }
-        self.warm_engines.is_empty()
     }
 
     /// Handles the answer to the [`RETIREMENT`] lease.
@@ -52,6 +56,9 @@ impl SchedulerCore {
         ending: LeaseResult,
         effects: &mut Vec<Effect>,
     ) {
+        if let Some(holder) = self.executors.get_mut(executor) {
+            holder.isolated = false;
+        }
         if let LeaseResult::Judged(mut judged) = ending {
             self.warm_engines.remove(&executor);
             effects.extend(take_warm_doubt(&mut judged));

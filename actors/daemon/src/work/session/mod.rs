@@ -189,6 +189,8 @@ pub struct Session {
     batch: Batch,
     others_waiting: bool,
     draining: bool,
+    /// Whether the client has yet to check the exit of warm engines.
+    has_warm_engines: bool,
     /// The deadline for the client's next action.
     until: Option<Instant>,
     done: LeaseCounts,
@@ -234,6 +236,7 @@ impl Session {
             batch: Batch::default(),
             others_waiting: false,
             draining: false,
+            has_warm_engines: false,
             until: Some(now + timeouts.packet),
             done: LeaseCounts::default(),
         }
@@ -587,8 +590,11 @@ impl Session {
             return;
         };
         if let LeaseResult::Judged(judged) = &ending
-            && !judged.case.retires_engines
+            && judged.case.retires_engines
         {
+            self.has_warm_engines = false;
+        } else if let LeaseResult::Judged(judged) = &ending {
+            self.has_warm_engines |= judged.run.output.warm;
             // The test might have passed with its full timeout, so this is not a TIMEOUT.
             if out.is_capped && judged.run.output.timed_out {
                 let seconds = self.timeouts.test.as_secs();
@@ -710,10 +716,10 @@ impl Session {
         }
     }
 
-    /// Limits how long an idle client may keep others waiting.
+    /// Limits how long an idle client may keep other clients or a drain waiting.
     fn watch_idleness(&mut self, now: Instant) {
         if self.state == SessionState::Working {
-            let idle = self.out.is_empty() && self.others_waiting;
+            let idle = self.out.is_empty() && (self.others_waiting || self.draining);
             self.until = if idle {
                 self.until.or(Some(now + self.timeouts.idle))
             } else {
@@ -780,17 +786,21 @@ impl Session {
     }
 
     /// While draining, returns the queued leases to the client, and ends the session after the last
-    /// result.
+    /// result. Warm engines are retired first, since a leak that they report must fail the run.
     fn return_leases(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if !self.draining || self.is_over() {
             return;
         }
         for lease in mem::take(&mut self.queue) {
-            self.complete_lease(now, lease.lease, RemoteEnding::Withdrawn, effects);
+            if lease.case.retires_engines && self.has_warm_engines {
+                self.queue.push_back(lease);
+            } else {
+                self.complete_lease(now, lease.lease, RemoteEnding::Withdrawn, effects);
+            }
         }
         // Flush now, because a client accepts returned leases only while its credit is 0.
         self.flush(effects);
-        if self.out.is_empty() {
+        if self.out.is_empty() && !self.has_warm_engines {
             self.close(CloseReason::Drained, effects);
         }
     }

@@ -772,3 +772,26 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_draining_session_ends_only_after_its_warm_engines_are_retired() {
+    let mut bench = Bench::working();
+    bench.input(assign([1]));
+    bench.input(Input::Drain(true));
+    let LeaseResult::Judged(mut result) = judged(Outcome::Pass, 0) else {
+        unreachable!()
+    };
+    result.run.output.warm = true;
+    let ending = LeaseResult::Judged(result.clone());
+    let effects = bench.input(Input::Finished { lease: 1, ending });
+    assert!(matches!(effects[..], [Effect::Send(_)]), "{effects:?}");
+
+    let mut retirement = lease(0);
+    retirement.case.retires_engines = true;
+    let message = WorkMessage::Assign(vec![retirement]);
+    assert_eq!(run(&bench.input(Input::ClientMessage(message))), [0]);
+    result.case.retires_engines = true;
+    let ending = LeaseResult::Judged(result);
+    let effects = bench.input(Input::Finished { lease: 0, ending });
+    assert!(effects.contains(&Effect::Close(CloseReason::Drained)));
+}

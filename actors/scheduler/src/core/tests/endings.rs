@@ -99,3 +99,20 @@ fn warm_engines_whose_exit_is_not_observed_are_reported() {
     }
     assert!(retiring().interrupt(false).ends_run());
 }
+
+#[test]
+fn a_draining_peer_retires_its_engines_and_gets_no_test_meanwhile() {
+    let mut run = Run::new();
+    run.join(BOB, 1);
+    run.find_last(plain([1, 2]));
+    run.set_credit(BOB, 0);
+    let mut result = judged(Outcome::Pass, 10);
+    result.run.output.warm = true;
+    let effects = run.answer(BOB, 1, LeaseResult::Judged(result));
+    assert!(effects.assigned()[0].1.retires_engines);
+
+    let effects = run.set_credit(BOB, 1);
+    assert!(effects.assigned().is_empty());
+    let effects = run.end(BOB, RETIREMENT.0, Outcome::Pass);
+    assert!(!effects.assigned()[0].1.retires_engines);
+}
