@@ -1,4 +1,4 @@
-//! The interface between a run and its source of peers, which the cluster crate implements.
+//! The interface between a run and its source of peers, which the proxy crate implements.
 
 use std::fmt::Debug;
 use std::path::Path;

@@ -21,9 +21,6 @@ pub(super) struct Schema {
     pub version: i32,
     /// The statements that create the tables.
     pub create: &'static str,
-    /// The `application` ID used before the first release. Prerelease formats were also numbered
-    /// from 1, so only this ID distinguishes a prerelease file from a current one.
-    pub prerelease_application: Option<i32>,
 }
 
 /// How long to wait for another process to release a lock.
@@ -48,7 +45,7 @@ pub enum DatabaseError {
         /// The newest version that this program supports.
         known: i32,
     },
-    /// A build from before the first release wrote the file.
+    /// An older version of this program wrote the file.
     #[error("{} has the format of an earlier build", path.display())]
     Outdated {
         /// The file.
@@ -325,9 +322,7 @@ impl Header {
     /// Checks that the file at `path` has this schema.
     fn check(&self, path: &Path, schema: &Schema) -> Result<(), DatabaseError> {
         let path = path.to_owned();
-        if Some(self.application) == schema.prerelease_application {
-            Err(DatabaseError::Outdated { path })
-        } else if self.application != schema.application {
+        if self.application != schema.application {
             Err(DatabaseError::Foreign { path })
         } else if self.version < schema.version {
             Err(DatabaseError::Outdated { path })

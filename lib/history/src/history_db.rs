@@ -13,7 +13,6 @@ use crate::record::{Mean, NewVerdict, Record, UnrunTest};
 
 const SCHEMA: Schema = Schema {
     application: i32::from_be_bytes(*b"FLhs"),
-    prerelease_application: Some(i32::from_be_bytes(*b"FLhi")),
     version: 2,
     create: "
         CREATE TABLE configurations (

@@ -435,29 +435,23 @@ fn tests_that_a_run_ended_too_early_for_are_kept_until_they_run() {
     assert_eq!(unrun(), Vec::<String>::new(), "old ones are forgotten");
 }
 
-/// Before the first release, the versions went from 1 to 4. Such a file of version 1 must not be
-/// mistaken for a current one.
 #[test]
-fn a_file_from_before_the_first_release_is_not_read_and_is_moved_aside() {
-    for version in [1, 4] {
-        let place = Place::new();
-        place
-            .db()
-            .write(&[noted("a", Outcome::Fail, 100)], 50)
-            .unwrap();
-        place.sql(&format!(
-            "PRAGMA application_id = 0x464c6869; PRAGMA user_version = {version}"
-        ));
-        assert!(HistoryReader::open(&place.path()).unwrap().is_none());
-        let notices = run(&place.path(), &[noted("a", Outcome::Pass, 300)]);
-        let notice = format!(
-            "starting a new history: {} has the format of an earlier build; the old file is now history.sqlite.old-1",
-            place.path().display()
-        );
-        assert_eq!(notices, [notice]);
-        let record = place.db().record("a").unwrap().unwrap();
-        assert_eq!((record.runs, record.previous), (1, None));
-    }
+fn a_file_of_an_older_version_is_not_read_and_is_moved_aside() {
+    let place = Place::new();
+    place
+        .db()
+        .write(&[noted("a", Outcome::Fail, 100)], 50)
+        .unwrap();
+    place.sql("PRAGMA user_version = 1");
+    assert!(HistoryReader::open(&place.path()).unwrap().is_none());
+    let notices = run(&place.path(), &[noted("a", Outcome::Pass, 300)]);
+    let notice = format!(
+        "starting a new history: {} has the format of an earlier build; the old file is now history.sqlite.old-1",
+        place.path().display()
+    );
+    assert_eq!(notices, [notice]);
+    let record = place.db().record("a").unwrap().unwrap();
+    assert_eq!((record.runs, record.previous), (1, None));
 }
 
 #[test]

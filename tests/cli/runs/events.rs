@@ -189,7 +189,7 @@ fn logs_of_older_and_newer_versions_are_read() {
     let unnamed = include_str!("logs/1.0.ndjson").replace(r#""name":"flotilla-events","#, "");
     tree.file("unnamed", &unnamed);
     let refused = runner(&tree, "runs replay unnamed", 2);
-    assert!(refused.stderr().contains("a pre-release build"));
+    assert!(refused.stderr().contains("it is not an event log"));
     assert_eq!(refused.stderr().lines().count(), 1);
 }
 

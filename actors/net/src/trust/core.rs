@@ -81,8 +81,6 @@ pub enum Input {
     Approve(VerifyingKey),
     /// A user of this machine withdraws the approval of this key, if any, and bars the key.
     Revoke(Fingerprint),
-    /// The policy changes.
-    Policy(Policy),
     /// A statement was received.
     Statement {
         /// The peer whose link it came over, if any: the statement is not sent back there.
@@ -188,11 +186,6 @@ impl TrustCore {
             Input::Tick => Ok(()),
             Input::Approve(key) => self.approve(key, effects),
             Input::Revoke(key) => self.revoke(now, key, effects),
-            Input::Policy(policy) => {
-                self.policy = policy;
-                self.settled = None;
-                Ok(())
-            }
             Input::Statement { from, statement } => {
                 self.handle_statement(now, from, statement, effects)
             }

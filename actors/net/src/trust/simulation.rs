@@ -57,6 +57,15 @@ impl Host {
         host
     }
 
+    /// Restarts from the stored state, which is the only way to change the policy.
+    fn restart(&mut self, now: u64, policy: Policy) {
+        self.policy = policy;
+        self.core = TrustCore::new(secret(0).verifying_key(), policy, self.state());
+        self.told.clear();
+        self.live.clear();
+        self.hear(now, Input::Tick);
+    }
+
     /// A host that approves 1, which approves 2, which approves 3.
     pub(super) fn with_chain() -> Self {
         let mut host = Self::new(Policy::default());
@@ -391,10 +400,10 @@ fn an_expired_statement_is_refused_whatever_its_serial() {
 }
 
 #[test]
-fn depth_and_switching_chains_off_are_obeyed_at_once() {
+fn depth_and_switching_chains_off_apply_to_stored_statements() {
     let mut host = Host::with_chain();
     let mut with = |transitive, depth| {
-        host.hear(NOW, Input::Policy(Policy { transitive, depth }));
+        host.restart(NOW, Policy { transitive, depth });
         let trust_status = host
             .core
             .trust_statuses(NOW)
@@ -691,16 +700,8 @@ proptest! {
                 Step::Down(n) => {
                     host.hear(now, Input::LinkDown(name(n)));
                 }
-                Step::Policy(transitive, depth) => {
-                    host.policy = Policy { transitive, depth };
-                    host.hear(now, Input::Policy(host.policy));
-                }
-                Step::Restart => {
-                    host.core = TrustCore::new(secret(0).verifying_key(), host.policy, host.state());
-                    host.told.clear();
-                    host.live.clear();
-                    host.hear(now, Input::Tick);
-                }
+                Step::Policy(transitive, depth) => host.restart(now, Policy { transitive, depth }),
+                Step::Restart => host.restart(now, host.policy),
             }
             let wanted = model(&host, now);
             prop_assert_eq!(host.core.trusted().copied().collect::<BTreeSet<_>>(), wanted.clone());

@@ -22,7 +22,7 @@ option_group! {
         pub list_timeout: Option<Seconds> [key_only],
 
         /// Stop the run after N failures; 0 means no limit [default: 100, or no limit for
-        /// test262 and Node.js].
+        /// test262, WPT and Node.js].
         #[arg(long, visible_alias = "exit-after-n-failures", value_name = "N", help_heading = heading::EXECUTION)]
         #[serde(alias = "exit-after-n-failures")]
         pub max_fail: Option<u64>,

@@ -490,15 +490,12 @@ fn separator_count(json: &[u8]) -> usize {
 /// Why a file cannot be read as an event log.
 #[derive(Debug, thiserror::Error)]
 pub enum VersionError {
-    /// The first line does not specify a format.
+    /// The first line does not specify this format.
     #[error("it is not an event log; write one with --events")]
-    NotALog(#[source] serde_json::Error),
+    NotALog(#[source] Option<serde_json::Error>),
     /// The log has this unsupported major and minor version.
     #[error("its format is {0}.{1}, and this runner reads only {MAJOR_VERSION}.x")]
     Major(u32, u32),
-    /// The format's name is missing, as in logs of pre-release builds, or is not the expected one.
-    #[error("it was written by a pre-release build, whose format is no longer supported")]
-    Prerelease,
 }
 
 impl EventLine {
@@ -537,12 +534,13 @@ impl EventLine {
             minor: u32,
         }
 
-        let FirstLine { format } = serde_json::from_slice(line).map_err(VersionError::NotALog)?;
+        let FirstLine { format } =
+            serde_json::from_slice(line).map_err(|error| VersionError::NotALog(Some(error)))?;
         if format.major != MAJOR_VERSION {
             return Err(VersionError::Major(format.major, format.minor));
         }
         if format.name.as_deref() != Some(FORMAT_NAME) {
-            return Err(VersionError::Prerelease);
+            return Err(VersionError::NotALog(None));
         }
         Ok(())
     }

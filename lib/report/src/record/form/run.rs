@@ -12,8 +12,7 @@ use flotilla_messages::{
 use super::test::LabelsForm;
 use super::{StopForm, TestForm, TestKey, Word, bounded, each, nanos, os_string, text_of};
 
-/// The name of the format. Pre-release builds wrote logs without it, and also numbered their
-/// versions from 1.0.
+/// The name of the format.
 pub const FORMAT_NAME: &str = "flotilla-events";
 
 /// The major version that this program writes and reads.

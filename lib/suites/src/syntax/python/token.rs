@@ -54,7 +54,10 @@ const LONG_OPS: [&str; 18] = [
 /// # Errors
 /// An unterminated string.
 pub fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
-    all_tokens(text, true)
+    // Large enough for most files, which avoids copying the tokens when the vector grows.
+    let mut tokens = Vec::with_capacity((text.len() / 6).min(1 << 16));
+    lines(text, &mut |line| tokens.append(line))?;
+    Ok(tokens)
 }
 
 /// Returns the tokens of a code snippet without [`Token::Newline`] and [`Token::End`], so that the
@@ -68,35 +71,16 @@ pub fn bare_tokens(code: &str) -> Vec<Token<'_>> {
         .collect()
 }
 
-/// Returns all tokens of a Python 2 program, where `\u` in a string is not an escape.
-///
-/// # Errors
-/// As [`tokenize`].
-pub fn tokenize_python2(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
-    all_tokens(text, false)
-}
-
 /// Calls `take` with the tokens of each logical line, up to its [`Token::Newline`] or
 /// [`Token::End`]. Keeps only one line in memory.
 ///
 /// # Errors
 /// As [`tokenize`]. The lines before the error have already been passed to `take`.
 pub fn each_line<'a>(text: &'a str, mut take: impl FnMut(&[Spanned<'a>])) -> Result<(), Problem> {
-    lines(text, true, &mut |line| take(line))
+    lines(text, &mut |line| take(line))
 }
 
-fn all_tokens(text: &str, unicode_escapes: bool) -> Result<Vec<Spanned<'_>>, Problem> {
-    // Large enough for most files, which avoids copying the tokens when the vector grows.
-    let mut tokens = Vec::with_capacity((text.len() / 6).min(1 << 16));
-    lines(text, unicode_escapes, &mut |line| tokens.append(line))?;
-    Ok(tokens)
-}
-
-fn lines<'a>(
-    text: &'a str,
-    unicode_escapes: bool,
-    take: &mut dyn FnMut(&mut Vec<Spanned<'a>>),
-) -> Result<(), Problem> {
+fn lines<'a>(text: &'a str, take: &mut dyn FnMut(&mut Vec<Spanned<'a>>)) -> Result<(), Problem> {
     let mut tokens = Vec::new();
     let mut depth = 0_usize;
     let mut at = 0;
@@ -131,7 +115,7 @@ fn lines<'a>(
                 if rest[word.len()..].starts_with(['"', '\''])
                     && let Some(raw) = prefix_is_raw(word)
                 {
-                    let (value, len) = string(&rest[word.len()..], raw, unicode_escapes)
+                    let (value, len) = string(&rest[word.len()..], raw)
                         .map_err(|message| Problem::new(at, message))?;
                     tokens.push(Spanned {
                         token: Token::Str(value),
@@ -210,7 +194,7 @@ fn prefix_is_raw(word: &str) -> Option<bool> {
 
 /// Reads the string literal at the start of `text`. Returns its value and its length in bytes,
 /// including the quotes.
-fn string(text: &str, raw: bool, unicode_escapes: bool) -> Result<(String, usize), &'static str> {
+fn string(text: &str, raw: bool) -> Result<(String, usize), &'static str> {
     const UNCLOSED: &str = "this string is not closed";
     let quote = &text[..1];
     let triple = ["\"\"\"", "'''"]
@@ -234,7 +218,7 @@ fn string(text: &str, raw: bool, unicode_escapes: bool) -> Result<(String, usize
         match c {
             '\n' if triple.is_none() => return Err(UNCLOSED),
             '\\' => {
-                let (text, len) = escape(rest, raw, unicode_escapes).ok_or(UNCLOSED)?;
+                let (text, len) = escape(rest, raw).ok_or(UNCLOSED)?;
                 value.push_str(&text);
                 at += len;
             }
@@ -248,7 +232,7 @@ fn string(text: &str, raw: bool, unicode_escapes: bool) -> Result<(String, usize
 
 /// Reads the escape sequence at the start of `text`. Returns its value and its length in bytes. As
 /// in Python, a backslash before a character without special meaning stays in the text.
-fn escape(text: &str, raw: bool, unicode_escapes: bool) -> Option<(String, usize)> {
+fn escape(text: &str, raw: bool) -> Option<(String, usize)> {
     let c = text[1..].chars().next()?;
     let whole = 1 + c.len_utf8();
     if raw {
@@ -264,7 +248,7 @@ fn escape(text: &str, raw: bool, unicode_escapes: bool) -> Option<(String, usize
         'b' => '\x08',
         'f' => '\x0c',
         'v' => '\x0b',
-        'x' | 'u' if c == 'x' || unicode_escapes => {
+        'x' | 'u' => {
             let digit_count = if c == 'x' { 2 } else { 4 };
             return match code_point(text.get(2..2 + digit_count), 16) {
                 Some(c) => Some((c.into(), 2 + digit_count)),
