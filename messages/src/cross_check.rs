@@ -1,10 +1,8 @@
 //! The record of how a peer's result was compared with another machine's.
 
-use serde::{Deserialize, Serialize};
-
 /// The cross-check of a test's first result, which came from a peer. docs/design/cross-checks.md
 /// describes the rule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CrossCheck<Attempt> {
     /// What the cross-check showed.
     pub finding: Finding,
@@ -13,7 +11,7 @@ pub struct CrossCheck<Attempt> {
 }
 
 /// What a cross-check showed about a peer's unexpected result or skip.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
     /// The result was unexpected on another machine too. That machine's result counts.
     Reproduced,

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use crate::case::{CaseId, TestCase};
 use crate::cross_check::{CrossCheck, Finding};
 use crate::diagnosis::Comparison;
-use crate::listing::Priority;
 use crate::name::TestName;
 use crate::outcome::{Outcome, Verdict};
 use crate::output::Output;
@@ -20,7 +19,7 @@ use crate::subtests::{Subtests, is_fix};
 
 /// An event of a run, with its time and the counts so far. The aggregator alone computes times,
 /// counts and the conclusion; reporters only show them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     /// The wall-clock time. It can jump, because the clock may be set during the run.
     pub at: SystemTime,
@@ -33,7 +32,7 @@ pub struct Event {
 }
 
 /// What happened in a run. Events are in chronological order.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EventKind {
     /// The run starts. Always the first event.
     RunStarted(Box<RunHeader>),
@@ -94,7 +93,7 @@ pub enum EventKind {
 }
 
 /// A change in a peer's role in the run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerUpdate {
     /// The peer's name, as in [`Place::Peer`].
     pub peer: String,
@@ -103,7 +102,7 @@ pub struct PeerUpdate {
 }
 
 /// A peer's role in the run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerRole {
     /// The peer was invited to join.
     Asked,
@@ -130,7 +129,7 @@ pub enum PeerRole {
 /// The overhead between a test's lease and its verdict, excluding the run time of its process
 /// ([`TestReport::duration`]). If a peer ran the test, the three add up to the total. For local
 /// tests, the time for judging and reporting is not included in any of them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Times {
     /// The time spent at the executor before the process started, or zero if it never did. A peer
     /// measures this from the arrival of the lease, and the value is clamped to what is possible.
@@ -154,7 +153,7 @@ impl Times {
 }
 
 /// The verdict on a test, or the result of one attempt, with the evidence for it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TestReport {
     /// The test.
     pub test: CaseId,
@@ -373,7 +372,7 @@ impl Shortcut {
 }
 
 /// The assignment of a test to an executor.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
     /// The test.
     pub test: CaseId,
@@ -381,89 +380,6 @@ pub struct Placement {
     pub place: Place,
     /// The number of the attempt, from 1.
     pub attempt: u32,
-    /// The reason.
-    pub why: Why,
-}
-
-/// Why a test was assigned to an executor, as recorded in the event log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Why {
-    /// The test was the longest of the waiting tests, and the executor had capacity.
-    Next {
-        /// The test's estimated duration, if there is one; coarse, as in the scheduler's table.
-        expected: Option<Duration>,
-    },
-    /// As [`Next`](Self::Next), but near the end of the run, where each executor gets a share of
-    /// the remaining tests.
-    Share {
-        /// The test's estimated duration, if there is one.
-        expected: Option<Duration>,
-    },
-    /// The test starts before the others, for this reason.
-    Early(Priority),
-    /// The test is HEAVY. Such tests start first, because only a few may run concurrently.
-    Heavy,
-    /// The test is in a group whose tests run one at a time, and others are waiting for it.
-    Group,
-    /// The test is serial: one such test runs at a time on a machine, so they start early.
-    Serial,
-    /// The test was stolen from another executor, which would have started it much later.
-    TakenOver {
-        /// The other executor.
-        from: Place,
-    },
-    /// The test was leased to another executor when that one was lost.
-    Lost {
-        /// The lost executor.
-        at: Place,
-        /// Why that executor was lost.
-        reason: String,
-    },
-    /// The test was withdrawn from another executor.
-    TakenBack {
-        /// The other executor.
-        from: Place,
-        /// The reason, such as "it is not responding".
-        reason: String,
-    },
-    /// Peers were unable to run it.
-    ExecutorError {
-        /// Each peer's name and error.
-        reasons: Vec<String>,
-    },
-    /// A rerun after an unexpected outcome.
-    Rerun,
-    /// A serial test that failed while other tests were running is rerun in isolation.
-    Alone,
-    /// A check of a peer's result on another machine.
-    Check {
-        /// The peer's name.
-        peer: String,
-    },
-    /// A repeat on the peer that reported a failure, which the check did not reproduce.
-    Repeat,
-}
-
-impl Why {
-    /// Returns the identifier used in the event log.
-    pub fn word(&self) -> &'static str {
-        match self {
-            Self::Next { .. } => "next",
-            Self::Share { .. } => "share",
-            Self::Early(priority) => priority.word(),
-            Self::Heavy => "heavy",
-            Self::Group => "group",
-            Self::Serial => "serial",
-            Self::TakenOver { .. } => "taken_over",
-            Self::Lost { .. } => "lost",
-            Self::TakenBack { .. } => "taken_back",
-            Self::ExecutorError { .. } => "executor_error",
-            Self::Rerun => "rerun",
-            Self::Alone => "alone",
-            Self::Check { .. } => "check",
-            Self::Repeat => "repeat",
-        }
-    }
 }
 
 /// The changed files that an attempt depended on. Paths are for display, and are relative to the
@@ -512,8 +428,7 @@ impl ChangedInputs {
 /// JUnit. Called on the main thread: a slow reporter delays the run.
 pub trait Reporter {
     /// Handles one event. `RunStarted` is first and `RunFinished` is last, with no events or ticks
-    /// after it. The only exception is a notice that another reporter failed while handling
-    /// `RunFinished`.
+    /// after it.
     fn event(&mut self, event: &Event);
 
     /// Whether [`Reporter::tick`] should be called. Queried at the start and before each tick.

@@ -73,7 +73,7 @@ pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
 pub use diagnosis::{Baseline, Comparison, Diagnosis, SourceExcerpt, Stacks};
 pub use event::{
     ChangedInputs, Event, EventKind, OutputViewer, PeerRole, PeerUpdate, Placement, PrintedTo,
-    Reporter, Shortcut, TestReport, Times, Why,
+    Reporter, Shortcut, TestReport, Times,
 };
 pub use exec_settings::ExecSettings;
 pub use failure::{Failure, Likeness, Symptoms};

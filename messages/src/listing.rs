@@ -96,28 +96,6 @@ pub enum Priority {
     Long,
 }
 
-impl Priority {
-    /// All priorities.
-    pub const ALL: [Self; 5] = [
-        Self::Failed,
-        Self::New,
-        Self::Edited,
-        Self::Related,
-        Self::Long,
-    ];
-
-    /// Returns the identifier used in the event log.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Failed => "failed_before",
-            Self::New => "new",
-            Self::Edited => "edited",
-            Self::Related => "related",
-            Self::Long => "long",
-        }
-    }
-}
-
 /// A group of tests that never run concurrently, identified by the hash of its name. A collision is
 /// harmless: it only serializes more tests than necessary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

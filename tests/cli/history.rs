@@ -69,16 +69,12 @@ fn placed(tree: &Fixture) -> Vec<String> {
 #[test]
 fn the_longest_of_the_last_run_come_first() {
     let tree = tree();
-    let (first, longest, seconds) = measure(&tree, &[]);
+    let (first, longest, _) = measure(&tree, &[]);
     assert_eq!(placed(&tree), ["a", "b", "c", "d"], "{}", first.all());
     assert_eq!(first.stderr(), "");
     assert!(file(&tree).exists());
     let second = run(&tree, &[]);
     assert_eq!(placed(&tree)[..2], longest[..2], "{}", second.all());
-    let first_placed = &placements(&tree.path("log"))[0];
-    // The scheduler keeps estimates in steps of about a quarter.
-    let ratio = first_placed["estimate_ns"].as_f64().unwrap() / 1e9 / seconds[0];
-    assert!((0.75..1.3).contains(&ratio), "{first_placed}");
     assert_eq!(second.stderr(), "");
     // Another configuration has no durations of these tests.
     let other = run(&tree, &["--extra-flags=--jitless"]);

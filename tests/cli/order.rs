@@ -63,9 +63,8 @@ fn failed_tests_start_before_new_and_edited_ones_and_those_before_the_longest() 
     assert_eq!(next, ["c", "new"]);
     assert_eq!(order.len(), 6);
     let placed = support::runs::placements(&log);
-    for (test, cause) in [("z", "failed_before"), ("new", "new"), ("c", "edited")] {
-        let event = placed.iter().find(|event| event["test"]["name"] == test);
-        assert_eq!(event.unwrap()["cause"], cause);
+    for (position, name) in order[..3].iter().enumerate() {
+        assert_eq!(placed[position]["test"]["name"], *name);
     }
     for words in ["--order=listed", "--no-sorting"] {
         assert_eq!(

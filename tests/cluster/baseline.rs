@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use flotilla_messages::{Baseline, EventKind, Why};
+use flotilla_messages::Baseline;
 use flotilla_scheduler::CheckPolicy;
 
-use crate::run::{Ran, cluster, gated_tree, open, options, peers};
+use crate::run::{Ran, cluster, gated_tree, is_local_check, open, options, peers};
 
 #[actix_rt::test]
 async fn a_broken_baseline_is_refused_although_the_tests_pass_on_a_peer_first() {
@@ -23,9 +23,7 @@ async fn a_broken_baseline_is_refused_although_the_tests_pass_on_a_peer_first() 
     // No test ends on this machine before one has passed on the peer and is called back.
     let files = Rc::clone(&fixture);
     let ran = Ran::watched(options, &tree, move |event, _| {
-        if let EventKind::Placed(placed) = event
-            && matches!(placed.why, Why::Check { .. })
-        {
+        if is_local_check(event) {
             files.file("gate", "");
         }
     })

@@ -4,12 +4,12 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::rc::Rc;
 
-use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place, Why};
+use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place};
 use flotilla_run::drive::RunOptions;
 use flotilla_scheduler::CheckPolicy;
 use serde_json::json;
 
-use crate::run::{Ran, cluster, open, options, peers};
+use crate::run::{Ran, cluster, is_local_check, open, options, peers};
 use support::{self, Fixture};
 
 /// Replaces the engine by one that fails every test.
@@ -227,8 +227,7 @@ async fn a_failure_with_a_changed_input_counts_and_names_the_file() {
 
 #[actix_rt::test]
 async fn a_check_with_a_changed_input_does_not_make_the_peer_look_wrong() {
-    let confirms = |event: &EventKind| matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Check { .. }));
-    let ran = with_changed_helper(6, ["exit 1", "exit 0"], confirms).await;
+    let ran = with_changed_helper(6, ["exit 1", "exit 0"], is_local_check).await;
     assert_eq!(ran.exit_code(), 1);
     for report in ran.reports() {
         let here = report.place == Place::Local;
@@ -266,7 +265,7 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
         ..options
     };
     let ran = Ran::watched(options, &tree, move |event, _| {
-        if matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Check { .. })) {
+        if is_local_check(event) {
             let _ = fs::remove_file(&hold);
         }
     })

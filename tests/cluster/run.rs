@@ -142,9 +142,18 @@ struct Watcher {
 
 impl Reporter for Watcher {
     fn event(&mut self, event: &Event) {
+        // Like the relay of a real run, ignore what happens while the peers are disconnected.
+        if matches!(self.seen.borrow().last(), Some(EventKind::RunFinished(_))) {
+            return;
+        }
         (self.at)(&event.kind);
         self.seen.borrow_mut().push(event.kind.clone());
     }
+}
+
+/// Whether the event assigns a second attempt to this machine, as a cross-check does.
+pub fn is_local_check(event: &EventKind) -> bool {
+    matches!(event, EventKind::Placed(placed) if placed.place.peer().is_none() && placed.attempt > 1)
 }
 
 /// The results of a run.
@@ -174,7 +183,7 @@ impl Ran {
         let result = drive(
             options,
             cases,
-            vec![Box::new(watcher)],
+            Box::new(watcher),
             StopSource::Channel(stops),
         )
         .await;

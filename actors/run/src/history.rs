@@ -7,9 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_history::{DatabaseError, HistoryReader, HistoryWriter, KnownResults, UnrunTest};
+use flotilla_history::{
+    DatabaseError, HistoryReader, HistoryWriter, KnownResults, Recorder, UnrunTest,
+};
 use flotilla_messages::hash::Fnv;
-use flotilla_messages::{Cases, Reporter, RunEnd};
+use flotilla_messages::{Cases, RunEnd};
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_report::record::RecordStore;
@@ -72,24 +74,24 @@ impl History {
         products: &Arc<Products>,
         cases: &Arc<dyn Cases>,
         keeps_unrun: bool,
-    ) -> Box<dyn Reporter> {
+    ) -> Recorder {
         let repeats = self.repeats;
         let recorder = self.writer.recorder(move |name| repeats.shared_name(name));
         // When tests are repeated, each has probably run at least once, so none is recorded as
         // unrun.
         if !keeps_unrun || repeats.is_several() {
-            return Box::new(recorder);
+            return recorder;
         }
         let products = Arc::clone(products);
         let cases = Arc::clone(cases);
-        Box::new(recorder.with_unrun(move |end| {
+        recorder.with_unrun(move |end| {
             let products = Arc::clone(&products);
             let cases = Arc::clone(&cases);
             let end = end.clone();
             end.summary
                 .is_partial()
                 .then(|| Box::new(move || unrun(&products, &*cases, &end)) as _)
-        }))
+        })
     }
 
     /// Waits until the results are written, prints any problems that the writer reports, and

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_messages::{PeerUpdate, Reporter};
+use flotilla_messages::PeerUpdate;
 use flotilla_pool::pool::Permits;
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
@@ -96,9 +96,7 @@ impl Network {
 
     pub fn explain_unused_peers(&self, _: &Machines, _elapsed: Duration) {}
 
-    pub fn progress(&self, _root: &Path) -> Option<Box<dyn Reporter>> {
-        None
-    }
+    pub(crate) fn report_progress(&self, _: &Reporters<'_>, _root: &Path) {}
 
     pub fn expected_slots(&self) -> usize {
         0

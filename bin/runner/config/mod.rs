@@ -151,10 +151,7 @@ fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> 
     let Sections {
         runner: mut settings,
     } = merge_layers(SECTIONS, layers)?;
-    for dir in [&mut settings.suites.test262, &mut settings.suites.wpt]
-        .into_iter()
-        .flatten()
-    {
+    for dir in settings.suites.checkouts_mut() {
         *dir = root.join(expanded(dir).as_ref().unwrap_or(dir));
     }
     settings.invocation.temp_dir = settings.invocation.temp_dir.map(|dir| root.join(dir));
@@ -355,10 +352,7 @@ fn check(table: Table) -> Result<(), toml::de::Error> {
 /// # Errors
 /// [`ConfigError::Path`]
 fn resolve_from_cwd(mut settings: Settings) -> Result<Settings, ConfigError> {
-    for dir in [&mut settings.suites.test262, &mut settings.suites.wpt]
-        .into_iter()
-        .flatten()
-    {
+    for dir in settings.suites.checkouts_mut() {
         *dir = expanded(dir).unwrap_or_else(|| dir.clone());
     }
     settings.suites.host = settings

@@ -65,13 +65,8 @@ pub fn locate(args: &Args) -> Result<Located, ResolveError> {
 
     let settings = &args.settings;
     let names_binaries = !gtest.is_empty() || !settings.suites.gtest.is_empty();
-    let names_directory = [
-        &settings.suites.test_root,
-        &settings.suites.test262,
-        &settings.suites.wpt,
-    ]
-    .iter()
-    .any(|dir| dir.is_some());
+    let names_directory =
+        settings.suites.test_root.is_some() || settings.suites.checkouts().next().is_some();
     if root.is_none() && (names_binaries || names_directory) {
         root = Some(here()?);
     }

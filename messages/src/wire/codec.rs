@@ -189,8 +189,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        Arg, Captured, CaseId, EventKind, Exit, Expectation, Judge, Outcome, Output, Place,
-        Program, SetupCommand, TestCase, TestName, TestReport,
+        Arg, Captured, Exit, Expectation, Judge, Outcome, Output, Program, SetupCommand, TestCase,
+        TestName,
     };
 
     fn case() -> TestCase {
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_case_an_outcome_and_an_event_survive_the_wire() {
+    fn a_case_an_outcome_and_an_output_survive_the_wire() {
         assert_eq!(through(&case()), case());
         assert_eq!(through(&Outcome::Timeout), Outcome::Timeout);
         let output = Output {
@@ -290,21 +290,7 @@ mod tests {
             duration: Duration::from_micros(1234),
             ..Output::default()
         };
-        let event = EventKind::Finished(Box::new(TestReport {
-            test: CaseId(7),
-            name: case().name,
-            id: case().id,
-            outcome: Outcome::Crash,
-            as_expected: false,
-            why: Some("killed by signal 11".into()),
-            difference: Some("-a\n+b\n".into()),
-            case: Some(case()),
-            output: Some(output),
-            place: Place::Peer("bob".into()),
-            attempt: 2,
-            ..TestReport::for_tests("t")
-        }));
-        assert_eq!(through(&event), event);
+        assert_eq!(through(&output), output);
     }
 
     #[test]
@@ -388,7 +374,7 @@ mod tests {
             let mut framed = BytesMut::new();
             framed.put_u32(bytes.len() as u32);
             framed.extend_from_slice(&bytes);
-            let _ = codec.decode::<EventKind>(&mut framed);
+            let _ = codec.decode::<TestCase>(&mut framed);
         }
     }
 }

@@ -19,6 +19,9 @@ use crate::executor::{ExecutorEventKind, Failed, LeaseId, LeaseResult, panic_tex
 pub type EventSink = Arc<dyn Fn(ExecutorEventKind) + Send + Sync>;
 
 /// A request to run the next queued lease. The result is sent to the pool's scheduler.
+///
+/// The message does not contain the lease, because a mailbox cannot reorder or withdraw its
+/// messages. Leases wait in [`Control`] instead, where an urgent one can overtake the others.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct RunNext;

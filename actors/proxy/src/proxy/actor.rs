@@ -1,14 +1,23 @@
 //! The actor that wraps a proxy's core and performs its I/O.
+//!
+//! A [`PeerProxy`] serves a single connection, so a peer that reconnects gets a new one:
+//!
+//! 1. It dials a daemon, launches a worker or starts a gateway.
+//! 2. It sends the signed work packet, and then the inputs that the peer lacks.
+//! 3. Once the peer is ready, it sends [`Join`] to the scheduler. From then on it forwards each
+//!    [`Order`] to the peer, and each result to the scheduler.
+//! 4. When the peer fails or leaves, or the run ends, it closes the connection and reports
+//!    [`ProxyEventKind::Over`] to its owner, which decides whether to try again.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix::{
-    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
-    SpawnHandle, WrapFuture,
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, SpawnHandle,
+    WrapFuture,
 };
 use flotilla_messages::amount::bytes;
 use flotilla_messages::inputs::Digest;
@@ -21,171 +30,61 @@ use flotilla_net::link::{Close, Link, LinkEvent, LinkUpdate, SendMessage, WaitFo
 use flotilla_net::trust::identity::Identity;
 use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use flotilla_runtime::{CoreActor, reactor_now, run_later};
-use flotilla_scheduler::changes::SentChanges;
-use flotilla_scheduler::{Join, Scheduler};
-use flotilla_store::inputs::{Bases, SendError, Tree};
+use flotilla_scheduler::Join;
+use flotilla_store::inputs::SendError;
 use tokio::sync::mpsc;
 
-use super::cases::{CaseMaker, MadeCase, MadeCases, Make, relocate, relocate_programs};
-use super::core::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
-use super::dial::PortDialler;
-use super::gateway::{Gateway, GatewayEvent, GatewayJob};
-use super::packing::{PackCache, Packing, Parcel};
-use super::platform::Platform;
+use super::cases::{MadeCase, MadeCases, Make, relocate, relocate_programs};
+use super::core::{Effect, Input, ProxyCore, ProxyEnd};
+use super::gateway::{GatewayEvent, GatewayJob};
+use super::job::{JobInputs, JobSettings, Scan};
+use super::messages::{Distrust, ProxyEvent, ProxyEventKind, StopProxy};
+use super::packing::{Packing, Parcel};
 use super::stall::TICK;
 use super::target::{Reach, Target};
 use super::transfer::{self, Transfer};
-use super::turns::{self, MAX_TURN, Turn, Turns};
-use crate::launch::{Launchers, WorkerStart};
+use super::turns::{self, MAX_TURN, Turn};
+use crate::launch::WorkerStart;
 
 /// Time for the link to send its last messages after the proxy has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Packing pauses while this many bytes are queued for sending.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
 
-/// The job settings shared by all peers of a run.
-pub struct JobSettings {
-    /// The identity of this client, and the settings of its links.
-    pub dialler: PortDialler,
-    /// The work packet. Inputs, engine, recipient, exporter and time are filled in for each peer.
-    pub packet: WorkPacket,
-    /// The limits applied to each peer.
-    pub limits: PeerLimits,
-    /// Starts the peers that are workers.
-    pub launchers: Rc<Launchers>,
-    /// The run's gateway, if it has one.
-    pub gateway: Option<Arc<dyn Gateway>>,
-    /// The actor that builds test cases.
-    pub case_maker: Addr<CaseMaker>,
-    /// The queue of peers waiting for their inputs.
-    pub turns: Turns,
-    /// The scheduler, which receives the `Join` and `ExecutorEvent` messages of the proxies.
-    pub scheduler: Addr<Scheduler>,
-    /// The recipient of the proxies' own events.
-    pub owner: Recipient<ProxyEvent>,
+/// The actor that talks to one peer on behalf of the scheduler.
+pub struct PeerProxy {
+    executor: ExecutorId,
+    target: Target,
+    job: Rc<JobSettings>,
+    scan: Rc<Scan>,
+    /// The inputs for the peer's platform, once that is known.
+    inputs: Rc<JobInputs>,
+    core: ProxyCore,
+    connection: Connection,
+    /// Set once a link to a daemon is up. Workers and gateways have no key.
+    daemon_link: Option<LinkIdentity>,
+    /// The number of job slots that the peer announced in its `Hello`.
+    slots: usize,
+    transfer: Transfer,
+    packing: Packing,
+    turn: Turn,
+    /// The changed files that each lease's result will depend on.
+    changed: BTreeMap<LeaseId, ChangedInputs>,
+    begun: tokio::time::Instant,
+    effects: Vec<Effect>,
 }
 
-/// The inputs for the machines of one platform, and the state shared by the proxies that send them.
-pub struct JobInputs {
-    /// The builds that these machines can and cannot run.
-    pub platform: Platform,
-    /// The tree of inputs.
-    pub tree: Arc<Tree>,
-    /// Previous versions of the tree's large files, used for delta transfers.
-    bases: Arc<Bases>,
-    /// The files that have changed since the run started.
-    changed: SentChanges,
-    /// The packs that were built for earlier peers.
-    pack_cache: Arc<Mutex<PackCache>>,
+/// How a proxy exchanges messages with its peer.
+enum Connection {
+    /// There is no connection yet, or it has ended.
+    Closed,
+    /// This task is starting a worker.
+    Launching(SpawnHandle),
+    /// The link to a daemon or a worker.
+    Link(Addr<Link<WorkMessage>>),
+    /// The channel to a gateway. Dropping it ends the gateway's job.
+    Gateway(mpsc::UnboundedSender<WorkMessage>),
 }
-
-impl JobInputs {
-    pub fn new(platform: Platform, tree: Tree, bases: Bases, changed: SentChanges) -> Self {
-        Self {
-            platform,
-            tree: Arc::new(tree),
-            bases: Arc::new(bases),
-            changed,
-            pack_cache: Arc::default(),
-        }
-    }
-
-    /// Returns the total size of these blobs in bytes.
-    fn size(&self, digests: &[Digest]) -> u64 {
-        digests.iter().map(|digest| self.tree.size(digest)).sum()
-    }
-}
-
-/// One scan of the inputs of all platforms.
-pub struct Scan {
-    /// The first platform's inputs, which are also the fallback if no platform matches a machine.
-    /// The machine then rejects them with a reason.
-    pub first: Rc<JobInputs>,
-    /// The inputs for additional platforms.
-    pub others: Vec<Rc<JobInputs>>,
-}
-
-impl Scan {
-    /// Combines the inputs of all platforms. Returns `None` if there are none.
-    pub fn new(all: Vec<JobInputs>) -> Option<Self> {
-        let mut all = all.into_iter().map(Rc::new);
-        Some(Self {
-            first: all.next()?,
-            others: all.collect(),
-        })
-    }
-
-    /// Returns the inputs with the most builds that a machine of this architecture can run.
-    fn for_arch(&self, arch: &str) -> &Rc<JobInputs> {
-        let all = self.others.iter().chain([&self.first]);
-        all.filter(|inputs| inputs.platform.fits(arch))
-            .min_by_key(|inputs| inputs.platform.lacks.len())
-            .unwrap_or(&self.first)
-    }
-}
-
-/// An event that a proxy reports to the actor that started it.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub struct ProxyEvent {
-    /// The executor number of the proxy.
-    pub executor: ExecutorId,
-    pub kind: ProxyEventKind,
-}
-
-/// The kinds of proxy event. `key` is the key that the peer presented, if a link was established.
-#[derive(Debug)]
-pub enum ProxyEventKind {
-    /// Transfer progress: `sent` of the `total` requested bytes have been passed to the link.
-    /// Emitted at most once a second. If any progress was reported, a final event with equal
-    /// numbers follows when the peer joins or the proxy ends.
-    Sending { sent: u64, total: u64 },
-    /// The peer has joined the run. `after` is the time since dialing started, `sent` is the bytes
-    /// of packs sent, and `slots` is the peer's number of job slots.
-    Joined {
-        slots: usize,
-        sent: u64,
-        after: Duration,
-    },
-    /// The peer differs from this machine in a way that may change results. The text is for
-    /// display.
-    Caveat(String),
-    /// The peer has stopped starting tests for now.
-    Draining,
-    /// The peer rejected the run (`refusal` is the reason), or ran a test (`None`).
-    Service {
-        key: Fingerprint,
-        refusal: Option<String>,
-    },
-    /// A status message that is displayed after the peer's name.
-    Notice(String),
-    /// The link to a `--listen` worker is up.
-    Connected,
-    /// The peer has sent its first result since it joined.
-    Worked,
-    /// The peer is busy, with this many other clients ahead of us.
-    Waits { ahead: u16 },
-    /// The proxy has ended: the peer did not join the run, or has left it.
-    Over {
-        key: Option<Fingerprint>,
-        end: ProxyEnd,
-    },
-}
-
-/// A key is no longer trusted. Stops the proxy if its peer has this key.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "()")]
-pub struct Distrust {
-    /// The key.
-    pub key: Fingerprint,
-    /// Why the key is not trusted. Displayed after the peer's name and a colon.
-    pub reason: String,
-}
-
-/// The run is over. Sends `Bye` to the peer.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct StopProxy;
 
 /// What a work packet is bound to, so that it cannot be replayed on another link.
 #[derive(Clone, Copy)]
@@ -204,33 +103,6 @@ impl LinkIdentity {
             exporter: [0; 32],
         }
     }
-}
-
-/// The actor that talks to one peer on behalf of the scheduler.
-pub struct PeerProxy {
-    executor: ExecutorId,
-    target: Target,
-    job: Rc<JobSettings>,
-    scan: Rc<Scan>,
-    /// The inputs for the peer's platform, once that is known.
-    inputs: Rc<JobInputs>,
-    core: ProxyCore,
-    link: Option<Addr<Link<WorkMessage>>>,
-    /// The channel that replaces the link if the peer is a gateway.
-    to_gateway: Option<mpsc::UnboundedSender<WorkMessage>>,
-    /// The task that starts a worker.
-    launch: Option<SpawnHandle>,
-    /// Set once a link to a daemon is up. Workers and gateways have no key.
-    daemon_link: Option<LinkIdentity>,
-    /// The number of job slots that the peer announced in its `Hello`.
-    slots: usize,
-    transfer: Transfer,
-    packing: Packing,
-    turn: Turn,
-    /// The changed files that each lease's result will depend on.
-    changed: BTreeMap<LeaseId, ChangedInputs>,
-    begun: tokio::time::Instant,
-    effects: Vec<Effect>,
 }
 
 impl PeerProxy {
@@ -263,9 +135,7 @@ impl PeerProxy {
             inputs: Rc::clone(&scan.first),
             scan,
             core,
-            link: None,
-            to_gateway: None,
-            launch: None,
+            connection: Connection::Closed,
             daemon_link: None,
             slots: 0,
             transfer: Transfer::default(),
@@ -370,10 +240,12 @@ impl PeerProxy {
     /// Sends a message to the peer. Errors are ignored here, because a closed or overloaded link
     /// reports that separately.
     fn send(&self, message: WorkMessage) {
-        if let Some(link) = &self.link {
-            link.do_send(SendMessage(message));
-        } else if let Some(orders) = &self.to_gateway {
-            let _ = orders.send(message);
+        match &self.connection {
+            Connection::Link(link) => link.do_send(SendMessage(message)),
+            Connection::Gateway(orders) => {
+                let _ = orders.send(message);
+            }
+            Connection::Closed | Connection::Launching(_) => {}
         }
     }
 
@@ -400,7 +272,7 @@ impl PeerProxy {
             executor: self.executor,
             place: Place::Peer(self.target.name.clone()),
             credit,
-            slots: Some(self.slots),
+            slots: self.slots,
             lacks: self.inputs.platform.lacks.clone(),
             max_heavy: self.job.packet.exec.max_heavy.into(),
             orders: context.address().recipient(),
@@ -414,13 +286,16 @@ impl PeerProxy {
 
     /// Closes the link, and cancels everything in flight for the peer.
     fn close(&mut self, end: ProxyEnd, context: &mut Context<Self>) {
-        if let Some(link) = &self.link {
-            let reason = end.close_reason();
-            link.do_send(Close { reason });
-        }
-        self.to_gateway = None;
-        if let Some(launch) = self.launch.take() {
-            context.cancel_future(launch);
+        match &self.connection {
+            // The link is kept until it reports that it has ended.
+            Connection::Link(link) => link.do_send(Close {
+                reason: end.close_reason(),
+            }),
+            Connection::Launching(launch) => {
+                context.cancel_future(*launch);
+                self.connection = Connection::Closed;
+            }
+            Connection::Gateway(_) | Connection::Closed => self.connection = Connection::Closed,
         }
         self.transfer(transfer::Input::Stop, context);
         self.report(ProxyEventKind::Over {
@@ -552,7 +427,7 @@ impl Handler<LinkUpdate<WorkMessage>> for PeerProxy {
             LinkEvent::Recovered => Input::Suspected(false),
             LinkEvent::Ended(end) => {
                 self.input(Input::Ended(end), context);
-                self.link = None;
+                self.connection = Connection::Closed;
                 return;
             }
         };
@@ -665,7 +540,7 @@ impl PeerProxy {
             .dialler
             .dial(self.executor.0.into(), address, self.target.key, owner)
         {
-            Ok(link) => self.link = Some(link),
+            Ok(link) => self.connection = Connection::Link(link),
             Err(error) => context.notify(Input::LocalError(error.to_string())),
         }
     }
@@ -683,17 +558,17 @@ impl PeerProxy {
                 })
                 .await
         };
-        self.launch = Some(context.spawn(opened.into_actor(self).map(
+        self.connection = Connection::Launching(context.spawn(opened.into_actor(self).map(
             move |opened, this, context| {
-                this.launch = None;
+                this.connection = Connection::Closed;
                 match opened {
                     Ok(stream) => {
                         // Don't count queue time as transfer time.
                         this.begun = tokio::time::Instant::now();
                         let settings = Rc::clone(&this.job.dialler.settings);
                         let owner = context.address().recipient();
-                        this.link =
-                            Some(Link::over(this.executor.0.into(), stream, settings, owner));
+                        let link = Link::over(this.executor.0.into(), stream, settings, owner);
+                        this.connection = Connection::Link(link);
                     }
                     Err(error) => {
                         let reason = error.to_string();
@@ -725,7 +600,7 @@ impl PeerProxy {
             orders,
             events,
         });
-        self.to_gateway = Some(to_gateway);
+        self.connection = Connection::Gateway(to_gateway);
         // Make the run's shutdown wait for the gateway, as it does for a link.
         let proxy = context.address();
         let open = self.job.dialler.settings.open.enter();
@@ -820,9 +695,10 @@ impl PeerProxy {
 
     /// Sends the requested blobs pack by pack, as fast as the peer accepts them.
     fn send_blobs(&self, asked: Vec<Digest>, context: &mut Context<Self>) {
-        let Some(link) = self.link.clone() else {
+        let Connection::Link(link) = &self.connection else {
             return;
         };
+        let link = link.clone();
         // Reading and compressing are blocking, so they run on a separate thread. The channel holds
         // a single pack, which keeps that thread close behind the link and lets it adapt the
         // compression level to the link's backlog.

@@ -34,6 +34,8 @@ mod cases;
 mod core;
 mod dial;
 mod gateway;
+mod job;
+mod messages;
 mod packing;
 mod platform;
 mod stall;
@@ -42,14 +44,13 @@ mod transfer;
 mod turns;
 
 pub use actor::PeerProxy;
-pub(crate) use actor::{
-    Distrust, JobInputs, JobSettings, ProxyEvent, ProxyEventKind, Scan, StopProxy,
-};
 pub(crate) use cases::CaseMaker;
 pub use core::{Effect, Input, Made, PeerLimits, ProxyCore, ProxyEnd, ProxyFailure, Retry};
 pub(crate) use dial::PortDialler;
 pub use dial::{CheckError, check_port};
 pub use gateway::{Gateway, GatewayError, GatewayEvent, GatewayJob};
+pub(crate) use job::{JobInputs, JobSettings, Scan};
+pub(crate) use messages::{Distrust, ProxyEvent, ProxyEventKind, StopProxy};
 pub use platform::Platform;
 pub use target::{PeerNames, Reach, Target, shown_address, unused_name};
 pub(crate) use turns::Turns;

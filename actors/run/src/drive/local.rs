@@ -40,7 +40,7 @@ impl LocalExecutor {
             lacks: Vec::new(),
             place: Place::Local,
             credit,
-            slots: Some(jobs),
+            slots: jobs,
             max_heavy,
             orders,
         };

@@ -39,11 +39,11 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 pub fn run(
     options: RunOptions,
     cases: Arc<dyn Cases>,
-    reporters: Vec<Box<dyn Reporter>>,
+    reporter: Box<dyn Reporter>,
     stop: StopSource,
 ) -> Result<RunEnd, RunError> {
     actix_rt::System::new().block_on(async {
-        let result = drive(options, cases, reporters, stop).await;
+        let result = drive(options, cases, reporter, stop).await;
         if result.is_err() {
             // Lets actors that were created but have not started do so now. Otherwise they would
             // start while the system is dropped, and panic.
@@ -60,7 +60,7 @@ pub fn run(
 pub async fn drive(
     mut options: RunOptions,
     cases: Arc<dyn Cases>,
-    reporters: Vec<Box<dyn Reporter>>,
+    reporter: Box<dyn Reporter>,
     stop: StopSource,
 ) -> Result<RunEnd, RunError> {
     let local_share = local_share(&options);
@@ -85,7 +85,7 @@ pub async fn drive(
     keep_child_status().map_err(cannot("collect the exit status of child processes"))?;
     let id = RunId::random();
     let mut guards = ProcessGuards::start(&options, &id);
-    let run = start_parts(&mut options, cases, reporters, &events)?;
+    let run = start_parts(&mut options, cases, reporter, &events)?;
     let setup = pool_setup(&options, id, guards.orphans.take(), &run, events);
     let scratch_dir = setup.scratch.clone();
     let (executor, join) = LocalExecutor::start(options.jobs, setup, &run)
@@ -180,10 +180,10 @@ fn pool_setup(
 fn start_parts(
     options: &mut RunOptions,
     cases: Arc<dyn Cases>,
-    reporters: Vec<Box<dyn Reporter>>,
+    reporter: Box<dyn Reporter>,
     events: &UnboundedSender<RunEvent>,
 ) -> Result<RunParts, RunError> {
-    let (scheduler, aggregator) = start_actors(options, Arc::clone(&cases), reporters, events)?;
+    let (scheduler, aggregator) = start_actors(options, Arc::clone(&cases), reporter, events)?;
     let watch = InputWatch::start(
         options.engines.clone(),
         options.root.to_path_buf(),
@@ -205,7 +205,7 @@ fn start_parts(
 fn start_actors(
     options: &mut RunOptions,
     cases: Arc<dyn Cases>,
-    reporters: Vec<Box<dyn Reporter>>,
+    reporter: Box<dyn Reporter>,
     events: &UnboundedSender<RunEvent>,
 ) -> Result<(Addr<Scheduler>, Addr<ResultAggregator>), RunError> {
     let policy = VerdictPolicy {
@@ -241,7 +241,7 @@ fn start_actors(
         scheduling.expected_duration = Box::new(move |key| history.expected_duration(key));
     }
     let watch = DeathWatch::new("aggregator", events.clone());
-    let aggregator = ResultAggregator::new(policy, options.begun, all, reporters, watch).start();
+    let aggregator = ResultAggregator::new(policy, options.begun, all, reporter, watch).start();
     let header = Box::new(std::mem::take(&mut options.header));
     aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(header)));
     for update in options.unusable_peers.drain(..) {
@@ -318,7 +318,7 @@ async fn wait_for_end(
                 // `do_send` is safe here: there are only a few requests per run, so the mailbox
                 // cannot fill.
                 scheduler.do_send(Stop {
-                    reason: Some(request.reason()),
+                    reason: request.reason(),
                     kill: request_count > 1,
                 });
                 timer.send_after(

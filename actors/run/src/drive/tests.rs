@@ -58,7 +58,7 @@ fn run_fake(
     let result = run(
         options,
         Arc::new(fake),
-        vec![Box::new(watcher)],
+        Box::new(watcher),
         StopSource::Channel(stop),
     );
     let incoming = seen.borrow().clone();
@@ -343,11 +343,11 @@ fn a_run_whose_listing_breaks_is_an_error() {
     }
     let (_stopping, stop) = mpsc::unbounded_channel();
     let last = Rc::new(RefCell::new(None));
-    let reporters: Vec<Box<dyn Reporter>> = vec![Box::new(Last(Rc::clone(&last)))];
+    let reporter = Box::new(Last(Rc::clone(&last)));
     let error = run(
         options(),
         Arc::new(Broken),
-        reporters,
+        reporter,
         StopSource::Channel(stop),
     )
     .unwrap_err();
@@ -390,8 +390,8 @@ fn reporters_get_ticks_only_if_they_want_them() {
     }
     let ticks = Rc::default();
     let (_stopping, stop) = mpsc::unbounded_channel();
-    let reporters: Vec<Box<dyn Reporter>> = vec![Box::new(Ticker(Rc::clone(&ticks)))];
+    let reporter = Box::new(Ticker(Rc::clone(&ticks)));
     let fake = Arc::new(Fake::scripts(1, "sleep 0.5"));
-    run(options(), fake, reporters, StopSource::Channel(stop)).unwrap();
+    run(options(), fake, reporter, StopSource::Channel(stop)).unwrap();
     assert!(*ticks.borrow() >= 1);
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_messages::{PeerUpdate, Reporter};
+use flotilla_messages::PeerUpdate;
 use flotilla_net::link::Timing;
 use flotilla_options::Seconds;
 use flotilla_os::machine::raise_open_file_limit;
@@ -331,10 +331,12 @@ impl Network {
             .map(|daemon| daemon.session.permits(max_heavy))
     }
 
-    /// Returns the reporter that sends the run's progress to the local daemon, if it is reachable.
-    pub fn progress(&self, root: &Path) -> Option<Box<dyn Reporter>> {
-        let session = self.daemon.as_ref()?.session.clone();
-        Some(Box::new(ProgressReporter::new(session, root)))
+    /// Adds the reporter that sends the run's progress to the local daemon, if it is reachable.
+    pub(crate) fn report_progress(&self, reporters: &Reporters<'_>, root: &Path) {
+        if let Some(daemon) = &self.daemon {
+            let session = daemon.session.clone();
+            reporters.add(Stage::Live, ProgressReporter::new(session, root));
+        }
     }
 
     /// Adds the reporter that names the directories which peers do not get, if there are any.

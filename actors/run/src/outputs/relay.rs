@@ -17,6 +17,8 @@ use flotilla_pool::executor::panic_text;
 pub enum Stage {
     /// Immediately. For reporters that do not show the conclusion.
     Live,
+    /// Immediately, but not if the run is aborted, which leaves it unknown which tests did not run.
+    History,
     /// Every time the conclusion changes. For reporters that write a whole file.
     Document,
     /// Only if the run finished normally. For reporters that modify hand-maintained files.
@@ -41,8 +43,8 @@ struct RelayState {
     reporters: Vec<(Stage, Option<Box<dyn Reporter>>)>,
     /// The elapsed time and statistics at the latest event, or `None` before the first event.
     progress: Option<(Duration, RunStats)>,
-    /// The run's final event. Actors may send more events after a run is aborted; those are
-    /// dropped.
+    /// The run's final event. Actors may send more events while they shut down. Those are dropped,
+    /// because nothing may be drawn below the summary.
     end: Option<Event>,
     /// The messages of reporter panics that have not been added to the conclusion yet.
     panics: Vec<String>,
@@ -133,7 +135,7 @@ impl Reporter for Relay {
             state.end = Some(event.clone());
         }
         state.call(
-            |stage| !is_last || stage == Stage::Live,
+            |stage| !is_last || matches!(stage, Stage::Live | Stage::History),
             |reporter| reporter.event(event),
         );
     }
@@ -157,5 +159,81 @@ impl Reporter for Relay {
                 }
             },
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::time::Instant;
+
+    use flotilla_messages::{Moment, Progress, StopReason};
+
+    use super::*;
+
+    /// Counts events and ticks.
+    struct Counting(Rc<Cell<usize>>);
+
+    impl Reporter for Counting {
+        fn event(&mut self, _: &Event) {
+            self.0.set(self.0.get() + 1);
+        }
+
+        fn wants_ticks(&self) -> bool {
+            true
+        }
+
+        fn tick(&mut self, _: &RunStatus) {
+            self.0.set(self.0.get() + 1);
+        }
+    }
+
+    struct Broken;
+
+    impl Reporter for Broken {
+        fn event(&mut self, _: &Event) {
+            panic!("no space left");
+        }
+    }
+
+    fn notice() -> Event {
+        Event {
+            at: SystemTime::UNIX_EPOCH,
+            elapsed: Duration::ZERO,
+            stats: RunStats::default(),
+            kind: EventKind::Notice("gamma is no longer used".into()),
+        }
+    }
+
+    /// Regression: while a run disconnected from its peers, ticks drew the bar again below the
+    /// summary, and it stayed there.
+    #[test]
+    fn nothing_reaches_a_reporter_after_the_end_of_the_run() {
+        let calls = Rc::default();
+        let mut relay = Relay::default();
+        relay.add(Stage::Live, Box::new(Counting(Rc::clone(&calls))));
+        let status = Progress::new(Instant::now()).status(Moment {
+            instant: Instant::now(),
+            at: SystemTime::now(),
+        });
+        relay.event(&notice());
+        relay.tick(&status);
+        relay.end_with(RunEnd::unstarted(StopReason::Broken, Duration::ZERO, None));
+        assert_eq!(calls.get(), 3);
+        relay.event(&notice());
+        relay.tick(&status);
+        assert_eq!(calls.get(), 3);
+    }
+
+    #[test]
+    fn a_reporter_that_panics_is_disabled_and_the_others_continue() {
+        let calls = Rc::default();
+        let mut relay = Relay::default();
+        relay.add(Stage::Live, Box::new(Broken));
+        relay.add(Stage::Live, Box::new(Counting(Rc::clone(&calls))));
+        relay.event(&notice());
+        relay.event(&notice());
+        assert_eq!(calls.get(), 2);
+        assert_eq!(relay.take_panics(), ["no space left"]);
     }
 }

@@ -289,6 +289,7 @@ impl<'a> Reporters<'a> {
         if let Some(EventKind::RunFinished(end)) = self.relay.end().map(|event| event.kind) {
             return *end;
         }
+        self.relay.remove(Stage::History);
         self.relay.remove(Stage::Update);
         self.relay.remove(Stage::Summary);
         let (elapsed, stats) = self.relay.progress();
@@ -344,7 +345,6 @@ pub fn report_files(request: &Request) -> ReportFiles {
 /// Deletes the reports of an earlier run, which would be mistaken for this run's if it were killed.
 /// An unusable file is left in place; the error is reported when the run opens its reports.
 pub fn discard_old(request: &Request) {
-    let paths = &request.outputs.reports;
     let mut files = report_files(request);
     reserve_list(&request.outputs, &mut files);
     let page = request
@@ -353,14 +353,7 @@ pub fn discard_old(request: &Request) {
         .html
         .clone()
         .filter(|path| check_output_name(path).is_ok());
-    let results = [
-        &paths.json_report,
-        &paths.wptreport,
-        &paths.logfile,
-        &paths.junit,
-        &page,
-    ];
-    for path in results.into_iter().flatten() {
+    for path in request.outputs.reports.paths().chain(&page) {
         if path.is_file()
             && let Ok(file) = files.reserve_file(path)
         {

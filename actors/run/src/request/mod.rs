@@ -88,13 +88,9 @@ impl Request {
             &self.machines.inputs,
         ]
         .concat();
-        let dirs = [
-            &subject.suites.test_root,
-            &subject.suites.shell_dir,
-            &subject.suites.test262,
-            &subject.suites.wpt,
-        ];
-        paths.extend(dirs.into_iter().flatten().cloned());
+        paths.extend(subject.suites.test_root.clone());
+        paths.extend(subject.suites.shell_dir.clone());
+        paths.extend(subject.suites.checkouts().cloned());
         paths.extend(subject.engine());
         if let Some(outdir) = &subject.builds.outdir {
             match outdir.to_str() {

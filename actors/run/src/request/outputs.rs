@@ -142,6 +142,21 @@ option_group! {
     }
 }
 
+impl ReportOptions {
+    /// Returns the paths of the reports that list a run's results. This excludes conformance scores
+    /// and expectations, which must not be discarded when a run starts.
+    pub fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        [
+            &self.json_report,
+            &self.junit,
+            &self.logfile,
+            &self.wptreport,
+        ]
+        .into_iter()
+        .flatten()
+    }
+}
+
 option_group! {
     /// The outputs that depend on the event log or on the tree. Paths are as the user specified
     /// them.

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::drive::{RunOptions, StopSource, drive};
-use flotilla_messages::{
-    Cases, ExecSettings, OutputViewer, Reporter, RunEnd, RunHeader, StopReason,
-};
+use flotilla_messages::{ExecSettings, OutputViewer, RunEnd, RunHeader, StopReason};
 use flotilla_os::process::preparation::check_isolation;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_report::{Console, Context, OutputForwarder, random_order};
@@ -24,7 +22,7 @@ use crate::helper_commands::{reaper_command, shell_command};
 use crate::history::History;
 use crate::linux::{Network, NetworkSetup};
 use crate::machines::NetworkNeeds;
-use crate::outputs::{Reporters, Stage, keys};
+use crate::outputs::{Stage, keys};
 use crate::plan::{HeaderParts, Plan, header, keeps_order};
 use crate::request::{ChangingInputs, CutOff, DEFAULT_MAX_FAILURES, Flaky, Outputs, Request};
 use crate::slots::local_slots;
@@ -104,9 +102,19 @@ impl Execution<'_> {
             stops_when_reader_leaves: outputs.console.is_some() && !writes_files,
             earlier: Box::new(move || signals.reason()),
         };
-        let listeners = self.listeners(&reporters, &cases, &executors.network);
+        // The history comes after the other reporters, so that it does not delay the console.
+        if let Some(history) = &self.plan.for_run.history
+            && request.outputs.history
+        {
+            let keeps_unrun = request.policy.cut_off != CutOff::Repetition;
+            let recorder = history.recorder(&self.plan.products, &cases, keeps_unrun);
+            reporters.add(Stage::History, recorder);
+        }
+        executors
+            .network
+            .report_progress(&reporters, &self.plan.root);
         let options = self.options(&outputs, header, &reporter_context, program, &mut executors);
-        let (end, error) = match drive(options, cases, listeners, stop).await {
+        let (end, error) = match drive(options, cases, reporters.relay(), stop).await {
             Ok(end) => (self.with_cut_off(end), None),
             Err(error) => {
                 let end = reporters.abort(error.to_string());
@@ -187,26 +195,6 @@ impl Execution<'_> {
         setup.listen()?;
         let network = setup.connect(&needs).await?;
         Ok(Executors { slots, network })
-    }
-
-    /// Returns all receivers of the run's events. The history is after the reporters, so that it
-    /// does not delay the console.
-    fn listeners(
-        &self,
-        reporters: &Reporters<'_>,
-        cases: &Arc<dyn Cases>,
-        network: &Network,
-    ) -> Vec<Box<dyn Reporter>> {
-        let Self { request, plan, .. } = self;
-        let mut listeners = vec![reporters.relay()];
-        if let Some(history) = &plan.for_run.history
-            && request.outputs.history
-        {
-            let keeps_unrun = request.policy.cut_off != CutOff::Repetition;
-            listeners.push(history.recorder(&plan.products, cases, keeps_unrun));
-        }
-        listeners.extend(network.progress(&plan.root));
-        listeners
     }
 
     /// Adjusts the end of the run: a repetition that runs out of time is not incomplete, because

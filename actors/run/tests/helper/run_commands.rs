@@ -89,7 +89,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
     let run = drive(
         options,
         Arc::new(Commands { commands, timeout }),
-        vec![first],
+        first,
         stop,
     );
     let end = actix_rt::System::new().block_on(async {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient};
 use flotilla_messages::{Cases, EventKind, Place, StopReason};
 use flotilla_pool::executor::{ExecutorEvent, ExecutorId, Order};
-use flotilla_runtime::DeathWatch;
+use flotilla_runtime::{CoreActor, DeathWatch};
 
 use crate::RunEvent;
 use crate::aggregator::AggregatorMsg;
@@ -31,9 +31,8 @@ pub struct Join {
     pub place: Place,
     /// Maximum number of outstanding leases, both running and queued.
     pub credit: usize,
-    /// How many tests the executor runs concurrently. If unknown, this is estimated from the
-    /// credit.
-    pub slots: Option<usize>,
+    /// How many tests the executor runs concurrently.
+    pub slots: usize,
     /// Maximum number of concurrent HEAVY tests. 0 is treated as 1.
     pub max_heavy: usize,
     /// The [builds](flotilla_messages::Entry::build) that the executor cannot run.
@@ -56,8 +55,8 @@ pub struct PeersWanted;
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Stop {
-    /// Why the run is stopping. `None` if it is being aborted.
-    pub reason: Option<StopReason>,
+    /// Why the run is stopping.
+    pub reason: StopReason,
     /// Whether to kill running tests immediately with SIGKILL.
     pub kill: bool,
 }
@@ -102,40 +101,6 @@ impl Scheduler {
         }))
     }
 
-    fn handle(&mut self, input: Input) {
-        let mut effects = std::mem::take(&mut self.effects);
-        self.core.handle(Instant::now(), input, &mut effects);
-        for effect in effects.drain(..) {
-            self.perform(effect);
-        }
-        self.effects = effects;
-        self.demand
-            .wants_more
-            .store(self.core.wants_more(), Ordering::Relaxed);
-        if self.core.is_ending() {
-            self.demand.stop.store(true, Ordering::Relaxed);
-        }
-    }
-
-    fn perform(&mut self, effect: Effect) {
-        match effect {
-            Effect::Assign { executor, leases } => {
-                self.span
-                    .get_or_insert_with(|| (Instant::now(), Instant::now()));
-                self.order(executor, Order::Assign(leases));
-            }
-            Effect::Withdraw { executor, leases } => self.order(executor, Order::Withdraw(leases)),
-            Effect::StopExecutor { executor, kill } => self.order(executor, Order::Stop { kill }),
-            Effect::Tell(message) => {
-                self.note(&message);
-                // No backpressure is needed: the aggregator runs on the same arbiter, so it keeps
-                // up.
-                self.aggregator.do_send(message);
-            }
-            Effect::Stuck { reason } => self.report_broken(reason),
-        }
-    }
-
     /// Notifies the reporters and the run's owner that the run cannot continue.
     fn report_broken(&mut self, cause: String) {
         self.aggregator
@@ -176,13 +141,54 @@ impl Scheduler {
     }
 }
 
+impl CoreActor for Scheduler {
+    type Input = Input;
+    type Effect = Effect;
+
+    fn effects(&mut self) -> &mut Vec<Effect> {
+        &mut self.effects
+    }
+
+    fn step(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
+        self.core.handle(now, input, effects);
+    }
+
+    fn perform(&mut self, effect: Effect, _: &mut Context<Self>) {
+        match effect {
+            Effect::Assign { executor, leases } => {
+                self.span
+                    .get_or_insert_with(|| (Instant::now(), Instant::now()));
+                self.order(executor, Order::Assign(leases));
+            }
+            Effect::Withdraw { executor, leases } => self.order(executor, Order::Withdraw(leases)),
+            Effect::StopExecutor { executor, kill } => self.order(executor, Order::Stop { kill }),
+            Effect::Tell(message) => {
+                self.note(&message);
+                // No backpressure is needed: the aggregator runs on the same arbiter, so it keeps
+                // up.
+                self.aggregator.do_send(message);
+            }
+            Effect::Stuck { reason } => self.report_broken(reason),
+        }
+    }
+
+    fn after_input(&mut self, _: &mut Context<Self>) {
+        self.demand
+            .wants_more
+            .store(self.core.wants_more(), Ordering::Relaxed);
+        if self.core.is_ending() {
+            self.demand.stop.store(true, Ordering::Relaxed);
+        }
+    }
+}
+
 impl Actor for Scheduler {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        context.run_interval(TICK, |this, _| {
+        context.run_interval(TICK, |this, context| {
             if this.core.wants_ticks() {
-                this.handle(Input::Tick);
+                this.input(Input::Tick, context);
             }
         });
     }
@@ -191,7 +197,7 @@ impl Actor for Scheduler {
 impl Handler<Join> for Scheduler {
     type Result = ();
 
-    fn handle(&mut self, join: Join, _: &mut Self::Context) {
+    fn handle(&mut self, join: Join, context: &mut Self::Context) {
         let Join {
             executor,
             place,
@@ -202,46 +208,52 @@ impl Handler<Join> for Scheduler {
             orders,
         } = join;
         self.executors.insert(executor, orders);
-        self.handle(Input::Joined {
-            executor,
-            place,
-            credit,
-            slots,
-            max_heavy,
-            lacks,
-        });
+        self.input(
+            Input::Joined {
+                executor,
+                place,
+                credit,
+                slots,
+                max_heavy,
+                lacks,
+            },
+            context,
+        );
     }
 }
 
 impl Handler<ExecutorEvent> for Scheduler {
     type Result = ();
 
-    fn handle(&mut self, event: ExecutorEvent, _: &mut Self::Context) {
-        self.handle(Input::Executor(event));
+    fn handle(&mut self, event: ExecutorEvent, context: &mut Self::Context) {
+        self.input(Input::Executor(event), context);
     }
 }
 
 impl Handler<Candidates> for Scheduler {
     type Result = ();
 
-    fn handle(&mut self, candidates: Candidates, _: &mut Self::Context) {
-        self.handle(Input::Candidates(candidates));
+    fn handle(&mut self, candidates: Candidates, context: &mut Self::Context) {
+        self.input(Input::Candidates(candidates), context);
     }
 }
 
 impl Handler<Listing> for Scheduler {
     type Result = ();
 
-    fn handle(&mut self, listing: Listing, _: &mut Self::Context) {
+    fn handle(&mut self, listing: Listing, context: &mut Self::Context) {
         match listing {
-            Listing::Found(entries) => self.handle(Input::Found(entries)),
-            Listing::Ended => self.handle(Input::AllFound),
+            Listing::Found(entries) => self.input(Input::Found(entries), context),
+            Listing::Ended => self.input(Input::AllFound, context),
             Listing::Failed(reason) => {
                 self.report_broken(format!("listing tests failed: {reason}"));
-                self.handle(Input::Stop {
-                    reason: Some(StopReason::Broken),
-                    kill: true,
-                });
+                self.input(
+                    Input::Stop {
+                        reason: StopReason::Broken,
+                        kill: true,
+                    },
+                    context,
+                );
             }
         }
     }
@@ -266,8 +278,8 @@ impl Handler<PeersWanted> for Scheduler {
 impl Handler<Stop> for Scheduler {
     type Result = ();
 
-    fn handle(&mut self, Stop { reason, kill }: Stop, _: &mut Self::Context) {
-        self.handle(Input::Stop { reason, kill });
+    fn handle(&mut self, Stop { reason, kill }: Stop, context: &mut Self::Context) {
+        self.input(Input::Stop { reason, kill }, context);
     }
 }
 

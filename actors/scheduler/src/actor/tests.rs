@@ -102,7 +102,7 @@ impl Reporter for Kept {
 /// Runs twenty tests on this machine and on a peer of this manner.
 fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
     let events = Rc::new(RefCell::new(Vec::new()));
-    let kept: Vec<Box<dyn Reporter>> = vec![Box::new(Kept(Rc::clone(&events)))];
+    let kept = Box::new(Kept(Rc::clone(&events)));
     let summary = actix_rt::System::new().block_on(async {
         let make = |id| Ok(case(id, &["sleep", "0.02"]));
         let cases: Arc<dyn Cases> = Arc::new(Fake {
@@ -136,7 +136,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             lacks: Vec::new(),
             place,
             credit: 8,
-            slots: None,
+            slots: 2,
             max_heavy: 1,
             orders,
         });
@@ -152,7 +152,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             lacks: Vec::new(),
             place,
             credit,
-            slots: None,
+            slots: 2,
             max_heavy: 1,
             orders,
         });
@@ -253,7 +253,7 @@ impl Handler<Order> for Helpless {
 #[test]
 fn tests_that_this_machine_cannot_run_get_no_verdict() {
     let events = Rc::new(RefCell::new(Vec::new()));
-    let kept: Vec<Box<dyn Reporter>> = vec![Box::new(Kept(Rc::clone(&events)))];
+    let kept = Box::new(Kept(Rc::clone(&events)));
     let summary = actix_rt::System::new().block_on(async {
         let make = |id| Ok(case(id, &["true"]));
         let cases: Arc<dyn Cases> = Arc::new(Fake {
@@ -279,7 +279,7 @@ fn tests_that_this_machine_cannot_run_get_no_verdict() {
             lacks: Vec::new(),
             place: Place::Local,
             credit: 2,
-            slots: None,
+            slots: 2,
             max_heavy: 1,
             orders,
         });

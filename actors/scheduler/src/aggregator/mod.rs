@@ -4,109 +4,80 @@
 //! [`AggregatorCore`] turns the messages into events that carry the running totals, so all
 //! reporters see the same events in the same order.
 
+mod attempt;
 mod core;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Message, WrapFuture};
-use flotilla_messages::confinement::denial;
-use flotilla_messages::subtests::is_fix;
 use flotilla_messages::{
-    CaseId, Cases, Comparison, CrashRule, CrossCheck, Event, EventKind, InfraError, Moment,
-    Outcome, Place, Reporter, RunStatus, Times,
+    CaseId, Cases, CrossCheck, Event, EventKind, InfraError, Moment, Reporter,
 };
-use flotilla_pool::executor::{LeaseResult, panic_text};
 use flotilla_runtime::DeathWatch;
 use tokio::sync::oneshot;
 
 use crate::RunEvent;
 
+pub use self::attempt::Attempt;
 pub use self::core::{AggregatorCore, VerdictPolicy};
 
-/// One attempt at a test that ended with an outcome.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Attempt {
-    /// The outcome, and the details behind it.
-    pub ending: LeaseResult,
-    /// Where the test ran.
-    pub place: Place,
-    /// The attempt's number for this test, from 1.
-    pub number: u32,
-    /// The overhead on top of the process's run time.
-    pub times: Times,
+/// The time between two ticks.
+const TICK: Duration = Duration::from_millis(100);
+
+/// Counts verdicts and passes events to one reporter, which relays them to the others.
+///
+/// The actors keep running briefly after the end of a run, so that reporter must ignore the events
+/// and ticks that follow [`EventKind::RunFinished`].
+pub struct ResultAggregator {
+    core: AggregatorCore,
+    cases: Arc<dyn Cases>,
+    reporter: Box<dyn Reporter>,
+    /// Emptied after each message; kept for its allocation.
+    events: Vec<Event>,
+    is_paused: bool,
+    watch: DeathWatch<RunEvent>,
 }
 
-impl Attempt {
-    /// Whether the outcome is the expected one.
-    pub fn as_expected(&self) -> bool {
-        self.ending.as_expected() == Some(true)
-    }
-
-    /// Whether the only unexpected result is that the test, or some of its subtests, passed.
-    pub fn is_fixed(&self) -> bool {
-        let LeaseResult::Judged(judged) = &self.ending else {
-            return false;
-        };
-        let subtests = judged.run.output.subtests.as_deref();
-        !self.as_expected() && is_fix(judged.run.judgement.outcome, subtests)
-    }
-
-    /// Whether the test ran, and had this outcome.
-    pub fn has_outcome(&self, outcome: Outcome) -> bool {
-        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == outcome)
-    }
-
-    /// Whether the test passed, even if that was unexpected.
-    pub fn is_pass(&self) -> bool {
-        self.has_outcome(Outcome::Pass)
-    }
-
-    /// Whether the test skipped itself.
-    pub fn is_skipped(&self) -> bool {
-        self.has_outcome(Outcome::Skip)
-    }
-
-    /// Whether the test crashed and is not subject to the crash rule of V8 and Node. Such a crash
-    /// is never tolerated as a known failure.
-    pub fn is_strict_crash(&self) -> bool {
-        let rule = self.ending.case().map(|case| case.judge.crash_rule());
-        self.has_outcome(Outcome::Crash) && rule != Some(CrashRule::V8)
-    }
-
-    /// Returns the run time of the process; zero if none was started.
-    pub fn duration(&self) -> Duration {
-        match &self.ending {
-            LeaseResult::Judged(judged) => judged.run.output.duration,
-            _ => Duration::ZERO,
+impl ResultAggregator {
+    /// Creates the aggregator for a run that began at `begun`. `watch` is notified of the run's end
+    /// after `reporter` has received the last event.
+    pub fn new(
+        policy: VerdictPolicy,
+        begun: Instant,
+        cases: Arc<dyn Cases>,
+        reporter: Box<dyn Reporter>,
+        watch: DeathWatch<RunEvent>,
+    ) -> Self {
+        Self {
+            core: AggregatorCore::new(policy, begun),
+            cases,
+            reporter,
+            events: Vec::new(),
+            is_paused: false,
+            watch,
         }
     }
+}
 
-    /// Whether the baseline comparison is [`Comparison::AlreadyFailing`]. False once it has been
-    /// changed to [`Comparison::Tolerated`].
-    pub fn is_untolerated_baseline_failure(&self) -> bool {
-        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.comparison() == Some(Comparison::AlreadyFailing))
-    }
+impl Actor for ResultAggregator {
+    type Context = Context<Self>;
 
-    /// Returns the error in the test's output that confinement may have caused, if there is one.
-    pub fn denial(&self) -> Option<&'static str> {
-        let LeaseResult::Judged(judged) = &self.ending else {
-            return None;
-        };
-        denial(&judged.run.output)
-    }
-
-    /// Returns the test's own retry count, if it specifies one.
-    pub fn retries(&self) -> Option<u32> {
-        self.ending.case()?.retries
-    }
-
-    /// Whether the test used files that changed during the run.
-    pub fn ran_with_changes(&self) -> bool {
-        self.ending
-            .changed()
-            .is_some_and(|changed| !changed.files.is_empty())
+    fn started(&mut self, context: &mut Self::Context) {
+        if self.reporter.wants_ticks() {
+            context.run_interval(TICK, |this, _| {
+                if this.is_paused {
+                    return;
+                }
+                let now = now();
+                let mut events = Vec::new();
+                this.core.tick(now, &mut events);
+                for event in &events {
+                    this.reporter.event(event);
+                }
+                this.reporter.tick(&this.core.status(now));
+            });
+        }
     }
 }
 
@@ -191,62 +162,6 @@ impl AggregatorMsg {
     }
 }
 
-/// The time between two ticks.
-const TICK: Duration = Duration::from_millis(100);
-
-/// Counts verdicts and passes events to every reporter.
-pub struct ResultAggregator {
-    core: AggregatorCore,
-    cases: Arc<dyn Cases>,
-    reporters: Reporters,
-    /// Emptied after each message; kept for its allocation.
-    events: Vec<Event>,
-    is_paused: bool,
-    watch: DeathWatch<RunEvent>,
-}
-
-impl ResultAggregator {
-    /// Creates the aggregator for a run that began at `begun`. `watch` is notified of the run's end
-    /// after the reporters have received the last event.
-    pub fn new(
-        policy: VerdictPolicy,
-        begun: Instant,
-        cases: Arc<dyn Cases>,
-        reporters: Vec<Box<dyn Reporter>>,
-        watch: DeathWatch<RunEvent>,
-    ) -> Self {
-        Self {
-            core: AggregatorCore::new(policy, begun),
-            cases,
-            reporters: Reporters::new(reporters),
-            events: Vec::new(),
-            is_paused: false,
-            watch,
-        }
-    }
-}
-
-impl Actor for ResultAggregator {
-    type Context = Context<Self>;
-
-    fn started(&mut self, context: &mut Self::Context) {
-        if self.reporters.want_ticks() {
-            context.run_interval(TICK, |this, _| {
-                if this.is_paused {
-                    return;
-                }
-                let now = now();
-                let mut events = Vec::new();
-                this.core.tick(now, &mut events);
-                for event in &events {
-                    this.reporters.event(event);
-                }
-                this.reporters.tick(&this.core.status(now));
-            });
-        }
-    }
-}
-
 impl Handler<Pause> for ResultAggregator {
     type Result = ();
 
@@ -275,7 +190,7 @@ impl Handler<AggregatorMsg> for ResultAggregator {
         let mut events = std::mem::take(&mut self.events);
         self.core.handle(now(), message, &mut events);
         for event in events.drain(..) {
-            self.reporters.event(&event);
+            self.reporter.event(&event);
             if let EventKind::RunFinished(end) = event.kind {
                 self.watch.send(RunEvent::Done(end));
             }
@@ -292,80 +207,12 @@ fn now() -> Moment {
     }
 }
 
-/// The reporters of a run. A reporter that panics is removed, so that reporting never fails the
-/// run.
-struct Reporters {
-    reporters: Vec<Box<dyn Reporter>>,
-    /// Whether the reporters have received the last event. The actors keep running briefly to
-    /// disconnect from peers, and nothing may be drawn below the summary in that time.
-    over: bool,
-}
-
-impl Reporters {
-    fn new(reporters: Vec<Box<dyn Reporter>>) -> Self {
-        Self {
-            reporters,
-            over: false,
-        }
-    }
-
-    fn want_ticks(&self) -> bool {
-        self.reporters.iter().any(|reporter| reporter.wants_ticks())
-    }
-
-    fn event(&mut self, event: &Event) {
-        if self.over {
-            return;
-        }
-        self.over = matches!(event.kind, EventKind::RunFinished(_));
-        for failure in self.each(|reporter| reporter.event(event)) {
-            // Notify the other reporters. If one of them panics on the notice, that only goes to
-            // the log.
-            let kind = EventKind::Notice(format!("a report is incomplete: {failure}"));
-            let notice = Event {
-                at: event.at,
-                elapsed: event.elapsed,
-                stats: event.stats,
-                kind,
-            };
-            self.each(|reporter| reporter.event(&notice));
-        }
-    }
-
-    fn tick(&mut self, status: &RunStatus) {
-        if self.over {
-            return;
-        }
-        self.each(|reporter| {
-            if reporter.wants_ticks() {
-                reporter.tick(status);
-            }
-        });
-    }
-
-    /// Calls every reporter, and removes those that panic. Returns the panic messages.
-    fn each(&mut self, mut call: impl FnMut(&mut dyn Reporter)) -> Vec<String> {
-        let mut failures = Vec::new();
-        self.reporters.retain_mut(|reporter| {
-            let called = catch_unwind(AssertUnwindSafe(|| call(&mut **reporter)));
-            if let Err(panic) = &called {
-                let failure = panic_text(&**panic).to_owned();
-                log::error!("a reporter was disabled: {failure}");
-                failures.push(failure);
-            }
-            called.is_ok()
-        });
-        failures
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
     use std::rc::Rc;
-    use std::time::{Duration, Instant, SystemTime};
 
-    use flotilla_messages::{Counts, Progress, RunEnd, RunStats, RunStatus, Summary};
+    use flotilla_messages::RunStatus;
     use tokio::sync::{mpsc, oneshot};
 
     use super::*;
@@ -401,12 +248,11 @@ mod tests {
         let shown = Rc::default();
         let policy = VerdictPolicy::default();
         let watch = DeathWatch::new("aggregator", mpsc::unbounded_channel().0);
-        let reporters: Vec<Box<dyn Reporter>> = vec![Box::new(Display(Rc::clone(&shown)))];
         let aggregator = ResultAggregator::new(
             policy,
             Instant::now(),
             Arc::new(Fake::scripts(0, "")),
-            reporters,
+            Box::new(Display(Rc::clone(&shown))),
             watch,
         )
         .start();
@@ -422,96 +268,5 @@ mod tests {
             shown.borrow().contains(&"event") && shown.borrow().contains(&"tick"),
             "{shown:?}"
         );
-    }
-
-    fn event_of(kind: EventKind) -> Event {
-        let at = SystemTime::UNIX_EPOCH;
-        let elapsed = Duration::ZERO;
-        Event {
-            at,
-            elapsed,
-            stats: RunStats::default(),
-            kind,
-        }
-    }
-
-    struct Kept(Rc<RefCell<Vec<Event>>>);
-
-    impl Reporter for Kept {
-        fn event(&mut self, event: &Event) {
-            self.0.borrow_mut().push(event.clone());
-        }
-    }
-
-    struct Broken;
-
-    impl Reporter for Broken {
-        fn event(&mut self, _: &Event) {
-            panic!("no space left");
-        }
-    }
-
-    /// Counts the calls.
-    struct Counting(Rc<RefCell<(usize, usize)>>);
-
-    impl Reporter for Counting {
-        fn event(&mut self, _: &Event) {
-            self.0.borrow_mut().0 += 1;
-        }
-
-        fn wants_ticks(&self) -> bool {
-            true
-        }
-
-        fn tick(&mut self, _: &RunStatus) {
-            self.0.borrow_mut().1 += 1;
-        }
-    }
-
-    /// Regression: while a run took leave of its peers, ticks drew the bar again below the summary,
-    /// and it stayed there.
-    #[test]
-    fn nothing_reaches_a_reporter_after_the_end_of_the_run() {
-        let calls = Rc::default();
-        let mut reporters = Reporters::new(vec![Box::new(Counting(Rc::clone(&calls)))]);
-        let progress = Progress::new(Instant::now());
-        let now = now();
-        let status = progress.status(now);
-        reporters.tick(&status);
-        let summary = Summary {
-            counts: Counts::default(),
-            skipped: 0,
-            not_run: 0,
-            listing_complete: true,
-            stopped: None,
-            elapsed: Duration::ZERO,
-            total_timeout_fails: false,
-        };
-        reporters.event(&event_of(EventKind::RunFinished(Box::new(RunEnd::new(
-            summary,
-        )))));
-        assert_eq!(*calls.borrow(), (1, 1));
-        reporters.tick(&status);
-        reporters.event(&event_of(EventKind::Notice(
-            "gamma is no longer used".into(),
-        )));
-        assert_eq!(*calls.borrow(), (1, 1));
-    }
-
-    #[test]
-    fn a_broken_reporter_is_disabled_and_the_others_are_notified() {
-        let kept = Rc::default();
-        let mut reporters =
-            Reporters::new(vec![Box::new(Broken), Box::new(Kept(Rc::clone(&kept)))]);
-        let event = event_of(EventKind::Listed {
-            tests: 1,
-            complete: false,
-        });
-        reporters.event(&event);
-        reporters.event(&event);
-        let notice = event_of(EventKind::Notice(
-            "a report is incomplete: no space left".into(),
-        ));
-        assert_eq!(*kept.borrow(), [event.clone(), notice, event]);
     }
 }

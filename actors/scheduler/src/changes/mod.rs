@@ -298,7 +298,7 @@ impl InputWatch {
                 // Send the stop request now, so that it reaches the scheduler before any result
                 // that `review` discards.
                 self.scheduler.do_send(Stop {
-                    reason: Some(StopReason::EngineChanged),
+                    reason: StopReason::EngineChanged,
                     kill: false,
                 });
             }

@@ -6,9 +6,9 @@
 //! concerns. This keeps the cost per lease constant.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use flotilla_messages::{EventKind, Place, Placement, Why};
+use flotilla_messages::{EventKind, Placement};
 use flotilla_pool::executor::{ExecutorId, Lease, LeaseId};
 
 use super::executors::Executor;
@@ -79,7 +79,6 @@ impl SchedulerCore {
         // Supply is short once the executors could take half of the queued tests. While listing is
         // still in progress, it is enough to be able to fill every queue once.
         let plenty = waiting >= 2 * credit || (!self.all_found && waiting >= credit);
-        self.near_the_end = !plenty;
         if plenty {
             return Some(Supply::Plenty);
         }
@@ -161,28 +160,10 @@ impl SchedulerCore {
                 continue;
             }
             if let Some(index) = self.next_waiting(id) {
-                self.lease(now, id, index, self.why_next(index));
+                self.lease(now, id, index);
             } else if self.table.has_plain() || !self.lease_further(now, id, Section::Reruns) {
                 return;
             }
-        }
-    }
-
-    /// Returns why a waiting test was chosen as the next one.
-    fn why_next(&self, index: Index) -> Why {
-        let constraint = self.table.constraint(index);
-        let expected = self
-            .table
-            .length(index)
-            .known_seconds()
-            .map(Duration::from_secs_f64);
-        match self.table.priority(index) {
-            Some(priority) => Why::Early(priority),
-            None if constraint.group.is_some() => Why::Group,
-            None if constraint.serial => Why::Serial,
-            None if constraint.heavy => Why::Heavy,
-            None if self.near_the_end => Why::Share { expected },
-            None => Why::Next { expected },
         }
     }
 
@@ -214,9 +195,9 @@ impl SchedulerCore {
         self.table.pop_next(may, max_seconds)
     }
 
-    /// Leases a test to an executor. The order and its explanatory event are sent once the current
+    /// Leases a test to an executor. The order and its event are sent once the current
     /// input has been handled.
-    pub(super) fn lease(&mut self, now: Instant, id: ExecutorId, index: Index, why: Why) {
+    pub(super) fn lease(&mut self, now: Instant, id: ExecutorId, index: Index) {
         let test = self.table.id(index);
         let constraint = self.table.constraint(index);
         let is_cross_check = self.further.section_of(index) == Some(Section::CrossChecks);
@@ -224,7 +205,7 @@ impl SchedulerCore {
             .leases
             .add(now, id, index, constraint.group, is_cross_check);
         self.further.set_lease(index, lease);
-        log::debug!("{lease:?} gives {test:?} to {id:?} as attempt {attempt}: {why:?}");
+        log::debug!("{lease:?} gives {test:?} to {id:?} as attempt {attempt}");
         let alone = self
             .further
             .get(index)
@@ -237,7 +218,7 @@ impl SchedulerCore {
         }
         // Only urgent tests jump the executor's queue, so prioritized tests such as likely failures
         // must be marked urgent too.
-        let is_early = is_cross_check || self.table.priority(index).is_some();
+        let is_early = is_cross_check || self.table.has_priority(index);
         let urgent = is_early || (constraint.excludes_others() && !self.table.keeps_order());
         let order = Lease {
             id: lease,
@@ -253,16 +234,7 @@ impl SchedulerCore {
             test,
             place,
             attempt,
-            why,
         });
-    }
-}
-
-/// Creates the reason for leasing a test that was taken back from an executor.
-pub(super) fn taken_back(from: Place, reason: &str) -> Why {
-    Why::TakenBack {
-        from,
-        reason: reason.to_owned(),
     }
 }
 

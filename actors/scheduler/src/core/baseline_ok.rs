@@ -163,6 +163,6 @@ impl SchedulerCore {
         );
         effects.push(Effect::notice(cause.clone()));
         effects.push(Effect::Tell(AggregatorMsg::Broken(cause)));
-        self.stop(now, Some(StopReason::Broken), false, effects);
+        self.stop(now, StopReason::Broken, false, effects);
     }
 }

@@ -16,7 +16,6 @@ use flotilla_messages::{CrossCheck, Finding, Outcome, Place};
 use flotilla_pool::executor::ExecutorId;
 
 use super::SchedulerCore;
-use super::assign::taken_back;
 use super::effect::Effect;
 use super::executors::Executor;
 use super::further::{Reason, Section, Trail};
@@ -28,10 +27,6 @@ use crate::options::CheckPolicy;
 const REPEATS: usize = 2;
 /// How many failures in a row this machine must find genuine before it leaves checks to peers.
 const STREAK_TO_DELEGATE: u32 = 3;
-
-/// The positions of the first two results in [`Trail::held`].
-pub(super) const ORIGINAL: usize = 0;
-const CHECK: usize = 1;
 
 /// The attempt that a cross-check is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,17 +42,31 @@ pub(super) enum Stage {
 /// What follows a result during a cross-check.
 enum Step {
     Run(Stage),
-    /// The held result at this position counts. There is no finding if nothing is worth reporting.
-    Count(usize, Option<Finding>),
+    /// The cross-check is over. There is no finding if nothing is worth reporting.
+    Count(Counted, Option<Finding>),
 }
 
-impl Trail {
-    /// Returns the machine whose result is being cross-checked.
-    pub(super) fn reporter(&self) -> &Place {
-        self.held
-            .first()
-            .map_or(&Place::Local, |original| &original.place)
-    }
+/// Which result of a cross-check counts.
+enum Counted {
+    Original,
+    /// The check, after repeats have followed it.
+    Check,
+    /// The result that has just arrived.
+    Latest,
+}
+
+/// A cross-check in progress, with the results that do not count for now.
+#[derive(PartialEq, Eq)]
+pub(super) struct Held {
+    pub(super) stage: Stage,
+    /// The executor that sent the original result.
+    pub(super) reporter: ExecutorId,
+    /// The result that is being checked.
+    pub(super) original: Attempt,
+    /// The first result from another machine.
+    check: Option<Attempt>,
+    /// The later results from the reporting peer.
+    repeats: Vec<Attempt>,
 }
 
 impl SchedulerCore {
@@ -67,7 +76,7 @@ impl SchedulerCore {
         index: Index,
         reporter: ExecutorId,
         attempt: Attempt,
-        mut trail: Trail,
+        trail: Trail,
         effects: &mut Vec<Effect>,
     ) {
         let Some(stage) = self.first_stage(index, &attempt) else {
@@ -80,9 +89,15 @@ impl SchedulerCore {
         }
         self.health.count_held(&attempt);
         effects.push(self.held_effect(index, &attempt));
-        trail.held.push(attempt);
+        let held = Held {
+            stage,
+            reporter,
+            original: attempt,
+            check: None,
+            repeats: Vec::new(),
+        };
         self.further
-            .push(index, Reason::CrossCheck { stage, reporter }, trail);
+            .push(index, Reason::CrossCheck(Box::new(held)), trail);
         if self.ending.has_begun() {
             self.cancel_attempt(index, effects);
         }
@@ -110,68 +125,88 @@ impl SchedulerCore {
     pub(super) fn on_cross_check_result(
         &mut self,
         index: Index,
-        stage: Stage,
-        reporter: ExecutorId,
+        mut held: Held,
         attempt: Attempt,
-        mut trail: Trail,
+        trail: Trail,
         effects: &mut Vec<Effect>,
     ) {
-        let held_effect = self.held_effect(index, &attempt);
-        let latest = trail.held.len();
-        trail.held.push(attempt);
-        match self.next_step(index, stage, &trail.held) {
+        match self.next_step(index, &held, &attempt) {
             Step::Run(stage) => {
-                effects.push(held_effect);
+                log::debug!("the cross-check of test {index} continues with {stage:?}");
+                self.hold(index, &mut held, attempt, effects);
+                held.stage = stage;
                 self.further
-                    .push(index, Reason::CrossCheck { stage, reporter }, trail);
+                    .push(index, Reason::CrossCheck(Box::new(held)), trail);
             }
-            Step::Count(position, finding) => {
-                if position != latest {
-                    effects.push(held_effect);
-                }
-                let place = trail.reporter().clone();
-                self.learn_from(&trail.held, stage, finding, effects);
-                self.accept_held(index, trail, position, finding, effects);
+            Step::Count(counted, finding) => {
+                let place = held.original.place.clone();
+                self.learn_from(&held, &attempt, finding, effects);
+                let replacement = match counted {
+                    Counted::Latest => Some(attempt),
+                    Counted::Check => {
+                        self.hold(index, &mut held, attempt, effects);
+                        held.check.take()
+                    }
+                    Counted::Original => {
+                        self.hold(index, &mut held, attempt, effects);
+                        None
+                    }
+                };
+                self.accept_held(index, held, replacement, finding, trail, effects);
                 self.drop_if_broken(&place, effects);
             }
         }
     }
 
-    /// Applies the rule to the results so far, of which the last comes from `stage`.
-    fn next_step(&self, index: Index, stage: Stage, results: &[Attempt]) -> Step {
-        let last = results.len() - 1;
-        let original = &results[ORIGINAL];
-        let check = &results[CHECK];
-        let latest = &results[last];
+    /// Reports a check or a repeat that does not count for now, and adds it to the held results.
+    fn hold(&self, index: Index, held: &mut Held, attempt: Attempt, effects: &mut Vec<Effect>) {
+        effects.push(self.held_effect(index, &attempt));
+        if held.check.is_none() {
+            held.check = Some(attempt);
+        } else {
+            held.repeats.push(attempt);
+        }
+    }
+
+    /// Applies the rule to the held results and the one that has just arrived.
+    fn next_step(&self, index: Index, held: &Held, latest: &Attempt) -> Step {
+        let original = &held.original;
+        let check = held.check.as_ref().unwrap_or(latest);
         if original.ending.changed().is_some() || check.ending.changed().is_some() {
             // Prefer the peer's result if only the peer had the original files.
             let is_original_better = check.ran_with_changes() && !original.ran_with_changes();
-            let position = if is_original_better { ORIGINAL } else { CHECK };
-            return Step::Count(position, Some(Finding::InputsChanged));
+            let counted = if is_original_better {
+                Counted::Original
+            } else {
+                Counted::Latest
+            };
+            return Step::Count(counted, Some(Finding::InputsChanged));
         }
         if is_slow_peer(original, check) {
-            return Step::Count(CHECK, Some(Finding::Overruled));
+            return Step::Count(Counted::Latest, Some(Finding::Overruled));
         }
-        match stage {
+        match held.stage {
             Stage::Check if latest.as_expected() => Step::Run(Stage::Repeat),
-            Stage::Check => Step::Count(CHECK, Some(Finding::Reproduced)),
-            Stage::Repeat if latest.as_expected() => Step::Count(ORIGINAL, Some(Finding::Flaky)),
-            Stage::Repeat if last < CHECK + REPEATS => Step::Run(Stage::Repeat),
+            Stage::Check => Step::Count(Counted::Latest, Some(Finding::Reproduced)),
+            Stage::Repeat if latest.as_expected() => {
+                Step::Count(Counted::Original, Some(Finding::Flaky))
+            }
+            Stage::Repeat if held.repeats.len() + 1 < REPEATS => Step::Run(Stage::Repeat),
             Stage::Repeat if self.overrules(check, original) => {
-                Step::Count(CHECK, Some(Finding::Overruled))
+                Step::Count(Counted::Check, Some(Finding::Overruled))
             }
             Stage::Repeat if self.runs_locally(index) => Step::Run(Stage::Local),
-            Stage::Repeat => Step::Count(ORIGINAL, Some(Finding::Disputed)),
+            Stage::Repeat => Step::Count(Counted::Original, Some(Finding::Disputed)),
             // An error that the test also prints when it passes here is not caused by confinement.
             Stage::Local
-                if last == CHECK
+                if held.check.is_none()
                     && !original.as_expected()
                     && check.as_expected()
                     && check.denial() == original.denial() =>
             {
                 Step::Run(Stage::Repeat)
             }
-            Stage::Local => Step::Count(last, compare_with_local(original, latest)),
+            Stage::Local => Step::Count(Counted::Latest, compare_with_local(original, latest)),
         }
     }
 
@@ -182,18 +217,19 @@ impl SchedulerCore {
             || (!check.is_skipped() && !self.health.has_passed(&original.place))
     }
 
-    /// Updates what is known about the machines after a cross-check has ended at `stage`.
+    /// Updates what is known about the machines after a cross-check has ended with `latest`.
     fn learn_from(
         &mut self,
-        results: &[Attempt],
-        stage: Stage,
+        held: &Held,
+        latest: &Attempt,
         finding: Option<Finding>,
         effects: &mut Vec<Effect>,
     ) {
-        let original = &results[ORIGINAL];
+        let original = &held.original;
+        let check = held.check.as_ref().unwrap_or(latest);
         // Skips and confinement errors go straight to this machine. They are normal on a healthy
         // peer, and say nothing about its other results.
-        if stage == Stage::Local && results.len() == CHECK + 1 {
+        if held.stage == Stage::Local && held.check.is_none() {
             if finding == Some(Finding::Overruled) {
                 effects.extend(self.health.confinement_notice(original));
             }
@@ -204,24 +240,30 @@ impl SchedulerCore {
                 self.health.count_difference(original);
                 self.genuine_streak = 0;
             }
-            Some(Finding::Reproduced | Finding::Flaky) if results[CHECK].place == Place::Local => {
+            Some(Finding::Reproduced | Finding::Flaky) if check.place == Place::Local => {
                 self.genuine_streak += 1;
             }
             _ => {}
         }
     }
 
-    /// Ends a cross-check. The held result at `position` counts as the test's first attempt.
+    /// Ends a cross-check. The original result counts as the test's first attempt, unless it has a
+    /// `replacement`.
     pub(super) fn accept_held(
         &mut self,
         index: Index,
-        mut trail: Trail,
-        position: usize,
+        held: Held,
+        replacement: Option<Attempt>,
         finding: Option<Finding>,
+        mut trail: Trail,
         effects: &mut Vec<Effect>,
     ) {
-        let mut uncounted = std::mem::take(&mut trail.held);
-        let attempt = uncounted.remove(position);
+        let (attempt, mut uncounted) = match replacement {
+            Some(attempt) => (attempt, vec![held.original]),
+            None => (held.original, Vec::new()),
+        };
+        uncounted.extend(held.check);
+        uncounted.extend(held.repeats);
         trail.cross_check = finding.map(|finding| CrossCheck { finding, uncounted });
         self.accept_attempt(index, attempt, trail, effects);
     }
@@ -255,37 +297,28 @@ impl SchedulerCore {
             return;
         };
         for index in self.further.open(Section::CrossChecks) {
-            if self
-                .further
-                .get(index)
-                .is_none_or(|test| test.trail.reporter() != place)
+            if let Some(test) = self.further.get(index)
+                && let Reason::CrossCheck(held) = &test.reason
+                && held.original.place == *place
             {
-                continue;
-            }
-            // A check that is already leased goes on as an ordinary first attempt.
-            let lease = self.further.remove(index).and_then(|test| test.lease);
-            if lease.is_none() {
-                self.further
-                    .put_back(index, taken_back(place.clone(), &why));
+                // A check that is already leased goes on as an ordinary first attempt.
+                let lease = self.further.remove(index).and_then(|test| test.lease);
+                if lease.is_none() {
+                    self.further.put_back(index);
+                }
             }
         }
         self.quarantine(peer, &why, effects);
     }
 
-    /// Whether this executor is the right machine for this stage of a cross-check.
-    pub(super) fn may_cross_check(
-        &self,
-        executor: &Executor,
-        index: Index,
-        stage: Stage,
-        trail: &Trail,
-    ) -> bool {
+    /// Whether this executor is the right machine for the current stage of a cross-check.
+    pub(super) fn may_cross_check(&self, executor: &Executor, index: Index, held: &Held) -> bool {
         let place = &executor.place;
-        match stage {
+        match held.stage {
             Stage::Local => executor.is_local(),
-            Stage::Repeat => place == trail.reporter(),
+            Stage::Repeat => *place == held.original.place,
             Stage::Check if executor.is_local() => true,
-            Stage::Check if place == trail.reporter() => false,
+            Stage::Check if *place == held.original.place => false,
             Stage::Check if self.runs_locally(index) => {
                 self.delegates_check(index) && self.health.seems_to_work(place)
             }
@@ -304,10 +337,9 @@ impl SchedulerCore {
             group: None,
             ..self.table.constraint(index)
         };
-        !self
-            .executors
-            .local()
-            .any(|here| here.has_room_for_cross_check() && here.may_have(constraint, &self.leases))
+        !self.executors.local().is_some_and(|here| {
+            here.has_room_for_cross_check() && here.may_have(constraint, &self.leases)
+        })
     }
 
     /// Ends the streak once this machine has a slot to spare for checks, because the next wave of
@@ -317,7 +349,7 @@ impl SchedulerCore {
             && self
                 .executors
                 .local()
-                .any(|here| here.cross_checks < here.slots())
+                .is_some_and(|here| here.cross_checks < here.slots())
         {
             self.genuine_streak = 0;
         }
@@ -352,21 +384,18 @@ impl SchedulerCore {
             let Some(test) = self.further.get(index) else {
                 continue;
             };
-            let trail = &test.trail;
-            let needs_check = matches!(
-                test.reason,
-                Reason::CrossCheck {
-                    stage: Stage::Check,
-                    ..
-                }
-            );
+            let Reason::CrossCheck(held) = &test.reason else {
+                continue;
+            };
+            let reporter = &held.original.place;
+            let needs_check = held.stage == Stage::Check;
             let has_taker = self
                 .executors
                 .iter()
                 .any(|(id, executor)| self.is_eligible(id, executor, index));
             let stands = if has_taker {
-                needs_check && self.stands_unchecked(index, trail.reporter(), trail)
-            } else if needs_check && self.has_other_peer(index, trail.reporter(), trail) {
+                needs_check && self.stands_unchecked(index, reporter, &test.trail)
+            } else if needs_check && self.has_other_peer(index, reporter, &test.trail) {
                 // That peer may check as soon as it has passed a test.
                 is_stalled
             } else if needs_check && self.health.has_broken_machine() {
@@ -376,9 +405,11 @@ impl SchedulerCore {
                 self.cancel_attempt(index, effects);
                 continue;
             };
-            if stands && let Some(mut test) = self.further.remove(index) {
-                let original = test.trail.held.remove(ORIGINAL);
-                self.accept_unchecked(index, original, test.trail, effects);
+            if stands
+                && let Some(test) = self.further.remove(index)
+                && let Reason::CrossCheck(held) = test.reason
+            {
+                self.accept_unchecked(index, held.original, test.trail, effects);
             }
         }
         self.stop_at_limit(now, effects);

@@ -21,9 +21,8 @@ pub enum Input {
         place: Place,
         /// Maximum number of outstanding leases.
         credit: usize,
-        /// How many tests the executor runs concurrently. If unknown, this is estimated from the
-        /// credit.
-        slots: Option<usize>,
+        /// How many tests the executor runs concurrently.
+        slots: usize,
         /// Maximum number of concurrent HEAVY tests. 0 is treated as 1.
         max_heavy: usize,
         /// The [builds](Entry::build) that it cannot run. See
@@ -39,8 +38,8 @@ pub enum Input {
     /// Stop starting tests, and terminate the running ones. A repeated request only has an effect
     /// if it escalates to `kill`.
     Stop {
-        /// Why the run is stopping. `None` if it is being aborted.
-        reason: Option<StopReason>,
+        /// Why the run is stopping.
+        reason: StopReason,
         /// Whether to kill running tests immediately.
         kill: bool,
     },

@@ -19,7 +19,7 @@ impl SchedulerCore {
     pub(super) fn stop_at_limit(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if !self.ending.has_begun() && self.failures.too_many() && !self.is_complete() {
             let reason = StopReason::TooManyFailures(self.failures.count());
-            self.stop(now, Some(reason), false, effects);
+            self.stop(now, reason, false, effects);
         }
     }
 
@@ -27,7 +27,7 @@ impl SchedulerCore {
     pub(super) fn stop(
         &mut self,
         now: Instant,
-        reason: Option<StopReason>,
+        reason: StopReason,
         kill: bool,
         effects: &mut Vec<Effect>,
     ) {
@@ -38,7 +38,7 @@ impl SchedulerCore {
         let first = !self.ending.has_begun();
         self.ending.begin(now, kill);
         self.cancel_checks_and_reruns(effects);
-        if first && let Some(reason) = reason {
+        if first {
             effects.push(Effect::event(EventKind::Stopping(reason)));
         }
         effects.extend(
@@ -63,7 +63,7 @@ impl SchedulerCore {
         let Some(reason) = self.last_loss_reason.take() else {
             return;
         };
-        if self.further.open_count(Section::Reruns) > 0 {
+        if self.further.rerun_count() > 0 {
             effects.push(Effect::notice(format!("no more reruns: {reason}")));
         }
         self.cancel_checks_and_reruns(effects);
@@ -95,7 +95,10 @@ impl SchedulerCore {
             // Local tests will exit soon. Peers have a short grace period to report the tests that
             // they had finished.
             let in_grace_period = !self.ending.is_grace_period_over(now);
-            let has_local_leases = self.executors.local().any(|executor| executor.leased > 0);
+            let has_local_leases = self
+                .executors
+                .local()
+                .is_some_and(|executor| executor.leased > 0);
             !has_local_leases && (self.leases.live() == 0 || !in_grace_period)
         } else {
             self.retire_warm_engines(effects);

@@ -12,7 +12,7 @@
 use std::time::{Duration, Instant};
 
 use actix::Message;
-use flotilla_messages::{Place, Why};
+use flotilla_messages::Place;
 
 use super::SchedulerCore;
 use super::effect::Effect;
@@ -65,10 +65,7 @@ impl SchedulerCore {
     fn on_refusal(&mut self, leased: &Leased, reason: &str, effects: &mut Vec<Effect>) {
         let index = leased.index;
         let place = self.executors.place(leased.executor);
-        let refusal = format!("{place}: {reason}");
-        let mut reasons = self.refusals(index);
-        reasons.push(refusal.clone());
-        self.further.put_back(index, Why::ExecutorError { reasons });
+        self.further.put_back(index);
         if place == Place::Local {
             // Report this only once: the cause, such as a full disk, usually affects many tests.
             if !std::mem::replace(&mut self.has_local_error, true) {
@@ -82,7 +79,9 @@ impl SchedulerCore {
                 effects,
             );
         } else if let Some(trail) = self.further.trail_mut(index) {
-            trail.refusals.insert(leased.executor, refusal);
+            trail
+                .refusals
+                .insert(leased.executor, format!("{place}: {reason}"));
         }
     }
 
@@ -119,7 +118,7 @@ impl SchedulerCore {
     }
 
     fn count_peers(&self) -> usize {
-        self.executors.len() - self.executors.local().count()
+        self.executors.len() - usize::from(self.executors.local().is_some())
     }
 
     fn is_any_peer_awaited(&self, now: Instant) -> bool {
@@ -155,7 +154,7 @@ impl SchedulerCore {
         if self.has_tests_without_executor() {
             let reason = "the remaining tests need a build for a platform that no machine in this run supports";
             self.abort(now, reason.into(), effects);
-        } else if self.further.open_count(Section::Reruns) > 0 {
+        } else if self.further.rerun_count() > 0 {
             effects.push(Effect::notice(
                 "no more reruns: no machine can run their build".to_owned(),
             ));

@@ -16,8 +16,8 @@ pub(super) struct Executors {
     /// The executors, indexed by id. Ids are allocated sequentially, one per dial.
     by_number: Vec<Option<Box<Executor>>>,
     joined: BTreeSet<ExecutorId>,
-    /// All current and past local executors.
-    local: Vec<ExecutorId>,
+    /// This machine's executor, even after it is lost.
+    local: Option<ExecutorId>,
     quarantined: BTreeSet<String>,
 }
 
@@ -26,7 +26,8 @@ impl Executors {
     pub(super) fn join(&mut self, id: ExecutorId, executor: Executor) {
         if self.joined.insert(id) {
             if executor.is_local() {
-                self.local.push(id);
+                debug_assert!(self.local.is_none(), "this machine has joined twice");
+                self.local = Some(id);
             }
             let at = id.0 as usize;
             self.by_number
@@ -55,14 +56,14 @@ impl Executors {
             .filter_map(|&id| Some((id, self.get(id)?)))
     }
 
-    /// Returns the executors of this machine.
-    pub(super) fn local(&self) -> impl Iterator<Item = &Executor> {
-        self.local.iter().filter_map(|&id| self.get(id))
+    /// Returns this machine's executor, if it is in the run.
+    pub(super) fn local(&self) -> Option<&Executor> {
+        self.get(self.local?)
     }
 
-    /// Whether this is an executor of this machine.
+    /// Whether this is this machine's executor.
     pub(super) fn is_local(&self, id: ExecutorId) -> bool {
-        self.local.contains(&id)
+        self.local == Some(id)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -73,8 +74,9 @@ impl Executors {
         self.joined.is_empty()
     }
 
-    /// Returns where an executor runs its tests. Defaults to this machine if the executor is lost.
+    /// Returns where an executor runs its tests. The executor must be in the run.
     pub(super) fn place(&self, id: ExecutorId) -> Place {
+        debug_assert!(self.joined.contains(&id), "{id:?} is not in the run");
         self.get(id)
             .map_or(Place::Local, |executor| executor.place.clone())
     }
@@ -82,7 +84,7 @@ impl Executors {
     /// Whether this machine has slots, and can run the build of tests with this constraint.
     pub(super) fn runs_locally(&self, constraint: Constraint) -> bool {
         self.local()
-            .any(|executor| executor.credit > 0 && executor.fits(constraint))
+            .is_some_and(|executor| executor.credit > 0 && executor.fits(constraint))
     }
 
     /// Returns the executors that run tests: the peers, and this machine unless it has no slots.
@@ -178,10 +180,8 @@ pub(super) struct Executor {
     work: f64,
     busy_seconds: f64,
     busy_since: Option<Instant>,
-    /// The number of its slots, if it has reported them.
-    reported_slots: Option<usize>,
-    /// The number of its slots, as reported, or guessed from its first credit.
-    initial_slots: usize,
+    /// The number of slots that it reported when it joined, and at least 1.
+    reported_slots: usize,
 }
 
 impl Executor {
@@ -189,7 +189,7 @@ impl Executor {
         now: Instant,
         place: Place,
         credit: usize,
-        slots: Option<usize>,
+        slots: usize,
         max_heavy: usize,
     ) -> Self {
         Self {
@@ -216,8 +216,7 @@ impl Executor {
             work: 0.0,
             busy_seconds: 0.0,
             busy_since: None,
-            reported_slots: slots,
-            initial_slots: slots.unwrap_or(credit / 3).max(1),
+            reported_slots: slots.max(1),
         }
     }
 
@@ -274,8 +273,7 @@ impl Executor {
     /// free. This assumes the largest possible number of slots, since slots that never receive
     /// tests are never observed.
     pub(super) fn rounds_ahead(&self) -> usize {
-        let most_slots = self.reported_slots.unwrap_or(self.credit);
-        self.live() / most_slots.max(self.slots())
+        self.live() / self.reported_slots.max(self.slots())
     }
 
     /// Returns the number of live leases.
@@ -289,7 +287,7 @@ impl Executor {
     pub(super) fn slots(&self) -> usize {
         // Credit grows when tests are short, but the number of slots does not, so the current
         // credit may only lower the guess.
-        let initial_slots = self.initial_slots.min((self.credit / 3).max(1));
+        let initial_slots = self.reported_slots.min((self.credit / 3).max(1));
         let seen = self.peak_running.max(self.last_peak);
         let slots = if self.total_answers < 2 * initial_slots {
             initial_slots.max(seen)
@@ -334,11 +332,11 @@ impl Executor {
             work,
         } = answered;
         let more_waited = self.live() > self.running;
-        self.leased = self.leased.saturating_sub(1);
-        self.heavy = self.heavy.saturating_sub(usize::from(constraint.heavy));
-        self.serial = self.serial.saturating_sub(usize::from(constraint.serial));
-        self.running = self.running.saturating_sub(usize::from(started));
-        self.withdrawn = self.withdrawn.saturating_sub(usize::from(withdrawn));
+        self.leased -= 1;
+        self.heavy -= usize::from(constraint.heavy);
+        self.serial -= usize::from(constraint.serial);
+        self.running -= usize::from(started);
+        self.withdrawn -= usize::from(withdrawn);
         self.isolated &= self.leased > 0;
         self.total_answers += 1;
         // The slot count is inferred from the peak number of running tests. A peak expires after
@@ -413,7 +411,7 @@ mod tests {
     #[test]
     fn slots_are_guessed_and_then_seen() {
         let now = Instant::now();
-        let mut executor = Executor::new(now, Place::Local, 9, None, 1);
+        let mut executor = Executor::new(now, Place::Local, 9, 3, 1);
         assert_eq!(executor.slots(), 3);
         for _ in 0..6 {
             executor.count_lease(now, FREE);
@@ -426,7 +424,7 @@ mod tests {
     #[test]
     fn slots_that_the_owner_takes_and_gives_back_are_seen() {
         let now = Instant::now();
-        let mut executor = Executor::new(now, Place::Local, 12, None, 1);
+        let mut executor = Executor::new(now, Place::Local, 12, 4, 1);
         for _ in 0..12 {
             executor.count_lease(now, FREE);
         }
@@ -444,7 +442,7 @@ mod tests {
 
     #[test]
     fn a_longer_queue_does_not_mean_more_slots() {
-        let mut executor = Executor::new(Instant::now(), Place::Local, 10, None, 1);
+        let mut executor = Executor::new(Instant::now(), Place::Local, 10, 3, 1);
         executor.credit = 400;
         assert_eq!(executor.slots(), 3);
         executor.credit = 3;
@@ -454,7 +452,7 @@ mod tests {
     #[test]
     fn the_rate_approaches_what_is_done() {
         let begun = Instant::now();
-        let mut executor = Executor::new(begun, Place::Local, 9, None, 1);
+        let mut executor = Executor::new(begun, Place::Local, 9, 3, 1);
         assert!((executor.rate(begun, 0.1) - 30.0).abs() < 1e-9);
         for i in 1..=1000_u64 {
             executor.count_lease(begun + Duration::from_millis(50 * (i - 1)), FREE);

@@ -6,23 +6,23 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{CrossCheck, Finding, InfraError, Why};
+use flotilla_messages::{CrossCheck, Finding, InfraError};
 use flotilla_pool::executor::{ExecutorId, LeaseId};
 
 use super::SchedulerCore;
-use super::check::{ORIGINAL, Stage};
+use super::check::{Held, Stage};
 use super::effect::Effect;
 use super::executors::Executor;
 use super::table::Index;
 use crate::aggregator::{AggregatorMsg, Attempt};
 
 /// Why a test needs a further attempt.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub(super) enum Reason {
-    /// A result that `reporter` sent is being cross-checked.
-    CrossCheck { stage: Stage, reporter: ExecutorId },
+    /// A peer's result is being cross-checked.
+    CrossCheck(Box<Held>),
     /// The test has no result yet, because its lease was lost, refused or taken back.
-    Reassigned(Why),
+    Reassigned,
     /// The test failed, and has retries left.
     Retry,
     /// A serial test failed beside other tests, and runs once more without them.
@@ -43,16 +43,16 @@ pub(super) enum Section {
 impl Reason {
     pub(super) fn section(&self) -> Section {
         match self {
-            Self::CrossCheck { .. } => Section::CrossChecks,
-            Self::Reassigned(_) => Section::Reassigned,
+            Self::CrossCheck(_) => Section::CrossChecks,
+            Self::Reassigned => Section::Reassigned,
             Self::Retry | Self::Solo => Section::Reruns,
         }
     }
 
     /// Returns the executor whose result needs a check on another machine, if that is the reason.
     fn checked_executor(&self) -> Option<ExecutorId> {
-        match *self {
-            Self::CrossCheck { stage, reporter } if stage != Stage::Repeat => Some(reporter),
+        match self {
+            Self::CrossCheck(held) if held.stage != Stage::Repeat => Some(held.reporter),
             _ => None,
         }
     }
@@ -61,8 +61,6 @@ impl Reason {
 /// What has happened so far to a test without a verdict.
 #[derive(Default)]
 pub(super) struct Trail {
-    /// The results of the cross-check in progress, starting with the one that is being checked.
-    pub(super) held: Vec<Attempt>,
     /// The cross-check, once it is over.
     pub(super) cross_check: Option<CrossCheck<Attempt>>,
     /// The attempts that count. All are unexpected, since an expected one is a verdict.
@@ -95,8 +93,8 @@ pub(super) struct FurtherAttempts {
     open: BTreeMap<Index, OpenTest>,
     /// The queue, indexed by [`Section`].
     queue: [BTreeMap<Position, Index>; 3],
-    /// The number of open tests, queued or leased, indexed by [`Section`].
-    open_counts: [usize; 3],
+    /// The number of reruns, both queued and leased.
+    rerun_count: usize,
     /// How many results of each executor are queued for a check.
     unchecked: BTreeMap<ExecutorId, usize>,
     arrivals: u64,
@@ -105,15 +103,16 @@ pub(super) struct FurtherAttempts {
 impl FurtherAttempts {
     /// Queues a test, which must not be open already.
     pub(super) fn push(&mut self, index: Index, reason: Reason, trail: Trail) {
-        log::debug!("test {index} needs a further attempt: {reason:?}");
+        let section = reason.section();
+        log::debug!("test {index} is queued in {section:?}");
         self.arrivals += 1;
         let took = trail.failures.last().map(Attempt::duration);
         let position = Position {
             last_failure_took: Reverse(took.unwrap_or_default()),
             arrival: self.arrivals,
         };
-        self.queue[reason.section() as usize].insert(position, index);
-        self.open_counts[reason.section() as usize] += 1;
+        self.queue[section as usize].insert(position, index);
+        self.rerun_count += usize::from(section == Section::Reruns);
         if let Some(reporter) = reason.checked_executor() {
             *self.unchecked.entry(reporter).or_default() += 1;
         }
@@ -127,13 +126,10 @@ impl FurtherAttempts {
     }
 
     /// Queues a test whose lease has ended without a result. A check or a rerun keeps its reason.
-    pub(super) fn put_back(&mut self, index: Index, why: Why) {
+    pub(super) fn put_back(&mut self, index: Index) {
         match self.remove(index) {
-            Some(test) if test.reason.section() != Section::Reassigned => {
-                self.push(index, test.reason, test.trail);
-            }
-            Some(test) => self.push(index, Reason::Reassigned(why), test.trail),
-            None => self.push(index, Reason::Reassigned(why), Trail::default()),
+            Some(test) => self.push(index, test.reason, test.trail),
+            None => self.push(index, Reason::Reassigned, Trail::default()),
         }
     }
 
@@ -141,7 +137,7 @@ impl FurtherAttempts {
     pub(super) fn remove(&mut self, index: Index) -> Option<OpenTest> {
         self.dequeue(index);
         let test = self.open.remove(&index)?;
-        self.open_counts[test.reason.section() as usize] -= 1;
+        self.rerun_count -= usize::from(test.reason.section() == Section::Reruns);
         Some(test)
     }
 
@@ -198,9 +194,9 @@ impl FurtherAttempts {
             .collect()
     }
 
-    /// Returns the number of [open](Self::open) tests of a section.
-    pub(super) fn open_count(&self, section: Section) -> usize {
-        self.open_counts[section as usize]
+    /// Returns the number of reruns, both queued and leased.
+    pub(super) fn rerun_count(&self) -> usize {
+        self.rerun_count
     }
 
     /// Returns the number of queued tests.
@@ -214,24 +210,6 @@ impl FurtherAttempts {
     }
 }
 
-impl OpenTest {
-    /// Returns the explanation of the attempt, for reports.
-    fn why(&self) -> Why {
-        match &self.reason {
-            Reason::CrossCheck {
-                stage: Stage::Repeat,
-                ..
-            } => Why::Repeat,
-            Reason::CrossCheck { .. } => Why::Check {
-                peer: self.trail.reporter().to_string(),
-            },
-            Reason::Reassigned(why) => why.clone(),
-            Reason::Retry => Why::Rerun,
-            Reason::Solo => Why::Alone,
-        }
-    }
-}
-
 impl SchedulerCore {
     /// Leases the first test of a section that this executor may take. Returns whether there was
     /// one.
@@ -240,10 +218,8 @@ impl SchedulerCore {
             .further
             .queued(section)
             .find(|&index| self.may_take(id, index));
-        if let Some(index) = next
-            && let Some(test) = self.further.get(index)
-        {
-            self.lease(now, id, index, test.why());
+        if let Some(index) = next {
+            self.lease(now, id, index);
         }
         next.is_some()
     }
@@ -271,11 +247,9 @@ impl SchedulerCore {
         let Some(test) = self.further.get(index) else {
             return true;
         };
-        let suits_reason = match test.reason {
-            Reason::CrossCheck { stage, .. } => {
-                self.may_cross_check(executor, index, stage, &test.trail)
-            }
-            Reason::Reassigned(_) => true,
+        let suits_reason = match &test.reason {
+            Reason::CrossCheck(held) => self.may_cross_check(executor, index, held),
+            Reason::Reassigned => true,
             Reason::Retry => self.may_retry(executor, index, &test.trail),
             Reason::Solo => executor.is_local() || !self.runs_locally(index),
         };
@@ -307,7 +281,10 @@ impl SchedulerCore {
     /// Cancels a test's further attempt, and goes on with the results that it already has.
     pub(super) fn cancel_attempt(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(OpenTest {
-            mut trail, lease, ..
+            reason,
+            mut trail,
+            lease,
+            ..
         }) = self.further.remove(index)
         else {
             return;
@@ -315,9 +292,9 @@ impl SchedulerCore {
         if let Some(lease) = lease {
             self.withdraw(lease);
         }
-        if let Some(original) = trail.held.first() {
-            let finding = (!original.as_expected()).then_some(Finding::Unconfirmed);
-            self.accept_held(index, trail, ORIGINAL, finding, effects);
+        if let Reason::CrossCheck(held) = reason {
+            let finding = (!held.original.as_expected()).then_some(Finding::Unconfirmed);
+            self.accept_held(index, *held, None, finding, trail, effects);
         } else if let Some(last) = trail.failures.pop() {
             self.give_verdict(index, last, trail, effects);
         }

@@ -6,11 +6,10 @@
 
 use std::time::Instant;
 
-use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place, Why};
+use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place};
 use flotilla_pool::executor::ExecutorId;
 
 use super::SchedulerCore;
-use super::assign::taken_back;
 use super::effect::Effect;
 use super::executors::Executor;
 use super::further::Trail;
@@ -47,7 +46,6 @@ impl SchedulerCore {
     fn remove(
         &mut self,
         executor: ExecutorId,
-        why: &Why,
         effects: &mut Vec<Effect>,
     ) -> Option<(Executor, Vec<Leased>)> {
         self.outbox.forget(executor);
@@ -61,7 +59,7 @@ impl SchedulerCore {
                 )));
             }
             self.leases.count_attempt(leased.index, leased.attempt);
-            self.further.put_back(leased.index, why.clone());
+            self.further.put_back(leased.index);
         }
         Some((gone, lost_leases))
     }
@@ -86,17 +84,13 @@ impl SchedulerCore {
                 executor,
                 kill: true,
             });
-            let why = taken_back(
-                self.executors.place(executor),
-                "it is excluded from the run",
-            );
-            self.remove(executor, &why, effects);
+            self.remove(executor, effects);
         }
         self.last_loss_reason = Some(notice);
     }
 
     /// Reclaims the newest tests that the executor has not started, up to `max`.
-    pub(super) fn take_back(&mut self, executor: ExecutorId, max: usize, why: &str) {
+    pub(super) fn take_back(&mut self, executor: ExecutorId, max: usize) {
         if max == 0 {
             return;
         }
@@ -108,8 +102,7 @@ impl SchedulerCore {
         }
         for (lease, index) in unstarted.split_off(unstarted.len().saturating_sub(max)) {
             self.withdraw(lease);
-            self.further
-                .put_back(index, taken_back(self.executors.place(executor), why));
+            self.further.put_back(index);
         }
     }
 
@@ -126,11 +119,7 @@ impl SchedulerCore {
             Loss::Other(reason) => reason,
         };
         log::debug!("{executor:?} is lost: {reason}");
-        let why = Why::Lost {
-            at: self.executors.place(executor),
-            reason: reason.to_owned(),
-        };
-        let Some((gone, lost_leases)) = self.remove(executor, &why, effects) else {
+        let Some((gone, lost_leases)) = self.remove(executor, effects) else {
             return;
         };
         self.absences.begin(now);

@@ -44,7 +44,7 @@ use flotilla_pool::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
 
-use self::assign::{Outbox, Sweeps, taken_back};
+use self::assign::{Outbox, Sweeps};
 use self::baseline_ok::{BaselineOk, PendingVerdict};
 pub use self::demand::ASSUMED_SLOTS;
 pub use self::effect::{Effect, Input};
@@ -86,8 +86,6 @@ pub struct SchedulerCore {
     failures: Failures,
     typical: TypicalLength,
     outbox: Outbox,
-    /// Whether so few tests remain that each executor only receives its share of them.
-    near_the_end: bool,
     /// Why the most recently lost executor was lost.
     last_loss_reason: Option<String>,
     ending: Ending,
@@ -120,7 +118,6 @@ impl SchedulerCore {
             failures: Failures::new(options.failure_limit),
             typical: TypicalLength::default(),
             outbox: Outbox::default(),
-            near_the_end: false,
             last_loss_reason: None,
             ending: Ending::default(),
             over: false,
@@ -288,7 +285,7 @@ impl SchedulerCore {
             ExecutorEventKind::Ready { credit } => {
                 executor.credit = credit;
                 let excess = executor.live().saturating_sub(credit);
-                self.take_back(id, excess, "it accepts fewer tests than before");
+                self.take_back(id, excess);
             }
             ExecutorEventKind::IsolatesSerial => executor.isolates_serial = true,
             ExecutorEventKind::Started {
@@ -315,7 +312,7 @@ impl SchedulerCore {
                 executor.suspected = true;
                 // Reassign its queued tests immediately. Its running tests stay until it recovers
                 // or is lost.
-                self.take_back(id, usize::MAX, "it is not responding");
+                self.take_back(id, usize::MAX);
             }
             ExecutorEventKind::Recovered => executor.suspected = false,
             ExecutorEventKind::Drained => self.on_lost(now, id, Loss::Drained, effects),
@@ -390,10 +387,7 @@ impl SchedulerCore {
             }
             // In the remaining cases, the test did not run.
             _ if self.ending.has_begun() => {}
-            LeaseResult::Withdrawn => {
-                let why = taken_back(self.executors.place(executor), "it returned the test");
-                self.further.put_back(index, why);
-            }
+            LeaseResult::Withdrawn => self.further.put_back(index),
             LeaseResult::ExecutorError { reason } => {
                 self.on_executor_error(&leased, &reason, effects);
             }
@@ -422,9 +416,9 @@ impl SchedulerCore {
             ..test.trail
         };
         match test.reason {
-            Reason::Reassigned(_) => self.on_first_result(index, executor, attempt, trail, effects),
-            Reason::CrossCheck { stage, reporter } => {
-                self.on_cross_check_result(index, stage, reporter, attempt, trail, effects);
+            Reason::Reassigned => self.on_first_result(index, executor, attempt, trail, effects),
+            Reason::CrossCheck(held) => {
+                self.on_cross_check_result(index, *held, attempt, trail, effects);
             }
             Reason::Retry | Reason::Solo => {
                 self.on_rerun_result(index, &test.reason, attempt, trail, effects);
@@ -524,6 +518,7 @@ impl SchedulerCore {
         effects: &mut Vec<Effect>,
     ) {
         let test = self.table.id(index);
+        debug_assert!(!self.table.is_done(index), "{test:?} has two verdicts");
         if self.table.is_done(index) {
             log::warn!("a second result for {test:?} is ignored");
             return;

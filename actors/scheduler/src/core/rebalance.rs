@@ -7,11 +7,10 @@
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{Place, Why};
+use flotilla_messages::Place;
 use flotilla_pool::executor::{ExecutorId, LeaseId};
 
 use super::SchedulerCore;
-use super::assign::taken_back;
 use super::effect::Effect;
 use super::executors::Executor;
 use super::leases::Leased;
@@ -98,8 +97,7 @@ impl SchedulerCore {
                 if thief_seconds > ends_there || self.leases.last().0 - before >= MAX_PER_SWEEP {
                     return;
                 }
-                let from = busy.place.clone();
-                self.move_to(now, thief, lease, Why::TakenOver { from });
+                self.move_to(now, thief, lease);
                 if let Some(busy) = self.executors.get(victim)
                     && let Some(ranked) = by_wait((victim, busy))
                 {
@@ -122,7 +120,7 @@ impl SchedulerCore {
     }
 
     /// Moves the test of a lease to `thief`, if that executor may run it. Returns whether it did.
-    fn move_to(&mut self, now: Instant, thief: ExecutorId, lease: LeaseId, why: Why) -> bool {
+    fn move_to(&mut self, now: Instant, thief: ExecutorId, lease: LeaseId) -> bool {
         let (Some(leased), Some(executor)) = (self.leases.get(lease), self.executors.get(thief))
         else {
             return false;
@@ -136,10 +134,10 @@ impl SchedulerCore {
             // The test may be starting right now, and only one test of a group may run at a time.
             // So the test is leased again only once its executor has handed it back.
             self.withdraw(lease);
-            self.further.put_back(index, why);
+            self.further.put_back(index);
         } else if self.may_take(thief, index) {
             self.withdraw(lease);
-            self.lease(now, thief, index, why);
+            self.lease(now, thief, index);
         } else {
             return false;
         }
@@ -152,13 +150,12 @@ impl SchedulerCore {
         let mut late = Vec::new();
         for (lease, leased) in self.leases.live_until(last_sent) {
             if self.is_late(now, leased) {
-                late.push((lease, self.executors.place(leased.executor)));
+                late.push(lease);
             }
         }
-        for (lease, place) in late.into_iter().take(MAX_PER_SWEEP as usize) {
-            let why = taken_back(place, "it did not start the test in time");
+        for lease in late.into_iter().take(MAX_PER_SWEEP as usize) {
             for &(_, thief) in idle {
-                if self.move_to(now, thief, lease, why.clone()) {
+                if self.move_to(now, thief, lease) {
                     break;
                 }
             }
@@ -190,7 +187,10 @@ impl SchedulerCore {
         effects: &mut Vec<Effect>,
     ) {
         for executor in self.leases.tick_hand_back_waits(now, HAND_BACK_TIMEOUT) {
-            if let Place::Peer(peer) = self.executors.place(executor) {
+            // A peer that blocks several groups is listed once for each, so it may be gone already.
+            if let Some(holder) = self.executors.get(executor)
+                && let Place::Peer(peer) = holder.place.clone()
+            {
                 self.quarantine(&peer, "it did not stop a withdrawn test", effects);
             }
         }

@@ -152,7 +152,7 @@ impl SchedulerCore {
         if unexpected <= self.reruns.policy.max_tests {
             return Some(Reason::Retry);
         }
-        if self.further.open_count(Section::Reruns) > 0 {
+        if self.further.rerun_count() > 0 {
             let text = format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
             effects.push(Effect::notice(text));
             self.cancel_section(Section::Reruns, effects);
@@ -163,8 +163,7 @@ impl SchedulerCore {
     /// Whether the failures and the pending reruns together reach the failure limit. If so, reruns
     /// go first.
     pub(super) fn reruns_are_urgent(&self) -> bool {
-        self.failures
-            .would_be_too_many(self.further.open_count(Section::Reruns))
+        self.failures.would_be_too_many(self.further.rerun_count())
     }
 
     /// Whether this executor is the right machine for a retry.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use flotilla_messages::{CaseId, Entry, Priority, TestGroup};
+use flotilla_messages::{CaseId, Entry, TestGroup};
 
 /// A test's position in the table, from 0.
 pub(super) type Index = u32;
@@ -26,8 +26,8 @@ pub(super) struct Table {
     serial: BTreeSet<Index>,
     /// Tests that have a [`Constraint`], by constraint. They start as early as possible.
     constrained: BTreeMap<Constraint, VecDeque<Index>>,
-    /// The priorities of the tests that have one.
-    priorities: BTreeMap<Index, Priority>,
+    /// The tests that have a priority.
+    prioritized: BTreeSet<Index>,
     /// Tests with a priority and without a constraint, in the order in which they were found.
     early: VecDeque<Index>,
     /// All other tests, by their length.
@@ -53,7 +53,7 @@ impl Table {
             builds: None,
             serial: BTreeSet::new(),
             constrained: BTreeMap::new(),
-            priorities: BTreeMap::new(),
+            prioritized: BTreeSet::new(),
             early: VecDeque::new(),
             plain: [const { VecDeque::new() }; Length::COUNT],
             non_empty_plain: 0,
@@ -91,8 +91,8 @@ impl Table {
         if entry.serial {
             self.serial.insert(index);
         }
-        if let Some(priority) = entry.priority {
-            self.priorities.insert(index, priority);
+        if entry.priority.is_some() {
+            self.prioritized.insert(index);
         }
         self.waiting += 1;
         let constraint = self.constraint(index);
@@ -102,10 +102,10 @@ impl Table {
             // Many of these tests can run concurrently, so keep them sorted longest first, after
             // those with a priority.
             let flags = &self.flags;
-            let priorities = &self.priorities;
+            let prioritized = &self.prioritized;
             let queue = self.constrained.entry(constraint).or_default();
             let is_before = |other: &Index| {
-                priorities.contains_key(other)
+                prioritized.contains(other)
                     || flags
                         .get(*other as usize)
                         .is_some_and(|bits| bits >> LENGTH_SHIFT >= length.0)
@@ -156,7 +156,7 @@ impl Table {
             let has_priority = |queue: &VecDeque<Index>| {
                 queue
                     .front()
-                    .is_some_and(|first| self.priorities.contains_key(first))
+                    .is_some_and(|first| self.prioritized.contains(first))
             };
             let (constraint, queue) =
                 queues.max_by_key(|(_, queue)| (has_priority(queue), queue.len()))?;
@@ -178,9 +178,9 @@ impl Table {
         self.in_order
     }
 
-    /// Returns the reason why the test is prioritized, if it is.
-    pub(super) fn priority(&self, index: Index) -> Option<Priority> {
-        self.priorities.get(&index).copied()
+    /// Whether the test has a priority.
+    pub(super) fn has_priority(&self, index: Index) -> bool {
+        self.prioritized.contains(&index)
     }
 
     /// Whether a test is queued whose constraint satisfies `predicate`.
@@ -232,7 +232,7 @@ impl Table {
     }
 
     pub(super) fn id(&self, index: Index) -> CaseId {
-        CaseId(self.ids.get(index as usize).copied().unwrap_or(u64::MAX))
+        CaseId(self.ids[index as usize])
     }
 
     pub(super) fn is_done(&self, index: Index) -> bool {
@@ -338,7 +338,7 @@ impl Length {
     }
 
     /// Returns the length in seconds, if it is known.
-    pub(super) fn known_seconds(self) -> Option<f64> {
+    fn known_seconds(self) -> Option<f64> {
         (!matches!(self.0, UNKNOWN | SLOW)).then(|| self.seconds(0.0))
     }
 

@@ -243,18 +243,11 @@ fn preload_cases(log: RunReader, reader: &RunReader) -> Result<(), RecordError> 
 
 impl ReplayArgs {
     fn output_files(&self) -> impl Iterator<Item = &PathBuf> {
-        let reports = &self.reports;
-        [
-            &reports.json_report,
-            &reports.junit,
-            &reports.logfile,
-            &reports.wptreport,
-        ]
-        .into_iter()
-        .flatten()
-        .chain(self.write_expectations.iter().flatten())
-        .chain(&reports.conformance)
-        .chain(self.log_path())
+        self.reports
+            .paths()
+            .chain(self.write_expectations.iter().flatten())
+            .chain(&self.reports.conformance)
+            .chain(self.log_path())
     }
 
     /// Whether the event log goes to standard output, which nothing else may then use.

@@ -4,7 +4,6 @@ use std::time::{Duration, SystemTime};
 
 use flotilla_messages::{
     CaseId, Event, EventKind, Outcome, PeerRole, Place, Placement, Reporter, RunStats, StopReason,
-    Why,
 };
 use insta::assert_snapshot;
 
@@ -82,11 +81,10 @@ fn started_on_bob(test: u64) -> EventKind {
     }
 }
 
-fn placed_here(why: Why) -> EventKind {
+fn placed_here() -> EventKind {
     EventKind::Placed(Box::new(Placement {
         test: CaseId(1),
         place: Place::Local,
-        why,
         ..placement()
     }))
 }
@@ -107,10 +105,7 @@ fn an_attempt_that_does_not_count_lasts_as_long_as_it_was_believed_to_run() {
         },
     );
     assert_eq!(after(lost), ["here 70..90 PASS", "bob 10..50 -"]);
-    assert_eq!(
-        after(placed_here(Why::Rerun)),
-        ["here 70..90 PASS", "bob 10..50 -"]
-    );
+    assert_eq!(after(placed_here()), ["here 70..90 PASS", "bob 10..50 -"]);
 }
 
 #[test]

@@ -342,7 +342,7 @@ impl RunReader {
                 tests: stats.listed,
                 complete: stats.listing_complete,
             },
-            LineBody::TestPlaced(form) => EventKind::Placed(Box::new(form.into_placement()?)),
+            LineBody::TestPlaced(form) => EventKind::Placed(Box::new(form.into_placement())),
             LineBody::TestStarted(form) => EventKind::Started {
                 test: form.key.into(),
                 name: form.test.into(),

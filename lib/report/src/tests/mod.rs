@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 use flotilla_messages::{
     Arg, BuildHeader, Captured, CaseId, CrossCheck, EventKind, Exit, Finding, Forecast, LeftBehind,
     Moment, Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress, Reporter,
-    Rounds, RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times, Why,
+    Rounds, RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times,
 };
 
 /// The run's start: 2023-11-14 22:13:20 UTC.
@@ -215,14 +215,10 @@ pub fn peer(name: &str, role: PeerRole) -> EventKind {
 
 /// Returns the placement of a test on a peer.
 pub fn placement() -> Placement {
-    let why = Why::Next {
-        expected: Some(Duration::from_millis(1500)),
-    };
     Placement {
         test: CaseId(10),
         place: Place::Peer("bob".into()),
         attempt: 1,
-        why,
     }
 }
 

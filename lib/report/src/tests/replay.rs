@@ -9,7 +9,7 @@ use flotilla_messages::{
     Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Event, EventKind, Exit, Expectation,
     InfraError, LeftBehind, Moment, Outcome, Output, Part, PeerRole, PeerUpdate, Place, Placement,
     Program, Progress, Recipe, Reporter, RunEnd, RunningTest, StopReason, Summary, TestCase,
-    TestName, TestReport, Times, Why,
+    TestName, TestReport, Times,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option::{of as maybe, weighted};
@@ -297,31 +297,6 @@ fn other_kinds(
     let test = CaseId(number);
     let text = || text.clone();
     let place = || place.clone();
-    let whys = [
-        Why::Next { expected: None },
-        Why::Share {
-            expected: Some(time),
-        },
-        Why::Heavy,
-        Why::Group,
-        Why::Serial,
-        Why::Alone,
-        Why::TakenOver { from: place() },
-        Why::Repeat,
-        Why::Lost {
-            at: place(),
-            reason: text(),
-        },
-        Why::TakenBack {
-            from: place(),
-            reason: text(),
-        },
-        Why::ExecutorError {
-            reasons: vec![text(), text()],
-        },
-        Why::Rerun,
-        Why::Check { peer: text() },
-    ];
     let parts = [
         PeerRole::Asked,
         PeerRole::Idle { reason: text() },
@@ -363,14 +338,11 @@ fn other_kinds(
             role,
         })
     }));
-    kinds.extend(whys.map(|why| {
-        EventKind::Placed(Box::new(Placement {
-            test,
-            place: place(),
-            attempt: 2,
-            why,
-        }))
-    }));
+    kinds.push(EventKind::Placed(Box::new(Placement {
+        test,
+        place: place(),
+        attempt: 2,
+    })));
     kinds
 }
 

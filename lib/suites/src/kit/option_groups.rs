@@ -58,6 +58,18 @@ option_group! {
     }
 }
 
+impl SuiteOptions {
+    /// Returns the specified checkouts of conformance suites.
+    pub fn checkouts(&self) -> impl Iterator<Item = &PathBuf> {
+        self.test262.iter().chain(&self.wpt)
+    }
+
+    /// Like [`Self::checkouts`], for resolving the paths in place.
+    pub fn checkouts_mut(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        self.test262.iter_mut().chain(&mut self.wpt)
+    }
+}
+
 option_group! {
     /// The options that determine whether a selected test runs, and in which variants.
     #[command(next_help_heading = heading::SELECTION)]

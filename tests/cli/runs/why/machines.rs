@@ -98,7 +98,8 @@ fn ran_here_though_peers_were_there() {
     until_logged(&tree, r#""name":"d""#);
     until_logged(&tree, "it is draining");
     pair.peer.done(&["drain", "off"]);
-    until_logged(&tree, r#""cause":"check""#);
+    // The second attempt is the check on this machine.
+    until_logged(&tree, r#""attempt":2"#);
     end(&tree, run, 0);
     let name = &pair.name;
     says(

@@ -179,7 +179,7 @@ impl Runner {
             lacks: Vec::new(),
             place: Place::Local,
             credit,
-            slots: None,
+            slots: slots.into(),
             max_heavy: 1,
         }));
         room.post(Step::Peers(peers::Input::Begin(targets)));
@@ -480,7 +480,7 @@ impl Proxy {
                         lacks: Vec::new(),
                         place,
                         credit,
-                        slots: Some(slots),
+                        slots,
                         max_heavy: 1,
                     }));
                     tell(

@@ -44,7 +44,7 @@ pub struct World {
 
 fn interrupt() -> Step {
     Step::Scheduler(scheduler::Input::Stop {
-        reason: Some(StopReason::Interrupted),
+        reason: StopReason::Interrupted,
         kill: false,
     })
 }

@@ -18,7 +18,8 @@ fn running_starts_before_listing_ends_and_ends_after_it() {
 }
 
 #[test]
-fn the_second_result_of_a_test_is_ignored() {
+#[cfg_attr(debug_assertions, should_panic(expected = "has two verdicts"))]
+fn a_second_verdict_is_a_bug_that_release_builds_ignore() {
     let mut run = Run::new();
     run.join(HERE, 1);
     run.find(plain([1]));
@@ -118,7 +119,7 @@ fn a_peer_gets_only_the_builds_that_fit_it_and_a_build_that_fits_none_breaks_the
             executor,
             place: place(executor),
             credit: 8,
-            slots: None,
+            slots: 2,
             max_heavy: 1,
             lacks,
         });

@@ -143,7 +143,7 @@ impl World {
                 lacks: Vec::new(),
                 place,
                 credit,
-                slots: Some(machine.slots),
+                slots: machine.slots,
                 max_heavy: 1,
             });
         }

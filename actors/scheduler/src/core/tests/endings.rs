@@ -22,7 +22,7 @@ fn peers_that_do_not_answer_do_not_hold_up_a_stop() {
     let mut run = Run::new();
     run.join(BOB, 1);
     run.find(plain([1]));
-    run.give_up();
+    run.interrupt(false);
     assert_eq!(run.at(1900).tick(), []);
     assert_eq!(run.at(2000).tick(), [over(&[1], false)]);
 }

@@ -208,7 +208,7 @@ impl History {
                     executor,
                     place: machine.place.clone(),
                     credit: NonZeroUsize::new(machine.slots).map_or(0, LocalPool::credit),
-                    slots: Some(machine.slots),
+                    slots: machine.slots,
                     max_heavy: 1,
                     lacks: Vec::new(),
                 };

@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn what_a_lost_executor_had_is_leased_again_in_order() {
     let mut run = Run::new();
-    run.join_at(Place::Local, ADA, 2);
+    run.join(ADA, 2);
     run.find(plain([1, 2, 3]));
     run.join(HERE, 1);
     run.start(ADA, 1);

@@ -9,9 +9,9 @@ mod baseline_ok;
 mod cross_checks;
 mod efficiency;
 mod endings;
-mod explanations;
 mod fleet;
 mod losses;
+mod placements;
 mod rebalancing;
 mod reruns;
 mod simulation;
@@ -194,7 +194,7 @@ impl Run {
             lacks: Vec::new(),
             place,
             credit,
-            slots: None,
+            slots: credit,
             max_heavy: 1,
         })
     }
@@ -274,16 +274,8 @@ impl Run {
 
     fn interrupt(&mut self, kill: bool) -> Effects {
         self.handle(Input::Stop {
-            reason: Some(StopReason::Interrupted),
+            reason: StopReason::Interrupted,
             kill,
-        })
-    }
-
-    /// Stops the run without a reason for the reports.
-    fn give_up(&mut self) -> Effects {
-        self.handle(Input::Stop {
-            reason: None,
-            kill: false,
         })
     }
 

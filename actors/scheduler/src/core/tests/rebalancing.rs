@@ -64,8 +64,8 @@ fn tests_beyond_the_reported_slots_of_a_peer_are_taken_over() {
         leases.extend(run.at(1000).tick().leases());
         leases
     };
-    assert_eq!(taken_over(None), []);
-    assert_eq!(taken_over(Some(1)), [(4, 3, 1), (5, 2, 1)]);
+    assert_eq!(taken_over(3), []);
+    assert_eq!(taken_over(1), [(4, 3, 1), (5, 2, 1)]);
 }
 
 #[test]

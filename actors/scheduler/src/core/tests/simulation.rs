@@ -29,7 +29,6 @@ enum Step {
     Join {
         credit: usize,
         max_heavy: usize,
-        local: bool,
     },
     Credit {
         executor: usize,
@@ -73,8 +72,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         3 => (prop::collection::vec((prop::bool::weighted(0.2), group), 0..8), any::<bool>())
             .prop_map(|(tests, slow)| Step::Find { tests, slow }),
         1 => Just(Step::AllFound),
-        3 => (0..5_usize, 0..3_usize, prop::bool::weighted(0.2))
-            .prop_map(|(credit, max_heavy, local)| Step::Join { credit, max_heavy, local }),
+        3 => (0..5_usize, 0..3_usize)
+            .prop_map(|(credit, max_heavy)| Step::Join { credit, max_heavy }),
         1 => (any_index(), 0..5_usize).prop_map(|(executor, credit)| Step::Credit { executor, credit }),
         4 => any_index().prop_map(|lease| Step::Start { lease }),
         8 => (any_index(), how).prop_map(|(lease, how)| Step::Finish { lease, how }),
@@ -185,7 +184,7 @@ impl World {
         if by_build {
             world.handle(Input::Candidates(Candidates::UNKNOWN));
         }
-        world.join(2, 1, true);
+        world.join(2, 1);
         world
     }
 
@@ -195,9 +194,10 @@ impl World {
         self.by_build.then_some(build)
     }
 
-    fn join(&mut self, credit: usize, max_heavy: usize, local: bool) {
+    fn join(&mut self, credit: usize, max_heavy: usize) {
         let executor = ExecutorId(self.next_executor);
         self.next_executor += 1;
+        let local = executor == HERE;
         let place = if local {
             Place::Local
         } else {
@@ -217,7 +217,7 @@ impl World {
             lacks: Vec::from_iter(self.lacks(executor, local)),
             place,
             credit,
-            slots: None,
+            slots: credit.div_ceil(2),
             max_heavy,
         });
     }
@@ -468,11 +468,7 @@ impl World {
                 self.all_found = true;
                 self.handle(Input::AllFound);
             }
-            Step::Join {
-                credit,
-                max_heavy,
-                local,
-            } => self.join(credit, max_heavy, local),
+            Step::Join { credit, max_heavy } => self.join(credit, max_heavy),
             Step::Credit { executor, credit } => {
                 if let Some(executor) = self.pick_executor(executor) {
                     let entry = self.executors.get_mut(&executor).unwrap();
@@ -535,7 +531,7 @@ impl World {
             Step::Stop { kill } => {
                 self.stopping = true;
                 self.handle(Input::Stop {
-                    reason: Some(StopReason::Interrupted),
+                    reason: StopReason::Interrupted,
                     kill,
                 });
             }
@@ -564,7 +560,7 @@ impl World {
         }
     }
 
-    /// Ends the run with local executors only: no peer ever answers again, and each is eventually
+    /// Ends the run on this machine alone: no peer ever answers again, and each is eventually
     /// declared lost.
     fn finish_alone(&mut self) {
         self.step(Step::AllFound);
@@ -644,7 +640,7 @@ proptest! {
         steps in steps(), confirm in confirm(), reruns in reruns(), credits in prop::collection::vec(0..2_usize, 24),
     ) {
         let mut world = World::new(confirm, reruns, FailureLimit::default());
-        credits.into_iter().for_each(|credit| world.join(credit, 1, false));
+        credits.into_iter().for_each(|credit| world.join(credit, 1));
         for step in steps {
             world.step(step);
         }
@@ -664,7 +660,7 @@ proptest! {
         while world.executors.len() > 1 {
             world.step(Step::Lose { executor: 0 });
         }
-        world.join(2, 1, false);
+        world.join(2, 1);
         for _ in 0..20 {
             world.step(Step::Wait { millis: 10_000 });
             world.finish();
@@ -684,8 +680,8 @@ proptest! {
             world.step(Step::Lose { executor: 0 });
         }
         // Of two peers in a row, at least one fits the build that this machine lacks.
-        world.join(2, 1, false);
-        world.join(2, 1, false);
+        world.join(2, 1);
+        world.join(2, 1);
         world.handle(Input::Candidates(Candidates::default()));
         for _ in 0..20 {
             world.step(Step::Wait { millis: 10_000 });
@@ -756,7 +752,7 @@ fn go_through_one_by_one(thousands: u64) {
         lacks: Vec::new(),
         place: Place::Local,
         credit: 16,
-        slots: None,
+        slots: 8,
         max_heavy: 1,
     };
     core.handle(Instant::now(), joined, &mut effects);

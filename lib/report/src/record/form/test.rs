@@ -5,9 +5,9 @@ use std::time::Duration;
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS, ListContext};
 use flotilla_messages::{
     Arg, Captured, ChangedInputs, Comparison, CrossCheck, Diagnosis, Exit, Expectation, Finding,
-    Labels, LeftBehind, MarkedFlaky, Output, Part, PeerRole, PeerUpdate, Placement, Priority,
-    ProcessSetup, Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus,
-    Subtests, TestCase, TestName, TestReport, Times, Why,
+    Labels, LeftBehind, MarkedFlaky, Output, Part, PeerRole, PeerUpdate, Placement, ProcessSetup,
+    Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus, Subtests,
+    TestCase, TestName, TestReport, Times,
 };
 
 use super::{
@@ -19,7 +19,7 @@ forms! {
     /// An event with no fields besides the time and the counts.
     struct EmptyForm {}
 
-    /// Where a test was scheduled, and why.
+    /// Where a test was scheduled.
     struct PlacedForm {
         /// The test's key.
         key: TestKey,
@@ -27,19 +27,9 @@ forms! {
         test: TestForm,
         /// The 1-based attempt number.
         attempt: u32,
-        /// `next`, `share`, `heavy`, `group`, `serial`, `alone`, `taken_over`, `lost`,
-        /// `taken_back`, `executor_error`, `rerun`, `check` or `repeat`. For a test that starts
-        /// early: `failed_before`, `new`, `edited`, `related` or `long`.
-        cause: Word,
     } optional {
         /// The peer that the test is assigned to.
         peer: Option<String>,
-        /// For `next` and `share`, the test's estimated duration.
-        estimate_ns: Option<u64>,
-        /// The peer that the test was previously assigned to.
-        from_peer: Option<String>,
-        /// For `lost`, `taken_back` and `executor_error`, what went wrong.
-        reasons: Vec<String>,
     }
 
     /// A test that started.
@@ -102,88 +92,22 @@ forms! {
 
 impl PlacedForm {
     /// Converts the placement of the test with this name.
-    pub fn new(
-        Placement {
-            test,
-            place,
-            attempt,
-            why,
-        }: Placement,
-        name: TestName,
-    ) -> Self {
-        let form = Self {
-            key: test.into(),
+    pub fn new(placement: Placement, name: TestName) -> Self {
+        Self {
+            key: placement.test.into(),
             test: name.into(),
-            attempt,
-            cause: why.word().into(),
-            peer: peer_of(place),
-            ..Self::default()
-        };
-        match why {
-            Why::Next { expected } | Why::Share { expected } => Self {
-                estimate_ns: expected.map(nanos),
-                ..form
-            },
-            Why::Early(_)
-            | Why::Heavy
-            | Why::Group
-            | Why::Serial
-            | Why::Rerun
-            | Why::Alone
-            | Why::Repeat => form,
-            Why::TakenOver { from } => Self {
-                from_peer: peer_of(from),
-                ..form
-            },
-            Why::Lost { at: from, reason } | Why::TakenBack { from, reason } => Self {
-                from_peer: peer_of(from),
-                reasons: vec![reason],
-                ..form
-            },
-            Why::ExecutorError { reasons } => Self { reasons, ..form },
-            Why::Check { peer } => Self {
-                from_peer: Some(peer),
-                ..form
-            },
+            attempt: placement.attempt,
+            peer: peer_of(placement.place),
         }
     }
 
-    /// Converts back; `None` if the cause is unknown.
-    pub fn into_placement(self) -> Option<Placement> {
-        let expected = self.estimate_ns.map(Duration::from_nanos);
-        let from = place_of(self.from_peer);
-        let why = match &*self.cause {
-            "next" => Why::Next { expected },
-            "share" => Why::Share { expected },
-            "heavy" => Why::Heavy,
-            "group" => Why::Group,
-            "serial" => Why::Serial,
-            "alone" => Why::Alone,
-            "taken_over" => Why::TakenOver { from },
-            "lost" => Why::Lost {
-                at: from,
-                reason: self.reasons.join("; "),
-            },
-            "taken_back" => Why::TakenBack {
-                from,
-                reason: self.reasons.join("; "),
-            },
-            "executor_error" => Why::ExecutorError {
-                reasons: self.reasons,
-            },
-            "rerun" => Why::Rerun,
-            "repeat" => Why::Repeat,
-            "check" => Why::Check {
-                peer: from.to_string(),
-            },
-            word => Why::Early(Priority::ALL.into_iter().find(|one| one.word() == word)?),
-        };
-        Some(Placement {
+    /// Converts back.
+    pub fn into_placement(self) -> Placement {
+        Placement {
             test: self.key.into(),
             place: place_of(self.peer),
             attempt: self.attempt,
-            why,
-        })
+        }
     }
 }
 

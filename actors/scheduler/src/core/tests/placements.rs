@@ -1,6 +1,5 @@
-//! The explanations of placements, and the times in verdicts.
+//! The events that report placements, and the times in verdicts.
 
-use flotilla_messages::Why;
 use proptest::prelude::*;
 
 use super::*;
@@ -25,7 +24,7 @@ fn tests(placed: &[Placement]) -> Vec<u64> {
 }
 
 #[test]
-fn the_longest_come_first_and_are_said_to_be() {
+fn the_longest_come_first() {
     let mut run = with_history();
     run.join(HERE, 2);
     // First there are plenty of tests, and later few.
@@ -33,106 +32,73 @@ fn the_longest_come_first_and_are_said_to_be() {
         .find(plain([20, 3000, 40, 900, 0, 10, 11, 12, 13]))
         .placements();
     assert_eq!(tests(&placed), [3000, 900]);
-    let Why::Next {
-        expected: Some(expected),
-    } = placed[0].why
-    else {
-        panic!("{placed:?}")
-    };
-    assert!((2.5..3.5).contains(&expected.as_secs_f64()), "{expected:?}");
     assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 1));
 
     let unknown = end(&mut run, HERE, 1, Outcome::Pass).placements();
     assert_eq!(tests(&unknown), [0]);
-    assert_eq!(unknown[0].why, Why::Next { expected: None });
 
     run.handle(Input::AllFound);
     for lease in 2..=8 {
         end(&mut run, HERE, lease, Outcome::Pass);
     }
     let all = run.all.placements();
-    assert!(matches!(all[8].why, Why::Share { .. }), "{all:?}");
+    assert_eq!(tests(&all)[..5], [3000, 900, 0, 40, 20]);
+    assert_eq!(all.len(), 9);
 }
 
 #[test]
-fn a_lease_after_a_loss_is_explained() {
+fn a_lease_after_a_loss_is_reported() {
     let mut run = with_history();
     run.join(HERE, 0);
     run.join(BOB, 1);
     run.find(plain([1]));
     run.lose(BOB);
     let placed = run.set_credit(HERE, 1).placements();
-    assert_eq!(
-        placed[0].why,
-        Why::Lost {
-            at: place(BOB),
-            reason: "gone".into()
-        }
-    );
     assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 2));
 }
 
 #[test]
-fn a_lease_after_a_refusal_is_explained() {
+fn a_lease_after_a_refusal_is_reported() {
     let mut run = with_history();
     run.join(BOB, 1);
     run.find(plain([1]));
     run.answer(BOB, 1, executor_errors());
     let placed = run.join(HERE, 1).placements();
-    assert_eq!(
-        placed[0].why,
-        Why::ExecutorError {
-            reasons: vec!["bob: no memory".into()]
-        }
-    );
+    assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 2));
 }
 
 #[test]
-fn a_check_is_explained() {
+fn a_check_is_reported() {
     let mut run = with_history();
     run.join(BOB, 1);
     run.find(plain([1]));
     run.join(HERE, 1);
     let placed = run.fail(BOB).placements();
-    assert_eq!(placed[0].why, Why::Check { peer: "bob".into() });
     assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 2));
 }
 
 #[test]
-fn taken_back_and_duplicated_leases_are_explained() {
+fn a_lease_that_was_taken_back_is_reported() {
     let mut run = with_history();
     run.join(BOB, 4);
     run.find_last(plain([1, 2]));
     run.start(BOB, 1);
     run.report(BOB, ExecutorEventKind::Suspected);
     let placed = run.join(HERE, 4).placements();
-    let back = placed
-        .iter()
-        .find(|placement| placement.test.0 == 1)
-        .unwrap();
-    assert_eq!(
-        back.why,
-        Why::TakenBack {
-            from: place(BOB),
-            reason: "it is not responding".into()
-        }
-    );
+    assert_eq!(tests(&placed), [1], "the test that has started stays");
+    assert_eq!(placed[0].place, Place::Local);
 }
 
 #[test]
-fn a_takeover_is_explained() {
+fn a_takeover_is_reported() {
     let mut run = with_history();
     run.join(BOB, 9);
     run.find_last(plain([1000; 9]));
     run.join(HERE, 3);
     run.tick();
-    let taken_over = Why::TakenOver { from: place(BOB) };
-    assert!(
-        run.all
-            .placements()
-            .iter()
-            .any(|placement| placement.why == taken_over)
-    );
+    let placed = run.all.placements();
+    assert!(placed[..9].iter().all(|first| first.place == place(BOB)));
+    assert_eq!((&placed[9].place, placed[9].attempt), (&Place::Local, 1));
 }
 
 #[test]
@@ -175,10 +141,10 @@ fn times_are_what_was_seen_here_and_what_a_peer_says() {
 }
 
 proptest! {
-    /// Each lease is explained once, with its test and attempt. An audit is not: it comes after the
+    /// Each lease is reported once, with its test and attempt. An audit is not: it comes after the
     /// verdict.
     #[test]
-    fn every_lease_is_explained(steps in prop::collection::vec((0..6_u8, 0..50_usize), 1..120)) {
+    fn every_lease_is_reported(steps in prop::collection::vec((0..6_u8, 0..50_usize), 1..120)) {
         let mut run = with_history();
         run.join(HERE, 3);
         let mut bob = run.join_again(BOB, 6);

@@ -1,0 +1,102 @@
+//! The settings and inputs that the proxies of a run share.
+
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+
+use actix::{Addr, Recipient};
+use flotilla_messages::inputs::Digest;
+use flotilla_messages::packet::WorkPacket;
+use flotilla_scheduler::Scheduler;
+use flotilla_scheduler::changes::SentChanges;
+use flotilla_store::inputs::{Bases, Tree};
+
+use super::cases::CaseMaker;
+use super::core::PeerLimits;
+use super::dial::PortDialler;
+use super::gateway::Gateway;
+use super::messages::ProxyEvent;
+use super::packing::PackCache;
+use super::platform::Platform;
+use super::turns::Turns;
+use crate::launch::Launchers;
+
+/// The job settings shared by all peers of a run.
+pub struct JobSettings {
+    /// The identity of this client, and the settings of its links.
+    pub dialler: PortDialler,
+    /// The work packet. Inputs, engine, recipient, exporter and time are filled in for each peer.
+    pub packet: WorkPacket,
+    /// The limits applied to each peer.
+    pub limits: PeerLimits,
+    /// Starts the peers that are workers.
+    pub launchers: Rc<Launchers>,
+    /// The run's gateway, if it has one.
+    pub gateway: Option<Arc<dyn Gateway>>,
+    /// The actor that builds test cases.
+    pub case_maker: Addr<CaseMaker>,
+    /// The queue of peers waiting for their inputs.
+    pub turns: Turns,
+    /// The scheduler, which receives the `Join` and `ExecutorEvent` messages of the proxies.
+    pub scheduler: Addr<Scheduler>,
+    /// The recipient of the proxies' own events.
+    pub owner: Recipient<ProxyEvent>,
+}
+
+/// The inputs for the machines of one platform, and the state shared by the proxies that send them.
+pub struct JobInputs {
+    /// The builds that these machines can and cannot run.
+    pub platform: Platform,
+    /// The tree of inputs.
+    pub tree: Arc<Tree>,
+    /// Previous versions of the tree's large files, used for delta transfers.
+    pub(super) bases: Arc<Bases>,
+    /// The files that have changed since the run started.
+    pub(super) changed: SentChanges,
+    /// The packs that were built for earlier peers.
+    pub(super) pack_cache: Arc<Mutex<PackCache>>,
+}
+
+impl JobInputs {
+    pub fn new(platform: Platform, tree: Tree, bases: Bases, changed: SentChanges) -> Self {
+        Self {
+            platform,
+            tree: Arc::new(tree),
+            bases: Arc::new(bases),
+            changed,
+            pack_cache: Arc::default(),
+        }
+    }
+
+    /// Returns the total size of these blobs in bytes.
+    pub(super) fn size(&self, digests: &[Digest]) -> u64 {
+        digests.iter().map(|digest| self.tree.size(digest)).sum()
+    }
+}
+
+/// One scan of the inputs of all platforms.
+pub struct Scan {
+    /// The first platform's inputs, which are also the fallback if no platform matches a machine.
+    /// The machine then rejects them with a reason.
+    pub first: Rc<JobInputs>,
+    /// The inputs for additional platforms.
+    pub others: Vec<Rc<JobInputs>>,
+}
+
+impl Scan {
+    /// Combines the inputs of all platforms. Returns `None` if there are none.
+    pub fn new(all: Vec<JobInputs>) -> Option<Self> {
+        let mut all = all.into_iter().map(Rc::new);
+        Some(Self {
+            first: all.next()?,
+            others: all.collect(),
+        })
+    }
+
+    /// Returns the inputs with the most builds that a machine of this architecture can run.
+    pub(super) fn for_arch(&self, arch: &str) -> &Rc<JobInputs> {
+        let all = self.others.iter().chain([&self.first]);
+        all.filter(|inputs| inputs.platform.fits(arch))
+            .min_by_key(|inputs| inputs.platform.lacks.len())
+            .unwrap_or(&self.first)
+    }
+}
