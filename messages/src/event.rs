@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 use crate::case::{CaseId, TestCase};
 use crate::cross_check::{CrossCheck, Finding};
 use crate::diagnosis::Comparison;
+use crate::judge::Diff;
 use crate::name::TestName;
 use crate::outcome::{Outcome, Verdict};
 use crate::output::Output;
 use crate::place::Place;
-use crate::reason::Reason;
+use crate::reason::{Reason, ReasonKind, SourceLine};
 use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
 use crate::subtests::{Subtests, is_fix};
 
@@ -169,10 +170,10 @@ pub struct TestReport {
     /// decides this, so that no reporter has to know the policy.
     pub fails_as_flaky: bool,
     /// The judge's explanation, or the reason why the test could not run.
-    pub why: Option<String>,
+    pub why: Option<Reason>,
     /// The unified diff between the expected file and the output, if the test has such a file and
     /// the outcome is unexpected.
-    pub difference: Option<String>,
+    pub difference: Option<Diff>,
     /// The test case, or `None` if it could not be built.
     pub case: Option<TestCase>,
     /// The output of the process, or `None` if none was started. The streams are dropped if the
@@ -218,9 +219,19 @@ impl TestReport {
         !self.as_expected && is_fix(self.outcome, self.subtests())
     }
 
-    /// The [explanation](Self::why), split into location and message.
-    pub fn reason(&self) -> Option<Reason> {
-        self.why.as_deref().map(Reason::parse)
+    /// The [reason](Self::why) as text, with its location.
+    pub fn explanation(&self) -> Option<String> {
+        self.why.as_ref().map(Reason::to_string)
+    }
+
+    /// The kind of the [reason](Self::why).
+    pub fn reason_kind(&self) -> Option<ReasonKind> {
+        Some(self.why.as_ref()?.kind)
+    }
+
+    /// The line at which the test failed, if it is known.
+    pub fn failing_line(&self) -> Option<&SourceLine> {
+        self.why.as_ref()?.place.as_ref()
     }
 
     /// The subtest results, if the suite supports subtests.
@@ -317,7 +328,7 @@ impl TestReport {
 
     /// The reason why the test skipped itself, if it did.
     pub fn skip_reason(&self) -> Option<&str> {
-        (self.outcome == Outcome::Skip).then(|| self.why.as_deref().unwrap_or_default())
+        (self.outcome == Outcome::Skip).then(|| self.why.as_ref().map_or("", |why| &why.message))
     }
 
     /// The processes that any attempt left behind: `sleep (pid 4711)`. `None` if there were none.

@@ -112,3 +112,15 @@ impl ListRunner for PlainListRunner {
         })
     }
 }
+
+impl crate::Diff {
+    /// Returns a diff of standard output against `a.out`.
+    pub fn for_tests(hunks: &str) -> Self {
+        Self {
+            stream: crate::Stream::Stdout,
+            file: "a.out".into(),
+            is_inline: false,
+            hunks: hunks.into(),
+        }
+    }
+}

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::outcome::Outcome;
+use crate::reason::Reason;
 use crate::subtests::SubtestExpectation;
 
 /// How a test's output is judged (V8 9.2 to 13.8 `outproc/*.py`).
@@ -129,13 +130,67 @@ impl Judge {
 pub struct Judgement {
     /// The outcome.
     pub outcome: Outcome,
-    /// Why the judge rejected the output, as text for users; `None` for a plain pass.
-    pub why: Option<String>,
+    /// Why the judge rejected the output; `None` for a plain pass.
+    pub why: Option<Reason>,
 }
 
-/// The prefix of the test's file name in a diff header, when the expected output comes from
-/// comments instead of an expected file.
-pub const INLINE_TEXT_OF: &str = "the expected text of ";
+impl Judgement {
+    /// The [reason](Self::why) as text, with its location.
+    pub fn explanation(&self) -> Option<String> {
+        self.why.as_ref().map(Reason::to_string)
+    }
+}
+
+/// How a stream differs from the expected output. Formats as a unified diff.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Diff {
+    /// The stream that differs.
+    pub stream: Stream,
+    /// The file with the expected output, relative to the root.
+    pub file: String,
+    /// Whether the expected output is in comments or a record. `file` is then the test.
+    pub is_inline: bool,
+    /// The hunks with their `@@` lines, followed by notes on what was omitted.
+    pub hunks: String,
+}
+
+impl Diff {
+    /// Returns the name of the expected side, for messages.
+    pub fn expected_name(&self) -> String {
+        if self.is_inline {
+            format!("the expected text of {}", self.file)
+        } else {
+            self.file.clone()
+        }
+    }
+
+    /// Returns the lines that start with `sign`, without it.
+    pub fn lines_with(&self, sign: char) -> impl Iterator<Item = &str> {
+        self.hunks
+            .lines()
+            .filter_map(move |line| line.strip_prefix(sign))
+    }
+
+    /// Returns the diff below the title that V8's runner gives it.
+    pub fn with_title(&self) -> String {
+        format!("Output does not match expectation:\n{self}")
+    }
+}
+
+impl fmt::Display for Diff {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let actual = match self.stream {
+            Stream::Stdout => "<actual>",
+            Stream::Stderr => "<actual stderr>",
+        };
+        write!(
+            f,
+            "--- {}\n+++ {actual}\n{}",
+            self.expected_name(),
+            self.hunks
+        )
+    }
+}
 
 /// The maximum size of a diff, in bytes. A longer one is truncated at a line boundary, with a note.
 pub const MAX_DIFFERENCE: usize = 16 << 10;

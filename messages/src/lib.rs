@@ -80,9 +80,9 @@ pub use failure::{Failure, Likeness, Symptoms};
 pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use judge::{
-    Checks, Compare, CompareBy, CrashRule, ExitRule, InlineOutput, Judge, Judgement, LineRules,
-    Negative, NodeJudge, NodeTemplate, Patterns, Phase, Replacement, SkipRule, Stream, Tap,
-    TemplateRules, Uncaught,
+    Checks, Compare, CompareBy, CrashRule, Diff, ExitRule, InlineOutput, Judge, Judgement,
+    LineRules, Negative, NodeJudge, NodeTemplate, Patterns, Phase, Replacement, SkipRule, Stream,
+    Tap, TemplateRules, Uncaught,
 };
 pub use listing::{
     Cases, Entry, Labels, ListCommand, ListOutput, ListRunner, ListRunnerError, Priority, Skip,
@@ -94,7 +94,7 @@ pub use output::{Captured, Exit, LeftBehind, Output};
 pub use pairing::{Label, MachineName};
 pub use place::Place;
 pub use progress::{Moment, Progress};
-pub use reason::{Reason, SourceLine, is_vague};
+pub use reason::{Reason, ReasonKind, SourceLine, is_vague};
 pub use recipe::{Part, Recipe, RecipeError};
 pub use run::{
     Asked, BuildHeader, Conclusion, Counts, ExitCode, FlakyTest, Forecast, InfraError, Omission,

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::diagnosis::{Comparison, Diagnosis, Stacks};
+use crate::reason::{Reason, ReasonKind};
 use crate::subtests::Subtests;
 
 /// SIGABRT's number: V8 counts an abort as an ordinary failure, not as a crash.
@@ -34,6 +35,16 @@ impl Default for Exit {
 }
 
 impl Exit {
+    /// Returns the reason for a failure of which only this is known.
+    pub fn reason(self) -> Reason {
+        Reason::new(ReasonKind::BareExit, self.description())
+    }
+
+    /// Returns a reason that appends `details` to the [description](Self::description).
+    pub fn reason_with(self, details: &str) -> Reason {
+        Reason::new(ReasonKind::Exit, self.description() + details)
+    }
+
     /// Python's `returncode`: the code, or minus the signal's number. Reports use this form, as
     /// V8's do.
     pub fn returncode(self) -> i64 {

@@ -2,8 +2,10 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 /// A line of a source file. Formats as `test/a.js:12`, which editors and terminals can follow.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceLine {
     /// The path: relative to the root if the file is below it.
     pub file: String,
@@ -17,23 +19,69 @@ impl fmt::Display for SourceLine {
     }
 }
 
-/// Why a test failed, and where. Results store it as a string: `test/a.js:12: expected <1> found
-/// <2>`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// What a [`Reason`] is about. Code branches on this, so that messages can be reworded freely.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReasonKind {
+    /// Nothing is known except how the process ended.
+    BareExit,
+    /// How the process ended, with details such as the expected code or the top of its stack.
+    Exit,
+    /// The output differs from the expected output. The message describes the first difference.
+    OutputDiffers,
+    /// The output differs from the expected output. The message is an error in the added lines.
+    ErrorInDiff,
+    /// The message is an error that ended a test262 test.
+    Uncaught,
+    /// Anything else.
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+/// Why a test did not pass, and where. Formats as `test/a.js:12: expected <1> found <2>`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reason {
+    /// What the message is about.
+    pub kind: ReasonKind,
     /// The line of the assertion or error, if it is known.
     pub place: Option<SourceLine>,
     /// What went wrong.
     pub message: String,
 }
 
+impl<T: Into<String>> From<T> for Reason {
+    fn from(message: T) -> Self {
+        Self::new(ReasonKind::Other, message.into())
+    }
+}
+
 impl Reason {
-    /// Splits a reason string into its location and message.
-    pub fn parse(text: &str) -> Self {
-        Self::parse_with_location(text).unwrap_or_else(|| Self {
+    /// Creates a reason without a location.
+    pub fn new(kind: ReasonKind, message: String) -> Self {
+        Self {
+            kind,
             place: None,
-            message: text.to_owned(),
-        })
+            message,
+        }
+    }
+
+    /// Creates a reason from a message that an engine printed, which may start with `FILE:LINE: `.
+    pub fn from_printed(text: &str) -> Self {
+        Self::parse_with_location(text).unwrap_or_else(|| text.into())
+    }
+
+    /// Appends details to the message.
+    pub fn append(&mut self, details: &str) {
+        self.message.push_str(details);
+        if self.kind == ReasonKind::BareExit {
+            self.kind = ReasonKind::Exit;
+        }
+    }
+
+    /// Whether this is about how the process ended.
+    pub fn is_exit(&self) -> bool {
+        matches!(self.kind, ReasonKind::BareExit | ReasonKind::Exit)
     }
 
     fn parse_with_location(text: &str) -> Option<Self> {
@@ -52,13 +100,16 @@ impl Reason {
         };
         Some(Self {
             place: Some(place),
-            message: message.to_owned(),
+            ..message.into()
         })
     }
 
     /// Returns a key for grouping failures by cause: the first line of the message, without paths,
     /// numbers or compared values. Names are kept, so `"Temporal" is not defined` and `"Atomics" is
     /// not defined` remain distinct.
+    ///
+    /// Causes also [name harness errors](crate::Subtest::harness_error) in users' lists of known
+    /// failures, so a change to these rules can fail their runs.
     pub fn cause(&self) -> String {
         let line = self.message.lines().next().unwrap_or_default();
         // test262 puts a test-specific message before the assertion's. Drop it, so that failures of
@@ -70,7 +121,7 @@ impl Reason {
             }
             None => line.to_owned(),
         };
-        without_paths_and_numbers(&without_values(&line))
+        without_paths_and_numbers(&without_values(&line, self.kind))
     }
 }
 
@@ -93,10 +144,13 @@ pub fn is_vague(cause: &str) -> bool {
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.place {
-            Some(place) => write!(f, "{place}: {}", self.message),
-            None => f.write_str(&self.message),
+        if let Some(place) = &self.place {
+            write!(f, "{place}: ")?;
         }
+        if self.kind == ReasonKind::Uncaught {
+            f.write_str("uncaught ")?;
+        }
+        f.write_str(&self.message)
     }
 }
 
@@ -104,11 +158,11 @@ impl fmt::Display for Reason {
 const BRACKETS: [(char, char); 3] = [('"', '"'), ('<', '>'), ('«', '»')];
 
 /// Replaces each bracketed or quoted value with `...`, except for quoted names and tokens.
-fn without_values(mut text: &str) -> String {
+fn without_values(mut text: &str, kind: ReasonKind) -> String {
     let is_comparison = text
         .split(' ')
         .any(|word| word.eq_ignore_ascii_case("expected"))
-        || text.starts_with("unexpected line ");
+        || kind == ReasonKind::OutputDiffers;
     let mut result = String::new();
     while let Some(next) = text.chars().next() {
         // A `<` followed by a space is an operator, as in `CHECK(a < b)`.
@@ -196,7 +250,7 @@ mod tests {
             ("exited with code 1", false),
         ] {
             assert_eq!(
-                is_vague(&Reason::parse(message).cause()),
+                is_vague(&Reason::from_printed(message).cause()),
                 expected,
                 "{message}"
             );
@@ -205,13 +259,13 @@ mod tests {
 
     #[test]
     fn a_place_is_split_off_only_at_the_start() {
-        let reason = Reason::parse("test/a.js:12: TypeError: no");
+        let reason = Reason::from_printed("test/a.js:12: TypeError: no");
         assert_eq!(reason.place.unwrap().to_string(), "test/a.js:12");
         assert_eq!(reason.message, "TypeError: no");
-        let reason = Reason::parse("test/my dir/a.js:12: no");
+        let reason = Reason::from_printed("test/my dir/a.js:12: no");
         assert_eq!(reason.place.unwrap().file, "test/my dir/a.js");
         for text in ["TypeError: no", r#"line 1 is "a.js:5: no""#, "a.js:x: no"] {
-            assert_eq!(Reason::parse(text).place, None, "{text}");
+            assert_eq!(Reason::from_printed(text).place, None, "{text}");
         }
     }
 
@@ -254,14 +308,14 @@ mod tests {
             ("exited with code 3\nmore", "exited with code 3"),
         ];
         for (text, cause) in cases {
-            assert_eq!(Reason::parse(text).cause(), cause);
+            assert_eq!(Reason::from_printed(text).cause(), cause);
         }
     }
 
     proptest! {
         #[test]
         fn any_text_has_a_cause_of_one_line(text in r#"[a-z0-9"<>«»\\ :\n]{0,40}"#) {
-            prop_assert!(!Reason::parse(&text).cause().contains('\n'));
+            prop_assert!(!Reason::from_printed(&text).cause().contains('\n'));
         }
     }
 }

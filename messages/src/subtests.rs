@@ -126,8 +126,12 @@ impl Subtest {
     }
 
     /// Creates the result for an error outside any subtest.
-    pub fn harness_error(message: String) -> Self {
-        let cause = untrusted_text(Reason::parse(&message).cause(), SHORT);
+    pub fn harness_error(Reason { kind, message, .. }: Reason) -> Self {
+        let reason = Reason {
+            kind,
+            ..Reason::from_printed(&message)
+        };
+        let cause = untrusted_text(reason.cause(), SHORT);
         let name = format!("{ERROR_PREFIX}{cause}");
         Self::new(Some(name), SubtestStatus::Error, message)
     }

@@ -308,7 +308,7 @@ fn a_feature_of_which_only_negative_tests_pass_is_marked() {
     );
     let page = support::runs::text(&tree, "scores.html");
     assert!(
-        page.contains(">lacking (only negative tests pass)<") && page.contains(">working<"),
+        page.contains(r#""only negative tests pass"],["working","100.0 %",1,0,0,0,0,null]"#),
         "{page}"
     );
     for args in [&["-q", "--conformance=scores.html"][..], &[]] {

@@ -277,3 +277,37 @@ fn an_exact_comparison_applies_to_comments() {
         says(&tree.run(&[]), code, &[&format!("{} passed", 2 - code)]);
     }
 }
+
+#[test]
+fn every_difference_in_the_output_can_be_accepted() {
+    let tree = Fixture::empty();
+    tree.file("test/s/suite.toml", "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\n[judge]\nexpected = '{dir}/{name}.out'\ncompare = 'exact'\n");
+    for script in ["echo new", "printf old", ":", "echo; echo TypeError: no"] {
+        tree.file("test/s/a.sh", script);
+        tree.file("test/s/a.out", "old\n");
+        says(
+            &tree.subcommand(&["s"]),
+            1,
+            &["differs from", "To accept it:"],
+        );
+        says(&tree.subcommand(&["runs", "replay"]), 1, &["To accept it:"]);
+        assert!(tree.subcommand(&["--update"]).stdout().contains("CHANGED"));
+        says(&tree.subcommand(&["s"]), 0, &[]);
+    }
+}
+
+#[test]
+fn a_test_in_a_directory_with_a_space_has_a_source_excerpt() {
+    let tree = Fixture::empty();
+    tree.file("runner.toml", "test-root = 'my tests'\nshell = 'builtin'\n");
+    tree.file("my tests/s/suite.toml", "kind = 'files'\nfiles = '*.js'\n");
+    tree.file(
+        "my tests/s/a.js",
+        "// context\nthrow new TypeError('no');\n",
+    );
+    says(
+        &tree.subcommand(&["s"]),
+        1,
+        &["my tests/s/a.js:2", "1 | // context"],
+    );
+}

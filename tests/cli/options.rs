@@ -667,7 +667,7 @@ fn all_runs_of_a_test_have_its_time_together() {
     let ran = tree.run(&["mjsunit/slow", "-t", "1"]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     assert!(
-        ran.stdout().contains("timed out after 4 s in run "),
+        ran.stdout().contains("timed out in run ") && ran.stdout().contains(" after 4 s"),
         "{}",
         ran.stdout()
     );

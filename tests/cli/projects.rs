@@ -284,5 +284,49 @@ fn the_page_and_the_badge_count_skipped_files_and_say_if_the_run_was_partial() {
     // Of 24 files, 15 pass and 2 are skipped.
     assert!(badge(&[]).contains(">62.5 %<"));
     assert!(badge(&["language/import"]).contains(">100.0 % (partial)<"));
-    assert!(badge(&["--shard=1/2"]).contains("(partial)"));
+    for part in ["--shard=1/2", "--one-mode", "--exclude=language/import"] {
+        assert!(badge(&[part]).contains("(partial)"), "{part}");
+    }
+    for whole in [".", "test", "test262", "--run-skipped"] {
+        assert!(!badge(&[whole]).contains("(partial)"), "{whole}");
+    }
+
+    tree.file("docs/unrelated.js", "");
+    tree.init_repository();
+    tree.git(&["sparse-checkout", "set", "harness", "test"]);
+    assert!(badge(&[]).contains(">62.5 %<"));
+    tree.git(&["sparse-checkout", "set", "harness", "test/language/import"]);
+    assert!(badge(&[]).contains(">100.0 % (partial)<"));
+    tree.subcommand(&["runs", "replay", "--conformance=c.md"]);
+    assert!(
+        fs::read_to_string(tree.path("c.md"))
+            .unwrap()
+            .contains("a sparse checkout omits")
+    );
+}
+
+#[test]
+fn a_prompt_is_not_a_version() {
+    let tree = checkout();
+    for (answer, version) in [(">>>", "unknown"), ("myjs 2", "myjs 2")] {
+        let runner = support::quoted_runner();
+        tree.program(
+            "myjs",
+            format!(
+                "#!/bin/sh\n[ $1 = --version ] && exec echo '{answer}'\nexec {runner} shell \"$@\""
+            ),
+        );
+        let ran = tree.subcommand(&[
+            "--shell=./myjs",
+            "--host=builtin",
+            "--conformance=c.md",
+            "language/import",
+        ]);
+        let text = fs::read_to_string(tree.path("c.md")).unwrap();
+        assert!(
+            text.contains(&format!("Engine version: {version}.")),
+            "{text}{}",
+            ran.all()
+        );
+    }
 }

@@ -129,7 +129,7 @@ async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test(
         panic!("{endings:?}")
     };
     let wanted = "Output does not match expectation:\n--- test/differs.out\n+++ <actual>\n@@ -1,2 +1,2 @@\n a\n-b\n+c\n";
-    assert_eq!(difference.as_deref(), Some(wanted));
+    assert_eq!(difference.as_ref().unwrap().with_title(), wanted);
     client.done().await;
     cluster.end().await;
 }

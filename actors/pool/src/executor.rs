@@ -214,7 +214,7 @@ impl LeaseResult {
                 return Self::Failed(Box::new(Failed::new(case, reason + &ended + &stderr)));
             }
             run.judgement.outcome = Outcome::Fail;
-            run.judgement.why = Some(format!("{}; {reason}", run.output.exit.description()));
+            run.judgement.why = Some(run.output.exit.reason_with(&format!("; {reason}")));
             run.difference = None;
         }
         Self::Judged(Box::new(Judged::new(case, run)))

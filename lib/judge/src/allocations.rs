@@ -46,11 +46,11 @@ impl Allocations {
             return Some(because(Outcome::Timeout, why));
         }
         if output.crashed() {
-            let why = format!("{} in run {}", output.exit.description(), self.runs);
+            let why = output.exit.reason_with(&format!(" in run {}", self.runs));
             return Some(because(Outcome::Crash, why));
         }
         let found = match hash() {
-            Ok(found) => found,
+            Ok(found) => found.map(|line| line.message),
             Err(too_long) => return Some(because(Outcome::Fail, too_long.to_string())),
         };
         if found.is_none() && self.required {
@@ -96,7 +96,7 @@ impl LineJudge for LastHash {
         if self.line.is_some() && !self.whole {
             return Err(TooLong("a hash of allocations is too long".into()));
         }
-        Ok(self.line)
+        Ok(self.line.map(Into::into))
     }
 }
 

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::{Captured, Checks, Exit, ExitRule, Output, Patterns, Stream};
+use flotilla_messages::{Captured, Checks, Exit, ExitRule, Output, Patterns, Reason, Stream};
 use regex::Regex;
 
 use crate::crash::{is_abnormal_exit, is_abort};
-use crate::printed::{CheckResult, Printed};
+use crate::printed::{CheckResult, Printed, TooLong};
 use crate::reason::informative_line;
 use crate::regexes::{Anchors, RegexCache};
 use crate::search::First;
@@ -112,13 +112,13 @@ pub(super) fn failure(
     if checks.leaks_fail
         && let Some(processes) = output.leftovers()
     {
-        return Ok(Some(format!("left behind: {processes}")));
+        return Ok(Some(format!("left behind: {processes}").into()));
     }
     if let Some(error) = &checks.error
         && !stdout.contains_word(error)?
         && !stderr.contains_word(error)?
     {
-        return Ok(Some(format!("the output does not mention {error}")));
+        return Ok(Some(format!("the output does not mention {error}").into()));
     }
     if let Some(why) = difference()? {
         return Ok(Some(why));
@@ -129,8 +129,8 @@ pub(super) fn failure(
     }
 }
 
-pub(super) fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
-    let instead_of = |expected: &str| Some(format!("{}, expected {expected}", exit.description()));
+pub(super) fn exit_failure(exit: Exit, rule: ExitRule) -> Option<Reason> {
+    let instead_of = |expected: &str| Some(exit.reason_with(&format!(", expected {expected}")));
     match rule {
         ExitRule::Any => None,
         ExitRule::Failure if !exit.success() => None,
@@ -140,7 +140,7 @@ pub(super) fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
         ExitRule::Crash if is_abnormal_exit(exit) => None,
         ExitRule::Crash => instead_of("a crash"),
         ExitRule::Code(code) if exit == Exit::Code(code) => None,
-        ExitRule::Code(0) => Some(exit.description()),
+        ExitRule::Code(0) => Some(exit.reason()),
         ExitRule::Code(code) => instead_of(&format!("exit code {code}")),
     }
 }
@@ -154,14 +154,16 @@ fn pattern_failure(
     let what = stream.name();
     let patterns = patterns(checks, stream);
     let unusable =
-        |pattern: &String, why| Some(format!("cannot use the pattern \"{pattern}\": {why}"));
+        |pattern: &String, why| Some(format!("cannot use the pattern \"{pattern}\": {why}").into());
     for pattern in &patterns.required {
         match compile(pattern, regexes) {
             Ok(regex) if printed.matches(&regex)? => {}
             Ok(_) => {
                 let line = informative_line(&[printed.bytes().unwrap_or_default().into()]);
                 let line = line.map(|line| format!(": {line}")).unwrap_or_default();
-                return Ok(Some(format!("{what} does not match \"{pattern}\"{line}")));
+                return Ok(Some(
+                    format!("{what} does not match \"{pattern}\"{line}").into(),
+                ));
             }
             Err(why) => return Ok(unusable(pattern, why)),
         }
@@ -173,9 +175,9 @@ fn pattern_failure(
                 // The match may be too long to retrieve, in which case it is not quoted.
                 let found = found.map(|found| quoted(found.captures.get_match().as_str()));
                 let found = found.unwrap_or_else(|| "a long string".into());
-                return Ok(Some(format!(
-                    "{what} contains {found}, which \"{pattern}\" forbids"
-                )));
+                return Ok(Some(
+                    format!("{what} contains {found}, which \"{pattern}\" forbids").into(),
+                ));
             }
             Ok(_) => {}
             Err(why) => return Ok(unusable(pattern, why)),
@@ -192,7 +194,7 @@ pub(super) fn skip_reason<'t>(
     stderr: &Printed<'t>,
     checks: &Checks,
     regexes: &RegexCache,
-) -> CheckResult {
+) -> Result<Option<String>, TooLong> {
     if let Some(code) = checks.skip.exit_code
         && output.exit == Exit::Code(code)
     {
@@ -314,7 +316,7 @@ mod tests {
     use crate::judge;
 
     fn failure(output: &Output, expected: &[u8], checks: &Checks) -> Option<String> {
-        judge(&Judge::Checks(checks.clone()), output, Some(expected)).why
+        judge(&Judge::Checks(checks.clone()), output, Some(expected)).explanation()
     }
 
     fn why(stdout: &str, code: i32, checks: &Checks) -> Option<String> {
@@ -536,7 +538,7 @@ mod tests {
         let mut output = Output::for_tests(stdout, Exit::Code(code));
         output.stderr = Captured::whole(stderr);
         let judged = judge(&Judge::Checks(checks), &output, None);
-        (judged.outcome, judged.why)
+        (judged.outcome, judged.explanation())
     }
 
     fn skipped(reason: &str) -> (Outcome, Option<String>) {

@@ -11,7 +11,7 @@ use std::ops::Range;
 
 use flotilla_messages::judge::{Judge, MAX_DIFFERENCE, Stream};
 use flotilla_messages::untrusted::{untrusted_lines, with_bytes_shown};
-use flotilla_messages::{Captured, Checks, CompareBy, Output};
+use flotilla_messages::{Captured, Checks, CompareBy, Diff, Output};
 use regex::Regex;
 use similar::{Algorithm, DiffOp, DiffTag, capture_diff_slices, group_diff_ops};
 
@@ -39,7 +39,7 @@ pub fn difference(
     output: &Output,
     expected: Option<&[u8]>,
     file: &str,
-) -> Option<String> {
+) -> Option<Diff> {
     if let Judge::Checks(checks) = judge {
         return golden_difference(checks, output, expected, file);
     }
@@ -76,7 +76,12 @@ pub fn difference(
         ),
         _ => return None,
     };
-    compared.unified_unless_cut(captured, file, "<actual>")
+    Some(Diff {
+        stream: Stream::Stdout,
+        file: file.into(),
+        is_inline: false,
+        hunks: compared.hunks_unless_cut(captured)?,
+    })
 }
 
 /// The lines of one side of the diff, as text.
@@ -105,15 +110,15 @@ fn golden_difference(
     output: &Output,
     expected: Option<&[u8]>,
     file: &str,
-) -> Option<String> {
+) -> Option<Diff> {
     if checks.compare.is_some() && expected.is_none() {
         return None;
     }
     let streams = [
-        (Stream::Stdout, &output.stdout, "<actual>"),
-        (Stream::Stderr, &output.stderr, "<actual stderr>"),
+        (Stream::Stdout, &output.stdout),
+        (Stream::Stderr, &output.stderr),
     ];
-    streams.into_iter().find_map(|(stream, captured, name)| {
+    streams.into_iter().find_map(|(stream, captured)| {
         let golden = Golden::new(checks, expected.unwrap_or_default(), stream)?;
         if golden.by == CompareBy::FileCheck {
             return None;
@@ -124,7 +129,14 @@ fn golden_difference(
             let lines = golden::compared_lines(text, golden.by == CompareBy::Lines);
             Vec::from_iter(lines.into_iter().map(with_bytes_shown))
         });
-        DiffInput::by_text(wanted, actual).unified_unless_cut(captured, file, name)
+        Some(Diff {
+            stream,
+            file: file.into(),
+            is_inline: checks
+                .compare
+                .is_none_or(|compare| compare.stream != stream),
+            hunks: DiffInput::by_text(wanted, actual).hunks_unless_cut(captured)?,
+        })
     })
 }
 
@@ -208,12 +220,7 @@ impl<'a> DiffInput<'a> {
         }
     }
 
-    fn unified_unless_cut(
-        &self,
-        captured: &Captured,
-        file: &str,
-        actual_name: &str,
-    ) -> Option<String> {
+    fn hunks_unless_cut(&self, captured: &Captured) -> Option<String> {
         // Lines lost to truncation would look as if the test never printed them. Produce no diff,
         // unless the comparison stops before the truncation.
         if captured.cut_bytes() > 0 && self.actual.len() < MAX_COMPARED_LINES {
@@ -223,8 +230,7 @@ impl<'a> DiffInput<'a> {
         if ops.iter().all(|op| op.tag() == DiffTag::Equal) {
             return None;
         }
-        let mut text =
-            format!("Output does not match expectation:\n--- {file}\n+++ {actual_name}\n");
+        let mut text = String::new();
         let lines = group_diff_ops(ops, CONTEXT_LINES)
             .into_iter()
             .flat_map(|hunk| self.hunk(&hunk));
@@ -378,6 +384,7 @@ mod tests {
             Some(expected.as_bytes()),
             "a.out",
         )
+        .map(|diff| diff.with_title())
     }
 
     #[test]
@@ -481,7 +488,9 @@ mod tests {
         output.stderr = Captured::whole("b\n");
         let found = difference(&judge, &output, Some(b"a\n"), "a.err").unwrap();
         assert!(
-            found.contains("--- a.err\n+++ <actual stderr>\n@@ -1 +1 @@\n-a\n+b\n"),
+            found
+                .to_string()
+                .contains("--- a.err\n+++ <actual stderr>\n@@ -1 +1 @@\n-a\n+b\n"),
             "{found}"
         );
     }
@@ -518,7 +527,7 @@ mod tests {
         let mut output = Output::for_tests("", Exit::Code(0));
         output.stdout = Captured::whole(b"\xff\r\n");
         let found = difference(&text(false), &output, Some(b"\xfe\n"), "f").unwrap();
-        assert!(found.ends_with("-\\xfe\n+\\xff\\r\n \n"), "{found}");
+        assert!(found.hunks.ends_with("-\\xfe\n+\\xff\\r\n \n"), "{found}");
     }
 
     proptest! {

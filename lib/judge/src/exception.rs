@@ -33,9 +33,9 @@ pub(super) fn failure(
     if let Some(expected) = expected {
         let found = stdout.first(&REPORT)?;
         if let Some(file) = found.as_ref().and_then(broken_harness_file) {
-            return Ok(Some(format!(
-                "the harness did not load: the error is in {file}"
-            )));
+            return Ok(Some(
+                format!("the harness did not load: the error is in {file}").into(),
+            ));
         }
         let reported = found.as_ref().and_then(|found| found.captures.get(1));
         let reported = reported.map(|kind| {
@@ -43,20 +43,23 @@ pub(super) fn failure(
                 .trim_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c'])
         });
         if reported != Some(expected) {
-            return Ok(Some(format!(
-                "the output reports {}, expected {expected}",
-                quoted_or_nothing(reported)
-            )));
+            return Ok(Some(
+                format!(
+                    "the output reports {}, expected {expected}",
+                    quoted_or_nothing(reported)
+                )
+                .into(),
+            ));
         }
     }
     if let Some(why) = exit_failure(exit) {
         return Ok(Some(why));
     }
     if stdout.contains(FAILED)? {
-        return Ok(Some(format!("the output says {FAILED}")));
+        return Ok(Some(format!("the output says {FAILED}").into()));
     }
     if must_complete && !stdout.contains(COMPLETE)? {
-        return Ok(Some(format!("the output lacks {COMPLETE}")));
+        return Ok(Some(format!("the output lacks {COMPLETE}").into()));
     }
     Ok(None)
 }
@@ -107,6 +110,7 @@ mod tests {
             must_complete,
         )
         .unwrap()
+        .map(|why| why.message)
     }
 
     fn fails(stdout: &str, code: i32, expected: Option<&str>) -> bool {

@@ -68,10 +68,10 @@ impl<'a> Golden<'a> {
         }
         let actual = match replace(&checks.replacements, printed.bytes()?) {
             Ok(actual) => actual,
-            Err(error) => return Ok(Some(error.to_string())),
+            Err(error) => return Ok(Some(error.to_string().into())),
         };
         if self.by == CompareBy::FileCheck {
-            return Ok(filecheck::llvm::failure(&actual, self.text));
+            return Ok(filecheck::llvm::failure(&actual, self.text).map(Into::into));
         }
         self.reader().judge(&actual)
     }

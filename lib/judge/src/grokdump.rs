@@ -1,6 +1,8 @@
 //! The judge for mkgrokdump. The output must equal `tools/v8heapconst.py` (V8 9.2
 //! `outproc/mkgrokdump.py`) or, in versions without that file, pass a plausibility check (V8 11.7).
 
+use flotilla_messages::Reason;
+
 use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
 use crate::printed::{CheckResult, Printed};
 use crate::text::{quoted, same_text, split_lines};
@@ -30,7 +32,7 @@ pub(super) const NON_SHIPPING: &str = "generated from a non-shipping build";
 
 /// Returns the first difference, or `None` if the outputs are equal or the output says that it is
 /// from a non-shipping build. The exit code is ignored.
-pub(super) fn failure(stdout: &Printed<'_>, difference: Option<String>) -> CheckResult {
+pub(super) fn failure(stdout: &Printed<'_>, difference: Option<Reason>) -> CheckResult {
     if difference.is_none() || stdout.contains(NON_SHIPPING)? {
         return Ok(None);
     }
@@ -70,7 +72,7 @@ impl LineJudge for LineCount {
     fn finish(self: Box<Self>) -> CheckResult {
         let Self(lines) = *self;
         Ok((lines < MIN_LINES)
-            .then(|| format!("the output has {lines} lines, expected at least {MIN_LINES}")))
+            .then(|| format!("the output has {lines} lines, expected at least {MIN_LINES}").into()))
     }
 }
 
@@ -78,7 +80,7 @@ impl LineJudge for LineCount {
 pub(super) fn missing(stdout: &Printed<'_>) -> CheckResult {
     for text in REQUIRED_TEXTS {
         if !stdout.contains(text)? {
-            return Ok(Some(format!("the output lacks {}", quoted(text))));
+            return Ok(Some(format!("the output lacks {}", quoted(text)).into()));
         }
     }
     Ok(None)
@@ -99,7 +101,7 @@ mod tests {
                 &Output::for_tests(stdout, Exit::Code(1)),
                 None,
             )
-            .why
+            .explanation()
         };
         let required = REQUIRED_TEXTS.join("\n");
         assert_eq!(
@@ -127,7 +129,7 @@ mod tests {
                 &Output::for_tests(stdout, Exit::Code(0)),
                 expected,
             )
-            .why
+            .explanation()
         };
         assert_eq!(why("# generated from a shipping build\na\n"), None);
         assert_eq!(

@@ -53,8 +53,7 @@ pub use judging::{Judging, LongStream, judge, strip_judge_markers};
 pub use masks::Masks;
 pub use python_regex::{PythonPattern, PythonPatternError};
 pub use reason::{
-    FailedAttempt, NativeFrame, has_native_stack, hunk_lines, is_about_stderr, test_file_line,
-    without_scratch_paths,
+    FailedAttempt, NativeFrame, has_native_stack, test_file_line, without_scratch_paths,
 };
 pub use regexes::RegexCache;
 pub use subtests::{DriverError, UnexpectedSubtest, check_driver, unexpected_subtests};

@@ -1,6 +1,8 @@
 //! Splits output into lines for a judge, and compares them with the expected lines. The output may
 //! arrive in chunks, so it need not fit in memory.
 
+use flotilla_messages::{Reason, ReasonKind};
+
 use crate::line_splitter::{Keep, LineEnds, LineSplitter, MAX_LINE_SIZE};
 use crate::printed::CheckResult;
 use crate::template::TemplateError;
@@ -119,7 +121,11 @@ impl<'a> Comparison<'a> {
     }
 
     /// The first difference, if there is one.
-    pub(super) fn finish(mut self) -> Option<String> {
+    pub(super) fn finish(self) -> Option<Reason> {
+        Some(Reason::new(ReasonKind::OutputDiffers, self.message()?))
+    }
+
+    fn message(mut self) -> Option<String> {
         if !self.differs()
             && let Some(expected) = self.expected.next()
         {

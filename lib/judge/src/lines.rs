@@ -1,7 +1,7 @@
 //! Line-by-line comparison with expected output (webkit, inspector): V8 9.2
 //! `outproc.base.ExpectedOutProc`.
 
-use flotilla_messages::LineRules;
+use flotilla_messages::{LineRules, Reason};
 
 use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
 use crate::printed::CheckResult;
@@ -20,7 +20,7 @@ pub(super) struct BlockLines<'a> {
     /// The comparison of the lines since the last `==` line.
     comparison: Comparison<'a>,
     /// The first difference in a completed block.
-    difference: Option<String>,
+    difference: Option<Reason>,
 }
 
 impl<'a> BlockLines<'a> {
@@ -145,6 +145,7 @@ mod tests {
         LineReader::new(Box::new(lines), LineEnds::Python, b"")
             .judge(stdout.as_bytes())
             .unwrap()
+            .map(|why| why.message)
     }
 
     fn differs(stdout: &str, expected: &str) -> bool {

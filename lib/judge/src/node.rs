@@ -78,7 +78,7 @@ fn deopt(judge: &NodeJudge, stdout: &Printed<'_>) -> CheckResult {
     let line = stdout
         .first(&DEOPT)?
         .and_then(|found| found.captures.get(0));
-    Ok(line.map(|line| format!("printed {}", quoted(line.as_str()))))
+    Ok(line.map(|line| format!("printed {}", quoted(line.as_str())).into()))
 }
 
 /// Returns the text to compare with the template, or `None` if the output was truncated.
@@ -208,7 +208,7 @@ mod tests {
             None,
         );
         assert_eq!(
-            (judged.outcome, judged.why.as_deref()),
+            (judged.outcome, judged.explanation().as_deref()),
             (Skip, Some("no crypto"))
         );
         assert_eq!(
@@ -245,7 +245,7 @@ mod tests {
             judging
                 .judge(&output, &crate::RegexCache::default())
                 .unwrap()
-                .why
+                .explanation()
                 .as_deref(),
             Some("far")
         );

@@ -7,8 +7,8 @@
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
-use flotilla_messages::Captured;
 use flotilla_messages::judge::{Checks, Judge, Stream};
+use flotilla_messages::{Captured, Reason};
 use regex::Regex;
 
 use crate::golden::Golden;
@@ -123,7 +123,7 @@ impl<'t> Printed<'t> {
 pub(super) struct TooLong(pub(super) String);
 
 /// The result of a check of the output: why the test fails, or `None` if it passes the check.
-pub(super) type CheckResult = Result<Option<String>, TooLong>;
+pub(super) type CheckResult = Result<Option<Reason>, TooLong>;
 
 /// Runs a judge's checks incrementally on one stream.
 pub(super) struct Watcher<'a> {

@@ -1,7 +1,7 @@
 //! The judge for the message suite, which matches stdout against a template (V8 9.2 and 13.8
 //! `outproc/message.py`).
 
-use flotilla_messages::{Exit, TemplateRules};
+use flotilla_messages::{Exit, Reason, TemplateRules};
 use regex::Regex;
 
 use crate::judging::exit_failure;
@@ -21,7 +21,7 @@ pub enum TemplateError {
 }
 
 /// Returns a failure reason if the exit status is wrong.
-pub(super) fn wrong_exit(exit: Exit, must_fail: bool) -> Option<String> {
+pub(super) fn wrong_exit(exit: Exit, must_fail: bool) -> Option<Reason> {
     match (exit_failure(exit), must_fail) {
         (Some(why), false) => Some(why),
         (None, true) => Some("exited with code 0, but must fail".into()),
@@ -180,6 +180,7 @@ mod tests {
         LineReader::new(Box::new(lines), LineEnds::Python, b"")
             .judge(stdout.as_bytes())
             .unwrap()
+            .map(|why| why.message)
     }
 
     fn differs_by(rules: &TemplateRules, stdout: &str, template: &str) -> bool {

@@ -4,7 +4,9 @@
 use std::sync::LazyLock;
 
 use flotilla_messages::judge::{END_MARK, ERROR_TAG, HARNESS_LOADED, HarnessReport, PhasePatterns};
-use flotilla_messages::{Captured, Exit, Judge, Negative, Output, Phase, Uncaught};
+use flotilla_messages::{
+    Captured, Exit, Judge, Negative, Output, Phase, Reason, ReasonKind, Uncaught,
+};
 use regex::Regex;
 
 use crate::judging::exit_failure;
@@ -195,9 +197,9 @@ pub(super) fn failure<'t>(
     harness: HarnessReport,
 ) -> CheckResult {
     let judge_normal_exit = || match negative {
-        Some(Negative { phase, kind }) => Ok(Some(format!(
-            "expected a {kind} (phase {phase}), but it exited without an error"
-        ))),
+        Some(Negative { phase, kind }) => Ok(Some(
+            format!("expected a {kind} (phase {phase}), but it exited without an error").into(),
+        )),
         None => completion(),
     };
     let Some(exit_description) = exit_failure(exit) else {
@@ -205,7 +207,7 @@ pub(super) fn failure<'t>(
     };
     let pattern = match host.regexes.get(&host.uncaught.pattern, Anchors::Text) {
         Ok(pattern) => pattern,
-        Err(error) => return Ok(Some(HostPatternError::from(error).to_string())),
+        Err(error) => return Ok(Some(HostPatternError::from(error).to_string().into())),
     };
     // Some shells exit with a non-zero code after an unhandled rejection, which the language does
     // not consider an error. Judge the test as if it had exited normally, unless it was killed by a
@@ -224,16 +226,18 @@ pub(super) fn failure<'t>(
         (Some(_), Some(found))
             if harness != HarnessReport::Silent && !stdout.matches(&LOADED)? =>
         {
-            Some(describe_harness_error(&found, harness))
+            Some(describe_harness_error(&found, harness).into())
         }
         (Some(negative), Some(found)) => mismatch(&found, negative, host.uncaught, harness),
-        (Some(Negative { kind, .. }), None) => Some(format!(
-            "expected a {kind}, but the output reports no error ({exit_description})"
-        )),
-        (None, Some(found)) if matches!(exit, Exit::Code(_)) => {
-            Some(format!("uncaught {}", found.line))
-        }
-        (None, Some(found)) => Some(format!("uncaught {} ({exit_description})", found.line)),
+        (Some(Negative { kind, .. }), None) => Some(
+            format!("expected a {kind}, but the output reports no error ({exit_description})")
+                .into(),
+        ),
+        (None, Some(found)) if matches!(exit, Exit::Code(_)) => Some(uncaught_error(found.line)),
+        (None, Some(found)) => Some(uncaught_error(format!(
+            "{} ({exit_description})",
+            found.line
+        ))),
         (None, None) => Some(exit_description),
     })
 }
@@ -266,7 +270,12 @@ pub(super) fn early_end(exit: Exit, stdout: &Printed<'_>) -> CheckResult {
             "the engine {} before the end of the test",
             exit.verb_phrase()
         )
+        .into()
     }))
+}
+
+fn uncaught_error(message: String) -> Reason {
+    Reason::new(ReasonKind::Uncaught, message)
 }
 
 /// Describes an error thrown before the harness finished loading.
@@ -286,29 +295,35 @@ fn mismatch(
     negative: &Negative,
     uncaught: &Uncaught,
     harness: HarnessReport,
-) -> Option<String> {
+) -> Option<Reason> {
     let Negative { phase, kind } = negative;
     if found.kind != *kind {
-        return Some(format!(
-            "uncaught {}, expected a {kind} (phase {phase})",
+        return Some(uncaught_error(format!(
+            "{}, expected a {kind} (phase {phase})",
             found.line
-        ));
+        )));
     }
     // If the harness and test are one program, the harness's marker proves that both were parsed,
     // so the error cannot come from the parser.
     let may_be_from_parser = kind == SYNTAX_ERROR && harness != HarnessReport::Joined;
     match found.phase {
-        None if *phase == Phase::Runtime && may_be_from_parser => Some(format!(
-            "expected a {kind} (phase {phase}), but nothing shows that code was running: {}",
-            found.line
-        )),
-        Some(other) if other != *phase => Some(format!(
-            "the {kind} was thrown in phase {other}, expected phase {phase}"
-        )),
-        _ if uncaught.tagged && !found.is_tagged => Some(format!(
-            "expected a {kind}, but the uncaught value only looks like one: {}",
-            found.line
-        )),
+        None if *phase == Phase::Runtime && may_be_from_parser => Some(
+            format!(
+                "expected a {kind} (phase {phase}), but nothing shows that code was running: {}",
+                found.line
+            )
+            .into(),
+        ),
+        Some(other) if other != *phase => {
+            Some(format!("the {kind} was thrown in phase {other}, expected phase {phase}").into())
+        }
+        _ if uncaught.tagged && !found.is_tagged => Some(
+            format!(
+                "expected a {kind}, but the uncaught value only looks like one: {}",
+                found.line
+            )
+            .into(),
+        ),
         _ => None,
     }
 }
@@ -322,8 +337,17 @@ pub(super) struct Completion {
 
 impl LineJudge for Completion {
     fn line(&mut self, line: &[u8], _: bool) {
-        if self.failure.is_none() && line.starts_with(FAILURE.as_bytes()) {
-            self.failure = Some(shortened(&String::from_utf8_lossy(line)));
+        if self.failure.is_none()
+            && let Some(error) = line.strip_prefix(FAILURE.as_bytes())
+        {
+            // The harness adds this prefix to an error that has no name, which includes a
+            // Test262Error itself.
+            let error = String::from_utf8_lossy(error).replacen(
+                "Test262Error: Test262Error: ",
+                "Test262Error: ",
+                1,
+            );
+            self.failure = Some(shortened(&error));
         }
         self.complete |= line.trim_ascii_end() == COMPLETE.as_bytes();
     }
@@ -331,7 +355,7 @@ impl LineJudge for Completion {
     fn finish(self: Box<Self>) -> CheckResult {
         let incomplete =
             || (!self.complete).then(|| format!("the output lacks {}", quoted(COMPLETE)));
-        Ok(self.failure.clone().or_else(incomplete))
+        Ok(self.failure.clone().or_else(incomplete).map(Into::into))
     }
 }
 
@@ -381,7 +405,7 @@ mod tests {
             harness: HarnessReport::Silent,
             marks_end: false,
         };
-        judge(&by, output, None).why
+        judge(&by, output, None).explanation()
     }
 
     fn uncaught() -> Uncaught {
@@ -521,7 +545,7 @@ mod tests {
                 Some(&judgement),
                 "while it goes by"
             );
-            judgement.why
+            judgement.explanation()
         };
         assert_eq!(why("Test262:HarnessLoaded\r\n"), None);
         assert_eq!(why("noise\nTest262:HarnessLoaded"), None);
@@ -555,7 +579,7 @@ mod tests {
             ("Uncaught TypeError", "the harness did not load"),
         ] {
             let why = judge(&by, &Output::for_tests(report, Exit::Code(1)), None)
-                .why
+                .explanation()
                 .unwrap();
             assert!(why.starts_with(blamed), "{report}: {why}");
         }
@@ -649,7 +673,7 @@ mod tests {
         );
         assert_eq!(
             why("Test262:AsyncTestComplete\nTest262:AsyncTestFailure:TypeError: x\n").unwrap(),
-            "Test262:AsyncTestFailure:TypeError: x"
+            "TypeError: x"
         );
     }
 

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod report;
+mod score;
 
 use crate::browser::Browser;
 

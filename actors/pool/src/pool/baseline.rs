@@ -104,7 +104,7 @@ pub(super) fn try_on(
 /// Returns the failure reason plus the last line of stderr, where a broken engine reports what it
 /// is missing.
 fn describe_failure(run: &JudgedRun) -> String {
-    let why = run.judgement.why.clone().unwrap_or_default();
+    let why = run.judgement.explanation().unwrap_or_default();
     match run.output.stderr.text().trim().lines().last() {
         Some(line) if !why.contains(line) => format!("{why}: {line}"),
         _ => why,

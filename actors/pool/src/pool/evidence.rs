@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use flotilla_judge::{FailedAttempt, without_scratch_paths};
-use flotilla_messages::judge::INLINE_TEXT_OF;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
-    Exit, Judgement, Outcome, Output, Part, Reason, SourceExcerpt, SourceLine, Subtests, TestCase,
+    Arg, Diff, Exit, Judgement, Outcome, Output, Part, Reason, SourceExcerpt, SourceLine, Subtests,
+    TestCase,
 };
 use flotilla_os::machine::oom_kills;
 use flotilla_os::{PathExt, ReadRoot};
@@ -52,7 +52,7 @@ impl RunEvidence<'_> {
         flotilla_judge::strip_judge_markers(&case.judge, &mut output);
         self.map_to_source_locations(&mut output, &mut judgement);
         if let Some(why) = &mut judgement.why {
-            *why = without_scratch_paths(why).into_owned();
+            why.message = without_scratch_paths(&why.message).into_owned();
         }
         let difference = difference(case, &output, &judgement, self.expected);
         let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
@@ -61,12 +61,12 @@ impl RunEvidence<'_> {
                 // Subtest results explain a file's failure better than its raw output does.
                 Some(subtests) if judgement.outcome == Outcome::Fail => Reason {
                     place: self.first_failure_location(subtests),
-                    message: why.clone(),
+                    ..why.clone()
                 },
-                _ => self.reason(&output, why, difference.as_deref()),
+                _ => self.reason(&output, why, difference.as_ref()),
             };
             self.add_source(reason.place.as_ref(), &mut output, &judgement);
-            judgement.why = Some(reason.to_string());
+            judgement.why = Some(reason);
         } else if judgement.outcome == Outcome::Pass
             && let Some(subtests) = &output.subtests
             && let Some(failing) = subtests.with_failures_as_unexpected()
@@ -114,8 +114,8 @@ impl RunEvidence<'_> {
         };
         let name = self.shown(&compiled.with_extension(""));
         if let Some(why) = &mut judgement.why {
-            let named = replace_locations(why.as_bytes(), name.as_bytes(), origin);
-            *why = String::from_utf8_lossy(&named).into_owned();
+            let named = replace_locations(why.message.as_bytes(), name.as_bytes(), origin);
+            why.message = String::from_utf8_lossy(&named).into_owned();
         }
         for stream in [&mut output.stdout, &mut output.stderr] {
             rewrite_parts(stream, |part| {
@@ -198,7 +198,7 @@ impl RunEvidence<'_> {
     }
 
     /// Returns the assertion or error behind the judge's explanation.
-    fn reason(&self, output: &Output, why: &str, difference: Option<&str>) -> Reason {
+    fn reason(&self, output: &Output, why: &Reason, difference: Option<&Diff>) -> Reason {
         let source = self
             .case
             .source_file()
@@ -220,8 +220,8 @@ impl RunEvidence<'_> {
 /// Whether a test printed this message. Its reason counts too, because that lacks the location
 /// which some engines print in the middle of a message.
 fn has_message(output: &Output, judgement: &Judgement, message: &str) -> bool {
-    let reason = judgement.why.as_deref().unwrap_or_default();
-    reason.contains(message)
+    let reason = judgement.why.as_ref();
+    reason.is_some_and(|reason| reason.to_string().contains(message))
         || output.stdout.text().contains(message)
         || output.stderr.text().contains(message)
 }
@@ -268,7 +268,7 @@ fn difference(
     output: &Output,
     judgement: &Judgement,
     expected: Option<&[u8]>,
-) -> Option<String> {
+) -> Option<Diff> {
     // Only failures and unexpected timeouts have a diff. Unlike V8, show none for an unexpected
     // pass, where reporting a mismatch would be wrong. A crash has none either, because its output
     // is incomplete.
@@ -277,14 +277,13 @@ fn difference(
     if is_known_hang || !matches!(judgement.outcome, Outcome::Fail | Outcome::Timeout) {
         return None;
     }
-    let file = match &case.expected_file {
-        Some(file) => file.relative(),
-        None => format!(
-            "{INLINE_TEXT_OF}{}",
-            case.source_file().unwrap_or("the test")
-        ),
-    };
-    flotilla_judge::difference(&case.judge, output, expected, &file)
+    let file = case.expected_file.as_ref().map(Arg::relative);
+    let mut diff =
+        flotilla_judge::difference(&case.judge, output, expected, &file.unwrap_or_default())?;
+    if diff.is_inline {
+        diff.file = case.source_file().unwrap_or("the test").into();
+    }
+    Some(diff)
 }
 
 /// Why the expected file of a test cannot be read.
@@ -398,9 +397,8 @@ impl OomKills {
             && !output.timed_out
             && judgement.outcome != Outcome::Pass;
         if is_killed && oom_kills().is_some_and(|kills| self.claim(kills)) {
-            judgement.why = Some(format!(
-                "{}: out of memory (the OOM killer was triggered; try fewer tests at a time with -j)",
-                output.exit.description()
+            judgement.why = Some(output.exit.reason_with(
+                ": out of memory (the OOM killer was triggered; try fewer tests at a time with -j)",
             ));
         }
     }

@@ -188,7 +188,7 @@ fn what_cannot_be_run_or_breaks_is_one_tests_failure() {
             .find(|report| report.test == CaseId(test))
             .unwrap();
         assert!(!report.as_expected && report.outcome == Outcome::Fail);
-        report.why.clone().unwrap()
+        report.explanation().unwrap()
     };
     assert_eq!(why(0), "cannot run the test: cannot read a.js: gone");
     assert_eq!(why(1), "internal error: no such suite");

@@ -227,6 +227,19 @@ impl<'a> Git<'a> {
         Ok(paths(dir, &self.run(dir, &args)?).collect())
     }
 
+    /// Whether a sparse checkout omits any file in `dir` that matches a pathspec.
+    ///
+    /// # Errors
+    /// Fails if git fails.
+    pub fn omits_any(&self, dir: &Path, pathspec: &str) -> Result<bool, GitError> {
+        let listing = self.run(dir, &["ls-files", "-t", "-z", "--", pathspec])?;
+        // `S` stands for skip-worktree, which people also set to hide their local edits.
+        let mut skipped = listing
+            .split(|byte| *byte == 0)
+            .filter_map(|line| line.strip_prefix(b"S "));
+        Ok(skipped.any(|name| !dir.join(flotilla_os::os_string(name)).exists()))
+    }
+
     /// Returns the top directory of the working tree that contains `dir`.
     fn top_level(&self, dir: &Path) -> Result<PathBuf, GitError> {
         let line = self.run(dir, &["rev-parse", "--show-toplevel"])?;

@@ -11,6 +11,7 @@ mod matching;
 mod names;
 mod order;
 mod rerun;
+mod score;
 mod setup;
 mod snapshot;
 

@@ -5,7 +5,6 @@ mod execution;
 mod record;
 mod reporting;
 mod unstarted;
-mod versions;
 
 use std::time::Instant;
 

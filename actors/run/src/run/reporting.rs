@@ -14,7 +14,6 @@ use flotilla_report::{
 use flotilla_suites::{Layout, Products, Scoring, Shard, Tree, Warming, has_suite, is_test262};
 
 use super::context::{RunContext, interruptible};
-use super::versions::versions;
 use crate::helper_commands;
 use crate::history::{self, History};
 use crate::outputs::{
@@ -89,6 +88,7 @@ pub(super) fn report_context(
         );
     }
     let kept = request.outputs.live.keep_compiled.as_ref();
+    let selects_part = plan.selects_part(request);
     Context {
         root: plan.root.clone(),
         builtin: vec![program.into(), shell.into()],
@@ -117,7 +117,10 @@ pub(super) fn report_context(
         selection: selection.describe(&plan.selectors, &request.invocation),
         shard: selection.shard.map_or((0, 1), Shard::id_and_count),
         project,
-        versions: versions(request, plan),
+        versions: plan.versions(request),
+        selects_part,
+        // A partial score needs no second reason, so small runs don't wait for git.
+        is_sparse: !selects_part && plan.is_sparse(request),
     }
 }
 

@@ -121,7 +121,7 @@ impl Reporter for Printer {
                 format!("first test after {:?}", self.begun.elapsed())
             }
             EventKind::Finished(report) if !report.as_expected => {
-                let why = report.why.as_deref().unwrap_or_default();
+                let why = report.explanation().unwrap_or_default();
                 format!("{}: {} {why}", report.name, report.outcome)
             }
             EventKind::Notice(text) => text.clone(),

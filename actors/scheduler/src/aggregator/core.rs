@@ -273,7 +273,7 @@ fn report(
             outcome: failed.outcome,
             as_expected,
             fails_as_flaky: false,
-            why: Some(failed.reason),
+            why: Some(failed.reason.into()),
             difference: None,
             changed: failed.changed,
             case: failed.case,
@@ -506,7 +506,7 @@ mod tests {
         let failed = LeaseResult::Failed(Box::new(Failed::new(case, "no file".into())));
         let effects = verdict(&mut core, 1, failed);
         assert!(!report(&effects).as_expected);
-        assert_eq!(report(&effects).why.as_deref(), Some("no file"));
+        assert_eq!(report(&effects).why, Some("no file".into()));
         assert_eq!(summary(&mut core).counts.unexpected, 1);
     }
 

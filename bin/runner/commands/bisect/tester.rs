@@ -193,7 +193,7 @@ impl<'a> Tester<'a> {
     }
 
     fn sample(&self, report: &TestReport, name: &str) -> Sample {
-        let why = report.why.as_deref().unwrap_or("unknown reason");
+        let why = report.explanation().unwrap_or("unknown reason".into());
         if report.is_unconfirmed() {
             return Sample::Inconclusive(format!("the result of {name} is unconfirmed"));
         }

@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use flotilla_messages::Captured;
+use flotilla_messages::{Captured, Reason};
 
 use self::directive::{Directive, DirectiveKind, Piece, SyntaxError, directives};
 use self::pattern::{Anchor, Budget, CheckError, Found, Pattern, Variables};
@@ -32,7 +32,7 @@ const OPEN_END: usize = usize::MAX;
 
 /// Returns the failure reason if the output does not satisfy the test's CHECK lines. If the output
 /// was truncated, only its beginning is checked.
-pub(crate) fn failure(stdout: &Captured, test: &[u8]) -> Option<String> {
+pub(crate) fn failure(stdout: &Captured, test: &[u8]) -> Option<Reason> {
     let failure = check(stdout, test, Budget::FULL).err()?;
     if stdout.cut_bytes() > 0
         && matches!(
@@ -41,12 +41,15 @@ pub(crate) fn failure(stdout: &Captured, test: &[u8]) -> Option<String> {
         )
     {
         let (checked, _) = stdout.parts();
-        return Some(format!(
-            "{failure} (only the first {} bytes were checked: --max-output=0 keeps all)",
-            checked.len()
-        ));
+        return Some(
+            format!(
+                "{failure} (only the first {} bytes were checked: --max-output=0 keeps all)",
+                checked.len()
+            )
+            .into(),
+        );
     }
-    Some(failure.to_string())
+    Some(failure.to_string().into())
 }
 
 fn check(stdout: &Captured, test: &[u8], budget: Budget) -> Result<(), Failure> {

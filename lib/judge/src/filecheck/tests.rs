@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::{Budget, check, failure};
 
 fn why(test: &str, output: &str) -> Option<String> {
-    failure(&Captured::whole(output), test.as_bytes())
+    failure(&Captured::whole(output), test.as_bytes()).map(|why| why.message)
 }
 
 #[track_caller]
@@ -317,7 +317,10 @@ fn text_is_read_as_python_reads_it() {
         "the output is empty, so no CHECK line can match",
     );
     let broken = failure(&Captured::whole("a\n"), b"CHECK: a\n\xff");
-    assert_eq!(broken.as_deref(), Some("line 2 of the test is not UTF-8"));
+    assert_eq!(
+        broken.map(|why| why.message).as_deref(),
+        Some("line 2 of the test is not UTF-8")
+    );
     let output = Captured::whole(b"a\xffb\n");
     assert_eq!(failure(&output, "CHECK: a\u{fffd}b".as_bytes()), None);
 }
@@ -330,7 +333,7 @@ fn output_that_was_cut_passes_only_what_its_start_shows() {
         tail: 2,
     };
     assert_eq!(failure(&output, b"CHECK: a\n"), None);
-    let why = |test: &[u8]| failure(&output, test).unwrap();
+    let why = |test: &[u8]| failure(&output, test).unwrap().message;
     assert_eq!(
         why(b"CHECK: a\nCHECK-NOT: x\n"),
         "CHECK-NOT in line 2 of the test cannot be checked: the end of the output is missing (only the first 4 bytes were checked: --max-output=0 keeps all)"

@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use crate::golden::Golden;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
-    Captured, Exit, Failure, Judge, Outcome, Output, Reason, Stream, Subtests, Symptoms, TestCase,
-    TestReport,
+    Captured, Diff, Exit, Failure, Judge, Outcome, Output, Reason, Stream, Subtests, Symptoms,
+    TestCase, TestReport,
 };
 use regex::Regex;
 use regex::bytes::Captures;
@@ -15,7 +15,7 @@ use regex::bytes::Captures;
 use crate::crash::is_abnormal_exit;
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::masks::{Masks, compared_values, native_places};
-use crate::reason::{hunk_lines, test_file_line, without_scratch_paths};
+use crate::reason::{test_file_line, without_scratch_paths};
 use crate::text::constant_regex;
 
 /// The number of trailing lines that identify a failure with no recognized message.
@@ -60,17 +60,17 @@ pub fn identify(report: &TestReport, masks: &Masks) -> Option<Failure> {
     let reason = report.why.clone().unwrap_or_default();
     let symptoms = match (&report.case, &report.output) {
         (Some(case), Some(output)) => {
-            symptoms(case, output, &reason, report.difference.as_deref(), masks)
+            symptoms(case, output, &reason, report.difference.as_ref(), masks)
         }
         _ => Symptoms {
-            messages: masked_lines(reason.as_bytes(), masks),
+            messages: masked_lines(reason.message.as_bytes(), masks),
             ..Symptoms::default()
         },
     };
     Some(Failure {
         outcome: report.outcome,
         exit: report.output.as_ref().map(|output| output.exit),
-        reason,
+        reason: reason.to_string(),
         symptoms,
     })
 }
@@ -81,16 +81,16 @@ pub fn identify_run(case: &TestCase, run: &JudgedRun, masks: &Masks) -> Failure 
     Failure {
         outcome: run.judgement.outcome,
         exit: Some(run.output.exit),
-        symptoms: symptoms(case, &run.output, &reason, run.difference.as_deref(), masks),
-        reason,
+        symptoms: symptoms(case, &run.output, &reason, run.difference.as_ref(), masks),
+        reason: reason.to_string(),
     }
 }
 
 fn symptoms(
     case: &TestCase,
     output: &Output,
-    reason: &str,
-    difference: Option<&str>,
+    reason: &Reason,
+    difference: Option<&Diff>,
     masks: &Masks,
 ) -> Symptoms {
     if let Some(subtests) = &output.subtests
@@ -102,7 +102,8 @@ fn symptoms(
         case,
         exit: output.exit,
         masks,
-        explanation: Some(Reason::parse(reason).message),
+        // The exit status is compared anyway, and its details depend on whether stacks were captured.
+        explanation: (!reason.is_exit()).then(|| reason.message.clone()),
         symptoms: Symptoms::default(),
     };
     reader.symptoms.is_crash = !output.timed_out && is_abnormal_exit(output.exit);
@@ -124,7 +125,7 @@ fn symptoms(
     }
     reader.read_streams(&streams);
     let texts = streams.iter().map(|stream| stream.text());
-    for text in texts.chain(difference.map(Into::into)) {
+    for text in texts.chain(difference.map(|diff| diff.hunks.as_str().into())) {
         let text = without_scratch_paths(&text);
         reader.symptoms.hints.extend(compared_values(&text));
     }
@@ -175,12 +176,20 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// Reads the diff between a stream and the expected file, ignoring context lines.
-    fn read_difference(&mut self, difference: &str, stream: &Captured) {
-        for line in hunk_lines(difference).filter(|line| !line.starts_with(' ')) {
+    fn read_difference(&mut self, difference: &Diff, stream: &Captured) {
+        for line in difference
+            .hunks
+            .lines()
+            .filter(|line| !line.starts_with(' '))
+        {
             self.symptoms.messages.push(self.masks.apply(line));
         }
         // A long diff is truncated, so the omitted text is only available from the stream itself.
-        if hunk_lines(difference).any(|line| line.ends_with(ELLIPSIS) || line.starts_with("[...")) {
+        if difference
+            .hunks
+            .lines()
+            .any(|line| line.ends_with(ELLIPSIS) || line.starts_with("[..."))
+        {
             let text = stream.text();
             let masked = text.lines().map(|line| self.masks.apply(line));
             self.symptoms.hints.extend(masked);
@@ -386,11 +395,8 @@ impl Reader<'_> {
     }
 
     fn finish(mut self) -> Symptoms {
-        // Add the judge's explanation, with two exceptions. One that starts with the exit status is
-        // redundant, and includes frames only if stacks were captured. A truncated one may end
-        // mid-path, and the output has its full text anyway.
+        // A truncated explanation may end mid-path, and the output has its full text anyway.
         if let Some(explanation) = self.explanation
-            && !explanation.starts_with(&self.exit.description())
             && !explanation.contains(ELLIPSIS)
         {
             let lines = masked_lines(explanation.as_bytes(), self.masks);

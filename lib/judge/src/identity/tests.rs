@@ -36,13 +36,13 @@ pub(super) fn failure(case: &TestCase, output: Output, expected: &str) -> Failur
     let attempt = FailedAttempt {
         case,
         output: &output,
-        why: judgement.why.as_deref().unwrap(),
-        difference: difference.as_deref(),
+        why: judgement.why.as_ref().unwrap(),
+        difference: difference.as_ref(),
         expected,
         source: "",
         root: "/r",
     };
-    judgement.why = Some(attempt.reason().to_string());
+    judgement.why = Some(attempt.reason());
     let run = JudgedRun {
         output,
         judgement,

@@ -239,7 +239,7 @@ proptest! {
         let streamed = judging.judge(&ended(code, stdout, stderr), &RegexCache::default()).unwrap();
         prop_assert_eq!(streamed.outcome, kept.outcome);
         // A line can only be quoted from a stream that was kept.
-        let (short, full) = (streamed.why.unwrap_or_default(), kept.why.unwrap_or_default());
+        let (short, full) = (streamed.explanation().unwrap_or_default(), kept.explanation().unwrap_or_default());
         prop_assert!(short == full || full.starts_with(&format!("{short}: ")), "{short}\n{full}");
     }
 }
@@ -280,7 +280,7 @@ fn why(judge: &Judge, expected: &[u8], stdout: &[u8]) -> Option<String> {
             &RegexCache::default(),
         )
         .unwrap()
-        .why
+        .explanation()
 }
 
 /// More bytes than a judge keeps of one line.
@@ -395,7 +395,7 @@ fn output_that_cannot_be_judged_fails_with_a_reason() {
     assert_eq!(judgement.outcome, Outcome::Fail);
     assert!(
         judgement
-            .why
+            .explanation()
             .unwrap()
             .contains("only a part of it was kept")
     );

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use flotilla_messages::judge::{
     Checks, END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge, Stream,
 };
-use flotilla_messages::{Exit, Outcome, Output, Subtests, TestCase};
+use flotilla_messages::{Exit, Outcome, Output, Reason, Subtests, TestCase};
 
 use crate::allocations::Allocations;
 use crate::golden::Golden;
@@ -111,7 +111,7 @@ impl<'a> Judging<'a> {
         let stdout = Printed::new(&output.stdout, watched(&mut self.stdout));
         let stderr = Printed::new(&output.stderr, watched(&mut self.stderr));
         if let Judge::Allocations { .. } = self.judge {
-            let hash = || judge_lines(self.judge, self.expected, Stream::Stdout, &stdout);
+            let hash = || judge_lines(self.judge, self.expected, &stdout);
             return self.allocations.record_run(output, hash);
         }
         let judgement = self.judge_streams(output, &stdout, &stderr, regexes);
@@ -146,7 +146,7 @@ impl<'a> Judging<'a> {
                 && !checks.alternatives.is_empty()
                 && output.stdout.cut_bytes() + output.stderr.cut_bytes() > 0
             {
-                why.push_str(
+                why.append(
                     "; the other judges cannot read output that is longer than --max-output",
                 );
             }
@@ -192,7 +192,7 @@ impl<'a> Judging<'a> {
         // negative test. A skipped test has not printed its expected output, so detect skips before
         // comparing.
         if crash::is_crash(self.judge, output, [stdout, stderr]) {
-            return Ok(because(Outcome::Crash, output.exit.description()));
+            return Ok(because(Outcome::Crash, output.exit.reason()));
         }
         if output.timed_out {
             return Ok(because(Outcome::Timeout, "timed out"));
@@ -221,7 +221,7 @@ pub(super) const PASS: Judgement = Judgement {
 };
 
 /// A judgement with its explanation.
-pub(super) fn because(outcome: Outcome, why: impl Into<String>) -> Judgement {
+pub(super) fn because(outcome: Outcome, why: impl Into<Reason>) -> Judgement {
     Judgement {
         outcome,
         why: Some(why.into()),
@@ -279,7 +279,7 @@ fn failure<'t>(
     regexes: &RegexCache,
 ) -> CheckResult {
     let exit = output.exit;
-    let judge_stdout_lines = || judge_lines(judge, expected, Stream::Stdout, stdout);
+    let judge_stdout_lines = || judge_lines(judge, expected, stdout);
     match judge {
         Judge::ExitCode => Ok(exit_failure(exit)),
         Judge::ZeroOrExitCodes(codes) => match exit {
@@ -378,15 +378,13 @@ fn golden_failure<'t>(
     Ok(None)
 }
 
-/// Judges a stream line by line. Returns `None` if the lines are correct or the judge does not
+/// Judges stdout line by line. Returns `None` if the lines are correct or the judge does not
 /// check them.
-fn judge_lines(
-    judge: &Judge,
-    expected: &[u8],
-    stream: Stream,
-    printed: &Printed<'_>,
-) -> CheckResult {
-    match (printed.watched(), line_reader(judge, expected, stream)) {
+fn judge_lines(judge: &Judge, expected: &[u8], printed: &Printed<'_>) -> CheckResult {
+    match (
+        printed.watched(),
+        line_reader(judge, expected, Stream::Stdout),
+    ) {
         (Some(watched), _) => watched.lines_result.clone(),
         (None, Some(reader)) => reader.judge(printed.bytes()?),
         (None, None) => Ok(None),
@@ -405,20 +403,20 @@ fn phrase_failure(
     }
     for phrase in required {
         if !stdout.contains(phrase)? {
-            return Ok(Some(format!("the output lacks {}", quoted(phrase))));
+            return Ok(Some(format!("the output lacks {}", quoted(phrase)).into()));
         }
     }
     for phrase in forbidden {
         if stdout.contains(phrase)? {
-            return Ok(Some(format!("the output says {}", quoted(phrase))));
+            return Ok(Some(format!("the output says {}", quoted(phrase)).into()));
         }
     }
     Ok(None)
 }
 
 /// Describes how the process exited, unless it succeeded.
-pub(super) fn exit_failure(exit: Exit) -> Option<String> {
-    (!exit.success()).then(|| exit.description())
+pub(super) fn exit_failure(exit: Exit) -> Option<Reason> {
+    (!exit.success()).then(|| exit.reason())
 }
 
 #[cfg(test)]
@@ -456,7 +454,7 @@ mod tests {
         assert_eq!(other.outcome, Outcome::Fail);
         assert!(
             other
-                .why
+                .explanation()
                 .is_some_and(|why| why.starts_with("CHECK in line 1 of the test found no"))
         );
     }
@@ -585,6 +583,7 @@ mod tests {
                 &forbidden,
             )
             .unwrap()
+            .map(|why| why.message)
         };
         assert_eq!(why("x\nAll run.\n", 0), None);
         assert_eq!(why("x\n", 0).unwrap(), "the output lacks \"All run.\"");

@@ -9,7 +9,9 @@ use std::slice;
 use std::sync::LazyLock;
 
 use flotilla_messages::untrusted::untrusted_text;
-use flotilla_messages::{Exit, Judge, LineRules, Output, Reason, SourceLine, TestCase};
+use flotilla_messages::{
+    Diff, Exit, Judge, LineRules, Output, Reason, ReasonKind, SourceLine, Stream, TestCase,
+};
 use regex::bytes::Captures;
 
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
@@ -30,9 +32,9 @@ pub struct FailedAttempt<'a> {
     /// The exit status and output of its process.
     pub output: &'a Output,
     /// The judge's explanation.
-    pub why: &'a str,
+    pub why: &'a Reason,
     /// The [difference](crate::difference()) from the expected file, if there is one.
-    pub difference: Option<&'a str>,
+    pub difference: Option<&'a Diff>,
     /// The content of the expected file; empty if the test has none.
     pub expected: &'a [u8],
     /// The content of the test's [source file](TestCase::source_file); empty if it has none.
@@ -48,6 +50,7 @@ impl FailedAttempt<'_> {
         let printed = self.printed();
         let found = match self.decisive_report(&printed) {
             Some(report) => Some(self.reported_reason(&report)),
+            None if self.why.kind == ReasonKind::OutputDiffers => self.error_in_diff(),
             None => self.crash(&printed),
         };
         let mut reason = found.unwrap_or_else(|| self.judges_reason(&printed));
@@ -89,19 +92,18 @@ impl FailedAttempt<'_> {
     /// Returns the judge's explanation, located at the differing line of the expected file if there
     /// is one.
     fn judges_reason(&self, printed: &[Cow<'_, [u8]>]) -> Reason {
-        let mut reason = Reason::parse(self.why);
-        if reason.place.is_none() && !self.is_bare_exit() {
+        let mut reason = self.why.clone();
+        if !self.is_bare_exit() {
             reason.place = self.first_differing_line();
         }
         // Unrelated failures share their exit code. Crashes are told apart by their stacks.
-        let exit = self.output.exit;
-        let is_ordinary_exit = matches!(exit, Exit::Code(1..128));
+        let is_ordinary_exit = matches!(self.output.exit, Exit::Code(1..128));
         if is_ordinary_exit
             && matches!(self.case.judge, Judge::Checks(_))
-            && self.why.starts_with(&exit.description())
+            && reason.is_exit()
             && let Some(line) = informative_line(printed)
         {
-            reason.message += &format!(": {line}");
+            reason.append(&format!(": {line}"));
         }
         reason
     }
@@ -114,7 +116,7 @@ impl FailedAttempt<'_> {
         };
         // An error that is also in the expected file cannot be the reason, so only search added
         // lines.
-        let added = hunk_lines(difference).filter_map(|line| line.strip_prefix('+'));
+        let added = difference.lines_with('+');
         let added = Cow::from(Vec::from_iter(added).join("\n").into_bytes());
         if self.is_bare_exit() {
             vec![stderr, added]
@@ -125,7 +127,7 @@ impl FailedAttempt<'_> {
 
     /// Whether the judge's explanation is just the exit status.
     fn is_bare_exit(&self) -> bool {
-        self.why == self.output.exit.description()
+        self.why.kind == ReasonKind::BareExit
     }
 
     /// Whether an assertion in the output would be more informative than the judge's explanation.
@@ -146,8 +148,8 @@ impl FailedAttempt<'_> {
         let is_unexplained = self.is_unexplained();
         // The test262 judge quotes the first error in a stream, which the test may have caught, so
         // look for a later error.
-        let quoted = self.why.strip_prefix("uncaught ");
-        if !is_unexplained && quoted.is_none() {
+        let is_uncaught = self.why.kind == ReasonKind::Uncaught;
+        if !is_unexplained && !is_uncaught {
             return None;
         }
         // The relative order of lines on the two streams is unknown. Prefer an error that is known
@@ -158,8 +160,8 @@ impl FailedAttempt<'_> {
             .filter_map(|text| error_report::ending(text, exit))
             .min_by_key(|report| (report.kind != Kind::Native, report.kind != Kind::Uncaught))
             .map(ErrorReport::innermost);
-        if let Some(quoted) = quoted {
-            return ending.filter(|ending| ending.comes_after(quoted));
+        if is_uncaught {
+            return ending.filter(|ending| ending.comes_after(&self.why.message));
         }
         // A non-fatal assertion cannot explain a crash. An abort doesn't count as a crash here, since
         // that is how such assertions are made fatal.
@@ -174,11 +176,43 @@ impl FailedAttempt<'_> {
     fn reported_reason(&self, report: &ErrorReport<'_>) -> Reason {
         let place = self.captured_line(&report.groups);
         let from_report = &report.text[report.whole().start()..];
-        let message = report.message_on_one_line();
         Reason {
             place: place.or_else(|| test_file_line(self.case, from_report)),
-            message: untrusted_text(&*without_scratch_paths(&message), MAX_MESSAGE),
+            ..self.printed_reason(&report.message_on_one_line())
         }
+    }
+
+    /// Returns the reason that replaces the judge's explanation with a message from the output.
+    fn printed_reason(&self, message: &str) -> Reason {
+        let kind = match self.why.kind {
+            ReasonKind::OutputDiffers => ReasonKind::ErrorInDiff,
+            _ => ReasonKind::Other,
+        };
+        Reason::new(
+            kind,
+            untrusted_text(&*without_scratch_paths(message), MAX_MESSAGE),
+        )
+    }
+
+    /// Returns the first error among the added lines. Tests with expected output often catch and
+    /// print their errors, so these have no stack trace.
+    fn error_in_diff(&self) -> Option<Reason> {
+        static ERROR: LazyLock<regex::Regex> = LazyLock::new(|| {
+            constant_regex(concat!(
+                r"\b(?:[A-Z]\w*)?(?:Error|Exception)(?: \[\w+\])?: .+",
+                r"|^(?i:(?:fatal |parse )?error): .+|^[A-Z]\w*Error$"
+            ))
+        });
+        let difference = self.difference?;
+        for line in difference.lines_with('+') {
+            if let Some(error) = ERROR.find(&Reason::from_printed(line).message)
+                // An error that has only moved is expected.
+                && !difference.lines_with('-').any(|removed| removed.ends_with(error.as_str()))
+            {
+                return Some(self.printed_reason(error.as_str()));
+            }
+        }
+        None
     }
 
     /// Describes a crash by the top frames of the stack trace from the engine or a debugger.
@@ -194,6 +228,7 @@ impl FailedAttempt<'_> {
         let functions = frames.iter().filter_map(|frame| group(frame, "function"));
         let functions = Vec::from_iter(functions).join(", called by ");
         Some(Reason {
+            kind: ReasonKind::Exit,
             place: frames.first().and_then(|top| self.captured_line(top)),
             message: untrusted_text(format!("{} in {functions}", self.why), MAX_MESSAGE),
         })
@@ -248,15 +283,18 @@ impl FailedAttempt<'_> {
 
     /// Returns the first line of the expected file that the output lacks.
     fn first_differing_line(&self) -> Option<SourceLine> {
-        let mut hunk_lines = hunk_lines(self.difference?);
+        let difference = self.difference?;
+        let mut hunk_lines = difference.hunks.lines();
         let header = hunk_lines.next()?.strip_prefix("@@ -")?;
         let start: usize = header.split([',', ' ']).next()?.parse().ok()?;
         let (offset, lacking) = hunk_lines
             .filter(|line| !line.starts_with('+'))
             .enumerate()
             .find_map(|(offset, line)| Some((offset, line.strip_prefix('-')?)))?;
-        if let (Judge::Checks(checks), None) = (&self.case.judge, &self.case.expected_file) {
-            let origins = if is_about_stderr(self.difference?) {
+        if let Judge::Checks(checks) = &self.case.judge
+            && difference.is_inline
+        {
+            let origins = if difference.stream == Stream::Stderr {
                 &checks.inline.origins.stderr
             } else {
                 &checks.inline.origins.stdout
@@ -281,7 +319,7 @@ impl FailedAttempt<'_> {
             .skip((start + offset).saturating_sub(1))
             .find(|(_, text)| text.trim() == lacking.trim())?;
         Some(SourceLine {
-            file: self.case.expected_file.as_ref()?.relative(),
+            file: difference.file.clone(),
             line,
         })
     }
@@ -349,17 +387,6 @@ pub fn without_scratch_paths(text: &str) -> Cow<'_, str> {
         ))
     });
     SCRATCH.replace_all(text, "$$TMPDIR")
-}
-
-/// Returns the lines of a diff, without its title and file headers.
-pub fn hunk_lines(difference: &str) -> impl Iterator<Item = &str> {
-    difference.lines().skip(3)
-}
-
-/// Whether a diff is for stderr.
-pub fn is_about_stderr(difference: &str) -> bool {
-    let actual = difference.lines().nth(2);
-    actual.is_some_and(|side| side.contains("stderr"))
 }
 
 /// A line of a native stack, from a debugger, a sanitizer or an engine.

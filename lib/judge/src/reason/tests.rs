@@ -10,7 +10,7 @@ use super::*;
 struct Failed {
     case: TestCase,
     output: Output,
-    why: String,
+    why: Reason,
     source: &'static str,
     expected: &'static str,
     root: &'static str,
@@ -21,7 +21,7 @@ impl Failed {
         Self {
             case: TestCase::for_tests("a"),
             output: Output::for_tests(printed, Exit::Code(1)),
-            why: "exited with code 1".into(),
+            why: Exit::Code(1).reason(),
             source: "",
             expected: "",
             root: "/r",
@@ -43,7 +43,7 @@ impl Failed {
     fn crashed(printed: &str) -> Self {
         let mut failed = Self::new(printed);
         failed.output.exit = Exit::Signal(11);
-        failed.why = "killed by signal 11 (SIGSEGV)".into();
+        failed.why = failed.output.exit.reason();
         failed
     }
 
@@ -57,7 +57,7 @@ impl Failed {
         } = self;
         let expected = self.expected.as_bytes();
         let difference = crate::difference(&case.judge, output, Some(expected), "test/a.out");
-        let difference = difference.as_deref();
+        let difference = difference.as_ref();
         let failure = FailedAttempt {
             case,
             output,
@@ -148,7 +148,7 @@ fn the_reason_is_the_error_that_ended_the_test_and_not_one_that_it_caught() {
     let mut test262 = Failed::new(&format!(
         "{caught}RangeError: fatal\n    at /r/test/a.js:7:1\n"
     ));
-    test262.why = "uncaught TypeError: caught".into();
+    test262.why = Reason::new(ReasonKind::Uncaught, "TypeError: caught".into());
     assert_eq!(test262.reason(), fatal);
 }
 
@@ -285,12 +285,14 @@ fn a_crash_is_named_after_its_top_frames() {
 #[test]
 fn a_message_without_a_stack_is_found_in_the_source_if_only_one_line_has_it() {
     let mut failed = Failed::new("");
-    failed.why =
-        "uncaught Test262Error: the year after Expected SameValue(«1», «2») to be true".into();
+    failed.why = Reason::new(
+        ReasonKind::Uncaught,
+        "Test262Error: the year after Expected SameValue(«1», «2») to be true".into(),
+    );
     failed.source = "same(a, 1, 'the year');\nsame(b, 2, \"the year after\");\n";
     assert_eq!(failed.reason(), format!("test/a.js:2: {}", failed.why));
     failed.source = "same(a, 1, 'the year');\nsame(b, 2, 'the year');\n";
-    assert_eq!(failed.reason(), failed.why);
+    assert_eq!(failed.reason(), failed.why.to_string());
 }
 
 #[test]
@@ -364,9 +366,43 @@ fn the_errors_of_deno_bun_njs_and_compilers_are_reasons() {
         ),
     ]);
     let mut njs = Failed::new("");
-    njs.why = "uncaught SyntaxError: Invalid flags in /r/harness/helpers.js:10".into();
+    njs.why = Reason::new(
+        ReasonKind::Uncaught,
+        "SyntaxError: Invalid flags in /r/harness/helpers.js:10".into(),
+    );
     assert_eq!(
         njs.reason(),
         "harness/helpers.js:10: uncaught SyntaxError: Invalid flags"
     );
+}
+
+#[test]
+fn an_error_among_the_added_lines_is_the_reason() {
+    let mut checks = flotilla_messages::Checks::default();
+    checks.inline.stdout = Some("RangeError: wanted\na\nb\n".into());
+    let reason = |printed: &str| {
+        Failed::differing(printed, "", Judge::Checks(checks.clone().into())).reason()
+    };
+    for (added, error) in [
+        ("\nTypeError: no f", "TypeError: no f"),
+        ("case 3 TypeError: no f\nError: later", "TypeError: no f"),
+        ("lib/x.c:3: error: no f", "error: no f"),
+        (
+            "Fatal error: Uncaught Error: no f",
+            "Fatal error: Uncaught Error: no f",
+        ),
+        ("TypeError", "TypeError"),
+    ] {
+        assert_eq!(reason(&format!("RangeError: wanted\n{added}\n")), error);
+    }
+    for printed in ["a\nb\nRangeError: wanted\n", "0 failed, no error: fine\n"] {
+        assert!(reason(printed).starts_with("line 1 "), "{printed}");
+    }
+}
+
+#[test]
+fn the_wording_of_the_judge_does_not_affect_what_is_found() {
+    let mut failed = Failed::new("TypeError: no\n    at /r/test/a.js:2:1\n");
+    failed.why.message = "reworded".into();
+    assert_eq!(failed.reason(), "test/a.js:2: TypeError: no");
 }

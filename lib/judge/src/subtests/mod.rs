@@ -5,7 +5,8 @@ use std::collections::HashMap;
 use flotilla_messages::subtests::HARNESS_WORD;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
-    Exit, Judgement, Outcome, Subtest, SubtestExpectation, SubtestRule, SubtestStatus, Subtests,
+    Exit, Judgement, Outcome, Reason, ReasonKind, Subtest, SubtestExpectation, SubtestRule,
+    SubtestStatus, Subtests,
 };
 
 pub use self::driver::{DriverError, check_driver};
@@ -34,13 +35,14 @@ pub(super) fn judge(
     let is_exit_consistent = records.finish(exit);
     // A custom suite's other checks apply to the whole file, so report them as the harness's
     // result.
+    let why = of_process.why.clone().unwrap_or_default();
     let of_process = match of_process.outcome {
         Outcome::Fail => {
-            records.harness = Some((SubtestStatus::Error, of_process.why.unwrap_or_default()));
+            records.harness = Some((SubtestStatus::Error, why.message));
             PASS
         }
         Outcome::Skip => {
-            records.skip_reason = of_process.why;
+            records.skip_reason = Some(why.message);
             PASS
         }
         _ => of_process,
@@ -67,7 +69,7 @@ pub(super) fn judge(
     if skip_reason.is_some() {
         records.subtests.retain(|subtest| !subtest.is_unfinished());
     } else if process == Outcome::Pass {
-        harness = conclude_harness(&mut records, exit, is_exit_consistent);
+        harness = conclude_harness(&mut records, exit, is_exit_consistent, why.kind);
     }
     let mut subtests = Subtests {
         results: records.subtests,
@@ -103,6 +105,7 @@ fn conclude_harness(
     records: &mut Records,
     exit: Exit,
     is_exit_consistent: bool,
+    kind_of_error: ReasonKind,
 ) -> Option<Subtest> {
     let (status, message) = records.harness.take().unwrap_or_else(|| {
         let message = format!(
@@ -117,7 +120,7 @@ fn conclude_harness(
         SubtestStatus::Pass => records.errors.clear(),
         // The driver already recorded the rejection reason, so this message is redundant.
         SubtestStatus::Error if message.starts_with(REJECTION) && !records.errors.is_empty() => {}
-        SubtestStatus::Error => records.add_error(message.clone()),
+        SubtestStatus::Error => records.add_error(Reason::new(kind_of_error, message.clone())),
         _ => {}
     }
     if status != SubtestStatus::Incomplete {
@@ -193,7 +196,7 @@ fn with_progress(mut judgement: Judgement, subtests: &Subtests) -> Judgement {
         && let Some(subtest) = running.or_else(|| subtests.without_harness().last())
     {
         let label = untrusted_text(subtest.label(), SHORT);
-        why.push_str(&format!(" {preposition} the subtest {label}"));
+        why.append(&format!(" {preposition} the subtest {label}"));
     }
     judgement
 }

@@ -18,7 +18,7 @@
 use std::collections::{HashMap, HashSet};
 
 use flotilla_messages::name::unquote;
-use flotilla_messages::{Captured, Exit, Judge, Service, Subtest, SubtestStatus};
+use flotilla_messages::{Captured, Exit, Judge, Reason, Service, Subtest, SubtestStatus};
 use memchr::memmem;
 
 use super::rejections::Rejections;
@@ -191,8 +191,8 @@ impl Records {
     }
 
     /// Adds an error outside any subtest, unless one with the same cause exists.
-    pub(super) fn add_error(&mut self, message: String) {
-        let error = Subtest::harness_error(message);
+    pub(super) fn add_error(&mut self, why: impl Into<Reason>) {
+        let error = Subtest::harness_error(why.into());
         self.exceeds_limits |= self.errors.len() >= MAX_ERRORS;
         if !self.exceeds_limits && self.errors.iter().all(|earlier| earlier.name != error.name) {
             self.errors.push(error);

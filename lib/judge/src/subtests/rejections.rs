@@ -53,7 +53,7 @@ impl Rejections {
             return;
         }
         if let Some(message) = message_in(line) {
-            self.errors.push(Subtest::harness_error(message.to_owned()));
+            self.errors.push(Subtest::harness_error(message.into()));
             self.frames_left = MAX_FRAMES;
         } else if self.frames_left > 0
             && let Some(position) = position_in(line)

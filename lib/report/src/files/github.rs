@@ -260,7 +260,7 @@ impl SourcePlace {
         let Some(case) = &report.case else {
             // There is no case because the test's file is unreadable or invalid, so take the
             // location from the error message.
-            return Self::named_in(report.why.as_deref()?, &report.name.name);
+            return Self::named_in(&report.explanation()?, &report.name.name);
         };
         // The reason for a timeout or an unexpected pass has no location, but the output may
         // include one.
@@ -269,7 +269,7 @@ impl SourcePlace {
             test_file_line(case, &output.stderr.bytes)
                 .or_else(|| test_file_line(case, &output.stdout.bytes))
         };
-        let place = report.reason().and_then(|reason| reason.place);
+        let place = report.failing_line().cloned();
         Some(match place.or_else(in_output) {
             Some(SourceLine { file, line }) => Self {
                 file,

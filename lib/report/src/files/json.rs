@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_messages::{
-    Captured, Cases, Conclusion, Event, EventKind, Finding, Output, Reporter, RunEnd, Skip,
+    Captured, Cases, Conclusion, Diff, Event, EventKind, Finding, Output, Reporter, RunEnd, Skip,
     SkippedTest, Summary, TestCase, TestName, TestReport, shell_words,
 };
 use serde::Serialize;
@@ -437,8 +437,8 @@ impl Record {
             result: report.outcome.as_str(),
             stdout: text(|output| &output.stdout),
             stderr: text(|output| &output.stderr),
-            error_details: report.difference.clone(),
-            why: report.why.clone(),
+            error_details: report.difference.as_ref().map(Diff::with_title),
+            why: report.explanation(),
             doubt: report.doubt().map(String::from),
             flaky: last.flaky(),
             fails_as_flaky: last.fails_as_flaky,

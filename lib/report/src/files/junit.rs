@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_messages::{
-    Captured, Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport,
+    Captured, Cases, Diff, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport,
 };
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, TestSuite};
 
@@ -127,7 +127,8 @@ impl Junit {
     /// reproduces it.
     fn described(&self, report: &TestReport, text: &str) -> Option<String> {
         let command = self.context.command(report.case.as_ref()?);
-        let difference = clause("\n", report.difference.as_deref().map(str::trim_end), "");
+        let difference = report.difference.as_ref().map(Diff::with_title);
+        let difference = clause("\n", difference.as_deref().map(str::trim_end), "");
         let subtests = failure::remaining_subtests(report);
         Some(format!(
             "{text}{difference}{}{}\nCommand: {}",

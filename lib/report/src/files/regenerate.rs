@@ -149,7 +149,7 @@ impl Regenerate {
                     }
                     Ok(_) => self.skip_update(
                         &report.name,
-                        attempt.why.as_deref().unwrap_or("it did not run"),
+                        attempt.explanation().as_deref().unwrap_or("it did not run"),
                     ),
                 }
                 continue;
@@ -406,7 +406,12 @@ fn update_if_passing(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>)
     let judged = judge(&primary, output, Some(&new));
     match judged.outcome {
         Outcome::Pass => Update::New(new),
-        _ => Update::Skipped(judged.why.unwrap_or_else(|| "it would still fail".into())),
+        _ => Update::Skipped(
+            judged
+                .why
+                .unwrap_or_else(|| "it would still fail".into())
+                .message,
+        ),
     }
 }
 

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::io::Write;
 
-use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, TestReport};
+use flotilla_messages::{Diff, Event, EventKind, Outcome, Reporter, RunEnd, TestReport};
 
 use crate::text::format::clause;
 use crate::text::printable::{on_one_line, printable};
@@ -159,11 +159,11 @@ fn details(severity: &str, attempt: &TestReport) -> String {
     {
         let _ = writeln!(text, "  exitcode: {code}");
     }
+    let why = attempt.explanation();
     // Always write a first line, since YAML derives the block's indentation from it.
     let first = match attempt.outcome {
         Outcome::Timeout => "timeout",
-        _ => attempt
-            .why
+        _ => why
             .as_deref()
             .map_or("it passed, but was expected not to", str::trim_start),
     };
@@ -173,7 +173,11 @@ fn details(severity: &str, attempt: &TestReport) -> String {
         .flat_map(|output| [output.stdout.text(), output.stderr.text()]);
     let stack = format!(
         "{first}\n{}{}",
-        attempt.difference.as_deref().unwrap_or_default(),
+        attempt
+            .difference
+            .as_ref()
+            .map(Diff::with_title)
+            .unwrap_or_default(),
         String::from_iter(printed)
     );
     // YAML does not allow these noncharacters, so replace them.

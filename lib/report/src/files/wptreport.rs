@@ -67,7 +67,7 @@ fn status_of(report: &TestReport) -> (&'static str, Option<&String>) {
         let is_skipped = report.outcome == Outcome::Skip;
         return (
             if is_skipped { "SKIP" } else { "ERROR" },
-            report.why.as_ref(),
+            report.why.as_ref().map(|why| &why.message),
         );
     };
     let (Outcome::Pass, Some(harness)) = (subtests.process, subtests.harness()) else {

@@ -1,9 +1,9 @@
 //! The HTML report of a recorded run: a single file that works offline.
 //!
 //! [`HtmlReport`] collects the page's data from the events and embeds it as one block of JSON,
-//! which `page/model.js` reads. Each test and attempt is a row of numbers, strings are indices into
+//! which `assets/model.js` reads. Each test and attempt is a row of numbers, strings are indices into
 //! a shared table, and times are in microseconds. Size budgets keep the file small even if every
-//! test fails. The content security policy allows only the embedded script and styles.
+//! test fails.
 
 pub mod from_record;
 #[cfg(test)]
@@ -13,26 +13,26 @@ mod timeline;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
-use base64ct::{Base64, Encoding};
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text};
 use flotilla_messages::{
     Captured, CaseId, Cases, Event, EventKind, ExitCode, Outcome, Output, Reporter, RunEnd,
     RunHeader, Summary, TestName, TestReport, Verdict,
 };
+use maud::html;
 use serde::Serialize;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use crate::console::matrix::{Cell, Matrix};
 use crate::diff::ChangedTest;
-use crate::files::conformance::{Score, Scorer, Scores, directories, features};
+use crate::files::conformance::{Scorer, view_data};
 use crate::html::timeline::{Span, Timeline, Track, TrackMark};
 use crate::results::context::Context;
 use crate::results::failed_tests::FailedTests;
 use crate::results::failure;
+use crate::results::page::{self, StringTable, embedded, shown};
 use crate::results::summary::summary_line;
-use crate::text::format::{counted, sentence};
-use crate::text::printable::{on_one_line, printable};
+use crate::text::format::{clause, counted, sentence};
+use crate::text::printable::printable;
 
 /// The byte budget for failure details. Together with [`MESSAGE_BUDGET_BYTES`], it keeps 80,000
 /// tests below 15 MB even if all fail.
@@ -128,7 +128,7 @@ impl HtmlReport {
         let mut rows = PageRows::new(self.tests);
         let mut since = BTreeMap::new();
         for (test, text) in failing_since {
-            since.insert(rows.by_id[&test], rows.intern(text));
+            since.insert(rows.by_id[&test], rows.texts.intern(text));
         }
         let evidence = self
             .evidence
@@ -150,7 +150,8 @@ impl HtmlReport {
             "counts": counts(&end.summary),
             "facts": facts.map(|(name, value)| (name, shown(&value))).collect::<Vec<_>>(),
             "evidence": evidence.collect::<BTreeMap<_, _>>(),
-            "conformance": self.scorer.as_ref().and_then(|scorer| conformance(scorer.scores())),
+            "conformance": self.scorer.as_ref().map(|scorer| view_data(scorer.scores())),
+            "partial": self.context.partial_because().as_deref().map(shown),
             "changes": about.changes.map(|changes| rows.changes(&changes)),
         });
         if let Some(matrix) = &about.matrix {
@@ -158,7 +159,7 @@ impl HtmlReport {
         }
         data["machines"] = tracks.iter().map(|track| rows.machine(track)).collect();
         data["tests"] = json!(rows.tests);
-        data["texts"] = rows.texts.into();
+        data["texts"] = rows.texts.strings.into();
         Some(document(&data, (!about.is_cut).then_some(&end)))
     }
 
@@ -241,7 +242,7 @@ pub(crate) enum Category {
 }
 
 impl Category {
-    /// Returns the key in `CATEGORIES` of `page/model.js`.
+    /// Returns the key in `CATEGORIES` of `assets/model.js`.
     fn key(self) -> &'static str {
         match self {
             Self::Flaky => "flaky",
@@ -291,7 +292,8 @@ fn message(report: &TestReport) -> String {
     let remarks = [
         first
             .why
-            .clone()
+            .as_ref()
+            .map(|why| why.message.clone())
             .or_else(|| (!first.as_expected).then(|| failure::summary(first))),
         first.comparison().map(|comparison| comparison.to_string()),
         report.differs_on().map(|peer| format!("differs on {peer}")),
@@ -399,21 +401,6 @@ fn builds(header: &RunHeader) -> impl Iterator<Item = (&'static str, String)> {
     })
 }
 
-fn conformance(scores: &Scores) -> Option<Value> {
-    let row = |(name, score): (String, Score)| json!({"name": shown(&name), "passed": score.passed, "files": score.tests, "percent": score.percent(), "rate": score.rate()});
-    let rows = |rows: Vec<(String, Score)>| Value::from_iter(rows.into_iter().map(row));
-    let total = Some(scores.total()).filter(|total| total.tests > 0)?;
-    Some(json!({
-        "suite": scores.suite(),
-        "rule": scores.rule(),
-        "total": row(("all".into(), total)),
-        "areas": rows(directories(scores, 2)),
-        "editions": rows(scores.editions()),
-        "scopes": rows(scores.other_scopes()),
-        "features": rows(features(scores)),
-    }))
-}
-
 /// The maximum bytes per stream, and characters per other string, so that one test cannot exhaust
 /// the budget.
 const MAX_EVIDENCE_TEXT: usize = 64_000;
@@ -426,7 +413,8 @@ const MAX_SUBTEST_ROWS: usize = 200;
 struct AttemptEvidence {
     title: String,
     verdict: &'static str,
-    message: String,
+    error: Option<String>,
+    expectation: String,
     source: Option<Value>,
     stacks: Option<String>,
     difference: Option<String>,
@@ -447,11 +435,6 @@ impl AttemptEvidence {
             captured.cut_to(MAX_EVIDENCE_TEXT);
             (!captured.bytes.is_empty()).then(|| failure::shown_stream(&captured, true))
         };
-        // The first line of a diff is a title.
-        let difference = attempt
-            .difference
-            .as_ref()
-            .and_then(|text| text.split_once('\n'));
         let place = attempt
             .place
             .peer()
@@ -461,7 +444,7 @@ impl AttemptEvidence {
             .output
             .as_ref()
             .and_then(|output| output.diagnosis.as_ref()?.source.as_ref());
-        let failing_line = attempt.reason().and_then(|reason| reason.place);
+        let failing_line = attempt.failing_line();
         let source = excerpt.zip(failing_line).map(|(excerpt, at)| {
             let lines = text(excerpt.text.as_bytes());
             let file = shown(&at.file);
@@ -475,13 +458,22 @@ impl AttemptEvidence {
             let row = [subtest.verdict(), &subtest.label, subtest.message];
             subtests.push(row.map(|cell| untrusted_lines(cell, LONG)));
         }
+        // The excerpt's title has the location.
+        let location = match source {
+            Some(_) => String::new(),
+            None => clause(" at ", failing_line, ""),
+        };
         Self {
             source,
             stacks: failure::stacks(attempt, context).map(|stacks| text(stacks.as_bytes())),
             title: format!("Attempt {}{place}: {}", attempt.attempt, attempt.verdict()),
             verdict: attempt.verdict().as_str(),
-            message: text(failure::expectation(attempt).as_bytes()),
-            difference: difference.map(|(_, lines)| text(lines.as_bytes())),
+            error: attempt.why.as_ref().map(|why| text(why.message.as_bytes())),
+            expectation: text(failure::expectation_with(attempt, &location).as_bytes()),
+            difference: attempt
+                .difference
+                .as_ref()
+                .map(|diff| text(diff.to_string().as_bytes())),
             subtests,
             stdout: stream(|output| &output.stdout),
             stderr: stream(|output| &output.stderr),
@@ -505,11 +497,6 @@ impl PageBudget {
         self.0 = self.0.saturating_sub(embedded(&value).len());
         Some(value)
     }
-}
-
-/// Puts a string on one line and escapes its control characters.
-pub(crate) fn shown(text: &str) -> String {
-    on_one_line(&printable(text.as_bytes(), false)).into_owned()
 }
 
 /// Returns whole microseconds, capped at the largest integer that JavaScript represents exactly.
@@ -545,19 +532,18 @@ pub(crate) struct PageTest {
 #[derive(Debug, Default)]
 pub(crate) struct PageRows {
     /// The string table. Index 0 is the empty string.
-    pub texts: Vec<String>,
+    pub texts: StringTable,
     /// Directory, file, variation, category, verdict, message.
     pub tests: Vec<[usize; 6]>,
     /// The index in `tests` of each test that was listed.
     pub by_id: HashMap<CaseId, usize>,
-    by_text: HashMap<String, usize>,
 }
 
 impl PageRows {
     /// Creates the rows for these tests, sorted by name.
     pub fn new(mut tests: Vec<PageTest>) -> Self {
         let mut rows = Self::default();
-        rows.intern("");
+        rows.texts.intern("");
         tests.sort_by(|one, other| one.name.cmp(&other.name));
         for test in tests {
             let name = rows.intern_name(&test.name.path(), &printed_variation(&test.name));
@@ -601,7 +587,7 @@ impl PageRows {
         let mut free_at = 0;
         let row = |span: &Span| {
             let test = *self.by_id.get(&span.test)? as u64;
-            let verdict = self.intern(span.verdict.map_or("", Verdict::as_str)) as u64;
+            let verdict = self.texts.intern(span.verdict.map_or("", Verdict::as_str)) as u64;
             let [start, end, queued, transfer] = [
                 span.start,
                 span.end(),
@@ -622,7 +608,7 @@ impl PageRows {
         for group in matrix.groups() {
             let mut rows = Vec::new();
             for (name, cells) in group.rows {
-                let variation = self.intern(&printed_variation(name));
+                let variation = self.texts.intern(&printed_variation(name));
                 let index = |cell: &Option<Cell>| self.by_id.get(&cell.as_ref()?.test);
                 rows.push(json!([variation, Vec::from_iter(cells.iter().map(index))]));
             }
@@ -648,7 +634,7 @@ impl PageRows {
                 .or(known.get(&[directory, file, 0]))
                 .copied();
             let test = found.unwrap_or_else(|| self.add(name, ["", "", "not part of this run"]));
-            [test, self.intern(&change.before)]
+            [test, self.texts.intern(&change.before)]
         };
         let lists = changes.lists.iter().filter(|(_, tests)| !tests.is_empty());
         let lists: Vec<(_, Vec<_>)> = lists
@@ -659,7 +645,7 @@ impl PageRows {
     }
 
     fn add(&mut self, [directory, file, variation]: [usize; 3], texts: [&str; 3]) -> usize {
-        let [category, verdict, message] = texts.map(|text| self.intern(text));
+        let [category, verdict, message] = texts.map(|text| self.texts.intern(text));
         self.tests
             .push([directory, file, variation, category, verdict, message]);
         self.tests.len() - 1
@@ -670,16 +656,7 @@ impl PageRows {
         // same.
         let path = path.replace('\x1b', "\\x1b");
         let (directory, file) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
-        [directory, file, variation].map(|text| self.intern(text))
-    }
-
-    fn intern(&mut self, text: &str) -> usize {
-        if let Some(index) = self.by_text.get(text) {
-            return *index;
-        }
-        self.by_text.insert(text.to_owned(), self.texts.len());
-        self.texts.push(shown(text));
-        self.texts.len() - 1
+        [directory, file, variation].map(|text| self.texts.intern(text))
     }
 }
 
@@ -692,36 +669,20 @@ fn printed_variation(name: &TestName) -> String {
     }
 }
 
-const STYLE: &str = concat!(
-    include_str!("../../assets/base.css"),
-    include_str!("page/report.css")
-);
-
 /// The page's script, concatenated into one module. Each file depends only on earlier ones.
 const SCRIPT: &str = concat!(
-    include_str!("page/dom.js"),
-    include_str!("page/model.js"),
-    include_str!("page/details.js"),
-    include_str!("page/lists.js"),
-    include_str!("page/tables.js"),
-    include_str!("page/painting.js"),
-    include_str!("page/timeline.js"),
-    include_str!("page/main.js"),
+    include_str!("../../assets/model.js"),
+    include_str!("../../assets/details.js"),
+    include_str!("../../assets/lists.js"),
+    include_str!("../../assets/tables.js"),
+    include_str!("../../assets/painting.js"),
+    include_str!("../../assets/timeline.js"),
+    include_str!("../../assets/main.js"),
 );
-
-/// Returns JSON that is safe inside a `script` element. Escaping `<` prevents it from closing the
-/// element or opening a comment.
-pub fn embedded(value: &impl Serialize) -> String {
-    // Cannot fail: the keys of all maps are strings or numbers.
-    serde_json::to_string(value)
-        .unwrap_or_default()
-        .replace('<', "\\u003c")
-}
 
 /// Returns the HTML document for a run's data. Without JavaScript, it shows only the summary, if
 /// there is one.
 pub fn document(data: &impl Serialize, end: Option<&RunEnd>) -> String {
-    let hash = |text: &str| Base64::encode_string(&Sha256::digest(text));
     // Omit the reasons, which may contain untrusted text.
     let summary = end.map(|end| {
         format!(
@@ -730,15 +691,9 @@ pub fn document(data: &impl Serialize, end: Option<&RunEnd>) -> String {
             summary_line(&end.summary)
         )
     });
-    format!(
-        include_str!("page/report.html"),
-        style = STYLE,
-        style_hash = hash(STYLE),
-        script = SCRIPT,
-        script_hash = hash(SCRIPT),
-        summary = summary
-            .as_deref()
-            .unwrap_or("The record of this run is incomplete"),
-        data = embedded(data),
-    )
+    let summary = summary
+        .as_deref()
+        .unwrap_or("The record of this run is incomplete");
+    let header = html! { h2.wrap.empty.fallback { (summary) } };
+    page::document("Flotilla", header, SCRIPT, data)
 }

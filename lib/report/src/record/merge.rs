@@ -210,6 +210,8 @@ impl Merger {
         all.forecast = None;
         all.shuffle = None;
         all.run.merged = self.counts.len();
+        all.run.selects_part |= start.run.selects_part;
+        all.run.is_sparse |= start.run.is_sparse;
         if start.run.shard.is_none() && all.run.selection != start.run.selection {
             all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
         }

@@ -90,6 +90,10 @@ pub struct Context {
     pub project: Option<String>,
     /// The versions of the engine and the suite, for the scores.
     pub versions: Versions,
+    /// Whether the selection, apart from the shard, may omit tests that count towards the score.
+    pub selects_part: bool,
+    /// Whether the whole scored suite was selected, but a sparse checkout omits some of its tests.
+    pub is_sparse: bool,
 }
 
 impl Context {
@@ -126,6 +130,8 @@ impl Context {
             selection: self.selection.clone(),
             project: self.project.clone(),
             versions: self.versions.clone(),
+            selects_part: self.selects_part,
+            is_sparse: self.is_sparse,
             ..info
         }
     }
@@ -148,6 +154,8 @@ impl Context {
             selection: info.selection.clone(),
             project: info.project.clone(),
             versions: info.versions.clone(),
+            selects_part: info.selects_part,
+            is_sparse: info.is_sparse,
             again: words(&info.again_argv),
             again_env: info.again_env.clone(),
             test_command: info.test_command.clone(),
@@ -177,6 +185,18 @@ impl Context {
     /// Returns the system that the run executed on, whose shell syntax commands use.
     pub fn system(&self) -> System {
         System::of_path(&self.root)
+    }
+
+    /// Returns why the score is partial even if all selected tests have run.
+    pub fn partial_because(&self) -> Option<String> {
+        if self.selects_part || self.shard.1 > 1 {
+            return Some(format!(
+                "the selection was: {}",
+                self.selection_with_shard()
+            ));
+        }
+        self.is_sparse
+            .then(|| "a sparse checkout omits some tests".into())
     }
 
     /// Returns the test selection including the shard. Runs with equal selections only differ in

@@ -402,7 +402,7 @@ mod tests {
             failed.note(&TestReport {
                 outcome: Outcome::Fail,
                 as_expected: false,
-                why: Some(why),
+                why: Some(flotilla_messages::Reason::from_printed(&why)),
                 ..TestReport::for_tests(&name)
             });
         }
@@ -428,7 +428,7 @@ mod tests {
             .chain(area(
                 2,
                 2000,
-                "test/#.js:#: uncaught ReferenceError: Temporal is not defined",
+                "test/#.js:#: ReferenceError: Temporal is not defined",
             ))
             .chain(area(3, 1, "killed by signal 11"));
         insta::assert_snapshot!(causes(tests));

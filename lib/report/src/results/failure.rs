@@ -8,7 +8,8 @@ use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::output::cut_note;
 use flotilla_messages::untrusted::with_bytes_shown;
 use flotilla_messages::{
-    Captured, Exit, Finding, Outcome, Reason, Subtests, TestReport, is_vague, shell_words,
+    Captured, Diff, Exit, Finding, Outcome, Reason, ReasonKind, Subtests, TestReport, is_vague,
+    shell_words,
 };
 
 use crate::results::context::{Context, FailureDetail};
@@ -136,7 +137,9 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
         lines.push(format!("Ran on {peer}. {}", times(report)));
         lines.extend(denial_note(report));
     }
-    if let Some(reason) = report.reason().filter(|reason| reason.place.is_some()) {
+    if let Some(reason) = &report.why
+        && reason.place.is_some()
+    {
         // Repeat the reason on its own line, since editors only recognize a location at the start
         // of a line.
         lines.push(reason.to_string());
@@ -194,9 +197,9 @@ fn times(report: &TestReport) -> String {
 const MAX_DIFFERENCE_LINES: usize = 40;
 
 /// Returns the lines of a difference to show, with colors if the console has them.
-fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
-    // The first line is a title.
-    let all: Vec<&str> = difference.lines().skip(1).collect();
+fn difference_lines(difference: &Diff, console: &Console) -> Vec<String> {
+    let text = difference.to_string();
+    let all: Vec<&str> = text.lines().collect();
     let (headers, body) = all.split_at(all.len().min(2));
     let colored = |line: &&str| console.styled(style_in_diff(line), line);
     let mut lines = vec!["--- difference ---".to_owned()];
@@ -221,6 +224,11 @@ pub fn style_in_diff(line: &str) -> Style {
 
 /// Formats `expected PASS, got FAIL: line 3 of the output is ...`.
 pub fn expectation(report: &TestReport) -> String {
+    expectation_with(report, &clause(": ", report.why.as_ref(), ""))
+}
+
+/// Like [`expectation`], with `why` in place of the colon and the reason.
+pub fn expectation_with(report: &TestReport, why: &str) -> String {
     let expected = match &report.case {
         Some(case) => names(&case.expectation.outcomes),
         None => "PASS".into(),
@@ -236,7 +244,6 @@ pub fn expectation(report: &TestReport) -> String {
         ""
     };
     let compared = clause(" (", report.comparison(), ")");
-    let why = clause(": ", report.why.as_ref(), "");
     let rule = report
         .case
         .as_ref()
@@ -296,10 +303,10 @@ pub fn known_failure(report: &TestReport) -> Option<TestReport> {
             let first = unexpected.first()?;
             let reason = Reason {
                 place: first.place(report.case.as_ref()?),
-                message: first.to_string(),
+                ..first.to_string().into()
             };
             failure.outcome = Outcome::Fail;
-            failure.why = Some(reason.to_string());
+            failure.why = Some(reason);
         }
         failure.output.as_mut()?.subtests = Some(Box::new(subtests));
     }
@@ -333,8 +340,7 @@ pub fn cause(report: &TestReport) -> String {
 /// Like [`cause`], but returns `None` if the message is [too vague](is_vague) without its values.
 pub fn shared_cause(report: &TestReport) -> Option<String> {
     let cause = first_reason(report).map(|reason| reason.cause());
-    let cause = cause.as_deref().map(without_uncaught);
-    if cause.is_some_and(is_vague) {
+    if cause.as_deref().is_some_and(is_vague) {
         return None;
     }
     let compared = clause(" (", report.comparison(), ")");
@@ -348,11 +354,8 @@ pub fn shared_cause(report: &TestReport) -> Option<String> {
 /// Whether a test crashed, and nothing is known about it except how its process ended.
 pub fn lacks_stack(report: &TestReport) -> bool {
     report.outcome == Outcome::Crash
-        && report.why
-            == report
-                .output
-                .as_ref()
-                .map(|output| output.exit.description())
+        && report.reason_kind() == Some(ReasonKind::BareExit)
+        && report.failing_line().is_none()
 }
 
 /// Returns the first line of a failure's message, or an empty string if it has no message.
@@ -360,28 +363,17 @@ pub fn message(report: &TestReport) -> String {
     let message = first_reason(report)
         .map(|reason| reason.message)
         .unwrap_or_default();
-    without_uncaught(message.lines().next().unwrap_or_default()).to_owned()
+    message.lines().next().unwrap_or_default().to_owned()
 }
 
 fn first_reason(report: &TestReport) -> Option<Reason> {
     // Omit the subtest's name, so that subtests with the same cause have the same message.
     match unexpected_subtests(report).first() {
-        Some(first) if report.outcome == Outcome::Fail => Some(Reason::parse(&first.summary())),
-        _ => report.reason(),
+        Some(first) if report.outcome == Outcome::Fail => {
+            Some(Reason::from_printed(&first.summary()))
+        }
+        _ => report.why.clone(),
     }
-}
-
-/// Strips the prefix with which the judge or the test262 harness marks an error that terminated the
-/// test.
-pub fn without_uncaught(message: &str) -> &str {
-    // The harness adds `Test262Error: ` to an error that has no name, which includes a Test262Error
-    // itself, so strip the duplicate.
-    let twice = message.strip_prefix("Test262:AsyncTestFailure:Test262Error: ");
-    twice
-        .filter(|rest| rest.starts_with("Test262Error: "))
-        .or_else(|| message.strip_prefix("Test262:AsyncTestFailure:"))
-        .or_else(|| message.strip_prefix("uncaught "))
-        .unwrap_or(message)
 }
 
 /// Returns the option that passes a failed test's seed to `command`, unless the command already

@@ -5,5 +5,6 @@ pub mod compiled;
 pub mod context;
 pub mod failed_tests;
 pub mod failure;
+pub mod page;
 pub mod slowest;
 pub mod summary;

@@ -7,9 +7,10 @@ pub mod reporters;
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
-    Arg, BuildHeader, Captured, CaseId, CrossCheck, EventKind, Exit, Finding, Forecast, LeftBehind,
-    Moment, Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress, Reporter,
-    Rounds, RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times,
+    Arg, BuildHeader, Captured, CaseId, CrossCheck, Diff, EventKind, Exit, Finding, Forecast,
+    LeftBehind, Moment, Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress,
+    Reason, ReasonKind, Reporter, Rounds, RunHeader, StopReason, Summary, TestCase, TestName,
+    TestReport, Times,
 };
 
 /// The run's start: 2023-11-14 22:13:20 UTC.
@@ -307,16 +308,19 @@ fn printed(mut report: TestReport, stdout: &str, stderr: &str) -> TestReport {
 }
 
 fn failing() -> TestReport {
-    let difference = "difference\n--- expected\n+++ actual\n@@ -1,2 +1,2 @@\n-one\n-two\n+1\n+2\n";
+    let difference = "@@ -1,2 +1,2 @@\n-one\n-two\n+1\n+2\n";
     let report = printed(
         report(2, "fails", Outcome::Fail, 120),
         "1\n2\n",
         "a warning <&>\n",
     );
-    let why = Some("line 1 of the output is not as in fails.out".into());
+    let why = Some(Reason::new(
+        ReasonKind::OutputDiffers,
+        "line 1 of the output is not as in fails.out".into(),
+    ));
     TestReport {
         why,
-        difference: Some(difference.into()),
+        difference: Some(Diff::for_tests(difference)),
         ..report
     }
 }

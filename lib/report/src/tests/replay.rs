@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
-    Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Event, EventKind, Exit, Expectation,
+    Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Diff, Event, EventKind, Exit, Expectation,
     InfraError, LeftBehind, Moment, Outcome, Output, Part, PeerRole, PeerUpdate, Place, Placement,
-    Program, Progress, Recipe, Reporter, RunEnd, RunningTest, StopReason, Summary, TestCase,
-    TestName, TestReport, Times,
+    Program, Progress, Reason, ReasonKind, Recipe, Reporter, RunEnd, RunningTest, SourceLine,
+    StopReason, Summary, TestCase, TestName, TestReport, Times,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option::{of as maybe, weighted};
@@ -263,30 +263,41 @@ prop_compose! {
 }
 
 prop_compose! {
+    fn reason()(
+        kind in select(&[ReasonKind::BareExit, ReasonKind::ErrorInDiff, ReasonKind::Other]),
+        place in maybe((text(), 1..999_usize)), message in text(),
+    ) -> Reason {
+        Reason { kind, place: place.map(|(file, line)| SourceLine { file, line }), message }
+    }
+}
+
+prop_compose! {
+    fn diff()(
+        stream in select(&[flotilla_messages::Stream::Stdout, flotilla_messages::Stream::Stderr]),
+        file in text(), is_inline in any::<bool>(), hunks in text(),
+    ) -> Diff {
+        Diff { stream, file, is_inline, hunks }
+    }
+}
+
+prop_compose! {
     fn attempt()(
         [suite, name, variant, id] in [(); 4].map(|()| text()),
-        [detail, why, difference, file, source] in [(); 5].map(|()| maybe(text())),
+        [detail, file, source] in [(); 3].map(|()| maybe(text())),
+        (why, difference) in (maybe(reason()), maybe(diff())),
         (test, as_expected, attempt) in (100..u64::MAX, any::<bool>(), 1..4_u32),
         outcome in select(&Outcome::ALL), place in place(), queued in duration(), transfer in duration(),
         case in weighted(0.9, case().boxed()), output in weighted(0.9, output().boxed()),
     ) -> TestReport {
         let name = TestName { suite, name, variant, detail, is_only_variant: false };
         TestReport {
-test: CaseId(test),
-case: case.map(|case| TestCase { name: name.clone(), id: id.clone(), ..case }),
-times: Times { queued, transfer },
-changed: ChangedInputs { files: Vec::from_iter(file), source },
-name,
-id,
-outcome,
-as_expected,
-why,
-difference,
-output,
-place,
-attempt,
-..TestReport::for_tests("t")
-}
+            test: CaseId(test),
+            case: case.map(|case| TestCase { name: name.clone(), id: id.clone(), ..case }),
+            times: Times { queued, transfer },
+            changed: ChangedInputs { files: Vec::from_iter(file), source },
+            name, id, outcome, as_expected, why, difference, output, place, attempt,
+            ..TestReport::for_tests("t")
+        }
     }
 }
 

@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_messages::{
-    CaseId, Cases, Event, EventKind, Exit, Outcome, Reason, RunEnd, Shortcut, TestName, TestReport,
+    CaseId, Cases, Event, EventKind, Exit, Outcome, RunEnd, Shortcut, TestName, TestReport,
     untrusted_text,
 };
 use flotilla_suites::Provenance;
 use serde::Serialize;
 
 use super::{Sheet, machine, time};
-use crate::results::failure::{
-    MAX_SUBTESTS, cross_check_note, remaining_subtests, without_uncaught,
-};
+use crate::results::failure::{MAX_SUBTESTS, cross_check_note, remaining_subtests};
 use crate::results::summary::SubtestCounts;
 use crate::text::format::clause;
 
@@ -99,6 +97,9 @@ pub struct Finding {
     pub unexpected: bool,
     /// The judge's explanation, or why the test did not run.
     reason: Option<String>,
+    /// The reason's message, which is not repeated as a line of output.
+    #[serde(skip)]
+    message: String,
     /// Additional unexpected subtests, followed by the subtest counts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     subtests: Vec<String>,
@@ -262,7 +263,7 @@ impl<'a> TestSearch<'a> {
         let mut finding = self.finding(
             &report.name,
             verdict,
-            report.why.clone().or_else(|| exit_description(report)),
+            report.explanation().or_else(|| exit_description(report)),
         );
         finding.run_result.peer = report.place.peer().map(String::from);
         finding.run_result.duration = report
@@ -275,6 +276,7 @@ impl<'a> TestSearch<'a> {
             && expectation.is_some_and(|expected| expected.outcomes.len() > 1);
         Finding {
             id: Some(report.id.clone()),
+            message: report.why.clone().unwrap_or_default().message,
             subtests: subtest_lines(report),
             output: report
                 .unexpected_attempts()
@@ -422,8 +424,7 @@ impl Finding {
             self.reason.iter().filter_map(|why| why.lines().next()),
         );
         sheet.rows("subtests", &self.subtests);
-        let reason = Reason::parse(self.reason.as_deref().unwrap_or_default());
-        let message = without_uncaught(&reason.message);
+        let message = &self.message;
         let mut output = self.output.clone();
         output.retain(|line| message.is_empty() || !line.contains(message));
         sheet.rows("output", output);

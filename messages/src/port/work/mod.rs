@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::inputs::{DifferencePiece, Digest, MAX_BASES, MAX_PACK_SIZE, Pack};
+use crate::judge::Diff;
 use crate::{Judgement, Outcome, Output, TestCase, TestName};
 
 /// The default port number.
@@ -165,7 +166,7 @@ pub struct JudgedRun {
     pub judgement: Judgement,
     /// The diff from the expected file, if the test has one and failed. At most
     /// [`MAX_DIFFERENCE`](crate::judge::MAX_DIFFERENCE) bytes, plus a few lines.
-    pub difference: Option<String>,
+    pub difference: Option<Diff>,
     /// The preceding attempt in a warm engine, if it crashed or had a different result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warm_attempt: Option<Box<JudgedRun>>,
@@ -189,7 +190,7 @@ impl JudgedRun {
         let streams = output.stdout.bytes.len() + output.stderr.bytes.len();
         let diagnosis = output.diagnosis.as_ref().map_or(0, |found| found.size());
         let subtests = output.subtests.as_ref().map_or(0, |all| all.size());
-        let difference = self.difference.as_ref().map_or(0, String::len);
+        let difference = self.difference.as_ref().map_or(0, |diff| diff.hunks.len());
         let warm = self.warm_attempt.as_ref().map_or(0, |warm| warm.size());
         streams + diagnosis + subtests + difference + warm
     }

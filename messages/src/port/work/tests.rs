@@ -69,7 +69,7 @@ fn messages() -> Vec<WorkMessage> {
     let differing = RemoteEnding::Judged(JudgedRun {
         output: output.clone(),
         judgement: judgement.clone(),
-        difference: Some("-a\n+b".into()),
+        difference: Some(Diff::for_tests("-a\n+b")),
         warm_attempt: None,
     });
     let judged = RemoteEnding::Judged(JudgedRun {

@@ -205,7 +205,7 @@ impl Audit {
             test.id.0
         );
         for attempt in verdict.all_attempts() {
-            let stamp = attempt.why.as_deref().unwrap_or_default();
+            let stamp = &attempt.explanation().unwrap_or_default();
             let is_real = self.results.get(stamp) == Some(&(test.id, attempt.outcome));
             assert!(
                 is_real,

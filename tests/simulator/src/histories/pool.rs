@@ -123,7 +123,7 @@ impl Pool {
         };
         let judgement = Judgement {
             outcome,
-            why: Some(stamp(test.id, lease, room.here)),
+            why: Some(stamp(test.id, lease, room.here).into()),
         };
         let judged = LeaseResult::Judged(Box::new(Judged::from_output(case, output, judgement)));
         self.answer(

@@ -181,7 +181,7 @@ fn result(ending: &LeaseResult) -> String {
     format!(
         "{} ({})",
         judged.run.judgement.outcome,
-        judged.run.judgement.why.as_deref().unwrap_or_default()
+        judged.run.judgement.explanation().unwrap_or_default()
     )
 }
 

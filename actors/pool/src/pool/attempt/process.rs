@@ -180,7 +180,7 @@ pub(super) fn until_judged<E>(
         output.started = started;
         let suspended = suspended.map(|why| Judgement {
             outcome: Outcome::Fail,
-            why: Some(why),
+            why: Some(why.into()),
         });
         if let Some(judgement) = suspended.or_else(|| judging.judge(&output, regexes)) {
             output.subtests = judging.subtests;

@@ -49,8 +49,7 @@ fn describe_tests(tests: &[Recipe]) -> String {
 
 /// Returns why a run failed, without the paths and addresses that vary between processes.
 fn cause(run: &JudgedRun) -> Option<String> {
-    let why = run.judgement.why.as_deref()?;
-    Some(Reason::parse(why).cause())
+    run.judgement.why.as_ref().map(Reason::cause)
 }
 
 /// The result of running a test in a warm engine.

@@ -647,15 +647,16 @@ fn sanitize(run: &mut JudgedRun, output_cap: usize) {
     run.output.stdout.cut_to(output_cap);
     run.output.stderr.cut_to(output_cap);
     // The judge's messages also come from the peer, so they are untrusted.
-    run.judgement.why = run
-        .judgement
-        .why
-        .take()
-        .map(|why| untrusted_lines(why, LONG));
-    run.difference = run
-        .difference
-        .take()
-        .map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
+    if let Some(why) = &mut run.judgement.why {
+        why.message = untrusted_lines(&why.message, LONG);
+        if let Some(place) = &mut why.place {
+            place.file = untrusted_text(&place.file, LONG);
+        }
+    }
+    if let Some(diff) = &mut run.difference {
+        diff.file = untrusted_text(&diff.file, LONG);
+        diff.hunks = untrusted_lines(&diff.hunks, MAX_DIFFERENCE + LONG);
+    }
     if let Some(diagnosis) = &mut run.output.diagnosis {
         diagnosis.sanitize_from_peer();
     }

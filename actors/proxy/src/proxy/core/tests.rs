@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{LeaseUpdate, MAX_LEASES, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::{Codec, Limits};
-use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output};
+use flotilla_messages::{CaseId, Diff, Exit, Judgement, Outcome, Output};
 use flotilla_net::link::End;
 use flotilla_pool::executor::{ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
 use flotilla_scheduler::fake;
@@ -251,9 +251,9 @@ fn messages_from_a_peers_judge_are_escaped_and_limited() {
     let why = format!("\u{1b}]0;mine\u{7} \u{202e}{}", "x".repeat(3000));
     let judgement = Judgement {
         outcome: Outcome::Fail,
-        why: Some(why),
+        why: Some(why.into()),
     };
-    let difference = Some("-a\tb\n+c\u{1b}[2J\n".to_owned());
+    let difference = Some(Diff::for_tests("-a\tb\n+c\u{1b}[2J\n"));
     let output = Output {
         exit: Exit::Code(1),
         ..Output::default()
@@ -268,15 +268,15 @@ fn messages_from_a_peers_judge_are_escaped_and_limited() {
     let [(1, LeaseResult::Judged(judged))] = bench.answers()[..] else {
         panic!("{:?}", bench.answers())
     };
-    let why = judged.run.judgement.why.as_deref().unwrap();
+    let why = judged.run.judgement.explanation().unwrap();
     assert!(
         why.starts_with(r"\x1b]0;mine\x07 \u{202e}xxx") && why.ends_with("x..."),
         "{why}"
     );
     assert!(why.chars().count() <= 2000);
     assert_eq!(
-        judged.run.difference.as_deref(),
-        Some("-a\tb\n+c\\x1b[2J\n"),
+        judged.run.difference,
+        Some(Diff::for_tests("-a\tb\n+c\\x1b[2J\n")),
         "lines stay lines"
     );
 }

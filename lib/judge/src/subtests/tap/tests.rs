@@ -35,7 +35,7 @@ fn judged(tap: &str, code: i32, known: &[&str]) -> (String, Vec<String>) {
         .iter()
         .flat_map(|all| all.without_harness());
     let subtests = subtests.map(|one| format!("{}={}", one.name.as_ref().unwrap(), one.status));
-    let why = judgement.why.unwrap_or_default();
+    let why = judgement.explanation().unwrap_or_default();
     (format!("{} {why}", judgement.outcome), subtests.collect())
 }
 
@@ -127,7 +127,7 @@ fn a_long_output_is_read_while_it_goes_by() {
     }
     let output = Output::for_tests("", Exit::Code(1));
     let judgement = judging.judge(&output, &RegexCache::default()).unwrap();
-    assert_eq!(judgement.why.unwrap(), "\"last\" is FAIL");
+    assert_eq!(judgement.explanation().unwrap(), "\"last\" is FAIL");
     assert_eq!(judging.subtests.unwrap().without_harness().count(), 100_000);
 }
 

@@ -3,18 +3,18 @@
 use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-use flotilla_judge::{UnexpectedSubtest, hunk_lines, is_about_stderr};
-use flotilla_messages::judge::INLINE_TEXT_OF;
+use flotilla_judge::UnexpectedSubtest;
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
 use flotilla_messages::{
-    Exit, Judge, Outcome, Reason, SourceExcerpt, SourceLine, SubtestStatus, TestName, TestReport,
+    Diff, Exit, Judge, Outcome, Reason, ReasonKind, SourceExcerpt, SourceLine, Stream,
+    SubtestStatus, TestName, TestReport,
 };
 
 use super::printed::{Printed, relative};
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{heading, joined};
-use crate::results::failure::{self, MAX_SUBTESTS, style_in_diff, without_uncaught};
+use crate::results::failure::{self, MAX_SUBTESTS, style_in_diff};
 use crate::text::format::{clause, command_line, counted, cut, sentence, shortened};
 use crate::text::stream::{Console, Style};
 
@@ -203,7 +203,11 @@ impl Block {
             text: String::new(),
         };
         let attempt = &self.attempt;
-        let Reason { place, message } = self.reason();
+        let Reason {
+            kind,
+            place,
+            message,
+        } = self.reason();
         let Some(output) = &attempt.output else {
             lines.add_message(&relative(&message, &context.root));
             return lines;
@@ -214,16 +218,15 @@ impl Block {
             .and_then(|found| found.source.as_ref());
         let mut printed = Printed::new(output, &context.root);
         let column = place.as_ref().and_then(|place| printed.column(place));
-        let message =
-            printed.take_message(without_uncaught(&message), place.as_ref(), source.is_some());
+        let message = printed.take_message(&message, place.as_ref(), source.is_some());
         let difference = attempt
             .difference
-            .as_deref()
+            .as_ref()
             .filter(|_| attempt.outcome == Outcome::Fail);
 
         let subtests = failure::unexpected_subtests(attempt);
         let is_redundant = match difference {
-            Some(difference) => makes_message_redundant(difference, &message),
+            Some(difference) => kind == ReasonKind::OutputDiffers && is_plainly_visible(difference),
             None => attempt.outcome == Outcome::Fail && !subtests.is_empty(),
         };
         if !is_redundant {
@@ -237,8 +240,9 @@ impl Block {
         }) {
             printed.drop_tap();
         }
-        let is_in_expected =
-            |place: &SourceLine| difference.map(expected_file) == Some(&place.file);
+        let is_in_expected = |place: &SourceLine| {
+            difference.is_some_and(|diff| !diff.is_inline && diff.file == place.file)
+        };
         let (expected_place, place) = match place {
             Some(place) if is_in_expected(&place) => (Some(place), None),
             place => (None, place),
@@ -263,7 +267,7 @@ impl Block {
             lines.add_difference(difference, expected_place.map(|place| place.line));
             let judge = attempt.case.as_ref().map(|case| &case.judge);
             printed.drop_diffed_streams(
-                is_about_stderr(difference),
+                difference.stream == Stream::Stderr,
                 judge.is_some_and(Judge::needs_whole_output),
             );
         }
@@ -291,16 +295,20 @@ impl Block {
 
     fn reason(&self) -> Reason {
         let attempt = &self.attempt;
+        let fallback = if attempt.outcome == Outcome::Timeout {
+            "timed out"
+        } else {
+            "failed"
+        };
+        let mut reason = attempt.why.clone().unwrap_or(fallback.into());
         match (attempt.outcome, &attempt.case) {
             (Outcome::Timeout, Some(case)) => {
-                let limit = case.timeout.as_secs_f64();
-                let why = attempt.why.as_deref().unwrap_or_default();
-                // The judge's message omits the duration, so insert it.
-                Reason::parse(&why.replacen("timed out", &format!("timed out after {limit} s"), 1))
+                reason.append(&format!(" after {} s", case.timeout.as_secs_f64()))
             }
-            (Outcome::Pass, _) => Reason::parse("passed unexpectedly"),
-            _ => attempt.reason().unwrap_or_else(|| Reason::parse("failed")),
+            (Outcome::Pass, _) => reason = "passed unexpectedly".into(),
+            _ => {}
         }
+        reason
     }
 
     /// Returns the most useful follow-up command, with its label.
@@ -385,42 +393,23 @@ fn only_differs_from_file(attempt: &TestReport) -> bool {
         .as_ref()
         .is_some_and(|case| case.update.is_some());
     attempt.outcome == Outcome::Fail
-        && (has_update_command || attempt.difference.as_deref().is_some_and(is_from_file))
-        && attempt
-            .reason()
-            .is_some_and(|reason| is_about_lines(&reason.message))
+        && (has_update_command
+            || attempt
+                .difference
+                .as_ref()
+                .is_some_and(|diff| !diff.is_inline))
+        && matches!(
+            attempt.reason_kind(),
+            Some(ReasonKind::OutputDiffers | ReasonKind::ErrorInDiff)
+        )
 }
 
-/// Whether a message only reports the line at which the output diverges from the expected output.
-fn is_about_lines(message: &str) -> bool {
-    message.starts_with("line ")
-        || message.starts_with("unexpected line ")
-        || message.contains(" ends after line ")
-}
-
-/// Whether the diff makes the message redundant: the message only quotes its start, and the change
-/// is plainly visible.
-fn makes_message_redundant(difference: &str, message: &str) -> bool {
-    let first = |sign| {
-        hunk_lines(difference)
-            .find_map(|line| line.strip_prefix(sign))
-            .unwrap_or_default()
-    };
-    let [expected, actual] = ['-', '+'].map(first);
+/// Whether the first change in a diff can be seen without a message that quotes it.
+fn is_plainly_visible(difference: &Diff) -> bool {
+    let [expected, actual] =
+        ['-', '+'].map(|sign| difference.lines_with(sign).next().unwrap_or_default());
     let fits_on_line = expected.len().max(actual.len()) < MAX_COLUMNS / 2;
-    is_about_lines(message) && fits_on_line && expected.trim() != actual.trim()
-}
-
-/// Returns the file name from the second line of a diff. The first line is a title.
-fn expected_file(difference: &str) -> &str {
-    let line = difference.lines().nth(1).unwrap_or_default();
-    line.trim_start_matches("--- ")
-}
-
-/// Whether a diff is against an expected-output file, which `--update` can rewrite, rather than
-/// inline comments.
-fn is_from_file(difference: &str) -> bool {
-    !expected_file(difference).starts_with(INLINE_TEXT_OF)
+    fits_on_line && expected.trim() != actual.trim()
 }
 
 /// The lines below the heading of a block.
@@ -528,15 +517,15 @@ impl Lines<'_> {
 
     /// Adds the start of a unified diff. Long runs of added or removed lines are truncated so that
     /// both sides are visible. `line` is the first differing line in the expected-output file.
-    fn add_difference(&mut self, difference: &str, line: Option<usize>) {
-        let stream = if is_about_stderr(difference) {
+    fn add_difference(&mut self, difference: &Diff, line: Option<usize>) {
+        let stream = if difference.stream == Stream::Stderr {
             "stderr"
         } else {
             "the output"
         };
         let title = format!(
             "{stream} (+) differs from {}{} (-)",
-            expected_file(difference),
+            difference.expected_name(),
             clause(":", line, "")
         );
         let style = if self.text.is_empty() {
@@ -556,7 +545,7 @@ impl Lines<'_> {
                 line
             }
         };
-        let lines = Vec::from_iter(hunk_lines(difference).skip(1).map(without_numbers));
+        let lines = Vec::from_iter(difference.hunks.lines().skip(1).map(without_numbers));
         let mut shown = 0;
         for run in lines.chunk_by(|one, next| one.get(..1) == next.get(..1)) {
             if shown >= MAX_LINES {

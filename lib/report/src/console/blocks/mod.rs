@@ -161,7 +161,10 @@ impl Blocks {
         let signature = if self.context.reported.is_repeated() {
             (cause.clone().unwrap_or_default(), None)
         } else {
-            (failure::expectation(attempt), attempt.difference.as_ref())
+            (
+                failure::expectation(attempt),
+                attempt.difference.as_ref().map(|diff| &diff.hunks),
+            )
         };
         let key = self
             .keys

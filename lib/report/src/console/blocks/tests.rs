@@ -23,7 +23,7 @@ fn failure(name: &str, why: &str, stderr: &str) -> TestReport {
     TestReport {
         outcome: Outcome::Fail,
         as_expected: false,
-        why: Some(why.into()),
+        why: Some(flotilla_messages::Reason::from_printed(why)),
         output: Some(output),
         ..TestReport::for_tests(name)
     }
@@ -157,7 +157,7 @@ fn a_message_that_was_cut_within_a_long_word_keeps_its_end() {
 #[test]
 fn the_further_lines_of_a_message_that_is_printed_twice_appear_once() {
     let stderr = "Test262:Uncaught:runtime:Error: first\nsecond\nError: first\nsecond";
-    let block = block_of("uncaught Error: first", stderr);
+    let block = block_of("Error: first", stderr);
     assert_eq!(block.matches("second").count(), 1, "{block}");
 }
 

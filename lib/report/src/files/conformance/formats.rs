@@ -6,29 +6,21 @@ use std::time::SystemTime;
 use flotilla_messages::Conclusion;
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_suites::Scoring;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::html;
 use serde_json::json;
 
-use super::scores::{Score, Scores};
+use super::scores::{FEATURE_RULE, Score, Scores};
+use super::view::{view_data, without_paths};
 use crate::record::Versions;
+use crate::results::page::document;
 use crate::text::format::{clause, sentence, time};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
-/// The page's stylesheet.
-const STYLE: &str = concat!(
-    include_str!("../../../assets/base.css"),
-    include_str!("page.css")
-);
-/// The directory depth on the page, where directories are collapsible.
-const PAGE_DEPTH: usize = 4;
-/// The directory depth in the other formats.
+/// The directory depth in Markdown and JSON.
 const TABLE_DEPTH: usize = 2;
 /// The width of the bars on the console.
 const BAR_COLUMNS: u64 = 20;
-/// A user-facing explanation of [`Scores::features`].
-const FEATURE_RULE: &str =
-    "A feature's score excludes files that also need another, entirely missing feature.";
 
 /// The rows of a table: a name and its score.
 type Rows = Vec<(String, Score)>;
@@ -141,51 +133,31 @@ impl ScoreCard<'_> {
         format!("{document:#}\n")
     }
 
-    /// Returns a self-contained HTML page without scripts.
+    /// Returns a self-contained HTML page. It is meant to be published, so it omits paths and the
+    /// details of the run's conclusion, which may name machines.
     pub fn page(&self) -> String {
-        let tree = Vec::from_iter(self.scores.directories(PAGE_DEPTH));
-        let lists = [
-            ("Features", features(self.scores), FEATURE_RULE),
-            ("Editions", self.scores.editions(), ""),
-            (
-                "Other scopes",
-                self.scores.other_scopes(),
-                "These files are not part of the score.",
-            ),
-        ];
-        let page = html! {
-            (DOCTYPE)
-            html lang="en" {
-                head {
-                    meta charset="utf-8";
-                    meta name="viewport" content="width=device-width, initial-scale=1";
-                    title { (self.title()) }
-                    style { (PreEscaped(STYLE)) }
-                }
-                body.wrap {
-                    header {
-                        h1 { (self.title()) }
-                        p.muted { (self.counts()) }
-                        p.muted { (self.provenance()) }
-                        @if let Some(warning) = self.warning() { p.note.warn { (warning) } }
-                    }
-                    section.card {
-                        h2 { @if self.scores.scoring == Scoring::ByModule { "Modules" } @else { "Directories" } }
-                        (branches(&tree))
-                    }
-                    div.side {
-                        @for (title, rows, note) in lists.iter().filter(|(_, rows, _)| !rows.is_empty()) {
-                            section.card {
-                                h2 { (title) }
-                                p.muted { (note) }
-                                @for (name, score) in rows { div.row { (cells(name, *score)) } }
-                            }
-                        }
-                    }
-                }
-            }
+        let mut warning = self.warning();
+        let is_about_selection = self.partial_because.is_some() && self.conclusion.gaps.is_empty();
+        if warning.is_some() && !is_about_selection {
+            warning = Some(format!(
+                "{}. Tests without a result are not counted.",
+                self.conclusion.headline()
+            ));
+        }
+        let header = html! {
+            header.top { div.wrap.stack.score-header {
+                h1 { (self.title()) }
+                p { (self.counts()) }
+                p.muted { (without_paths(&self.provenance())) }
+                @if let Some(warning) = warning { p.note.warn { (without_paths(&warning)) } }
+            } }
         };
-        page.into_string()
+        document(
+            &self.title(),
+            header,
+            "scorePage(data);",
+            &view_data(self.scores),
+        )
     }
 
     /// Returns an SVG image for a README.
@@ -256,7 +228,7 @@ pub fn overview(scores: &Scores, console: &Console) -> String {
 }
 
 /// Returns the rows of the directories down to a depth.
-pub fn directories(scores: &Scores, depth: usize) -> Rows {
+fn directories(scores: &Scores, depth: usize) -> Rows {
     scores
         .directories(depth)
         .into_iter()
@@ -264,21 +236,12 @@ pub fn directories(scores: &Scores, depth: usize) -> Rows {
         .collect()
 }
 
-/// Returns the rows of the features. An engine that lacks a feature still passes its negative
-/// tests, so such scores are flagged.
-pub fn features(scores: &Scores) -> Rows {
-    let working = scores.working_features();
+/// Returns the rows of the features.
+fn features(scores: &Scores) -> Rows {
     let mut rows = Rows::new();
-    for (name, score) in scores.features() {
-        let only_negatives_pass = score.passed > 0 && !working.contains(name);
-        let mark = if only_negatives_pass {
-            " (only negative tests pass)"
-        } else {
-            ""
-        };
-        rows.push((format!("{name}{mark}"), score));
+    for (name, score, note) in scores.features_with_notes() {
+        rows.push((format!("{name}{}", clause(" (", note, ")")), score));
     }
-    rows.sort_by_cached_key(|(name, _)| name.to_lowercase());
     rows
 }
 
@@ -343,31 +306,6 @@ fn table(title: &str, rows: &Rows) -> String {
     text
 }
 
-/// Renders directories, each followed by its descendants, as a collapsible tree.
-fn branches(directories: &[(Vec<&str>, Score)]) -> Markup {
-    let level = directories.first().map_or(0, |(path, _)| path.len());
-    let groups = directories.chunk_by(|_, (next, _)| next.len() > level);
-    html! {
-        @for ((path, score), below) in groups.filter_map(<[_]>::split_first) {
-            @let cells = cells(path.last().unwrap_or(&""), *score);
-            @if below.is_empty() {
-                div.row { (cells) }
-            } @else {
-                details open[level == 1] { summary.row { (cells) } (branches(below)) }
-            }
-        }
-    }
-}
-
-fn cells(name: &str, score: Score) -> Markup {
-    html! {
-        span.name { (on_one_line(name)) }
-        span.number.muted title={ (score.failed()) " fail, " (score.skipped) " skipped" } { (score.passed) " / " (score.tests) }
-        progress value=(score.rate()) {}
-        span.number { (score.percent()) }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use flotilla_messages::RunEnd;
@@ -407,11 +345,12 @@ mod tests {
     }
 
     #[test]
-    fn the_page_nests_directories_and_escapes_their_names() {
+    fn the_page_escapes_names_and_omits_paths_and_the_cause_of_an_abort() {
         let page = card(&sample(), None).page();
-        assert!(page.contains("<title>test262 on myjs: 22.2 %</title>"));
-        assert!(page.contains("&lt;types&gt;") && !page.contains("<types>"));
-        assert_eq!(page.matches("<details open>").count(), 2);
-        assert_eq!(page.matches("<details>").count(), 1);
+        assert!(page.contains("<h1>test262 on myjs: 22.2 %</h1>"));
+        assert!(page.contains("u003ctypes>") && !page.contains("<types>"));
+        let page = card(&sample(), Some("the selection was: /home/me/a")).page();
+        assert!(page.contains("22.2 % (partial)</h1>"));
+        assert!(!page.contains("no disk") && !page.contains("/home/me"));
     }
 }

@@ -2,20 +2,20 @@
 //! `--conformance`.
 //!
 //! [`scores`] computes the scores, and [`formats`] renders them as Markdown, JSON, a page and a
-//! badge.
+//! badge. [`view`] prepares the tables of that page, which the HTML report shows too.
 
 mod formats;
 mod scores;
+mod view;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use flotilla_messages::{Cases, Event, EventKind, Reporter, RunEnd};
-use flotilla_suites::{TEST262, WPT};
 use formats::ScoreCard;
-pub use formats::{directories, features};
-pub use scores::{Score, Scorer, Scores};
+pub use scores::Scorer;
+pub use view::view_data;
 
 use crate::files::ReportFile;
 use crate::record::Versions;
@@ -32,8 +32,8 @@ pub struct Conformance {
     files: Vec<ReportFile>,
     scorer: Scorer,
     cases: Arc<dyn Cases>,
-    /// The test selection, if it may not cover the whole suite.
-    partial_selection: Option<String>,
+    /// See [`Context::partial_because`].
+    partial_because: Option<String>,
     /// The file name of the engine.
     engine: String,
     /// When the run started.
@@ -56,17 +56,12 @@ impl Conformance {
         cases: Arc<dyn Cases>,
         context: &Context,
     ) -> Self {
-        let selection = context.selection_with_shard();
-        let others = selection.replace(Context::ALL_TESTS, "");
-        let is_whole = others.split_whitespace().all(|word| {
-            [TEST262, WPT].contains(&word.trim_end_matches('/')) || word == "--run-skipped"
-        });
         Self {
             console,
             files,
             scorer,
             cases,
-            partial_selection: (!is_whole).then_some(selection),
+            partial_because: context.partial_because(),
             engine: String::new(),
             started: SystemTime::now(),
             versions: context.versions.clone(),
@@ -84,16 +79,14 @@ impl Conformance {
         }
         let scores = self.scorer.scores();
         let conclusion = end.conclusion();
-        let selection_note = self
-            .partial_selection
-            .as_ref()
-            .map(|selection| format!("the selection was: {selection}"));
         let card = ScoreCard {
             scores,
             engine: &self.engine,
             started: self.started,
             versions: &self.versions,
-            partial_because: conclusion.incomplete_because().or(selection_note),
+            partial_because: conclusion
+                .incomplete_because()
+                .or(self.partial_because.clone()),
             conclusion,
         };
         let count = scores.total().tests;

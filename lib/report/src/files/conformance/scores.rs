@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{
-    CaseId, Cases, Labels, Outcome, Subtest, SubtestStatus, Subtests, TestName, TestReport,
+    CaseId, Cases, Labels, Outcome, Reason, SubtestStatus, Subtests, TestCase, TestName, TestReport,
 };
 use flotilla_suites::{Edition, Hints, Scoring, TEST262, WPT};
 use serde::{Serialize, Serializer};
@@ -14,6 +14,10 @@ use crate::record::RunInfo;
 
 /// A function that returns the labels of a test.
 pub type Lookup = Box<dyn Fn(CaseId) -> Option<Labels>>;
+
+/// A user-facing explanation of [`Scores::features`].
+pub const FEATURE_RULE: &str =
+    "A feature's score excludes files that also need another, entirely missing feature.";
 
 /// The points of a file that passes entirely.
 const FULL_POINTS: u64 = 1_000_000_000;
@@ -32,6 +36,12 @@ pub struct Score {
     /// [`FULL_POINTS`].
     #[serde(serialize_with = "in_files")]
     points: u64,
+    /// The number of WPT subtests that passed.
+    #[serde(skip)]
+    pub passed_subtests: u64,
+    /// The number of WPT subtests that were reported.
+    #[serde(skip)]
+    pub subtests: u64,
 }
 
 /// Serializes points as a number of files, which may be fractional.
@@ -40,8 +50,15 @@ fn in_files<S: Serializer>(points: &u64, serializer: S) -> Result<S::Ok, S::Erro
 }
 
 impl Score {
-    fn add(&mut self, file: &ScoredFile) {
-        let points = file.points.values().sum::<u64>() / file.points.len() as u64;
+    /// Counts a file.
+    pub(super) fn add(&mut self, file: &ScoredFile) {
+        let mut points = 0;
+        for run in file.runs.values() {
+            points += run.points;
+            self.passed_subtests += run.passed_subtests;
+            self.subtests += run.subtests;
+        }
+        points /= file.runs.len() as u64;
         self.points += points;
         self.passed += u64::from(points == FULL_POINTS);
         self.skipped += u64::from(file.result == FileResult::Skipped && points == 0);
@@ -68,19 +85,72 @@ impl Score {
     }
 }
 
-/// Returns the points for the share of a file's subtests that pass.
-fn points_of(subtests: &Subtests) -> u64 {
-    let passes = |subtest: &&Subtest| subtest.status == SubtestStatus::Pass;
-    let passed = subtests.without_harness().filter(passes).count() as u64;
-    let mut all = subtests.without_harness().count() as u64;
-    // A harness error may have prevented further subtests from being created, so don't award full
-    // points.
-    if passed == all && !subtests.is_complete() || all == 0 {
-        all += 1;
+/// What one run of a file contributes to the score. Worse runs sort first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct ScoredRun {
+    points: u64,
+    /// Why it failed. Reversed, so that a failure sorts before a skip.
+    cause: Reverse<Option<Cause>>,
+    passed_subtests: u64,
+    subtests: u64,
+}
+
+/// Why a run failed, whether or not that was expected.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Cause {
+    /// See [`Reason::cause`].
+    pub text: String,
+    /// The failing line of the test's own file, from 1.
+    pub line: Option<usize>,
+}
+
+impl Cause {
+    fn of(report: &TestReport) -> Option<Self> {
+        if let Some(subtests) = report.subtests()
+            && subtests.process == Outcome::Pass
+        {
+            let failing = subtests.with_failures_as_unexpected()?;
+            let first = flotilla_judge::unexpected_subtests(&failing)
+                .into_iter()
+                .next()?;
+            return Some(Self {
+                text: Reason::from_printed(&first.summary()).cause(),
+                line: first.line,
+            });
+        }
+        let text = match &report.why {
+            _ if report.outcome == Outcome::Skip => return None,
+            // Such a reason may contain commands and the names of machines.
+            _ if report.output.is_none() => "the test could not be run".into(),
+            why => why.as_ref()?.cause(),
+        };
+        let source = report.case.as_ref().and_then(TestCase::source_file);
+        let place = report
+            .failing_line()
+            .filter(|place| source == Some(&place.file));
+        Some(Self {
+            text,
+            line: place.map(|place| place.line),
+        })
     }
-    match subtests.process {
-        Outcome::Crash => 0,
-        _ => FULL_POINTS * passed / all,
+}
+
+impl ScoredRun {
+    /// Awards points for the share of the subtests that pass.
+    fn count(&mut self, subtests: &Subtests) {
+        for subtest in subtests.without_harness() {
+            self.passed_subtests += u64::from(subtest.status == SubtestStatus::Pass);
+            self.subtests += 1;
+        }
+        let mut all = self.subtests;
+        // A harness error may have prevented further subtests from being created, so don't award
+        // full points.
+        if self.passed_subtests == all && !subtests.is_complete() || all == 0 {
+            all += 1;
+        }
+        if subtests.process != Outcome::Crash {
+            self.points = FULL_POINTS * self.passed_subtests / all;
+        }
     }
 }
 
@@ -92,25 +162,45 @@ enum FileResult {
     Failed,
 }
 
+/// A test file and its results.
 #[derive(Debug)]
-struct ScoredFile {
+pub(super) struct ScoredFile {
     /// The file's directory, or its Node.js module.
-    directory: String,
-    edition: Edition,
+    pub directory: String,
+    pub edition: Edition,
     features: Vec<String>,
     is_negative: bool,
     result: FileResult,
-    /// The points of the worst run of each WPT variant, such as `?1-10`. Never empty.
-    points: BTreeMap<String, u64>,
+    /// The worst run of each WPT variant, such as `?1-10`. Never empty.
+    runs: BTreeMap<String, ScoredRun>,
+}
+
+impl ScoredFile {
+    /// Returns why its first failing variant failed.
+    pub fn cause(&self) -> Option<&Cause> {
+        self.runs.values().find_map(|run| run.cause.0.as_ref())
+    }
+
+    /// Returns the features that it [counts towards](Scores::features), given the `missing` ones.
+    pub fn counted_features(&self, missing: &BTreeSet<&str>) -> Vec<&str> {
+        let mut features = Vec::from_iter(self.features.iter().map(String::as_str));
+        features.retain(|feature| {
+            self.features
+                .iter()
+                .all(|other| other == feature || !missing.contains(other.as_str()))
+        });
+        features
+    }
 }
 
 /// The scores of a run.
 #[derive(Debug, Default)]
 pub struct Scores {
-    files: BTreeMap<String, ScoredFile>,
+    /// The files that count towards the score, by name.
+    pub(super) files: BTreeMap<String, ScoredFile>,
     /// WPT's `.window.js` and `.worker.js` files. They are optional for hosts, so they are scored
     /// separately.
-    other_scope_files: BTreeMap<String, ScoredFile>,
+    pub(super) other_scope_files: BTreeMap<String, ScoredFile>,
     /// The scoring method. Only test262 has editions and features, and Node.js uses modules instead
     /// of directories.
     pub scoring: Scoring,
@@ -190,31 +280,38 @@ impl Scores {
         let missing = self.missing_features();
         let mut scores: BTreeMap<&str, Score> = BTreeMap::new();
         for file in self.files.values() {
-            for feature in &file.features {
-                let is_other_missing =
-                    |other: &String| other != feature && missing.contains(other.as_str());
-                if !file.features.iter().any(is_other_missing) {
-                    scores.entry(feature).or_default().add(file);
-                }
+            for feature in file.counted_features(&missing) {
+                scores.entry(feature).or_default().add(file);
             }
         }
         scores
     }
 
-    /// Returns the features with a passing test that is not negative (does not expect an error).
-    pub fn working_features(&self) -> BTreeSet<&str> {
-        let mut features = BTreeSet::new();
+    /// Returns the [features](Self::features) in alphabetical order. An engine that lacks a feature
+    /// still passes its negative tests, so such scores have a note.
+    pub fn features_with_notes(&self) -> Vec<(&str, Score, Option<&'static str>)> {
+        let mut working = BTreeSet::new();
         for file in self.files.values() {
             if file.result == FileResult::Passed && !file.is_negative {
-                features.extend(file.features.iter().map(String::as_str));
+                working.extend(file.features.iter().map(String::as_str));
             }
         }
-        features
+        let mut rows = Vec::new();
+        for (name, score) in self.features() {
+            let is_misleading = score.passed > 0 && !working.contains(name);
+            rows.push((
+                name,
+                score,
+                is_misleading.then_some("only negative tests pass"),
+            ));
+        }
+        rows.sort_by_cached_key(|(name, ..)| name.to_lowercase());
+        rows
     }
 
     /// Returns the features for which no file passes. Excludes a feature if all of its files also
     /// need a larger missing feature, which explains their failure.
-    fn missing_features(&self) -> BTreeSet<&str> {
+    pub(super) fn missing_features(&self) -> BTreeSet<&str> {
         let mut files_of: BTreeMap<&str, Vec<&ScoredFile>> = BTreeMap::new();
         for file in self.files.values() {
             for feature in &file.features {
@@ -283,23 +380,32 @@ impl Scorer {
             Outcome::Skip => FileResult::Skipped,
             Outcome::Fail | Outcome::Crash | Outcome::Timeout => FileResult::Failed,
         };
-        let points = match report.subtests() {
-            Some(subtests) if self.scores.scoring == Scoring::BySubtest => points_of(subtests),
-            _ if result == FileResult::Passed => FULL_POINTS,
-            _ => 0,
+        let mut run = ScoredRun {
+            cause: Reverse(Cause::of(report)),
+            ..ScoredRun::default()
         };
-        self.add(&report.name, (self.lookup)(report.test), result, points);
+        match report.subtests() {
+            Some(subtests) if self.scores.scoring == Scoring::BySubtest => run.count(subtests),
+            _ if result == FileResult::Passed => run.points = FULL_POINTS,
+            _ => {}
+        }
+        self.add(&report.name, (self.lookup)(report.test), result, run);
     }
 
     /// Records the tests that the run skipped. Call this after the run has finished.
     pub fn note_skipped(&mut self, cases: &dyn Cases) {
         for test in cases.skipped_tests() {
-            self.add(&test.name, test.labels, FileResult::Skipped, 0);
+            self.add(
+                &test.name,
+                test.labels,
+                FileResult::Skipped,
+                ScoredRun::default(),
+            );
         }
     }
 
     /// Records one run of a test. A test that cannot be read has no labels.
-    fn add(&mut self, name: &TestName, labels: Option<Labels>, result: FileResult, points: u64) {
+    fn add(&mut self, name: &TestName, labels: Option<Labels>, result: FileResult, run: ScoredRun) {
         let is_of_suite = match self.scores.scoring {
             // Ignore WPT's HTML pages, which are skipped and have no labels. They target browsers,
             // so they say nothing about a runtime.
@@ -345,11 +451,12 @@ impl Scorer {
             features: labels.features.clone(),
             is_negative: labels.is_negative,
             result,
-            points: BTreeMap::new(),
+            runs: BTreeMap::new(),
         });
         file.result = file.result.max(result);
-        let worst = file.points.entry(variant.to_owned()).or_insert(points);
-        *worst = points.min(*worst);
+        if file.runs.get(variant).is_none_or(|worst| run < *worst) {
+            file.runs.insert(variant.to_owned(), run);
+        }
     }
 
     /// The scores so far.
@@ -384,7 +491,10 @@ pub mod tests {
                     ..Labels::default()
                 }),
                 *result,
-                if *result == Passed { FULL_POINTS } else { 0 },
+                ScoredRun {
+                    points: if *result == Passed { FULL_POINTS } else { 0 },
+                    ..ScoredRun::default()
+                },
             );
         }
         scorer.scores
@@ -415,7 +525,8 @@ pub mod tests {
                 passed: 2,
                 skipped: 2,
                 tests: 9,
-                points: 2 * FULL_POINTS
+                points: 2 * FULL_POINTS,
+                ..Score::default()
             }
         );
     }
@@ -441,6 +552,7 @@ pub mod tests {
                 skipped: 0,
                 tests,
                 points: passed * FULL_POINTS,
+                ..Score::default()
             }
             .percent()
         };

@@ -69,8 +69,9 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub type Word = Cow<'static, str>;
 
 /// The fields that only hold values defined by the format, never external data.
-pub const FIXED_VALUE_FIELDS: [&str; 8] = [
+pub const FIXED_VALUE_FIELDS: [&str; 9] = [
     "type",
+    "kind",
     "format",
     "conclusion",
     "key",

@@ -117,6 +117,10 @@ forms! {
         by_subtest: bool,
         /// The versions that the conformance score applies to.
         versions: Versions,
+        /// Whether the selection, apart from the shard, may omit tests that count towards the score.
+        selects_part: bool,
+        /// Whether the whole scored suite was selected, but a sparse checkout omits some of its tests.
+        is_sparse: bool,
         /// If the record was created by `runner runs merge`, the number of merged runs. The other
         /// fields describe the first one.
         merged: usize,

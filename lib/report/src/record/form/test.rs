@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS, ListContext};
 use flotilla_messages::{
-    Arg, Captured, ChangedInputs, Comparison, CrossCheck, Diagnosis, Exit, Expectation, Finding,
-    Labels, LeftBehind, MarkedFlaky, Output, Part, PeerRole, PeerUpdate, Placement, ProcessSetup,
-    Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus, Subtests,
-    TestCase, TestName, TestReport, Times,
+    Arg, Captured, ChangedInputs, Comparison, CrossCheck, Diagnosis, Diff, Exit, Expectation,
+    Finding, Labels, LeftBehind, MarkedFlaky, Output, Part, PeerRole, PeerUpdate, Placement,
+    ProcessSetup, Program, Reason, ReasonKind, Recipe, RunningTest, SourceExcerpt, SourceLine,
+    Stacks, Stream, Subtest, SubtestStatus, Subtests, TestCase, TestName, TestReport, Times,
 };
 
 use super::{
@@ -210,11 +210,10 @@ forms! {
         fails_as_flaky: bool,
         /// The peer that ran the test.
         peer: Option<String>,
-        /// The failing assertion, prefixed with `FILE:LINE: `. Otherwise the judge's explanation,
-        /// or why the test could not run.
-        reason: Option<String>,
-        /// How the output differs from the expected file: a title and a unified diff.
-        difference: Option<String>,
+        /// Why the test did not pass.
+        reason: Option<ReasonForm>,
+        /// How the output differs from the expected output.
+        difference: Option<DiffForm>,
         /// The test case, unless it could not be created.
         case: Option<CaseForm>,
         /// The result of the test's process, if one was started.
@@ -322,6 +321,35 @@ forms! {
         has_frames: bool,
     }
 
+    /// Why a test did not pass.
+    struct ReasonForm {
+        /// The failing assertion or error. Otherwise the judge's explanation, or why the test could
+        /// not run.
+        message: String,
+    } optional {
+        /// `bare_exit` (only the exit status is known), `exit`, `output_differs`, `error_in_diff` or
+        /// `uncaught`. Omitted for other reasons.
+        #[cfg_attr(feature = "schemas", schemars(with = "String"))]
+        kind: ReasonKind,
+        /// The file of the assertion or error, relative to the root if it is inside it.
+        file: Option<String>,
+        /// The 1-based line in that file.
+        line: Option<usize>,
+    }
+
+    /// How a stream differs from the expected output.
+    struct DiffForm {
+        /// The file with the expected output.
+        file: String,
+        /// The hunks of a unified diff.
+        hunks: String,
+    } optional {
+        /// Whether the stream is standard error.
+        is_stderr: bool,
+        /// Whether the expected output is in comments or a record. `file` is then the test.
+        is_inline: bool,
+    }
+
     /// The captured output of a process.
     struct StreamForm {
         /// The output, or its first part if it was truncated.
@@ -356,6 +384,83 @@ forms! {
         es6id: Option<String>,
         /// Whether the test expects an error.
         is_negative: bool,
+    }
+}
+
+impl From<Reason> for ReasonForm {
+    fn from(
+        Reason {
+            kind,
+            place,
+            message,
+        }: Reason,
+    ) -> Self {
+        let (file, line) = place.map(|place| (place.file, place.line)).unzip();
+        Self {
+            message,
+            kind,
+            file,
+            line,
+        }
+    }
+}
+
+impl From<ReasonForm> for Reason {
+    fn from(
+        ReasonForm {
+            message,
+            kind,
+            file,
+            line,
+        }: ReasonForm,
+    ) -> Self {
+        let place = file.zip(line).map(|(file, line)| SourceLine { file, line });
+        Self {
+            kind,
+            place,
+            message,
+        }
+    }
+}
+
+impl From<Diff> for DiffForm {
+    fn from(
+        Diff {
+            stream,
+            file,
+            is_inline,
+            hunks,
+        }: Diff,
+    ) -> Self {
+        Self {
+            file,
+            hunks,
+            is_stderr: stream == Stream::Stderr,
+            is_inline,
+        }
+    }
+}
+
+impl From<DiffForm> for Diff {
+    fn from(
+        DiffForm {
+            file,
+            hunks,
+            is_stderr,
+            is_inline,
+        }: DiffForm,
+    ) -> Self {
+        let stream = if is_stderr {
+            Stream::Stderr
+        } else {
+            Stream::Stdout
+        };
+        Self {
+            stream,
+            file,
+            is_inline,
+            hunks,
+        }
     }
 }
 
@@ -394,8 +499,8 @@ impl From<TestReport> for ResultForm {
             fails_as_flaky,
             attempt,
             peer: peer_of(place),
-            reason: why,
-            difference,
+            reason: why.map(Into::into),
+            difference: difference.map(Into::into),
             case: case.map(Into::into),
             process: output.map(Into::into),
             queued_ns: nanos(queued),
@@ -432,8 +537,8 @@ impl From<ResultForm> for TestReport {
             outcome: outcome_of(&form.outcome),
             as_expected: form.as_expected,
             fails_as_flaky: form.fails_as_flaky,
-            why: form.reason,
-            difference: form.difference,
+            why: form.reason.map(Into::into),
+            difference: form.difference.map(Into::into),
             output: form.process.map(Into::into),
             place: place_of(form.peer),
             attempt: form.attempt,

@@ -262,6 +262,12 @@ impl Products {
         self.suites().find_map(|suite| suite.info.scoring)
     }
 
+    /// Whether TESTS match every test of the suites that are scored.
+    pub fn matches_all_scored(&self) -> bool {
+        self.suites()
+            .all(|suite| suite.info.scoring.is_none() || suite.filter.matches_all())
+    }
+
     /// Whether the suites have several kinds of scores, which cannot be combined in one report.
     pub fn has_several_scorings(&self) -> bool {
         let mut all = self.suites().filter_map(|suite| suite.info.scoring);

@@ -672,7 +672,9 @@ impl ShellProbe {
                 Some("the shell exits with 0".into())
             }
             (false, false) => {
-                let why = judged.why.unwrap_or_else(|| judged.outcome.to_string());
+                let why = judged
+                    .explanation()
+                    .unwrap_or_else(|| judged.outcome.to_string());
                 // Some engines print the path of the check's file. Strip it, because the file is
                 // deleted by the time the user reads this.
                 let in_file = format!(" in {}", self.dir.path().display());

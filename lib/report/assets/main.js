@@ -31,7 +31,7 @@ const VIEWS = [
   { key: "timeline", title: "Timeline", show: (view) => new Timeline(view) },
   data.causes.known.length > 0 && { key: "known", title: "Known failures", show: causesView("known") },
   anyRan && { key: "slowest", title: "Slowest", show: slowestView },
-  data.conformance && { key: "score", title: data.conformance.suite, show: conformanceView },
+  data.conformance?.directories.length > 0 && { key: "score", title: data.conformance.suite, show: conformanceView },
   data.changes && {
     key: "changes",
     title: "Changes",
@@ -103,7 +103,7 @@ function route() {
 }
 
 document.title = `${data.headline.text} · ${data.run}`;
-document.getElementById("fallback").replaceWith(
+start(
   h("header.top", h("div.wrap.stack", overview(), h("nav", { "aria-label": "Views" }, tabs))),
   main,
   h(
@@ -115,6 +115,4 @@ document.getElementById("fallback").replaceWith(
   ),
 );
 addEventListener("hashchange", route);
-const onShortcut = keys({ "/": () => main.querySelector("input")?.select() });
-addEventListener("keydown", (event) => event.target.matches("input") || onShortcut(event));
 route();

@@ -16,7 +16,6 @@ function details(test, action) {
       badge(test.verdict),
       action,
     ),
-    test.since && h("p.muted", test.since),
     evidence.length === 0 && test.message && h(`p.note.${toneOf(test.verdict)}`, test.message),
     evidence.length === 0 &&
       hasFailed &&
@@ -28,14 +27,15 @@ function details(test, action) {
       ),
     evidence.map((attempt, index) =>
       evidence.length === 1
-        ? attemptEvidence(attempt)
+        ? attemptEvidence(attempt, test.since)
         : h(
             "details",
             index === 0 ? { open: "" } : {},
             h("summary", attempt.title),
-            attemptEvidence(attempt),
+            attemptEvidence(attempt, test.since),
           ),
     ),
+    evidence.length === 0 && test.since && h("p.muted", test.since),
     test.spans.length > 0 && attemptTable(test),
   );
 }
@@ -45,12 +45,13 @@ function subtestRows(subtests) {
   return h("ul.subtests", subtests.map(row));
 }
 
-function attemptEvidence(attempt) {
+function attemptEvidence(attempt, since) {
   const block = (title, content, action) =>
     h("div.block", h("header", h("h3", title), action), h("pre", { tabindex: 0 }, content));
   return h(
     "div.stack",
-    h(`p.note.${toneOf(attempt.verdict)}`, attempt.message),
+    h(`p.note.${toneOf(attempt.verdict)}`, attempt.error ?? attempt.expectation),
+    h("p.muted.remarks", [attempt.error && attempt.expectation, since].filter(Boolean).join("\n")),
     attempt.subtests && subtestRows(attempt.subtests.slice(0, 1)),
     attempt.source && block(`${attempt.source.file}:${attempt.source.line}`, sourceLines(attempt.source)),
     attempt.subtests?.length > 1 && subtestRows(attempt.subtests.slice(1)),

@@ -1,7 +1,5 @@
 // The run's data, unpacked from the rows that html/mod.rs writes.
 
-const data = JSON.parse(document.getElementById("data").textContent);
-
 /** The categories of tests, the most urgent first. */
 const CATEGORIES = {
   failed: { label: "failed", tone: "bad" },

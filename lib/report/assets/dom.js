@@ -1,5 +1,7 @@
 // DOM helpers and number formatting. Strings only become text nodes: the content security policy forbids innerHTML.
 
+const data = JSON.parse(document.getElementById("data").textContent);
+
 /**
  * Creates an element: h("p.note.bad", {title: "x", onclick}, "text", child, [more]).
  * The attributes are optional. Children that are null, undefined, false or "" are skipped.
@@ -84,4 +86,26 @@ function keys(actions) {
 /** The URL fragment for a view and its state, such as #tests?q=array. */
 function address(view, state) {
   return `#${view}?${new URLSearchParams(Object.entries(state).filter(([, value]) => (value ?? "") !== ""))}`;
+}
+
+/** Returns elements that show the `first` few items, and more on request. */
+function paged(container, items, first, render) {
+  const more = h("button.more", { onclick: () => extend(200) });
+  let shown = 0;
+  function extend(count) {
+    container.append(...items.slice(shown, shown + count).flatMap(render));
+    shown += count;
+    more.hidden = shown >= items.length;
+    more.textContent = `Show more (${number(items.length - shown)} left)`;
+  }
+  extend(first);
+  return [container, more];
+}
+
+/** Replaces what the page shows without JavaScript, and makes "/" focus the search field. */
+function start(...elements) {
+  for (const fallback of document.querySelectorAll(".fallback")) fallback.remove();
+  document.body.append(...elements);
+  const onShortcut = keys({ "/": () => document.querySelector("input")?.select() });
+  addEventListener("keydown", (event) => event.target.matches("input") || onShortcut(event));
 }

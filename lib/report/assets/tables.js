@@ -1,52 +1,5 @@
 // The table views: the slowest tests and directories, the score, and the configuration matrix.
 
-/**
- * A card with a table that shows its first rows, and more on request.
- * A column is {title, cell, rank}; clicking its title toggles sorting by `rank`, highest first.
- */
-function tableCard(title, columns, items) {
-  let shown = 20;
-  let sortedBy = null;
-  const body = h("tbody");
-  const more = h(
-    "button.more",
-    {
-      onclick: () => {
-        shown += 200;
-        draw();
-      },
-    },
-    "Show more",
-  );
-  const heads = columns.map((column, index) => {
-    const onclick = () => {
-      sortedBy = sortedBy === column ? null : column;
-      draw();
-    };
-    return h(
-      index ? "th.number" : "th",
-      column.rank ? h("button.sort", { onclick }, column.title) : column.title,
-    );
-  });
-
-  function draw() {
-    const sorted = sortedBy ? items.toSorted((a, b) => sortedBy.rank(b) - sortedBy.rank(a)) : items;
-    const cells = (item) =>
-      columns.map((column, index) => h(index ? "td.number" : "td.subject", column.cell(item)));
-    fill(
-      body,
-      sorted.slice(0, shown).map((item) => h("tr", cells(item))),
-    );
-    heads.forEach((head, index) => {
-      head.ariaSort = columns[index] === sortedBy ? "descending" : null;
-    });
-    more.hidden = shown >= items.length;
-  }
-
-  draw();
-  return h("section.card", h("h2", title), h("table", h("thead", h("tr", heads)), body), more);
-}
-
 function slowestView(view) {
   const byTime = (a, b) => b.time - a.time;
   const slowest = tests.filter((test) => test.time > 0).sort(byTime);
@@ -92,42 +45,23 @@ function slowestView(view) {
 }
 
 function conformanceView(view) {
-  const { total, areas, editions, scopes, features, rule } = data.conformance;
-  const failing = (score) => score.files - score.passed;
-  const rate = (score) => score.rate;
-  const card = (title, scores, cell = (score) => score.name) =>
-    scores.length > 0 &&
-    tableCard(
-      `By ${title.toLowerCase()}`,
-      [
-        { title, cell },
-        { title: "Files", cell: (score) => number(score.files), rank: (score) => score.files },
-        {
-          title: "Not passed",
-          cell: (score) => (failing(score) ? number(failing(score)) : h("span.muted", "–")),
-          rank: failing,
-        },
-        { title: "Passing", cell: (score) => h("span.score", score.percent, meter(rate(score))), rank: rate },
-      ],
-      scores,
-    );
-  const areaLink = ({ name }) => h("a", { href: address("tests", { q: `${name}/` }) }, breakable(name));
+  const { percent, passed, files } = scoreRow(data.conformance.total);
+  const byName = Map.groupBy(tests, (test) => test.directory + test.file);
+  const link = (name) => {
+    const runs = byName.get(`${data.conformance.suite.toLowerCase()}/${name}`);
+    const failed = runs?.find((test) => test.verdict !== "PASS") ?? runs?.[0];
+    return h("a", { href: address("tests", { q: name, test: failed?.index }) }, breakable(name));
+  };
   fill(
     view.element,
     h(
       "p",
-      h("strong", total.percent),
-      ` (files that pass: ${number(total.passed)} of ${number(total.files)}). `,
-      h("span.muted", rule),
+      h("strong", percent),
+      ` (files that pass: ${number(passed)} of ${number(files)}). `,
+      h("span.muted", data.conformance.rule),
     ),
-    h(
-      "div.columns",
-      h("div.stack", card("Area", areas, areaLink), card("Edition", editions), card("Other scope", scopes)),
-      card(
-        "Feature",
-        features.toSorted((a, b) => failing(b) - failing(a)),
-      ),
-    ),
+    data.partial && h("p.note.warn", `The scores are partial: ${data.partial}.`),
+    scoreView(data.conformance, link),
   );
 }
 

@@ -79,15 +79,12 @@ class VirtualList {
 const withOthers = (row) => [row, ...(row.others ?? [])];
 const countOf = (rows) => sum(rows, (row) => withOthers(row).length);
 
-/** Removes `FILE:LINE: ` from a reason. The row already shows the test's name, and needs the space for the message. */
-const withoutPlace = (reason) => reason?.replace(/^\S+:\d+: (uncaught )?/, "");
-
 function testRow(test) {
   const variants = withOthers(test).map((one) => one.variant).filter(Boolean).join(" | ");
   return [
     shortName(test),
     badge(test.verdict),
-    h("span.second", [variants, test.change ?? withoutPlace(test.message)].filter(Boolean).join(" · ")),
+    h("span.second", [variants, test.change ?? test.message].filter(Boolean).join(" · ")),
     h("span.second.number", test.time > 0 && duration(test.time)),
   ];
 }
@@ -138,7 +135,7 @@ function explorer(view, groups) {
   update(view.state.test);
 }
 
-/** The number of causes that are listed above the failures. The dropdown next to the search field lists all of them. */
+/** The number of causes that are listed above the failures at first. */
 const MAX_CAUSES = 6;
 
 /** Returns the view of the failures or the known failures, with their causes ranked. */
@@ -151,7 +148,7 @@ function causesView(viewKey) {
     h("a", { href: address(viewKey, { only: key }) }, h("strong.number", number(countOf(tests))), h("span", label));
   return (view) => {
     if (causes.some(([, tests]) => tests.length > 1))
-      view.element.append(h("section.card.causes", { "aria-label": "Causes" }, groups.slice(0, MAX_CAUSES).map(link)));
+      view.element.append(h("section.card", h("h2", "Causes"), paged(h("div.causes"), groups, MAX_CAUSES, link)));
     explorer(view, groups);
   };
 }

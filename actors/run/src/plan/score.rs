@@ -1,0 +1,94 @@
+//! Determines what a run's conformance score applies to: which versions, and how much of the suite.
+
+use std::path::PathBuf;
+
+use flotilla_options::Values;
+
+use flotilla_report::record::Versions;
+use flotilla_suites::{Scoring, is_test262};
+
+use super::{Git, Plan};
+use crate::engine_version::{query_version, version_args};
+use crate::request::Request;
+use crate::tree::repository::head_commit;
+
+impl Plan {
+    /// Returns the versions to report with the score, as far as they are known.
+    pub(crate) fn versions(&self, request: &Request) -> Versions {
+        let mut versions = Versions::default();
+        // If the suite is only a copy inside another repository, that repository's commit is not the
+        // suite's.
+        if let Some((checkout, _)) = self.scored_checkout(request)
+            && flotilla_os::is_repository(&checkout)
+        {
+            versions.suite = head_commit(&checkout);
+        }
+        // Shards are scored once they are merged, so each must record the engine's version.
+        let is_scored =
+            !request.outputs.reports.conformance.is_empty() || request.selection.shard.is_some();
+        if is_scored && self.products.scoring().is_some() {
+            // An engine without `--version` may print its prompt instead.
+            versions.engine = engine_version(request, self)
+                .filter(|line| line.contains(|char: char| char.is_ascii_digit()));
+        }
+        versions
+    }
+
+    /// Whether the selection, apart from the shard, may omit tests of the scored suite.
+    pub(crate) fn selects_part(&self, request: &Request) -> bool {
+        let selection = &request.selection;
+        // Node's score spans all of its suites.
+        let names_all = self.selectors.is_empty()
+            || self.products.scoring() != Some(Scoring::ByModule)
+                && self.products.matches_all_scored();
+        let options = Values::of(&selection.options).and(Values::of(&request.invocation));
+        let narrowing = options.only(|option| option.rule.selects && option.key() != "run-skipped");
+        !names_all
+            || selection.is_narrowed()
+            || self.rerun.is_some()
+            || self.names.restricts_variants()
+            || !narrowing.by_key().is_empty()
+    }
+
+    /// Whether the scored suite is in a sparse checkout that omits tests. Runs git.
+    pub(crate) fn is_sparse(&self, request: &Request) -> bool {
+        let Some((checkout, tests)) = self.scored_checkout(request) else {
+            return false;
+        };
+        // Outside a repository, nothing is omitted.
+        Git::new(&self.root, request)
+            .omits_any(&checkout, tests)
+            .unwrap_or_default()
+    }
+
+    /// Returns the directory of the scored suite, and git's pathspec for the tests in it.
+    fn scored_checkout(&self, request: &Request) -> Option<(PathBuf, &'static str)> {
+        let root = &request.subject.root;
+        let suites = &request.subject.suites;
+        Some(match self.products.scoring()? {
+            Scoring::BySubtest => (root.join(suites.wpt.as_ref()?), "*.any.js"),
+            Scoring::ByFeature if !is_test262(root) => {
+                (root.join(suites.test262.as_ref()?), "test/*.js")
+            }
+            Scoring::ByFeature => (root.clone(), "test/*.js"),
+            Scoring::ByModule => (root.clone(), "test/*/test-*js"),
+        })
+    }
+}
+
+fn engine_version(request: &Request, plan: &Plan) -> Option<String> {
+    let args = version_args(request);
+    if args.is_empty() {
+        return None;
+    }
+    let program = plan.products.programs().into_iter().next()?;
+    let path = program.clone().into_path()?.resolve(&plan.root);
+    let runner = plan.options.listings.runner.as_deref()?;
+    match query_version(runner, path.as_ref(), &args) {
+        Ok(answer) if answer.exit.success() => answer.text.lines().next().map(String::from),
+        other => {
+            log::debug!("the engine has no version: {other:?}");
+            None
+        }
+    }
+}

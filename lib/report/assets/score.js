@@ -1,0 +1,171 @@
+// The score view, from the data of files/conformance/view.rs. It is the published page, and a tab of the report.
+
+function scoreRow([name, percent, passed, failed, skipped, passedSubtests, subtests, note]) {
+  const files = passed + failed + skipped;
+  return { name, percent, passed, failed, skipped, files, passedSubtests, subtests, note };
+}
+
+/** Returns the failing files, sorted by name. */
+function failingFiles({ failures, texts }) {
+  const all = failures.flatMap(([shared, files]) => {
+    const [prefix, directory, edition, ...features] = shared.map((index) => texts[index]);
+    return files.map(([rest, cause, line]) => {
+      return { name: prefix + texts[rest], cause: texts[cause], line, directory, edition, features };
+    });
+  });
+  return all.sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Lists the causes of these files, the largest first. Each opens to its files. */
+function causeList(files, showName) {
+  const fileItem = ({ name, line }) => h("li", showName(name), line > 0 && h("span.muted", ` line\u00a0${line}`));
+  function causeItem([cause, own]) {
+    const title = cause ? h("code", cause) : h("em", "with rarer causes, which are left out to keep this page small");
+    const item = h("details", h("summary", h("strong.number", number(own.length)), title));
+    item.addEventListener("toggle", () => item.append(...paged(h("ul"), own, 10, fileItem)), { once: true });
+    return item;
+  }
+
+  const causes = [...Map.groupBy(files, (file) => file.cause)];
+  const size = ([cause, own]) => (cause ? own.length : 0);
+  causes.sort((a, b) => size(b) - size(a));
+  return h("div.by-cause", h("h3", `${counted(files.length, "failing file")}, by cause`), paged(h("div"), causes, 5, causeItem));
+}
+
+/** A bar with the score in green, failures in red and skipped files hatched. */
+function scoreBar({ percent, skipped, files }) {
+  const good = parseFloat(percent);
+  const neutral = (100 * skipped) / files;
+  const part = (tone, share) => h(`span.${tone}`, { style: { width: `${Math.max(0, share)}%` } });
+  return h("span.meter", { "aria-hidden": true }, part("good", good), part("bad", 100 - good - neutral), part("neutral", neutral));
+}
+
+/** Returns the columns after the name. */
+function scoreColumns(hasSubtests) {
+  const count = (title, key, tone) => ({
+    title: h(`span.key.${tone}`, hasSubtests ? `Files ${key}` : title),
+    cell: (row) => (row[key] > 0 ? h(`span.count.${tone}`, number(row[key])) : h("span.muted", "–")),
+    rank: (row) => row[key],
+  });
+  return [
+    count("Passed", "passed", "good"),
+    count("Failed", "failed", "bad"),
+    count("Skipped", "skipped", "neutral"),
+    hasSubtests && {
+      title: "Subtests passed",
+      cell: (row) => `${number(row.passedSubtests)} of\u00a0${number(row.subtests)}`,
+      rank: (row) => row.passedSubtests / (row.subtests || 1),
+    },
+    { title: "Score", cell: (row) => [row.percent, scoreBar(row)], rank: (row) => parseFloat(row.percent) },
+  ].filter(Boolean);
+}
+
+/** Describes the tables. `has(name, file)` tells whether a failing file counts towards the row with that name. */
+function scoreTables(score) {
+  const isScored = (file) => !score.hasSubtests || file.name.endsWith(".any");
+  return [
+    { title: "Editions", column: "Edition", rows: score.editions, has: (name, file) => file.edition === name },
+    {
+      title: score.hasModules ? "Modules" : "Directories",
+      column: score.hasModules ? "Module" : "Directory",
+      rows: score.directories,
+      has: (name, file) => isScored(file) && `${file.directory}/`.startsWith(`${name}/`),
+      isTree: true,
+    },
+    {
+      title: "Features",
+      column: "Feature",
+      note: score.featureRule,
+      rows: score.features,
+      has: (name, file) => file.features.includes(name),
+    },
+    {
+      title: "Other scopes",
+      column: "Scope",
+      note: "These files are not part of the score.",
+      rows: score.scopes,
+      has: (name, file) => `${file.name}.js`.endsWith(name),
+    },
+  ];
+}
+
+/** Returns a table whose rows open to `causesOf(row)` and, in a tree, to their subdirectories. */
+function scoreCard({ title, column, note, isTree }, items, columns, causesOf) {
+  const parentOf = ({ name }) => (isTree ? name.split("/").slice(0, -1).join("/") : "");
+  const children = Map.groupBy(items, parentOf);
+
+  function nameCell(item) {
+    const parent = parentOf(item);
+    const name = [parent && h("span.muted", breakable(`${parent}/`)), breakable(item.name.slice(parent ? parent.length + 1 : 0))];
+    const canOpen = item.failed > 0 || children.has(item.name);
+    return h(canOpen ? "button.opener" : "span.opener", name, item.note && h("span.muted", ` (${item.note})`));
+  }
+
+  // `item.isOpen` outlives the elements, so rows stay open when the table is sorted.
+  function rows(item, row, rowsOf) {
+    const depth = isTree ? item.name.split("/").length - 1 : 0;
+    setDepth(row, depth);
+    const button = row.querySelector("button");
+    if (!button) return row;
+    function rowsBelow() {
+      button.ariaExpanded = Boolean(item.isOpen);
+      if (!item.isOpen) return [];
+      const below = rowsOf(children.get(item.name) ?? []);
+      if (item.failed === 0) return below;
+      const causes = h("tr.opened", h("td", { colspan: columns.length + 1 }, causesOf(item)));
+      setDepth(causes, depth + 1);
+      return [causes, ...below];
+    }
+    row.addEventListener("click", () => {
+      item.isOpen = !item.isOpen;
+      while (row.nextSibling?.dataset.depth > depth) row.nextSibling.remove();
+      row.after(...rowsBelow());
+    });
+    return [row, ...rowsBelow()];
+  }
+
+  return tableCard(title, [{ title: column, cell: nameCell }, ...columns], children.get(""), { note, rows });
+}
+
+function setDepth(row, depth) {
+  row.dataset.depth = depth;
+  row.style.setProperty("--depth", depth);
+}
+
+/** Returns the search field and the tables. `showName` renders the name of a failing file. */
+function scoreView(score, showName) {
+  const files = failingFiles(score);
+  const search = searchField("", update);
+  search.placeholder = "Search names and causes  ( / )";
+  const cards = h("div.stack.scores");
+
+  function update() {
+    const query = search.value.trim();
+    const matches = matcher(query);
+    fill(cards);
+    for (const table of scoreTables(score)) {
+      const rows = table.rows.map(scoreRow).filter((row) => matches(row.name));
+      const causesOf = (row) => causeList(files.filter((file) => table.has(row.name, file)), showName);
+      // A match may be at any depth, so a search flattens the tree.
+      if (query) table.isTree = false;
+      if (rows.length > 0) cards.append(scoreCard(table, rows, scoreColumns(score.hasSubtests), causesOf));
+    }
+    if (!query) return;
+    const found = files.filter((file) => matches(`${file.name}.js ${file.cause}`));
+    const list = found.length > 0 ? causeList(found, showName) : h("p.muted", "No failing file matches.");
+    cards.append(h("section.card.stack", { "aria-label": "Files" }, h("h2", "Files"), list));
+  }
+
+  update();
+  const help =
+    files.length > 0
+      ? "Open a row to see why its files fail. Each file has one cause, in which N, FILE and ... stand for numbers, " +
+        "paths and values. Files that pass or are skipped are only counted."
+      : "No file failed.";
+  return [search, h("p.muted", help), cards];
+}
+
+/** Starts the published page, below its static header. */
+function scorePage(score) {
+  start(h("main.wrap.stack", scoreView(score, breakable)));
+}

@@ -1,0 +1,157 @@
+//! The data of the score view, which `assets/score.js` displays.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_suites::Scoring;
+use serde_json::{Value, json};
+
+use super::scores::{FEATURE_RULE, Score, Scores};
+use crate::results::page::{StringTable, embedded, shown};
+
+/// The number of levels of directories that have rows.
+const DEPTH: usize = 4;
+/// The byte budget for causes. It keeps the page for all of test262 below 3 MB.
+const CAUSE_BUDGET_BYTES: usize = 300_000;
+
+/// Returns the rows of the tables, and the failing files with their causes.
+pub fn view_data(scores: &Scores) -> Value {
+    let directories = scores
+        .directories(DEPTH)
+        .into_iter()
+        .map(|(path, score)| row(&path.join("/"), score, None));
+    let features = scores
+        .features_with_notes()
+        .into_iter()
+        .map(|(name, score, note)| row(name, score, note));
+    let [editions, scopes] = [scores.editions(), scores.other_scopes()]
+        .map(|rows| Value::from_iter(rows.iter().map(|(name, score)| row(name, *score, None))));
+    let mut texts = StringTable::default();
+    json!({
+        "suite": scores.suite(),
+        "rule": scores.rule(),
+        "featureRule": FEATURE_RULE,
+        "hasSubtests": scores.scoring == Scoring::BySubtest,
+        "hasModules": scores.scoring == Scoring::ByModule,
+        "total": row("all", scores.total(), None),
+        "editions": editions,
+        "directories": Value::from_iter(directories),
+        "features": Value::from_iter(features),
+        "scopes": scopes,
+        "failures": failures(scores, &mut texts),
+        "texts": texts.strings,
+    })
+}
+
+fn row(name: &str, score: Score, note: Option<&str>) -> Value {
+    json!([
+        shown(name),
+        score.percent(),
+        score.passed,
+        score.failed(),
+        score.skipped,
+        score.passed_subtests,
+        score.subtests,
+        note
+    ])
+}
+
+/// Returns the failing files, grouped by what they share: `[[prefix, directory, edition,
+/// features...], files]`. Each file is `[name after the prefix, cause, line or 0]`. Strings are
+/// indices into `texts`, and an omitted cause is empty.
+fn failures(scores: &Scores, texts: &mut StringTable) -> Value {
+    let mut by_cause: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    for (name, file) in scores.files.iter().chain(&scores.other_scope_files) {
+        let mut score = Score::default();
+        score.add(file);
+        if score.failed() > 0 {
+            let cause = file
+                .cause()
+                .map_or("a part of the file was skipped", |cause| &cause.text);
+            by_cause
+                .entry(untrusted_text(without_paths(cause), SHORT))
+                .or_default()
+                .push((name, file));
+        }
+    }
+    // The rarest causes are the first to be omitted.
+    let mut by_cause = Vec::from_iter(by_cause);
+    by_cause.sort_by_key(|(_, files)| Reverse(files.len()));
+
+    let missing = scores.missing_features();
+    let mut groups: BTreeMap<Vec<usize>, Vec<_>> = BTreeMap::new();
+    let mut cause_bytes = 0;
+    for (cause, files) in by_cause {
+        cause_bytes += embedded(&cause).len();
+        let cause = texts.intern(if cause_bytes > CAUSE_BUDGET_BYTES {
+            ""
+        } else {
+            &cause
+        });
+        for (name, file) in files {
+            let (prefix, rest) = name.split_at(name.rfind('/').map_or(0, |slash| slash + 1));
+            let edition = file.edition.to_string();
+            let shared = [prefix, &file.directory, &edition]
+                .into_iter()
+                .chain(file.counted_features(&missing));
+            let group = groups
+                .entry(shared.map(|text| texts.intern(text)).collect())
+                .or_default();
+            let line = file.cause().and_then(|cause| cause.line);
+            group.push([texts.intern(rest), cause, line.unwrap_or(0)]);
+        }
+    }
+    json!(Vec::from_iter(groups))
+}
+
+/// Replaces each word that may contain an absolute path with `FILE`.
+pub fn without_paths(text: &str) -> String {
+    let mut words = Vec::from_iter(text.split(' '));
+    for word in &mut words {
+        if let Some((before, after)) = word.split_once(['/', '\\'])
+            && !before.ends_with(char::is_alphanumeric)
+            && after.contains(['/', '\\'])
+        {
+            *word = "FILE";
+        }
+    }
+    words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::{Outcome, Output, TestReport};
+
+    use super::*;
+    use crate::Scorer;
+
+    #[test]
+    fn only_absolute_paths_are_replaced() {
+        assert_eq!(
+            without_paths(r"a/b/c 1 / 2 cwd=/home/me file:///src C:\Users\me '/a/b'"),
+            "a/b/c 1 / 2 FILE FILE FILE FILE"
+        );
+    }
+
+    #[test]
+    fn with_too_many_causes_the_rare_ones_are_omitted_but_no_file_is() {
+        let mut scorer = Scorer::new(Box::new(|_| None), Vec::new());
+        let mut report = TestReport::for_tests("a");
+        report.outcome = Outcome::Fail;
+        report.name.suite = "test262".into();
+        report.output = Some(Output::default());
+        for number in 0..5000 {
+            report.name.name = format!("d/t{number}");
+            report.why = Some(match number {
+                4998.. => "zzz is common".into(),
+                _ => format!("e{number} {}", "<".repeat(100)).into(),
+            });
+            scorer.note(&report);
+        }
+        let data = view_data(scorer.scores());
+        assert!(embedded(&data).len() < 2 * CAUSE_BUDGET_BYTES);
+        assert_eq!(data["texts"][0], "zzz is common");
+        assert_eq!(data["failures"][0][1].as_array().unwrap().len(), 5000);
+    }
+}

@@ -1,0 +1,92 @@
+//! The published score page.
+
+use std::fs;
+
+use support::{Fixture, test262, wpt};
+
+use super::report::assert_shows;
+use crate::browser::Browser;
+
+/// Runs all tests, and opens their page.
+fn open_page(tree: &Fixture) -> Browser {
+    tree.subcommand(&["--conformance=score.html"]);
+    let page = tree.path("score.html");
+    assert!(
+        !fs::read_to_string(&page)
+            .unwrap()
+            .contains(tree.root().to_str().unwrap())
+    );
+    let mut browser = Browser::start();
+    browser.open_file(&page);
+    browser
+}
+
+/// Takes pictures. The page may not be too wide, cause an error or request anything.
+fn look_at(browser: &mut Browser, name: &str) {
+    for (width, dark) in [(1280, false), (1280, true), (390, false)] {
+        browser.viewport(width, 800);
+        browser.dark(dark);
+        assert!(!browser.scrolls_sideways(), "at {width}");
+        browser.screenshot(&format!("score-{name}-{width}-{dark}"));
+    }
+    assert_eq!(browser.errors(), [""; 0]);
+    assert_eq!(browser.requests().len(), 1);
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn two_clicks_lead_from_an_edition_to_a_failing_line() {
+    let tree = test262::checkout();
+    for name in ["<img src=a>", "b", "c", "d", "e"] {
+        tree.file(
+            &format!("test/annexB/{name}.js"),
+            "/*---\ndescription: d\n---*/\nthrow new TypeError('&amp; </script');",
+        );
+    }
+    let browser = &mut open_page(&tree);
+    assert_eq!(browser.text("h2"), "Editions");
+    browser.click("button.opener");
+    browser.click("summary");
+    assert_shows(browser, "summary", &["5", "TypeError: &amp; </script"]);
+    assert_shows(browser, "li", &["annexB/<img src=a> line\u{a0}4"]);
+    look_at(browser, "test262");
+
+    let first = "[aria-label=Directories] td";
+    for is_ascending in [false, true] {
+        browser.click("[aria-label=Directories] .sort");
+        assert_eq!(browser.text(first).trim() == "annexB", is_ascending);
+    }
+    browser.press("/");
+    browser.type_text("annexb/c");
+    assert_shows(
+        browser,
+        "[aria-label=Files]",
+        &["1 failing file", "TypeError"],
+    );
+
+    browser.javascript(false);
+    browser.open_file(&tree.path("score.html"));
+    assert_shows(browser, "header", &["51.7 %", "15 of 29"]);
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn wpt_has_columns_for_files_and_subtests_and_causes_for_known_failures() {
+    let good = "test(() => {}, 'good');";
+    let tree = wpt::project(&[("url/a.any.js", good)]);
+    assert_shows(&mut open_page(&tree), "main", &["No file failed."]);
+
+    tree.file(
+        "wpt/url/b.any.js",
+        format!("{good} test(() => {{ throw new Error('no URL') }}, 'bad');"),
+    );
+    tree.subcommand(&["--write-expectations"]);
+    let browser = &mut open_page(&tree);
+    assert_shows(browser, "thead", &["Files passed", "Subtests passed"]);
+    assert_shows(browser, "tbody", &["1\t1\t–\t2 of\u{a0}3\t75.0 %"]);
+    browser.click("button.opener");
+    browser.click("summary");
+    assert_shows(browser, "summary", &["no URL"]);
+    assert_shows(browser, "li", &["url/b.any"]);
+    look_at(browser, "wpt");
+}
