@@ -1,7 +1,13 @@
 """Compares this build with another (--against), to check that listings are identical and nothing is slower."""
 
+import os
+import subprocess
+from pathlib import Path
+
+from engines import write_sample
+from everyday import everyday
 from local import RUN_ALL, SOME_FAIL, install_marking_engine, on_tree, queried_copy, stub_build, until_marked, v8_name
-from measuring import Row, need, ratio, run, seconds
+from measuring import Failed, Row, need, ratio, run, seconds
 
 MAX_SLOWDOWN = 1.05
 
@@ -87,4 +93,34 @@ def test262(options, _work):
     yield side_by_side(options, what, 4, lambda runner: on_tree(runner, tree, *words), SOME_FAIL, MAX_SLOWDOWN)
 
 
-BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262]
+def own_cpu_time(command):
+    """Returns the CPU seconds of a command without its children."""
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        # The times are only available separately until the process is reaped.
+        os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)
+        user, system = Path(f"/proc/{process.pid}/stat").read_text().split()[13:15]
+    if process.returncode != 0:
+        raise Failed(f"exit code {process.returncode}: {command}")
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+def warm(options, work):
+    """runner's own CPU time in a warm run on quickjs-ng"""
+    need(options.test262, "--test262")
+    project, build = need(options.quickjs, "--quickjs")
+    words = [*RUN_ALL, "--no-network", "--skip-list", project / "test262.conf", "--shell", build / "quickjs-warm"]
+    count = write_sample(options, on_tree(options.runner, options.test262, *words), 2000, work / "test262")
+
+    def command(runner, cache):
+        return ["env", f"XDG_CACHE_HOME={work / cache}", *on_tree(runner, work / "test262", *words, "--expectations", work / "known.txt")]
+
+    (work / "known.txt").touch()
+    new = command(options.runner, "new")
+    old = command(options.against, "old")
+    run([*old, "--write-expectations"])
+    run(new)
+    yield ratio(f"quickjs-ng, {count:,} random test262 files: runner's own CPU time with `--warm`: new against old", options.runs(5),
+                lambda: own_cpu_time([*new, "--warm"]), lambda: own_cpu_time([*old, "--warm"]), MAX_SLOWDOWN)
+
+
+BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, warm]

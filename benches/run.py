@@ -18,12 +18,13 @@ import engines
 import fleet
 import local
 import peers
+from everyday import everyday
 from measuring import Failed, Lacking, run
 
 HERE = Path(__file__).resolve().parent
 BEGIN = "<!-- The table begins: benches/run.py --write -->"
 END = "<!-- The table ends. -->"
-CURRENT = local.BENCHMARKS + engines.BENCHMARKS + peers.BENCHMARKS + fleet.BENCHMARKS
+CURRENT = local.BENCHMARKS + [everyday] + engines.BENCHMARKS + peers.BENCHMARKS + fleet.BENCHMARKS
 
 
 def path(text):

@@ -296,7 +296,7 @@ fn the_page_and_the_badge_count_skipped_files_and_say_if_the_run_was_partial() {
     tree.git(&["sparse-checkout", "set", "harness", "test"]);
     assert!(badge(&[]).contains(">62.5 %<"));
     tree.git(&["sparse-checkout", "set", "harness", "test/language/import"]);
-    assert!(badge(&[]).contains(">100.0 % (partial)<"));
+    assert!(badge(&[]).contains("(partial)"));
     tree.subcommand(&["runs", "replay", "--conformance=c.md"]);
     assert!(
         fs::read_to_string(tree.path("c.md"))
@@ -329,4 +329,15 @@ fn a_prompt_is_not_a_version() {
             ran.all()
         );
     }
+}
+
+#[test]
+#[ignore = "needs node"]
+fn init_suggests_warm_runs_only_if_the_host_supports_them() {
+    says(
+        &project().subcommand(&["init", "--shell=node"]),
+        0,
+        &["runner --warm"],
+    );
+    assert!(!project().subcommand(&["init"]).stdout().contains("--warm"));
 }

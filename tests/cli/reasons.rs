@@ -41,14 +41,17 @@ fn each_report_has_the_assertion_and_its_line() {
             "::error file=test/mjsunit/a.js,line=2,",
         ],
     );
-    assert!(text(&tree, "events.ndjson").contains(&format!("\"reason\":\"{reason}\"")));
+    assert!(text(&tree, "events.ndjson").contains(
+        r#""reason":{"message":"expected <1> found <2>","file":"test/mjsunit/a.js","line":2}"#
+    ));
     assert!(
         text(&tree, "junit.xml")
             .contains("got FAIL: test/mjsunit/a.js:2: expected &lt;1&gt; found")
     );
     let data = page_data(&tree, "page.html");
     assert!(
-        data.contains(reason) && data.contains(r#""first":1,"line":2,"text":"\necho"#),
+        data.contains(r#""error":"expected <1> found <2>""#)
+            && data.contains(r#""first":1,"line":2,"text":"\necho"#),
         "{data}"
     );
 }
@@ -144,7 +147,7 @@ fn the_page_names_the_commit_says_since_when_a_test_fails_and_compares_only_comm
     let since = |test: &str| &data["texts"][data["since"][test].as_u64().unwrap_or(0) as usize];
     let of_a = since("0").as_str().unwrap();
     assert!(
-        of_a.starts_with("New failure. Last passed in run 1 of") && of_a.contains(&good),
+        of_a.starts_with("New failure since run 1 of") && of_a.contains(&good),
         "{of_a}"
     );
     assert_eq!(since("1"), "");
@@ -196,4 +199,19 @@ fn open_shows_the_page_in_the_users_browser() {
         fs::exists(tree.path("seen")).unwrap()
     });
     assert!(page_data(&tree, "seen").contains("1 test passed"));
+}
+
+#[test]
+fn the_page_of_a_small_run_reads_no_large_record_and_only_a_live_one_uses_the_history() {
+    let noise = "head -c 400000 /dev/urandom | base64; exit 1";
+    let tree = Fixture::with(&[("a", "exit 1"), ("noisy", noise)]);
+    tree.subcommand(&["--no-variants", "--max-output=0"]);
+    let page = |args: &[&str]| {
+        tree.subcommand(&[args, &["--html=page.html"]].concat());
+        page_data(&tree, "page.html")
+    };
+    let live = page(&["--no-variants", "mjsunit/a"]);
+    assert!(live.contains("It has never passed.") && !live.contains("run 1 of"));
+    assert!(!page(&["runs", "replay", "1"]).contains("never passed"));
+    assert!(page(&["runs", "replay", "--against=1"]).contains("It also failed in run 1 of"));
 }

@@ -849,3 +849,34 @@ fn a_word_that_names_tests_is_no_list_to_write() {
     }
     assert_eq!(support::runs::text(&tree, test), source);
 }
+
+#[test]
+fn a_test_that_is_edited_during_a_run_is_judged_by_its_new_frontmatter() {
+    for (matter, code, shown) in [
+        (
+            "flags: [onlyStrict]\nnegative:\n  phase: runtime\n  type: TypeError",
+            0,
+            "2 passed",
+        ),
+        ("flags: [noStrict]", 1, "was edited during the run"),
+    ] {
+        let tree = checkout();
+        let strict = "/*---\nflags: [onlyStrict]\n---*/\n";
+        tree.file("test/edit/a.js", format!("{strict}// EDITS"));
+        tree.file("test/edit/b.js", strict);
+        tree.file(
+            "new.js",
+            format!("/*---\n{matter}\n---*/\nthrow new TypeError();"),
+        );
+        tree.program(
+            "prefix",
+            "#!/bin/sh\ngrep -qsI EDITS -- \"$@\" && cp new.js test/edit/b.js\nexec \"$@\"",
+        );
+        let ran = tree.run(&["-j1", "--command-prefix=./prefix", "edit"]);
+        support::says(&ran, code, &[shown]);
+        assert_ne!(
+            fs::read_to_string(tree.path("test/edit/b.js")).unwrap(),
+            strict
+        );
+    }
+}

@@ -15,7 +15,7 @@ use flotilla_messages::{Cases, RunEnd};
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_report::record::RecordStore;
-use flotilla_suites::{Description, Products, Repeats, Tree};
+use flotilla_suites::{Description, Products, Repeats};
 
 use crate::request::{LastRun, Request};
 
@@ -114,10 +114,7 @@ impl History {
 fn unrun(products: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
     let listed_count =
         end.not_run.len() + usize::try_from(end.summary.counts.finished()).unwrap_or(usize::MAX);
-    let further = (!end.summary.listing_complete).then(|| {
-        products.trees().for_each(Tree::read_ahead);
-        cases.entries().skip(listed_count)
-    });
+    let further = (!end.summary.listing_complete).then(|| cases.entries().skip(listed_count));
     let further = further.into_iter().flatten();
     let ids = end
         .not_run

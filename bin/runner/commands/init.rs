@@ -494,6 +494,15 @@ impl Project {
             "runner".into(),
             "the command for CI: green until a result changes".into(),
         ));
+        if self.wants_test262()
+            && self.has_host
+            && Host::load(HOST_FILE).is_ok_and(|host| host.warm.is_some())
+        {
+            steps.push((
+                "runner --warm".into(),
+                "a faster run of test262 while you work: it reuses engine processes".into(),
+            ));
+        }
         steps
     }
 }

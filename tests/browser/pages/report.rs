@@ -97,7 +97,7 @@ fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
     );
     assert_eq!(browser.eval("document.querySelectorAll('.row').length"), 5);
     assert_shows(browser, ".row", &["Temporal/add", "default | stress"]);
-    assert_shows(browser, ".details", &["Failing since at least run 1"]);
+    assert_shows(browser, ".details", &["It also failed in run 1"]);
 
     for (group, parts) in [
         (2, ["Stacks", "sleep: sleeping"]),
@@ -109,7 +109,7 @@ fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
             "document.querySelector('select').value == '{group}'"
         ));
         assert_shows(browser, ".details", &parts);
-        assert_shows(browser, ".details", &["New failure. Last passed in run 1"]);
+        assert_shows(browser, ".details", &["New failure since run 1"]);
         let is_too_wide =
             "[...document.querySelectorAll('pre')].some((it) => it.scrollWidth > it.clientWidth)";
         assert_eq!(browser.eval(is_too_wide), false);

@@ -71,7 +71,7 @@ pub(super) fn style(
 }
 
 /// Returns a note on whether a failure is new, if the test has run before.
-fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
+pub(super) fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
     let last = known.last(history_key(&report.id))?;
     let outcome = last.outcome?;
     // For an unexpected pass, the rule that expects a failure is more informative.

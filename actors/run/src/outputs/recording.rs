@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use flotilla_history::KnownResults;
 use flotilla_messages::{Event, EventKind, Reporter, StopReason};
 use flotilla_os::stdio::{names_stream, take_stdout};
 use flotilla_report::record::{
@@ -16,6 +17,7 @@ use flotilla_report::{ReportError, ReportFiles, page_of};
 use flotilla_suites::has_suite;
 use tempfile::TempDir;
 
+use super::console::novelty;
 use super::page::Page;
 use crate::request::{Outputs, Request};
 use crate::tree::omitted::test_root;
@@ -82,6 +84,8 @@ pub struct Recording {
     /// The `--events` path, and its open file until the log writer takes it.
     events: Option<(PathBuf, Option<Box<dyn Write + Send>>)>,
     page: Option<Page>,
+    /// The results before this run, from which the page tells whether a failure is new.
+    pub known: KnownResults,
     /// Holds the record that the page is rendered from, if the run is not otherwise recorded.
     temp_store_dir: Option<TempDir>,
     /// Where to store the record.
@@ -239,7 +243,12 @@ impl Recording {
         match (&self.store, self.number, &self.tail) {
             (Some(store), Some(number), Some(tail)) if tail.record_error().is_none() => {
                 let render = |reader: RunReader| {
-                    page_of(reader.ending_with(tail.last_line(end)), None, Some(store))
+                    page_of(
+                        reader.ending_with(tail.last_line(end)),
+                        None,
+                        Some(store),
+                        &|report| novelty(&self.known, report),
+                    )
                 };
                 page.write(store.open(&RunRef::Number(number)).and_then(render));
             }

@@ -166,9 +166,10 @@ impl OrderedCases {
 
     /// Returns the entries that are discovered before the deadline, and whether those are all of
     /// them.
-    fn find_first(&self, others: impl Iterator<Item = Entry>) -> (Vec<Entry>, bool) {
+    fn find_first(&self, mut others: impl Iterator<Item = Entry>) -> (Vec<Entry>, bool) {
+        // The first entry waits until the sources are prefetched, with or without sorting.
+        let mut found = Vec::from_iter(others.next());
         let deadline = Instant::now() + self.limit(LISTING_TIMEOUT);
-        let mut found = Vec::new();
         for entry in others {
             found.push(entry);
             if Instant::now() > deadline {

@@ -164,8 +164,13 @@ impl<'a> Reporting<'a> {
         } = *self;
         let products = &plan.products;
         let mut reporters = Reporters::new(outputs, context, cases, report_files(request));
-        let known = plan.for_run.history.as_ref().map(History::known);
-        reporters.add_progress(products.repeats(), known.unwrap_or_default());
+        let known = plan
+            .for_run
+            .history
+            .as_ref()
+            .map(History::known)
+            .unwrap_or_default();
+        reporters.add_progress(products.repeats(), known.clone());
         reporters.add_test_files(&request.subject, self.update_commands(shared));
         if let Some(scorer) = self.scorer() {
             reporters.add_conformance(scorer);
@@ -197,13 +202,14 @@ impl<'a> Reporting<'a> {
             None
         };
         let store = history.map(History::store);
-        let recording = Recording::new(
+        let mut recording = Recording::new(
             request,
             store,
             &shared.events,
             &mut reporters.files,
             &mut reporters.errors,
         );
+        recording.known = known;
         if let Some(error) = reporters.errors.drain(..).next() {
             return Err(error);
         }

@@ -158,7 +158,13 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     if let Some(page) = &page {
         // A log opened from a file has no previous runs, and needs no checkout.
         let store = reader.number().map(|_| records.store()).transpose()?;
-        page.write(page_of(records.open(&run)?, against, store.as_ref()));
+        // The history has moved on since the run, so a replay takes no notes from it.
+        page.write(page_of(
+            records.open(&run)?,
+            against,
+            store.as_ref(),
+            &|_| None,
+        ));
     }
 
     // A newer runner may have applied rules that this one lacks, so the recorded exit code is a

@@ -274,12 +274,15 @@ fn add_run(
     test: &AskedTest,
     all: Vec<records::SearchedRun>,
 ) -> Result<(), CommandError> {
-    let mut results = records::search(reader, test)?;
+    let (mut results, label) = match all.iter().find(|run| Some(run.number) == reader.number()) {
+        Some(run) => (run.findings.clone(), run.label.clone()),
+        None => (records::search(reader, test)?, records::label(reader)),
+    };
     let earlier = records::earlier(all, reader, &results);
     for finding in &mut results {
         finding.compare_with_earlier(&earlier);
     }
-    answer.run = Some(records::label(reader));
+    answer.run = Some(label);
     answer.results = results;
     Ok(())
 }

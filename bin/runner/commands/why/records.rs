@@ -3,6 +3,8 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use flotilla_suites::map_in_parallel;
+
 use flotilla_history::{DatabaseError, HistoryReader, TestHistory};
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::nearest::nearest;
@@ -17,6 +19,9 @@ use flotilla_run::request::IdParts;
 /// The recorded options that select variants or locate the build, but do not affect outcomes.
 const NON_OUTCOME_OPTIONS: [&str; 4] = ["variants", "outdir", "arch", "mode"];
 
+/// The number of records that are searched at a time. Decompressing them takes most of the time.
+const THREADS: usize = 12;
+
 /// A recorded run's findings for a test.
 pub struct SearchedRun {
     /// The run's number.
@@ -26,6 +31,8 @@ pub struct SearchedRun {
     is_copy: bool,
     /// Empty if the run does not contain the test.
     pub findings: Vec<Finding>,
+    /// The run's description.
+    pub label: RunLabel,
 }
 
 /// Searches all runs in a store for a test, and returns them sorted by start time. Unreadable runs
@@ -39,8 +46,11 @@ pub fn search_all_runs(
         .path
         .split_once('/')
         .map_or(test.path.as_str(), |(_, name)| name);
-    let read = |number| {
-        let mut reader = store.open(&RunRef::Number(number))?.only_lines_with(name);
+    let quoted = serde_json::Value::from(name).to_string();
+    let read = |_, &number: &u64| {
+        let mut reader = store
+            .open(&RunRef::Number(number))?
+            .only_lines_with(&quoted);
         let findings = search(&mut reader, test)?;
         Ok(SearchedRun {
             number,
@@ -48,13 +58,14 @@ pub fn search_all_runs(
             started: reader.started(),
             is_copy: is_copy(&reader),
             findings,
+            label: label(&reader),
         })
     };
     let mut note = |error: RecordError| notes.push(format!("Ignored: {error}"));
     let numbers = store.numbers().map_err(&mut note).unwrap_or_default();
-    let mut all: Vec<_> = numbers
+    let mut all: Vec<_> = map_in_parallel(&numbers, THREADS, read)
         .into_iter()
-        .filter_map(|number| read(number).map_err(&mut note).ok())
+        .filter_map(|run| run.map_err(&mut note).ok())
         .collect();
     // Sort by time rather than number, since a merged run gets a new number however old it is.
     all.sort_by_key(|mention| mention.started);
@@ -198,12 +209,15 @@ pub fn label(reader: &RunReader) -> RunLabel {
 
 /// Returns the name of the first test in a run with an unexpected outcome.
 pub fn first_failure(reader: RunReader) -> Option<String> {
-    reader.flatten().find_map(|event| match event.kind {
-        EventKind::Finished(report) if !report.as_expected => {
-            Some(quote_if_ambiguous(&report.name.path()).into_owned())
-        }
-        _ => None,
-    })
+    reader
+        .only_lines_with(r#""as_expected":false"#)
+        .flatten()
+        .find_map(|event| match event.kind {
+            EventKind::Finished(report) if !report.as_expected => {
+                Some(quote_if_ambiguous(&report.name.path()).into_owned())
+            }
+            _ => None,
+        })
 }
 
 /// Returns the test in a run that the user most likely meant.

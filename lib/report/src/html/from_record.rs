@@ -1,10 +1,10 @@
 //! Builds the HTML report of a run from its log. The log is untrusted and is only
 //! displayed.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::path::Path;
 
-use flotilla_messages::Reporter;
+use flotilla_messages::{EventKind, Reporter, TestReport};
 
 use super::{AboutRun, HtmlReport, PageChanges};
 use crate::console::matrix::Matrix;
@@ -15,11 +15,14 @@ use crate::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_st
 use crate::results::context::Context;
 use crate::text::format::{clause, command_line, time};
 
-/// The number of previous runs that are read to determine when tests started failing.
-const MAX_EARLIER_RUNS: usize = 10;
+/// A run is compared only with a record that is at most this many times as large as its own, so
+/// that the report of one test never waits for a whole suite to be parsed.
+const MAX_SIZE_RATIO: u64 = 4;
+/// The size of a record that is always quick to parse: about 1,500 tests.
+const SMALL_RECORD_BYTES: u64 = 250_000;
 
 /// Returns the HTML report of a run, compared with `against` or otherwise with a previous run in
-/// `store`.
+/// `store`. `history_note` describes whether a failure is new, if that is known.
 ///
 /// # Errors
 /// Fails if either log is corrupt.
@@ -27,24 +30,32 @@ pub fn page_of(
     mut reader: RunReader,
     against: Option<RunReader>,
     store: Option<&RecordStore>,
+    history_note: &dyn Fn(&TestReport) -> Option<String>,
 ) -> Result<String, RecordError> {
     let cases = reader.cases();
     let labels = Box::new(move |test| cases.labels(test));
     let scorer = Scorer::from_record(reader.info(), labels);
     let mut report = HtmlReport::new(Context::from_record(&reader), timeline(&reader), scorer);
     let mut matrix = Matrix::new(&reader.info().matrix);
+    let mut failing_since = HashMap::new();
     let results = Results::from_watched_run(&mut reader, &mut |event| {
         report.event(event);
+        if let EventKind::Finished(test) = &event.kind
+            && !test.as_expected
+            && let Some(note) = history_note(test)
+        {
+            failing_since.insert((test.name.path(), test.name.variation()), note);
+        }
         if let Some(matrix) = &mut matrix {
             matrix.note(event);
         }
     })?;
     let changes = match against {
-        Some(earlier) => Some(changes(earlier, &results)?),
+        Some(earlier) => Some(changes(earlier, &results, &mut failing_since)?),
         None => store
             .and_then(|store| predecessor(store, &reader))
             .and_then(|earlier| {
-                changes(earlier, &results)
+                changes(earlier, &results, &mut failing_since)
                     .inspect_err(|error| notice!("runner: warning: {error}"))
                     .ok()
             }),
@@ -52,9 +63,7 @@ pub fn page_of(
     let about = AboutRun {
         title: run_title(&reader),
         project: project(&reader),
-        failing_since: store
-            .map(|store| failing_since(store, &reader, &results))
-            .unwrap_or_default(),
+        failing_since,
         facts: facts(&reader),
         is_cut: reader.state() != RunState::Finished,
         changes,
@@ -108,85 +117,62 @@ fn at_commit(reader: &RunReader) -> String {
     clause(" at ", commit.map(|commit| format!("{commit:.10}")), "")
 }
 
-/// Returns the finished runs with the same configuration that precede this one, newest first.
-fn earlier_runs<'a>(
-    store: &'a RecordStore,
-    reader: &'a RunReader,
-) -> impl Iterator<Item = RunReader> + 'a {
-    let numbers = store
-        .numbers()
-        .inspect_err(|error| log::debug!("no earlier runs are known: {error}"));
-    let mut numbers = numbers.unwrap_or_default();
-    numbers.retain(|number| Some(*number) < reader.number() && store.brief(*number).is_some());
-    let info = reader.info();
-    numbers
-        .into_iter()
-        .rev()
-        .flat_map(|number| store.open(&RunRef::Number(number)))
-        .filter(|other| {
-            other.info().configuration == info.configuration && other.info().merged == info.merged
-        })
-}
-
-/// Finds the run to compare with. Prefers the same command line, since runs in between often cover
-/// only a few tests.
+/// Finds a finished earlier run of the same configuration to compare with. Prefers the same command
+/// line, since runs in between often cover only a few tests.
 fn predecessor(store: &RecordStore, reader: &RunReader) -> Option<RunReader> {
     if reader.state() != RunState::Finished {
         return None;
     }
-    earlier_runs(store, reader)
-        .max_by_key(|other| (other.info().argv == reader.info().argv, other.number()))
+    let own = reader.number()?;
+    let max_size = SMALL_RECORD_BYTES.max(MAX_SIZE_RATIO * store.size(own));
+    let numbers = store
+        .numbers()
+        .inspect_err(|error| log::debug!("no earlier runs are known: {error}"));
+    let mut numbers = numbers.unwrap_or_default();
+    numbers.retain(|&number| {
+        number < own && store.size(number) <= max_size && store.brief(number).is_some()
+    });
+    let info = reader.info();
+    numbers
+        .into_iter()
+        .flat_map(|number| store.open(&RunRef::Number(number)))
+        .filter(|other| {
+            other.info().configuration == info.configuration && other.info().merged == info.merged
+        })
+        .max_by_key(|other| (other.info().argv == info.argv, other.number()))
 }
 
-/// Describes when each failed test started failing, according to previous runs. Keyed by path and
-/// variation.
-fn failing_since(
-    store: &RecordStore,
-    reader: &RunReader,
+/// Compares with an earlier run, and adds what it shows about each failure to `failing_since`.
+fn changes(
+    mut earlier: RunReader,
     results: &Results,
-) -> HashMap<(String, String), String> {
-    let has_failed = |test: &&NamedTest| matches!(results.result_of(test), RecordedResult::Verdict(it) if it.is_failure() && !it.as_expected);
-    let label = |run: &RunReader| format!("{}{}", run_title(run), at_commit(run));
-    // Trace each test back until it passes. The value is the earliest failing run found so far.
-    let mut open: BTreeMap<&NamedTest, Option<String>> = results
-        .ran()
-        .filter(has_failed)
-        .map(|test| (test, None))
-        .collect();
-    let mut since = HashMap::new();
-    for mut earlier in earlier_runs(store, reader).take(MAX_EARLIER_RUNS) {
-        if open.is_empty() {
-            break;
-        }
-        let then = match Results::from_run(&mut earlier) {
-            Ok(then) => then,
-            Err(error) => {
-                log::debug!("skipping an earlier run: {error}");
-                continue;
-            }
-        };
-        let title = label(&earlier);
-        open.retain(|test, first| {
-            let RecordedResult::Verdict(verdict) = then.result_of(test) else {
-                return true;
-            };
-            let text = match first {
-                _ if verdict.is_failure() => {
-                    format!("Failing since at least {}.", first.insert(title.clone()))
-                }
-                Some(first) => format!("Failing since {first}. Last passed in {title}."),
-                None => format!("New failure. Last passed in {title}."),
-            };
-            since.insert((test.name.clone(), test.variant.clone()), text);
-            verdict.is_failure()
-        });
-    }
-    since
-}
-
-fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, RecordError> {
+    failing_since: &mut HashMap<(String, String), String>,
+) -> Result<PageChanges, RecordError> {
     let before = Results::from_run(&mut earlier)?;
     let mut difference = Difference::between(&before, results);
+    let title = run_title(&earlier) + &at_commit(&earlier);
+    for ChangedTest { test, .. } in difference
+        .newly_failing
+        .iter()
+        .chain(&difference.still_failing)
+    {
+        if let RecordedResult::Verdict(then) = before.result_of(test)
+            && test.subtest.is_empty()
+        {
+            let key = (test.name.clone(), test.variant.clone());
+            if then.is_failure() {
+                // The history's note reaches further back.
+                failing_since
+                    .entry(key)
+                    .or_insert(format!("It also failed in {title}."));
+            } else {
+                failing_since.insert(
+                    key,
+                    format!("New failure since {title}, in which it passed."),
+                );
+            }
+        }
+    }
     if difference.is_partial {
         // A test that only one of the runs selected or reached does not count as a change.
         difference

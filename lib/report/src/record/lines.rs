@@ -36,6 +36,8 @@ pub struct LogLines {
     /// The file size that limits the cost. `None` for plain logs, which use the length of their
     /// lines.
     size: Option<u64>,
+    /// Whether the cost is unlimited, and so is not computed.
+    is_trusted: bool,
 }
 
 /// What comes next in a log.
@@ -54,22 +56,19 @@ impl LogLines {
     pub fn new(path: &Path, input: Box<dyn Read>) -> Self {
         Self {
             path: path.to_owned(),
-            input: BufReader::new(input),
+            input: BufReader::with_capacity(CHUNK_BYTES as usize, input),
             line: Vec::new(),
             number: 1,
             cost: LogCost::default(),
             size: None,
+            is_trusted: false,
         }
     }
 
     /// Reads a record or an uncompressed log. `is_trusted`
     /// lifts the limit on the log's cost.
     pub fn from_file(path: &Path, mut file: File, is_trusted: bool) -> io::Result<Self> {
-        let size = if is_trusted {
-            u64::MAX
-        } else {
-            file.metadata()?.len()
-        };
+        let size = file.metadata()?.len();
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
         let is_compressed = start == ZSTD_MAGIC || start == SKIPPABLE_MAGIC;
@@ -81,6 +80,7 @@ impl LogLines {
         decoder.window_log_max(WINDOW_LOG)?;
         Ok(Self {
             size: Some(size),
+            is_trusted,
             ..Self::new(path, Box::new(decoder))
         })
     }
@@ -98,8 +98,10 @@ impl LogLines {
                 .by_ref()
                 .take(CHUNK_BYTES)
                 .read_until(b'\n', &mut self.line);
-            self.cost.add_text(&self.line[start..]);
-            self.check_cost()?;
+            if !self.is_trusted {
+                self.cost.add_text(&self.line[start..]);
+                self.check_cost()?;
+            }
             return match read {
                 Ok(_) if self.line.len() > MAX_LINE_BYTES => {
                     Err(self.invalid(&format!("it is longer than {} MiB", MAX_LINE_BYTES >> 20)))
@@ -118,7 +120,9 @@ impl LogLines {
     pub fn parse(&mut self) -> Result<Option<EventLine>, RecordError> {
         let parsed =
             EventLine::parse(self.line.trim_ascii_end()).map_err(|error| self.invalid(&error))?;
-        if let Some(parsed) = &parsed {
+        if let Some(parsed) = &parsed
+            && !self.is_trusted
+        {
             self.cost.add_repeats(&self.line, &parsed.body);
             self.check_cost()?;
         }

@@ -12,6 +12,7 @@ use flotilla_messages::{
     SkippedTest, TestCase, TestName, Unrunnable,
 };
 use flotilla_os::files::is_being_written;
+use memchr::memmem::Finder;
 
 use super::RecordError;
 use super::form::run::{EndForm, MINOR_VERSION, RunBrief, RunInfo, StartForm};
@@ -43,8 +44,8 @@ pub struct RunReader {
     pending_end: Option<Vec<u8>>,
     number: Option<u64>,
     state: RunState,
-    /// Only lines that contain this string are parsed.
-    line_filter: String,
+    /// Only lines that contain one of these strings are parsed.
+    line_filters: Vec<Finder<'static>>,
     cases: Arc<RecordedCases>,
     /// Recomputes what the last line omits, such as the flaky tests, in the same way as during the
     /// run.
@@ -120,7 +121,7 @@ impl RunReader {
             pending_end: None,
             number: None,
             state: RunState::Running,
-            line_filter: String::new(),
+            line_filters: vec![Finder::new("")],
             cases: Arc::default(),
             progress: Progress::new(begun),
             begun,
@@ -133,13 +134,18 @@ impl RunReader {
         })
     }
 
-    /// Parses only the first line and lines that contain `text` in a string, which is much faster.
-    /// The run's state and end are then meaningless.
+    /// Parses only the first line, the last line, and those that contain this JSON text, which is
+    /// much faster. A log from elsewhere may be formatted differently, so it is not filtered.
     #[must_use]
-    pub fn only_lines_with(self, text: &str) -> Self {
-        let quoted = serde_json::Value::from(text).to_string();
+    pub fn only_lines_with(self, json: &str) -> Self {
+        if self.number.is_none() {
+            return self;
+        }
         Self {
-            line_filter: quoted[1..quoted.len() - 1].to_owned(),
+            line_filters: vec![
+                Finder::new(json).into_owned(),
+                Finder::new("\"run_finished\""),
+            ],
             ..self
         }
     }
@@ -302,9 +308,10 @@ impl RunReader {
                 NextLine::NotYet => break None,
                 NextLine::End => return Ok(None),
             }
-            if str::from_utf8(&self.lines.line)
-                .map_err(|error| self.lines.invalid(&error))?
-                .contains(&self.line_filter)
+            if self
+                .line_filters
+                .iter()
+                .any(|filter| filter.find(&self.lines.line).is_some())
                 && let Some(line) = self.lines.parse()?
             {
                 break Some(line);

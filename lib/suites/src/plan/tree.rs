@@ -116,17 +116,13 @@ impl Tree {
 
     /// Returns all selected tests including skipped ones, in the order they start.
     pub fn listing(&self) -> impl Iterator<Item = Listed> + Send {
-        // Prefetch for warm runs too: their tests are so short that parsing the frontmatter again
-        // on each thread would be a large part of the run.
-        if self.run.options.list_only || self.run.options.warm.is_some() {
-            self.read_ahead();
-        }
+        self.read_ahead();
         self.tests().flat_map(Test::listed).map(Instance::listed)
     }
 
-    /// Prefetches test sources to speed up a listing of all tests. The sources are assumed not to
-    /// change afterwards: a test that runs later still uses the prefetched frontmatter.
-    pub fn read_ahead(&self) {
+    /// Prefetches the sources that determine the selected tests' instances, so that no thread has
+    /// to read one again to list or name its test.
+    fn read_ahead(&self) {
         for suite in self
             .suites
             .iter()
@@ -291,6 +287,7 @@ impl Tree {
 
 impl Cases for Tree {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
+        self.read_ahead();
         Box::new(self.tests().flat_map(Test::entries_noting_skips))
     }
 

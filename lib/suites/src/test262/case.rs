@@ -16,6 +16,7 @@ use super::marks::Marks;
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
 use super::warm::COLD_ONLY_WORDS;
+use crate::files::read;
 use crate::kind::{CaseContext, PreparedTest, SourceSkip, Strictness, TestError};
 use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
@@ -62,6 +63,10 @@ pub enum Test262Error {
     Frontmatter(String, #[source] FrontmatterError),
     #[error("{0}: {1}")]
     Include(String, #[source] IncludeError),
+    #[error(
+        "{0} was edited during the run, which changed its modes or made it skipped; run it again"
+    )]
+    Edited(String),
 }
 
 /// A test in one mode (strict or sloppy): its arguments, the file generated for it, and its judge.
@@ -325,56 +330,20 @@ impl Test262Prepared {
         }
     }
 
-    /// Returns how to run this instance warm, or `None` if it must run cold.
-    fn warm(&self, context: &CaseContext<'_>) -> Option<Box<WarmRun>> {
-        let warming = self.suite.run.options.warm.as_ref()?;
-        let has_own_flags = !context.status_flags.is_empty() || !context.variant_flags.is_empty();
-        let is_always_cold = self.suite.always_cold.matches(&context.name.name, |_| {});
-        if warming.has_ended() || has_own_flags || is_always_cold {
-            return None;
-        }
-        let (host_args, recipe) = self
-            .source
-            .warm_invocation(&self.suite.host, context.strict)?;
-        let flags = context.run.build.extra_flags.iter().cloned();
-        Some(Box::new(WarmRun {
-            args: flags.map(Arg::Text).chain(host_args).collect(),
-            recipe,
-            tests: warming.tests_per_process,
-            checked: warming.is_in_check_sample(&context.id, context.run.options.random_seed),
-        }))
-    }
-}
-
-impl PreparedTest for Test262Prepared {
-    fn strictness(&self) -> Strictness {
-        self.source.strictness()
+    /// Reads a test from its `file`, which is relative to the root.
+    ///
+    /// # Errors
+    /// The file cannot be read, or its frontmatter is invalid.
+    pub fn read(suite: &Arc<Test262Suite>, name: &str, file: String) -> Result<Self, TestError> {
+        let root = suite.run.root();
+        let source = read(root, &root.join(&file))?;
+        let matter = Frontmatter::read(&source)
+            .map_err(|error| Test262Error::Frontmatter(file.clone(), error))?;
+        Ok(Self::new(suite, name, file, matter, &source))
     }
 
-    fn skipped(&self) -> Option<&SourceSkip> {
-        self.skipped.as_ref()
-    }
-
-    fn skip_cause(&self) -> Option<Cause> {
-        let SourceSkip { reason, line, .. } =
-            self.skipped.as_ref().filter(|skipped| skipped.by_host)?;
-        let host = &self.suite.host;
-        let cause = Cause::new(format!("{reason} (host {})", host.kind));
-        Some(match line {
-            Some(line) => cause.at(Path::new(&host.kind), *line),
-            None => cause,
-        })
-    }
-
-    fn features(&self) -> &[String] {
-        &self.source.matter.features
-    }
-
-    fn labels(&self, name: &str) -> Option<Labels> {
-        Some(labels(name, &self.source.matter))
-    }
-
-    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
+    /// Builds an instance's case from the source as it was read.
+    fn case_as_read(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let run = &self.suite.run;
         let invocation = self
             .source
@@ -427,6 +396,70 @@ impl PreparedTest for Test262Prepared {
                 expectation,
             )
         })
+    }
+
+    /// Returns how to run this instance warm, or `None` if it must run cold.
+    fn warm(&self, context: &CaseContext<'_>) -> Option<Box<WarmRun>> {
+        let warming = self.suite.run.options.warm.as_ref()?;
+        let has_own_flags = !context.status_flags.is_empty() || !context.variant_flags.is_empty();
+        let is_always_cold = self.suite.always_cold.matches(&context.name.name, |_| {});
+        if warming.has_ended() || has_own_flags || is_always_cold {
+            return None;
+        }
+        let (host_args, recipe) = self
+            .source
+            .warm_invocation(&self.suite.host, context.strict)?;
+        let flags = context.run.build.extra_flags.iter().cloned();
+        Some(Box::new(WarmRun {
+            args: flags.map(Arg::Text).chain(host_args).collect(),
+            recipe,
+            tests: warming.tests_per_process,
+            checked: warming.is_in_check_sample(&context.id, context.run.options.random_seed),
+        }))
+    }
+}
+
+impl PreparedTest for Test262Prepared {
+    fn strictness(&self) -> Strictness {
+        self.source.strictness()
+    }
+
+    fn skipped(&self) -> Option<&SourceSkip> {
+        self.skipped.as_ref()
+    }
+
+    fn skip_cause(&self) -> Option<Cause> {
+        let SourceSkip { reason, line, .. } =
+            self.skipped.as_ref().filter(|skipped| skipped.by_host)?;
+        let host = &self.suite.host;
+        let cause = Cause::new(format!("{reason} (host {})", host.kind));
+        Some(match line {
+            Some(line) => cause.at(Path::new(&host.kind), *line),
+            None => cause,
+        })
+    }
+
+    fn features(&self) -> &[String] {
+        &self.source.matter.features
+    }
+
+    fn labels(&self, name: &str) -> Option<Labels> {
+        Some(labels(name, &self.source.matter))
+    }
+
+    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
+        let file = &self.source.file;
+        if self.suite.run.options.list_only || !self.suite.may_have_changed(file) {
+            return self.case_as_read(context);
+        }
+        // The engine gets the current source, so the current frontmatter must judge it.
+        let current = Self::read(&self.suite, &context.name.name, file.clone())?;
+        if current.strictness() != self.strictness()
+            || current.skipped.is_some() != self.skipped.is_some()
+        {
+            return Err(Test262Error::Edited(file.clone()).into());
+        }
+        current.case_as_read(context)
     }
 }
 

@@ -129,6 +129,7 @@ impl Test262Loader {
             features: FeatureFilter::read(&self.checkout, &run.options.test262.features)?,
             program,
             ahead: Default::default(),
+            opened: flotilla_os::unix_nanos(),
             checkout: run.relative(&self.checkout).to_owned(),
             run: Arc::clone(run),
         };

@@ -1,5 +1,5 @@
 //! Prefetches the frontmatter of many tests in parallel, and caches it in a file for the next
-//! listing.
+//! listing or run.
 //!
 //! The [checksummed] file contains one line per test: its name, its file stamp if available, and
 //! its facts: its frontmatter and the search strings that it contains.
@@ -42,9 +42,7 @@ impl ReadAhead {
     /// their sources for `texts`. Unreadable tests are omitted: the error is reported when such a
     /// test is read individually.
     pub fn new(dir: &ReadRoot, names: &[&str], texts: &[&str], cache: Option<&Path>) -> Self {
-        if names.len() < MIN_FILES {
-            return Self::default();
-        }
+        let cache = if names.len() < MIN_FILES { None } else { cache };
         let file = cache
             .map(|cache| cache.join(hash((&**dir, texts, env!("CARGO_PKG_VERSION"))).to_string()));
         let saved = file

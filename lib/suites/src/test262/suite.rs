@@ -3,15 +3,15 @@
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
+use flotilla_os::files::FileStamp;
+
 use flotilla_messages::{Program, SmokeTest};
 use flotilla_options::keys;
 
-use super::case::{Test262Error, Test262Prepared};
+use super::case::Test262Prepared;
 use super::choice::FeatureFilter;
-use super::frontmatter::Frontmatter;
 use super::host::Host;
 use super::read_ahead::ReadAhead;
-use crate::files::read;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
@@ -41,9 +41,19 @@ pub struct Test262Suite {
     pub program: Program,
     /// The frontmatter that a listing prefetched.
     pub ahead: OnceLock<ReadAhead>,
+    /// When the suite was opened, in nanoseconds since 1970. All sources are read after that.
+    pub opened: i64,
 }
 
 impl Test262Suite {
+    /// Whether a file may have changed since the suite was opened.
+    pub fn may_have_changed(&self, file: &str) -> bool {
+        /// The coarsest resolution of file times, in nanoseconds.
+        const RESOLUTION: i64 = 2_000_000_000;
+        let metadata = self.run.root().join(file).metadata();
+        metadata.is_ok_and(|found| FileStamp::from(&found).changed > self.opened - RESOLUTION)
+    }
+
     /// Returns the path of the tests directory.
     pub fn tests_dir(&self) -> PathBuf {
         self.run.root().join(&self.checkout).join(TESTS)
@@ -155,19 +165,14 @@ impl SuiteKind for Arc<Test262Suite> {
         );
         // The few tests that expect a runtime error are read in full, to check whether they can
         // bypass an error tag.
-        let source;
-        let (matter, text) = match self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
-            Some((matter, found)) if matter.runtime_error().is_none() => (matter, found.as_bytes()),
-            _ => {
-                source = read(self.run.root(), &self.run.root().join(&file))?;
-                let matter = Frontmatter::read(&source)
-                    .map_err(|error| Test262Error::Frontmatter(file.clone(), error))?;
-                (matter, source.as_slice())
-            }
-        };
-        Ok(Box::new(Test262Prepared::new(
-            self, test.name, file, matter, text,
-        )))
+        Ok(Box::new(
+            match self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
+                Some((matter, found)) if matter.runtime_error().is_none() => {
+                    Test262Prepared::new(self, test.name, file, matter, found.as_bytes())
+                }
+                _ => Test262Prepared::read(self, test.name, file)?,
+            },
+        ))
     }
 
     /// Returns the harness and the directories of the selected tests, which also contain their

@@ -1,0 +1,154 @@
+"""Everyday commands with all of test262, a long list of known failures and ten full records."""
+
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+import time
+
+from local import PEAK_MEMORY, RUN_ALL, on_tree
+from measuring import Failed, Row, compile_c, median, need, ratio, run, seconds
+
+RECORDS = 10
+# The share of the files that are made to fail. With the negative tests, about 18,000 tests fail.
+BROKEN_SHARE = 0.1
+PASSING = "language/expressions/addition/S11.6.1_A1"
+FAILING = "language/expressions/addition/S11.6.1_A2.1_T1"
+EDITED = "language/statements/with/S12.10_A1.1_T1"
+
+# Runs no JavaScript. It fails tests that are marked as broken, and runner's smoke test for errors, which has no frontmatter.
+ENGINE = r"""
+#include <stdio.h>
+#include <string.h>
+static char text[1 << 22];
+int main(int argc, char **argv) {
+  FILE *file = fopen(argv[argc - 1], "r");
+  if (!file || !fread(text, 1, sizeof text - 1, file)) return 0;
+  if (strstr(text, "// BROKEN") || (!strstr(text, "/*---") && strstr(text, "throw"))) {
+    fputs("TypeError: not implemented\n", stderr);
+    return 1;
+  }
+  puts("Test262:AsyncTestComplete\nTest262:End");
+  return 0;
+}
+"""
+
+HOST = r"""
+can-block = true
+error = '(?m)^(?P<type>\w*Error)\b'
+error-type = "name"
+script = { args = ["%{compiled}"], file = "%{strict}%{harness}%{test}" }
+"""
+
+
+def append(root, test, line):
+    with open(root / "test" / f"{test}.js", "a") as file:
+        file.write(f"\n{line}\n")
+
+
+class Project:
+    """One build of runner on the shared checkout, with its own history, records and cache."""
+
+    def __init__(self, runner, work, cache):
+        self.root = work / "test262"
+        self.cache = cache
+        self.events = work / "events.ndjson"
+        self.peak = work / "peak"
+        self.runner = [shutil.which("env"), f"XDG_CACHE_HOME={cache}", runner]
+        engine = ["--shell", work / "engine", "--host", work / "host.toml", "--expectations", work / "known.txt"]
+        self.words = on_tree(runner, self.root, "--no-network", *RUN_ALL, *engine)[1:]
+
+    def command(self, *words):
+        return [*self.runner, *words, *self.words]
+
+    def fill_history(self):
+        """Runs all tests, and returns the peak memory in MiB. Copies of the record stand in for further runs."""
+        kibibytes = int(run([self.peak, *self.command()]))
+        [record] = self.cache.glob("**/*.ndjson.zst")
+        self.store = record.parent
+        for number in range(2, RECORDS + 1):
+            shutil.copy(record, self.store / f"{number}.ndjson.zst")
+        self.full_records = set(self.store.iterdir())
+        return kibibytes / 1024
+
+    def forget_later_records(self):
+        """Removes the records of the measured runs, which would soon evict the full ones."""
+        for record in set(self.store.iterdir()) - self.full_records:
+            record.unlink()
+
+    def seconds(self, *words, exit_code=0):
+        self.forget_later_records()
+        return seconds(self.command(*words), good=(exit_code,))
+
+    def interrupted_run(self):
+        """Starts a full run after an edit, and interrupts it after 2,000 tests."""
+        self.forget_later_records()
+        # The history compares times in whole seconds.
+        time.sleep(1)
+        append(self.root, EDITED, "// Edited.")
+        self.events.write_text("")
+        begun = time.time()
+        with subprocess.Popen(self.command("--events", self.events), stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as runner:
+            while self.events.read_bytes().count(b'"test_started"') < 2000:
+                if runner.poll() is not None:
+                    raise Failed("the full run ended early")
+                time.sleep(0.1)
+            interrupted = time.time()
+            runner.send_signal(signal.SIGINT)
+        stop = time.time() - interrupted
+        starts = [json.loads(line) for line in self.events.read_text().splitlines() if '"test_started"' in line]
+        names = [start["test"]["name"] for start in starts]
+        return {"start": starts[0]["time_us"] / 1e6 - begun, "stop": stop, "before_edited": [*names, EDITED].index(EDITED)}
+
+
+def write_checkout(options, work):
+    """Copies test262 and breaks a random part of it."""
+    root = work / "test262"
+    for name in ("harness", "test/language" if options.quick else "test"):
+        shutil.copytree(options.test262 / name, root / name)
+    shutil.copy(options.test262 / "features.txt", root)
+    tests = {str(file.relative_to(root / "test").with_suffix("")) for file in root.glob("test/**/*.js")}
+    tests = sorted(tests - {PASSING, FAILING, EDITED})
+    for test in random.Random(7).sample(tests, int(BROKEN_SHARE * len(tests))):
+        append(root, test, "// BROKEN")
+    compile_c(ENGINE, work / "engine")
+    compile_c(PEAK_MEMORY, work / "peak")
+    (work / "host.toml").write_text(HOST)
+    (work / "known.txt").touch()
+
+
+def everyday(options, work):
+    """everyday commands with all of test262 and ten full records"""
+    need(options.test262, "--test262")
+    write_checkout(options, work)
+    new = Project(options.runner, work, work / "new")
+    old = options.against and Project(options.against, work, work / "old")
+    run(new.command("--no-history", "--write-expectations", work / "known.txt"))
+    memory = new.fill_history()
+    if old:
+        old_memory = old.fill_history()
+        yield Row("peak memory of a full run: new against old", memory / old_memory, detail=f"{memory:.0f} MiB against {old_memory:.0f} MiB")
+    else:
+        yield Row("peak memory of a full run", memory, "MiB")
+    os.sync()
+
+    def row(what, measure, runs=5, target=None):
+        if old:
+            return ratio(f"{what}: new against old", options.runs(runs), lambda: measure(new), lambda: measure(old))
+        return Row(what, median(options.runs(runs), lambda: measure(new)), "s", target)
+
+    yield row("one test", lambda project: project.seconds(PASSING), runs=15)
+    yield row("`why`", lambda project: project.seconds("why", PASSING), runs=3, target=1)
+    append(new.root, FAILING, "// BROKEN")
+    yield row("one failing test with `--html`", lambda project: project.seconds(FAILING, "--html", work / "page.html", exit_code=1), runs=3, target=1)
+    yield row("`--rerun-failed` with one failing file", lambda project: project.seconds("--rerun-failed", exit_code=1))
+
+    # A test that has just failed would start before the listing is complete.
+    shutil.copy(options.test262 / "test" / f"{FAILING}.js", new.root / "test" / f"{FAILING}.js")
+    for project in filter(None, [new, old]):
+        project.seconds(FAILING)
+    yield row("until the first test of a full run starts", lambda project: project.interrupted_run()["start"], runs=3)
+    yield row("from Ctrl-C to the exit, with `--events`", lambda project: project.interrupted_run()["stop"])
+    yield Row("tests that start before an edited one in `language/`", new.interrupted_run()["before_edited"], target=99)
