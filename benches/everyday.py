@@ -7,11 +7,13 @@ import shutil
 import signal
 import subprocess
 import time
+from subprocess import DEVNULL
 
 from local import PEAK_MEMORY, RUN_ALL, on_tree
 from measuring import Failed, Row, compile_c, median, need, ratio, run, seconds
 
 RECORDS = 10
+INTERRUPT_SECONDS = 5
 # The share of the files that are made to fail. With the negative tests, about 18,000 tests fail.
 BROKEN_SHARE = 0.1
 PASSING = "language/expressions/addition/S11.6.1_A1"
@@ -82,25 +84,25 @@ class Project:
         self.forget_later_records()
         return seconds(self.command(*words), good=(exit_code,))
 
-    def interrupted_run(self):
-        """Starts a full run after an edit, and interrupts it after 2,000 tests."""
+    def interrupt(self, *words):
+        """Interrupts a full run that is well under way. Returns the seconds until it exits."""
         self.forget_later_records()
-        # The history compares times in whole seconds.
-        time.sleep(1)
-        append(self.root, EDITED, "// Edited.")
-        self.events.write_text("")
-        begun = time.time()
-        with subprocess.Popen(self.command("--events", self.events), stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as runner:
-            while self.events.read_bytes().count(b'"test_started"') < 2000:
-                if runner.poll() is not None:
-                    raise Failed("the full run ended early")
-                time.sleep(0.1)
-            interrupted = time.time()
+        with subprocess.Popen(self.command(*words), stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL) as runner:
+            time.sleep(INTERRUPT_SECONDS)
+            interrupted = time.perf_counter()
             runner.send_signal(signal.SIGINT)
-        stop = time.time() - interrupted
-        starts = [json.loads(line) for line in self.events.read_text().splitlines() if '"test_started"' in line]
-        names = [start["test"]["name"] for start in starts]
-        return {"start": starts[0]["time_us"] / 1e6 - begun, "stop": stop, "before_edited": [*names, EDITED].index(EDITED)}
+        if runner.returncode != 3:
+            raise Failed(f"an interrupted run exited with code {runner.returncode}")
+        return time.perf_counter() - interrupted
+
+    def first_starts(self):
+        """Returns the events of the tests that a full run starts first."""
+        self.interrupt("--events", self.events)
+        return [json.loads(line) for line in self.events.read_text().splitlines() if '"test_started"' in line]
+
+    def until_first_start(self):
+        begun = time.time()
+        return self.first_starts()[0]["time_us"] / 1e6 - begun
 
 
 def write_checkout(options, work):
@@ -149,6 +151,8 @@ def everyday(options, work):
     shutil.copy(options.test262 / "test" / f"{FAILING}.js", new.root / "test" / f"{FAILING}.js")
     for project in filter(None, [new, old]):
         project.seconds(FAILING)
-    yield row("until the first test of a full run starts", lambda project: project.interrupted_run()["start"], runs=3)
-    yield row("from Ctrl-C to the exit, with `--events`", lambda project: project.interrupted_run()["stop"])
-    yield Row("tests that start before an edited one in `language/`", new.interrupted_run()["before_edited"], target=99)
+    yield row("until the first test of a full run starts", Project.until_first_start, runs=3)
+    yield row("from Ctrl-C to the exit", Project.interrupt)
+    append(new.root, EDITED, "// Edited.")
+    names = [start["test"]["name"] for start in new.first_starts()]
+    yield Row("tests that start before an edited one in `language/`", [*names, EDITED].index(EDITED), target=99)

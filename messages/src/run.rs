@@ -352,8 +352,7 @@ impl Summary {
 pub struct RunEnd {
     /// The result.
     pub summary: Summary,
-    /// The listed tests without a verdict, in the order of the listing: [`Summary::not_run`] of
-    /// them.
+    /// The listed tests without a verdict, sorted by id: [`Summary::not_run`] of them.
     pub not_run: Vec<CaseId>,
     /// The subset of `not_run` that no executor could finish.
     pub infra_errors: Vec<InfraError>,

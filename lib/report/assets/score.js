@@ -159,8 +159,7 @@ function scoreView(score, showName) {
   update();
   const help =
     files.length > 0
-      ? "Open a row to see why its files fail. Each file has one cause, in which N, FILE and ... stand for numbers, " +
-        "paths and values. Files that pass or are skipped are only counted."
+      ? "Open a row to see why its files fail. Causes omit numbers, paths and values. Passing and skipped files are only counted."
       : "No file failed.";
   return [search, h("p.muted", help), cards];
 }

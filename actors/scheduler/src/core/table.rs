@@ -257,7 +257,8 @@ impl Table {
         self.ids.len() as u64
     }
 
-    /// Returns the tests that have no verdict, in the order in which they were found.
+    /// Returns the tests that have no verdict, sorted by id. Reports name them much faster in this
+    /// order than in start order, because the instances of a test are next to each other.
     pub(super) fn without_verdict(&self) -> Vec<CaseId> {
         if self.done == self.ids.len() {
             return Vec::new();
@@ -267,7 +268,9 @@ impl Table {
             .iter()
             .zip(&self.flags)
             .filter(|(_, flags)| **flags & DONE == 0);
-        undone.map(|(id, _)| CaseId(*id)).collect()
+        let mut tests = Vec::from_iter(undone.map(|(id, _)| CaseId(*id)));
+        tests.sort_unstable();
+        tests
     }
 
     /// Returns the number of waiting tests.

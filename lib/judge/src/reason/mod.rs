@@ -205,10 +205,17 @@ impl FailedAttempt<'_> {
         });
         let difference = self.difference?;
         for line in difference.lines_with('+') {
-            if let Some(error) = ERROR.find(&Reason::from_printed(line).message)
-                // An error that has only moved is expected.
-                && !difference.lines_with('-').any(|removed| removed.ends_with(error.as_str()))
-            {
+            let line = Reason::from_printed(line).message;
+            let Some(error) = ERROR.find(&line) else {
+                continue;
+            };
+            // An error that has only moved is expected. So is a label such as `e is a TypeError: `,
+            // after which only the value differs.
+            let label = line.rsplit_once(": ").map_or(&*line, |(label, _)| label);
+            let is_expected = difference.lines_with('-').any(|removed| {
+                removed.ends_with(error.as_str()) || error.start() > 0 && removed.starts_with(label)
+            });
+            if !is_expected {
                 return Some(self.printed_reason(error.as_str()));
             }
         }

@@ -379,10 +379,9 @@ fn the_errors_of_deno_bun_njs_and_compilers_are_reasons() {
 #[test]
 fn an_error_among_the_added_lines_is_the_reason() {
     let mut checks = flotilla_messages::Checks::default();
-    checks.inline.stdout = Some("RangeError: wanted\na\nb\n".into());
-    let reason = |printed: &str| {
-        Failed::differing(printed, "", Judge::Checks(checks.clone().into())).reason()
-    };
+    checks.inline.stdout = Some("RangeError: wanted\na\nb\nis a TypeError: true\n".into());
+    let reason =
+        |printed: &str| Failed::differing(printed, "", Judge::Checks(checks.clone())).reason();
     for (added, error) in [
         ("\nTypeError: no f", "TypeError: no f"),
         ("case 3 TypeError: no f\nError: later", "TypeError: no f"),
@@ -395,7 +394,11 @@ fn an_error_among_the_added_lines_is_the_reason() {
     ] {
         assert_eq!(reason(&format!("RangeError: wanted\n{added}\n")), error);
     }
-    for printed in ["a\nb\nRangeError: wanted\n", "0 failed, no error: fine\n"] {
+    for printed in [
+        "a\nb\nRangeError: wanted\n",
+        "0 failed, no error: fine\n",
+        "is a TypeError: false\n",
+    ] {
         assert!(reason(printed).starts_with("line 1 "), "{printed}");
     }
 }

@@ -43,7 +43,7 @@ const MESSAGE_BUDGET_BYTES: usize = 1_000_000;
 const MAX_MESSAGE_CHARS: usize = 300;
 
 /// The maximum number of causes in a ranking. The remaining ones form one group.
-const MAX_CAUSES: usize = 200;
+const MAX_CAUSES: usize = 1000;
 
 /// Information about a run that does not come from its events.
 #[derive(Debug)]

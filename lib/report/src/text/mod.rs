@@ -7,3 +7,9 @@ pub mod format;
 pub mod printable;
 pub mod stream;
 pub mod terminal;
+
+/// Compiles a pattern that is written in the source.
+#[expect(clippy::expect_used, reason = "the tests use each pattern")]
+pub fn constant_regex(pattern: &str) -> regex::Regex {
+    regex::Regex::new(pattern).expect("a constant pattern")
+}

@@ -136,6 +136,7 @@ pub struct RemoteLease {
 
 /// What happened to a lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "half of all updates are results")]
 pub enum LeaseUpdate {
     /// The test's process is about to start.
     Started {

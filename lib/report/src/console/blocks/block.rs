@@ -303,7 +303,7 @@ impl Block {
         let mut reason = attempt.why.clone().unwrap_or(fallback.into());
         match (attempt.outcome, &attempt.case) {
             (Outcome::Timeout, Some(case)) => {
-                reason.append(&format!(" after {} s", case.timeout.as_secs_f64()))
+                reason.append(&format!(" after {} s", case.timeout.as_secs_f64()));
             }
             (Outcome::Pass, _) => reason = "passed unexpectedly".into(),
             _ => {}

@@ -8,6 +8,7 @@ use flotilla_messages::output::cut_note;
 use flotilla_messages::{Captured, Output, SourceLine};
 use regex::Regex;
 
+use crate::text::constant_regex;
 use crate::text::format::{clause, counted};
 use crate::text::printable::printable;
 
@@ -50,11 +51,6 @@ static SUPERSEDED: LazyLock<Regex> =
 static SCRATCH_NAME: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(r"(?:file://)?(?:\$TMPDIR[/\\])?\.flotilla-compiled(?:\.harness)?\.js(?::\d+)*")
 });
-
-#[expect(clippy::expect_used, reason = "the tests use each pattern")]
-fn constant_regex(pattern: &str) -> Regex {
-    Regex::new(pattern).expect("a constant pattern")
-}
 
 /// The output of a test and a debugger, minus the parts that the block has already shown.
 pub(super) struct Printed<'a> {

@@ -9,8 +9,8 @@ use flotilla_suites::Scoring;
 use maud::html;
 use serde_json::json;
 
-use super::scores::{FEATURE_RULE, Score, Scores};
-use super::view::{view_data, without_paths};
+use super::scores::{FEATURE_RULE, Score, Scores, without_paths};
+use super::view::view_data;
 use crate::record::Versions;
 use crate::results::page::document;
 use crate::text::format::{clause, sentence, time};

@@ -2,15 +2,18 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{
     CaseId, Cases, Labels, Outcome, Reason, SubtestStatus, Subtests, TestCase, TestName, TestReport,
 };
 use flotilla_suites::{Edition, Hints, Scoring, TEST262, WPT};
+use regex::Regex;
 use serde::{Serialize, Serializer};
 
 use crate::record::RunInfo;
+use crate::text::constant_regex;
 
 /// A function that returns the labels of a test.
 pub type Lookup = Box<dyn Fn(CaseId) -> Option<Labels>>;
@@ -53,7 +56,7 @@ impl Score {
     /// Counts a file.
     pub(super) fn add(&mut self, file: &ScoredFile) {
         let mut points = 0;
-        for run in file.runs.values() {
+        for (_, run) in &file.runs {
             points += run.points;
             self.passed_subtests += run.passed_subtests;
             self.subtests += run.subtests;
@@ -113,26 +116,40 @@ impl Cause {
             let first = flotilla_judge::unexpected_subtests(&failing)
                 .into_iter()
                 .next()?;
-            return Some(Self {
-                text: Reason::from_printed(&first.summary()).cause(),
-                line: first.line,
-            });
+            return Some(Self::new(
+                Reason::from_printed(&first.summary()),
+                first.line,
+            ));
         }
-        let text = match &report.why {
+        let reason = match &report.why {
             _ if report.outcome == Outcome::Skip => return None,
             // Such a reason may contain commands and the names of machines.
             _ if report.output.is_none() => "the test could not be run".into(),
-            why => why.as_ref()?.cause(),
+            why => why.clone()?,
         };
         let source = report.case.as_ref().and_then(TestCase::source_file);
         let place = report
             .failing_line()
             .filter(|place| source == Some(&place.file));
-        Some(Self {
-            text,
-            line: place.map(|place| place.line),
-        })
+        Some(Self::new(reason, place.map(|place| place.line)))
     }
+
+    fn new(mut reason: Reason, line: Option<usize>) -> Self {
+        reason.message = without_paths(&reason.message);
+        Self {
+            text: reason.cause(),
+            line,
+        }
+    }
+}
+
+/// Replaces absolute paths with `FILE`, for a text that is published. A path may contain spaces, so
+/// it extends to the last separator on its line.
+pub fn without_paths(text: &str) -> String {
+    static PATH: LazyLock<Regex> = LazyLock::new(|| {
+        constant_regex(r#"(?-u:\B/[\w.-]{2,}/|\b[A-Z]:\\)[\w.](?:.*[/\\])?[^\s'"»)]*"#)
+    });
+    PATH.replace_all(text, "FILE").into_owned()
 }
 
 impl ScoredRun {
@@ -171,14 +188,15 @@ pub(super) struct ScoredFile {
     features: Vec<String>,
     is_negative: bool,
     result: FileResult,
-    /// The worst run of each WPT variant, such as `?1-10`. Never empty.
-    runs: BTreeMap<String, ScoredRun>,
+    /// The worst run of each WPT variant, such as `?1-10`. Never empty. Most files have one,
+    /// for which a map would allocate a kilobyte.
+    runs: Vec<(String, ScoredRun)>,
 }
 
 impl ScoredFile {
-    /// Returns why its first failing variant failed.
+    /// Returns why it failed. Of several causes, the choice doesn't depend on the order of the runs.
     pub fn cause(&self) -> Option<&Cause> {
-        self.runs.values().find_map(|run| run.cause.0.as_ref())
+        self.runs.iter().flat_map(|(_, run)| &run.cause.0).min()
     }
 
     /// Returns the features that it [counts towards](Scores::features), given the `missing` ones.
@@ -451,11 +469,13 @@ impl Scorer {
             features: labels.features.clone(),
             is_negative: labels.is_negative,
             result,
-            runs: BTreeMap::new(),
+            runs: Vec::with_capacity(1),
         });
         file.result = file.result.max(result);
-        if file.runs.get(variant).is_none_or(|worst| run < *worst) {
-            file.runs.insert(variant.to_owned(), run);
+        match file.runs.iter_mut().find(|(known, _)| known == variant) {
+            Some((_, worst)) if run < *worst => *worst = run,
+            Some(_) => {}
+            None => file.runs.push((variant.to_owned(), run)),
         }
     }
 
@@ -558,5 +578,20 @@ pub mod tests {
         };
         assert_eq!(percent(49_999, 50_000), "99.9 %");
         assert_eq!(percent(2, 2), "100.0 %");
+    }
+
+    #[test]
+    fn only_absolute_paths_are_replaced() {
+        for (text, expected) in [
+            (
+                "no '/home/ada b/My Big Project/a.js' here",
+                "no 'FILE' here",
+            ),
+            (r"--exclude=C:\Users\ada b\a", "--exclude=FILE"),
+            ("file:///src/a", "file://FILE"),
+            ("aa/bb/c 1 / 2 /a/g /abc/", "aa/bb/c 1 / 2 /a/g /abc/"),
+        ] {
+            assert_eq!(without_paths(text), expected);
+        }
     }
 }

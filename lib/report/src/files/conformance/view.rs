@@ -70,7 +70,7 @@ fn failures(scores: &Scores, texts: &mut StringTable) -> Value {
                 .cause()
                 .map_or("a part of the file was skipped", |cause| &cause.text);
             by_cause
-                .entry(untrusted_text(without_paths(cause), SHORT))
+                .entry(untrusted_text(cause, SHORT))
                 .or_default()
                 .push((name, file));
         }
@@ -105,34 +105,12 @@ fn failures(scores: &Scores, texts: &mut StringTable) -> Value {
     json!(Vec::from_iter(groups))
 }
 
-/// Replaces each word that may contain an absolute path with `FILE`.
-pub fn without_paths(text: &str) -> String {
-    let mut words = Vec::from_iter(text.split(' '));
-    for word in &mut words {
-        if let Some((before, after)) = word.split_once(['/', '\\'])
-            && !before.ends_with(char::is_alphanumeric)
-            && after.contains(['/', '\\'])
-        {
-            *word = "FILE";
-        }
-    }
-    words.join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use flotilla_messages::{Outcome, Output, TestReport};
 
     use super::*;
     use crate::Scorer;
-
-    #[test]
-    fn only_absolute_paths_are_replaced() {
-        assert_eq!(
-            without_paths(r"a/b/c 1 / 2 cwd=/home/me file:///src C:\Users\me '/a/b'"),
-            "a/b/c 1 / 2 FILE FILE FILE FILE"
-        );
-    }
 
     #[test]
     fn with_too_many_causes_the_rare_ones_are_omitted_but_no_file_is() {
