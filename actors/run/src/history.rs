@@ -121,13 +121,12 @@ fn unrun(products: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest>
         .iter()
         .copied()
         .chain(further.map(|entry| entry.id));
-    let test = |id| {
-        Some(UnrunTest {
-            id: products.stable_id(id)?,
-            variation: cases.name(id).variation(),
+    ids.filter_map(|id| products.name_of(id))
+        .map(|name| UnrunTest {
+            id: name.id(),
+            variation: name.variation(),
         })
-    };
-    ids.filter_map(test).collect()
+        .collect()
 }
 
 /// Returns the tests that failed, were flaky or did not run last time in this configuration,

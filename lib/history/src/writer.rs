@@ -280,7 +280,7 @@ impl HistoryThread {
         loop {
             match requests.recv() {
                 Ok(WriterRequest::Record(batch)) => self.record(batch),
-                Ok(WriterRequest::RecordUnrun(list)) => self.unrun.extend(list()),
+                Ok(WriterRequest::RecordUnrun(list)) => self.record_unrun(list()),
                 Ok(WriterRequest::Forget(keys)) => self.invalid = keys,
                 Ok(WriterRequest::Accept) => self.accepted.append(&mut self.unexpected),
                 Ok(WriterRequest::End) | Err(_) => break,
@@ -381,6 +381,15 @@ impl HistoryThread {
                 self.notices
                     .push(format!("results are not saved in the history: {error}"));
             }
+        }
+    }
+
+    /// Writes the tests that did not run right away, while the run is still finishing its reports.
+    fn record_unrun(&mut self, tests: Vec<UnrunTest>) {
+        self.unrun.extend(tests);
+        // After an error, the last write tries again and reports it.
+        if self.waiting.is_empty() && self.write_corrections().is_ok() {
+            self.unrun.clear();
         }
     }
 

@@ -2,7 +2,7 @@
 //! phase. Also contains the tree's cache of recently read sources and its record of skipped tests.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use flotilla_messages::{CaseId, Entry, Labels};
 use flotilla_os::lock;
@@ -30,6 +30,8 @@ pub struct Test<'a> {
     pub key: TestKey,
     /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
+    /// The result of [`Self::strictness`], so that naming the test does not need its source.
+    pub known_strictness: &'a OnceLock<Strictness>,
 }
 
 impl<'a> Test<'a> {
@@ -89,8 +91,10 @@ impl<'a> Test<'a> {
 
     /// Returns the modes that the test runs in.
     pub fn strictness(self) -> Strictness {
-        self.with_prepared_if_needed(|prepared| prepared.strictness())
-            .unwrap_or_default()
+        *self.known_strictness.get_or_init(|| {
+            self.with_prepared_if_needed(|prepared| prepared.strictness())
+                .unwrap_or_default()
+        })
     }
 
     /// Returns the modes that the test runs in, or `None` if its source gives it no instances.

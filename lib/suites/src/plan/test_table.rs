@@ -1,12 +1,13 @@
 //! A compact table of the selected tests in start order, before variants are applied.
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 use super::narrow::Narrowing;
 use super::tree::Suite;
 use crate::expectations::Outcomes;
 use crate::files::select::NameFilter;
-use crate::kind::{TestKey, TestRef};
+use crate::kind::{Strictness, TestKey, TestRef};
 use crate::kit::error::ReadError;
 use crate::kit::map_in_parallel;
 
@@ -15,7 +16,7 @@ use crate::kit::map_in_parallel;
 const WALKERS: usize = 3;
 
 /// A test before variants are applied.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct TestRow {
     name_start: u32,
     name_len: u32,
@@ -25,6 +26,8 @@ pub struct TestRow {
     pub key: TestKey,
     /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
+    /// The test's modes, once its source has been read. Its names depend on them.
+    pub strictness: OnceLock<Strictness>,
 }
 
 impl TestRow {
@@ -154,6 +157,7 @@ impl TestTable {
                 suite: index,
                 key,
                 outcomes,
+                strictness: OnceLock::new(),
             });
         };
         let walked = suite.walk(

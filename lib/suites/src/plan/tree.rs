@@ -214,6 +214,7 @@ impl Tree {
             name: found.name(row),
             key: row.key,
             outcomes: row.outcomes,
+            known_strictness: &row.strictness,
         })
     }
 
