@@ -5,8 +5,9 @@
 
 use bytes::BytesMut;
 use flotilla_fuzz::framed;
+use flotilla_messages::TestCase;
+use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::wire::{Codec, Greeting, Limits, Packet};
-use flotilla_messages::{Event, TestCase};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -27,6 +28,6 @@ fn read(mut input: BytesMut) {
     }
     codec.set_limits(Limits::ESTABLISHED);
     let mut cases = input.clone();
-    while let Ok(Some(_)) = codec.decode::<Packet<Event>>(&mut input) {}
+    while let Ok(Some(_)) = codec.decode::<Packet<WorkMessage>>(&mut input) {}
     while let Ok(Some(_)) = codec.decode::<Packet<TestCase>>(&mut cases) {}
 }
