@@ -1,36 +1,61 @@
 # Puts `runner` into the PATH of a job on GitHub Actions. docs/how-to/ci-github.md describes it, and the test of that page runs
-# the scripts below. The action has not run on GitHub yet.
+# the script below. The action has not run on GitHub yet.
 name: Install Flotilla
-description: Installs Flotilla's runner from an archive, or builds it from source and caches the result
+description: Downloads a release of Flotilla, verifies its checksum and installs it
 
 inputs:
   archive:
-    description: The path or URL of an archive that .ci/dist made for this system. Without it, runner is built with cargo.
+    description: The path or URL of an archive that .ci/dist made for this system. The default is the release that this action's Cargo.toml names.
     default: ""
   sha256:
-    description: The SHA-256 that the archive must have, in lower case. A URL needs it.
+    description: The SHA-256 that the archive must have, in lower case. A URL needs it. For a release, the default is in its SHA256SUMS.
     default: ""
 
 runs:
   using: composite
   steps:
-    - name: Unpack the archive
-      if: inputs.archive != ''
+    - name: Install runner
       shell: bash
       env:
         ARCHIVE: ${{ inputs.archive }}
         SHA256: ${{ inputs.sha256 }}
       run: |
-        if [[ $ARCHIVE == *://* && -z $SHA256 ]]; then
-          echo "::error::An archive from a URL needs the input sha256."
+        fail() {
+          echo "::error::$*" >&2
           exit 1
+        }
+        download() { curl --fail --silent --show-error --location --retry 3 "$1"; }
+        manifest() { sed -n "s/^$1 = \"\(.*\)\".*/\1/p" "$GITHUB_ACTION_PATH/Cargo.toml" | head -n 1; }
+
+        if [ -z "$ARCHIVE" ]; then
+          case $RUNNER_OS-$RUNNER_ARCH in
+            Linux-X64) ending=x86_64-linux.tar.gz ;;
+            Linux-ARM64) ending=aarch64-linux.tar.gz ;;
+            macOS-X64) ending=x86_64-macos.tar.gz ;;
+            macOS-ARM64) ending=aarch64-macos.tar.gz ;;
+            Windows-X64) ending=x86_64-windows.zip ;;
+            *) fail "Flotilla has no release for $RUNNER_OS on $RUNNER_ARCH. Install it with cargo instead." ;;
+          esac
+          version=$(manifest version)
+          release=$(manifest repository)/releases/download/v$version
+          name=flotilla-runner-$version-$ending
+          ARCHIVE=$release/$name
+          echo "Downloading Flotilla $version from $ARCHIVE"
+          if [ -z "$SHA256" ]; then
+            SHA256=$(download "$release/SHA256SUMS" | awk -v name="$name" '$2 == name { print $1 }') ||
+              fail "Cannot download $release/SHA256SUMS. If $version is not released yet, use an earlier tag or the input archive."
+            [ -n "$SHA256" ] || fail "The release $version has no checksum for $name."
+          fi
+        elif [[ $ARCHIVE == *://* && -z $SHA256 ]]; then
+          fail "An archive from a URL needs the input sha256."
         fi
+
         directory=$RUNNER_TEMP/flotilla-archive
         rm -rf "$directory"
         mkdir "$directory"
         case $ARCHIVE in
-          *://*) curl --fail --silent --show-error --location --retry 3 --output "$directory/archive" "$ARCHIVE" ;;
-          *) cp "$ARCHIVE" "$directory/archive" ;;
+          *://*) download "$ARCHIVE" >"$directory/archive" || fail "Cannot download $ARCHIVE." ;;
+          *) cp "$ARCHIVE" "$directory/archive" || fail "Cannot read the archive $ARCHIVE." ;;
         esac
         # On Windows, tar would take the drive of an absolute path for the name of a machine.
         cd "$directory"
@@ -38,10 +63,7 @@ runs:
         if [ -n "$SHA256" ]; then
           # Older versions of macOS have only shasum.
           found=$(if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi <archive)
-          if [ "${found%% *}" != "$SHA256" ]; then
-            echo "::error::The archive has the SHA-256 ${found%% *}, but $SHA256 was expected."
-            exit 1
-          fi
+          [ "${found%% *}" = "$SHA256" ] || fail "The archive has the SHA-256 ${found%% *}, but $SHA256 was expected."
         fi
 
         # The archive for Windows is a zip file, and only those for Linux have a directory bin.
@@ -50,45 +72,3 @@ runs:
         if [ -d "$programs/bin" ]; then programs=$programs/bin; fi
         "$programs/runner" --version
         echo "$directory/$programs" >>"$GITHUB_PATH"
-
-    # hashFiles() reads only the workspace, and a ref such as main does not say which source it stands for.
-    - name: Compute the key of the cache
-      id: source
-      if: inputs.archive == ''
-      shell: bash
-      run: |
-        cd "$GITHUB_ACTION_PATH"
-        digest=$(find . \( -path ./.git -o -path ./target \) -prune -o -type f -exec cksum {} + | LC_ALL=C sort | git hash-object --stdin)
-        # A program that was built on one image, such as ubuntu24, may not start on an older one.
-        echo "key=flotilla-${ImageOS:-$RUNNER_OS}-$RUNNER_ARCH-$digest" >>"$GITHUB_OUTPUT"
-
-    - name: Restore an earlier build
-      id: cache
-      if: inputs.archive == ''
-      uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # 5.0.5
-      with:
-        path: ${{ runner.temp }}/flotilla-build
-        key: ${{ steps.source.outputs.key }}
-
-    - name: Build runner
-      if: inputs.archive == ''
-      shell: bash
-      env:
-        CACHE_HIT: ${{ steps.cache.outputs.cache-hit }}
-      run: |
-        directory=$RUNNER_TEMP/flotilla-build
-        if [ "$CACHE_HIT" != true ]; then
-          # In the workspace, the project's own rust-toolchain.toml would choose the compiler.
-          cd "$GITHUB_ACTION_PATH"
-          cargo install --locked --path . --bin runner --root "$directory" --target-dir "$RUNNER_TEMP/flotilla-target"
-        fi
-        "$directory/bin/runner" --version
-        echo "$directory/bin" >>"$GITHUB_PATH"
-
-    # actions/cache would save the build at the end of the job, and only if all tests passed.
-    - name: Save the build
-      if: inputs.archive == '' && steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # 5.0.5
-      with:
-        path: ${{ runner.temp }}/flotilla-build
-        key: ${{ steps.source.outputs.key }}

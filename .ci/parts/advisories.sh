@@ -1,4 +1,4 @@
 # Checks that no dependency has a known vulnerability.
-.ci/setup
+.ci/setup cargo-deny
 cargo deny --locked fetch db || skip "the database at github.com/RustSec/advisory-db"
-cargo deny --locked check --disable-fetch --hide-inclusion-graph advisories
+cargo deny --locked check --hide-inclusion-graph advisories

@@ -4,8 +4,9 @@
 # With --examples, the dependencies have the features that they had for clippy, and are not checked again.
 RUSTDOCFLAGS="-D warnings" step cargo doc --workspace --no-deps --locked --quiet \
   --lib --examples --bin runner --bin peerd --bin flotilla-simulator
-# In the same directory, most dependencies are there already.
-step cargo check --quiet --locked --manifest-path fuzz/Cargo.toml --target-dir "$target"
+# In the same directory, most dependencies are there already. Nothing is linked, so libFuzzer, which would need a C++
+# compiler, is not built.
+CUSTOM_LIBFUZZER_PATH=$target/libunused.a step cargo check --quiet --locked --manifest-path fuzz/Cargo.toml --target-dir "$target"
 step cargo clippy -p flotilla-os --features portable --locked -- -D warnings
 # The whole workspace has the features `for-tests`, which the programs must not need.
 step cargo check --quiet --locked

@@ -13,6 +13,10 @@ concurrency:
   group: test-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+defaults:
+  run:
+    shell: bash
+
 jobs:
   linux:
     runs-on: ubuntu-24.04
@@ -21,6 +25,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # 7.0.1
         with:
           persist-credentials: false
+      - run: .ci/toolchain
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # 2.9.2
       # Ubuntu restricts unprivileged user namespaces, which would skip the sandbox tests.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
@@ -33,8 +38,10 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # 7.0.1
         with:
           persist-credentials: false
+      - run: .ci/toolchain
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # 2.9.2
-      - run: .ci/full lint advisories
+      - run: .ci/setup cargo-deny
+      - run: .ci/full lint msrv advisories
       - if: failure()
         run: cat target/ci-full/*.log
 
@@ -49,6 +56,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # 7.0.1
         with:
           persist-credentials: false
+      - run: .ci/toolchain
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # 2.9.2
       - run: cargo run --locked --example cluster
       - run: cargo test --locked --test portable

@@ -1,6 +1,6 @@
 //! Tests for the documentation that is generated from the code: parts of the book's reference, and
 //! the JSON schemas. They fail if a file is out of date. To regenerate the files, run
-//! `UPDATE_DOCUMENTS=1 cargo test -p flotilla documents`.
+//! `UPDATE_DOCUMENTS=1 cargo test -p flotilla-runner documents`.
 //!
 //! This module also holds the snapshot tests for both programs' `--help` output.
 
@@ -28,7 +28,7 @@ fn assert_up_to_date(file: &str, wanted: impl Fn(&str) -> String) {
     }
     assert_eq!(
         text, wanted,
-        "{file} is out of date; regenerate it with UPDATE_DOCUMENTS=1 cargo test -p flotilla documents"
+        "{file} is out of date; regenerate it with UPDATE_DOCUMENTS=1 cargo test -p flotilla-runner documents"
     );
 }
 
@@ -49,7 +49,7 @@ fn assert_section_up_to_date(file: &str, mark: &str, wanted: &str) {
 #[test]
 fn the_workflows_in_the_book_use_the_repository_from_cargo_toml() {
     let repository = env!("CARGO_PKG_REPOSITORY").trim_start_matches("https://github.com/");
-    let action = regex::Regex::new(r"uses: \S+@(main|COMMIT)").unwrap();
+    let action = regex::Regex::new(r"uses: \S+@(v\d+\.\d+\.\d+|COMMIT)").unwrap();
     for page in ["ci-github", "joining-workers"] {
         assert_up_to_date(&format!("docs/how-to/{page}.md"), |text| {
             assert!(action.is_match(text), "{page} does not use the action");

@@ -6,7 +6,6 @@ export GITHUB_PATH=$SCRATCH/path GITHUB_OUTPUT=$SCRATCH/output GITHUB_STEP_SUMMA
 mkdir "$RUNNER_TEMP" "$GITHUB_ACTION_PATH"
 
 step() { github_step ~/myjs/.github/workflows/tests.yml "$1"; }
-action() { github_step "$REPOSITORY/action.yml" "$1"; }
 
 # Runs the jobs of $1 shards, and starts the job `report` with their logs. Sets $red to the number of jobs that failed.
 shards() {
@@ -29,27 +28,29 @@ report() {
   step 'Merge the shards' && step 'Compare with main' >compared && step 'Write the reports'
 }
 
-# Runs the action's step $1, which must add a directory with `runner` to the PATH.
+# Runs the action, which must add a directory with `runner` to the PATH.
 installs() {
   : >"$GITHUB_PATH"
-  action "$1" && [ -s "$GITHUB_PATH" ] && "$(<"$GITHUB_PATH")/runner" --version
+  github_step "$REPOSITORY/action.yml" 'Install runner' && [ -s "$GITHUB_PATH" ] && "$(<"$GITHUB_PATH")/runner" --version
 }
 
-# Prints the action's key for the cache.
-cache_key() {
-  : >"$GITHUB_OUTPUT"
-  action 'Compute the key of the cache' && grep ^key= "$GITHUB_OUTPUT"
+# Runs the action, which must fail with the message $1 before it has unpacked anything.
+rejects() {
+  rm -rf "$RUNNER_TEMP/flotilla-archive"
+  ! installs 2>"$SCRATCH/error" && grep "^::error::.*$1" "$SCRATCH/error" && [ -z "$(find "$RUNNER_TEMP" -name runner)" ]
 }
 
-# A stand-in for `cargo install --root DIR`.
-cat >"$SCRATCH/bin/cargo" <<'END'
-#!/bin/bash -e
-[ "$PWD" = "$GITHUB_ACTION_PATH" ]
-until [ "$1" = --root ]; do shift; done
-mkdir -p "$2/bin"
-ln -s "$PROGRAMS/runner" "$2/bin"
-END
-chmod +x "$SCRATCH/bin/cargo"
+# The action's Cargo.toml names the release in the directory $release.
+sed "s|^repository = .*|repository = \"file://$SCRATCH\"|; s|^version = .*|version = \"9.8.7\"|" \
+  "$REPOSITORY/Cargo.toml" >"$GITHUB_ACTION_PATH/Cargo.toml"
+release=$SCRATCH/releases/download/v9.8.7
+
+# Publishes $SCRATCH/linux.tar.gz as that release.
+publish() {
+  mkdir -p "$release"
+  cp "$SCRATCH/linux.tar.gz" "$release/flotilla-runner-9.8.7-x86_64-linux.tar.gz"
+  (cd "$release" && sha256sum -- flotilla* >SHA256SUMS)
+}
 
 # Packs $SCRATCH/windows.zip as .ci/dist does. A zip file cannot hold a link, so a script leads to the program.
 pack_zip() {
