@@ -222,6 +222,7 @@ fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
     let browser = &mut browser;
     open_report(browser, &tree, "");
     go_to(browser, "score");
+    browser.click("[aria-label=Directories] button.opener");
     let passed = test262::verdicts().filter(|(_, passes)| *passes).count();
     // The score also counts the two files that are skipped, and so have no verdict.
     let total = format!("{passed} of {}", test262::verdicts().count() + 2);
