@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use flotilla_options::Values;
-
 use flotilla_report::record::Versions;
 use flotilla_suites::{Scoring, is_test262};
 

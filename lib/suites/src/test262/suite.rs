@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use flotilla_os::files::FileStamp;
-
 use flotilla_messages::{Program, SmokeTest};
 use flotilla_options::keys;
+use flotilla_os::files::FileStamp;
 
 use super::case::Test262Prepared;
 use super::choice::FeatureFilter;
