@@ -54,10 +54,12 @@ impl Plan {
         let Some((checkout, tests)) = self.scored_checkout(request) else {
             return false;
         };
-        // Outside a repository, nothing is omitted.
-        Git::new(&self.root, request)
-            .omits_any(&checkout, tests)
-            .unwrap_or_default()
+        let git = Git::new(&self.root, request);
+        git.omits_any(&checkout, tests).unwrap_or_else(|error| {
+            // This is normal outside a repository, where nothing is omitted.
+            log::debug!("cannot tell whether the checkout is sparse: {error}");
+            false
+        })
     }
 
     /// Returns the directory of the scored suite, and git's pathspec for the tests in it.
