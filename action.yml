@@ -27,6 +27,9 @@ runs:
         download() { curl --fail --silent --show-error --location --retry 3 "$1"; }
         manifest() { sed -n "s/^$1 = \"\(.*\)\".*/\1/p" "$GITHUB_ACTION_PATH/Cargo.toml" | head -n 1; }
 
+        if [[ -z $ARCHIVE || $ARCHIVE == *://* ]]; then
+          command -v curl >/dev/null || fail "The action needs curl. In a container, install it in an earlier step."
+        fi
         if [ -z "$ARCHIVE" ]; then
           case $RUNNER_OS-$RUNNER_ARCH in
             Linux-X64) ending=x86_64-linux.tar.gz ;;

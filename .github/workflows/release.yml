@@ -6,6 +6,8 @@ name: Release
 on:
   push:
     tags: ["v*"]
+  # A manual run builds and tests the packages without creating a release.
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -24,6 +26,7 @@ jobs:
           persist-credentials: false
       - run: .ci/toolchain
       - name: Check that the tag names the version of Cargo.toml
+        if: github.event_name == 'push'
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid | sed 's/.*[#@]//')"
       - run: .ci/dist
       # The tests install each package in a sandbox, for which Ubuntu must allow user namespaces.
@@ -40,6 +43,7 @@ jobs:
 
   portable:
     strategy:
+      fail-fast: false
       matrix:
         include:
           - { machine: macos-15, target: aarch64-apple-darwin }
@@ -65,6 +69,7 @@ jobs:
 
   draft:
     needs: [linux, portable]
+    if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -27,8 +27,11 @@ jobs:
           persist-credentials: false
       - run: .ci/toolchain
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # 2.9.2
+        with:
+          cache-on-failure: true
       # Ubuntu restricts unprivileged user namespaces, which would skip the sandbox tests.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq bubblewrap
       - run: .ci/run
 
   lint:
@@ -40,6 +43,8 @@ jobs:
           persist-credentials: false
       - run: .ci/toolchain
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # 2.9.2
+        with:
+          cache-on-failure: true
       - run: .ci/setup cargo-deny
       - run: .ci/full lint msrv advisories
       - if: failure()
@@ -58,5 +63,7 @@ jobs:
           persist-credentials: false
       - run: .ci/toolchain
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # 2.9.2
+        with:
+          cache-on-failure: true
       - run: cargo run --locked --example cluster
       - run: cargo test --locked --test portable

@@ -60,3 +60,8 @@ pack_zip() {
   chmod +x "$dir/runner"
   python3 -m zipfile --create "$SCRATCH/windows.zip" "$dir"
 }
+
+# Removes curl from the PATH, as in a minimal container.
+without_curl() {
+  mkdir "$SCRATCH/programs" && ln -s /usr/bin/* "$SCRATCH/programs" && rm -f "$SCRATCH/programs/curl" && PATH=$SCRATCH/programs
+}
