@@ -60,6 +60,10 @@ def parse_options():
     options.benchmarks = [known[name] for name in options.names or known]
     if not options.runner.exists():
         parser.error(f"there is no {options.runner}: cargo build --release")
+    if options.quickjs and engines.quickjs in options.benchmarks:
+        for program in ("run-test262", "quickjs-warm"):
+            if not (options.quickjs[1] / program).exists():
+                parser.error(f"there is no {program} in {options.quickjs[1]}")
     if options.write and (options.against or options.quick or options.names):
         parser.error("--write takes all benchmarks in full, of one build")
     return options
@@ -101,7 +105,7 @@ def main():
                     is_good = is_good and not row.missed
             except Lacking as lacking:
                 not_measured.append(f"{benchmark.__doc__} (needs `{lacking}`)")
-            except Failed as failure:
+            except (Failed, OSError) as failure:
                 print(f"{benchmark.__name__}: {failure}", file=sys.stderr)
                 not_measured.append(f"{benchmark.__doc__} (**failed**)")
                 is_good = False
