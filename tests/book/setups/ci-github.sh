@@ -2,7 +2,7 @@
 # shellcheck shell=bash
 setup ci
 export RUNNER_TEMP=$SCRATCH/temp RUNNER_OS=Linux RUNNER_ARCH=X64 GITHUB_ACTION_PATH=$SCRATCH/action
-export GITHUB_PATH=$SCRATCH/path GITHUB_OUTPUT=$SCRATCH/output GITHUB_STEP_SUMMARY=$SCRATCH/summary
+export GITHUB_PATH=$SCRATCH/path GITHUB_STEP_SUMMARY=$SCRATCH/summary
 mkdir "$RUNNER_TEMP" "$GITHUB_ACTION_PATH"
 
 step() { github_step ~/myjs/.github/workflows/tests.yml "$1"; }
