@@ -155,6 +155,15 @@ fn status_for_people() {
 }
 
 #[test]
+fn the_status_of_an_outdated_daemon_suggests_a_restart() {
+    let outdated = Overview {
+        software: "0.0.9".into(),
+        ..overview()
+    };
+    assert!(status::text(&outdated, None, &[], NOW, false).contains("run `peerd restart`"));
+}
+
+#[test]
 fn status_with_all_details() {
     assert_snapshot!(status::text(
         &overview(),

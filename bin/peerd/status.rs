@@ -197,6 +197,13 @@ pub fn text(
             &format!("http://{web} (cluster page and /metrics; log in with `peerd web`)"),
         );
     }
+    let installed = env!("CARGO_PKG_VERSION");
+    if software != installed {
+        line(
+            "warning",
+            &format!("version {installed} is installed: run `peerd restart` to use it"),
+        );
+    }
     for warning in &overview.warnings {
         line("warning", warning);
     }

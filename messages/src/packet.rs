@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 use crate::inputs::{Base, Digest};
-use crate::untrusted::{NAME, SHORT, untrusted_text};
+use crate::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use crate::wire::{CborError, from_cbor, to_cbor};
 use crate::{ExecSettings, Exit};
 
@@ -127,21 +127,31 @@ pub struct EngineFingerprint {
 }
 
 impl EngineFingerprint {
-    /// Describes how a peer's result differs from the client's. Returns `None` if they match.
+    /// Describes how a peer's result differs from the client's: a summary, followed by lines with
+    /// both outputs. Returns `None` if they match.
     pub fn difference(&self, there: &VersionAnswer) -> Option<String> {
-        let shown = |answer: &VersionAnswer| {
+        if *there == self.answer {
+            return None;
+        }
+        let command = self.argv.join(" ");
+        let outputs = format!(
+            "there ({}): {}\non the runner's machine ({}): {}",
+            there.exit,
+            untrusted_lines(&there.text, LONG / 3),
+            self.answer.exit,
+            untrusted_lines(&self.answer.text, LONG / 3)
+        );
+        Some(if there.exit.success() {
             format!(
-                "{:?} ({})",
-                untrusted_text(&answer.text, SHORT),
-                answer.exit
+                "it has a different engine, according to {command}\n{outputs}\n\
+                 help: install the same one there, or change fingerprint-args in runner.toml"
             )
-        };
-        (*there != self.answer).then(|| {
+        } else {
+            // This is more likely a missing file than another version.
             format!(
-                "it has a different engine: {} prints {} there, and {} on the runner's machine; install the same one there, or change fingerprint-args in runner.toml",
-                self.argv.join(" "),
-                shown(there),
-                shown(&self.answer)
+                "the engine does not work: {command} fails\n{outputs}\n\
+                 help: send the files that it needs with --inputs, or install them there; \
+                 if the difference is harmless, change fingerprint-args in runner.toml"
             )
         })
     }

@@ -263,11 +263,16 @@ fn what_a_suite_declares_or_a_test_only_mentions_starts_a_run() {
     let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\nsetup = 'sh tools/setup'\ninputs = ['data']\n";
     tree.file("test/s/suite.toml", suite);
     tree.file("test/s/a.sh", ". $(dirname $0)/helper.inc");
-    let files = ["tools/setup", "data/deep/x", "test/s/helper.inc"];
+    let files = [
+        "tools/setup",
+        "data/deep/x",
+        "test/s/helper.inc",
+        "lib/engine.py",
+    ];
     for file in files {
         tree.file(file, "");
     }
-    let mut watching = Watching::with(&tree, runner_path(), &[]);
+    let mut watching = Watching::with(&tree, runner_path(), &["--inputs=lib"]);
     watching.await_runs(1);
     for (count, file) in (2..).zip(files) {
         tree.file(file, "true");

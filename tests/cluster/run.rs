@@ -72,7 +72,8 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
 }
 
 pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
-    let inputs = tree.inputs().unwrap();
+    let mut inputs = tree.inputs().unwrap();
+    inputs.chosen.extend(inputs.project.unwrap_or_default());
     let home = cluster.peers[0].home();
     let root = tree_root(tree);
     let placed = |place: PathBuf| Placed {

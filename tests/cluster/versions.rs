@@ -2,6 +2,7 @@
 
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS, Versions};
+use flotilla_proxy::daemon_client::Client;
 
 use crate::harness::{Cluster, Polls, linked};
 use crate::visitor::{Visitor, name, stranger};
@@ -96,5 +97,20 @@ async fn a_link_of_another_version_is_refused_at_both_ends_and_shown_among_the_r
         }
         assert!(polls.next().await, "the refusal is not shown");
     }
+    cluster.end().await;
+}
+
+#[actix_rt::test]
+async fn a_local_daemon_with_another_protocol_needs_a_restart() {
+    let later = SUPPORTED_VERSIONS.newest + 1;
+    let versions = Versions {
+        oldest: later,
+        newest: later,
+    };
+    let cluster = Cluster::start_with(1, |_, settings| settings.versions = versions).await;
+    let address = cluster.peers[0].home().local_endpoint();
+    let refused = Client::connect(address, &cluster.peers[0].identity()).await;
+    let error = refused.err().unwrap().to_string();
+    assert!(error.ends_with("help: run `peerd restart`"), "{error}");
     cluster.end().await;
 }

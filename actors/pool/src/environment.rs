@@ -4,35 +4,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use flotilla_messages::case::with_root;
-
-/// Whether a client's environment variable may be forwarded to its tests. Variables that affect
-/// which code runs, or that are specific to this machine, are not forwarded.
-pub fn is_passed_on(name: &str) -> bool {
-    const MACHINE_SPECIFIC: [&str; 9] = [
-        "PATH",
-        "HOME",
-        "TMPDIR",
-        "USER",
-        "LOGNAME",
-        "SHELL",
-        "PWD",
-        "XDG_RUNTIME_DIR",
-        "DBUS_SESSION_BUS_ADDRESS",
-    ];
-    const BLOCKED_PREFIXES: [&str; 3] = ["LD_", "DYLD_", "FLOTILLA_"];
-    // This variable only decides when symbols are bound. V8's builds with
-    // `sandbox_hardware_support` need it.
-    if name == "LD_BIND_NOW" {
-        return true;
-    }
-    let is_valid = !name.is_empty() && !name.contains(['=', '\0']);
-    is_valid
-        && !MACHINE_SPECIFIC.contains(&name)
-        && !BLOCKED_PREFIXES
-            .iter()
-            .any(|prefix| name.starts_with(prefix))
-}
+use flotilla_messages::case::{is_passed_on, with_root};
 
 /// Builds the environment for a job's tests from three layers, where later ones take precedence:
 /// minimal defaults, the client's forwardable variables, and the variables configured by this

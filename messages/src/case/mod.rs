@@ -213,6 +213,10 @@ pub struct TestCase {
     /// are judged by this case's rules.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub retires_engines: bool,
+    /// Whether a failure is written to a list, and must therefore be seen on this machine. Set for
+    /// suites whose inputs are a guess, so that all peers may lack the same file.
+    #[serde(skip)]
+    pub records_local_failures: bool,
 }
 
 impl TestCase {
@@ -250,6 +254,7 @@ impl TestCase {
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
             retires_engines: false,
+            records_local_failures: false,
         }
     }
 
@@ -581,6 +586,34 @@ impl Arg {
             Self::Harness => HARNESS.into(),
         }
     }
+}
+
+/// Whether a client's environment variable may be forwarded to its tests. Variables that affect
+/// which code runs, or that are specific to a machine, are not forwarded.
+pub fn is_passed_on(name: &str) -> bool {
+    const MACHINE_SPECIFIC: [&str; 9] = [
+        "PATH",
+        "HOME",
+        "TMPDIR",
+        "USER",
+        "LOGNAME",
+        "SHELL",
+        "PWD",
+        "XDG_RUNTIME_DIR",
+        "DBUS_SESSION_BUS_ADDRESS",
+    ];
+    const BLOCKED_PREFIXES: [&str; 3] = ["LD_", "DYLD_", "FLOTILLA_"];
+    // This variable only decides when symbols are bound. V8's builds with
+    // `sandbox_hardware_support` need it.
+    if name == "LD_BIND_NOW" {
+        return true;
+    }
+    let is_valid = !name.is_empty() && !name.contains(['=', '\0']);
+    is_valid
+        && !MACHINE_SPECIFIC.contains(&name)
+        && !BLOCKED_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
 }
 
 /// Replaces each [`ROOT`] in the values of variables.

@@ -80,7 +80,9 @@ impl CloseReason {
             Self::ShuttingDown => "it is shutting down".to_owned(),
             Self::Drained => self.to_string(),
             Self::EngineFails(_) => {
-                format!("{self}; install what it needs there, or send that with --inputs")
+                format!(
+                    "{self}\nhelp: send the files that it needs with --inputs, or install them there"
+                )
             }
             _ if self.is_unfit() => self.to_string(),
             _ => format!("{preface}: {self}"),

@@ -198,6 +198,7 @@ mod tests {
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
             retires_engines: false,
+            records_local_failures: false,
             name: TestName {
                 suite: "test262".into(),
                 name: "built-ins/Array/length".into(),

@@ -2,13 +2,14 @@
 
 use std::process::Command;
 
-use super::command;
+use super::{Running, command};
 use support::{Fixture, Ran, runner_path, says};
 
 /// A git repository with one test, whose native engine is a copy of `sh` in an ignored directory.
 struct Project {
     tree: Fixture,
     home: Fixture,
+    engine: &'static str,
 }
 
 impl Project {
@@ -23,6 +24,7 @@ impl Project {
         Self {
             tree,
             home: Fixture::empty(),
+            engine: "target/release/myjs",
         }
     }
 
@@ -46,7 +48,7 @@ impl Project {
             runner_path(),
             store.display()
         );
-        let args = [&launch, "--local-jobs=0", "--shell=target/release/myjs"];
+        let args = [&launch, "--local-jobs=0", "--shell", self.engine];
         let mut runner = command(&self.tree.root(), &self.home.root(), &args);
         runner.current_dir(self.tree.root());
         runner
@@ -121,31 +123,38 @@ fn suppressions_beside_the_engine_or_of_a_suite_are_sent() {
 
 #[test]
 fn build_trees_are_left_out_except_for_what_is_named() {
-    let settings = "inputs = ['target/input']\nflags = ['--lib=target/flag', '-Itarget/include']\n\
-        stdin = '{root}/target/stdin/{name}'\n# Build into target/ first.\n";
+    let settings = "inputs = ['target/debug/input']\nflags = ['--lib=target/debug/flag', '-Itarget/release/build/include']\n\
+        stdin = '{root}/build-asan/stdin/{name}'\n# Build into target/ first.\n";
     let project = Project::new("find . -type f; exit 1", settings);
     let sent = [
+        "target/CACHEDIR.TAG",
         "target/release/libmyjs.so",
-        "target/input",
-        "target/flag",
-        "target/include/a",
-        "target/stdin/a",
-        "target/option",
+        "target/debug/input",
+        "target/debug/flag",
+        "target/release/build/include/a",
+        "build-asan/stdin/a",
+        "target/debug/option",
         "build-unmarked/a",
         "build-tracked/CMakeCache.txt",
         "unignored/CMakeCache.txt",
         "node_modules/CACHEDIR.TAG",
     ];
-    let omitted = ["target/release/deps/a.rlib", "build-asan/CMakeCache.txt"];
+    let omitted = [
+        "target/debug/deps/a.rlib",
+        "target/release/deps/a.rlib",
+        "build-asan/CMakeCache.txt",
+    ];
     for file in sent.iter().chain(&omitted) {
         project.tree.file(file, "");
     }
     project.tree.git(&["add", "--force", "build-tracked"]);
-    let ran = run(project.command("").arg("--inputs=target/option"));
+    let ran = run(project.command("").arg("--inputs=target/debug/option"));
     says(
         &ran,
         1,
-        &["not sent to other machines: build-asan, target\n"],
+        &[
+            "not sent to other machines: build-asan, target/debug, target/release/build, target/release/deps\n",
+        ],
     );
     for file in sent.iter().chain(&omitted) {
         assert_eq!(
@@ -177,6 +186,190 @@ fn build_trees_are_left_out_except_for_what_is_named() {
     says(&run(&mut project.command("")), 0, &[]);
 }
 
+/// The directory around an engine.
+struct Layout {
+    /// The value of `--shell`.
+    engine: &'static str,
+    /// Symlinks and their targets.
+    links: &'static [(&'static str, &'static str)],
+    /// The real path of the engine.
+    program: &'static str,
+    /// The engine's library, relative to the directory of `program`.
+    library: &'static str,
+    sent: &'static [&'static str],
+    omitted: &'static [&'static str],
+}
+
+const CMAKE: Layout = Layout {
+    engine: "out/release/myjs",
+    links: &[],
+    program: "out/release/myjs",
+    library: "deps/runtime.a",
+    sent: &[
+        "out/release/CMakeCache.txt",
+        "out/release/part/CMakeCache.txt",
+        "out/gen/a",
+    ],
+    omitted: &[
+        "out/release/deps/CMakeFiles/a.o",
+        "out/asan/CMakeCache.txt",
+        "out/debug/myjs",
+    ],
+};
+const CARGO: Layout = Layout {
+    engine: "target/release/myjs",
+    links: &[],
+    program: "target/release/myjs",
+    library: "lib/build/std.js",
+    sent: &["target/CACHEDIR.TAG", "target/release/examples/a"],
+    omitted: &[
+        "target/release/deps/a",
+        "target/release/incremental/a",
+        "target/debug/deps/a",
+        "target/debug/a",
+    ],
+};
+const PREFIX: Layout = Layout {
+    engine: "build/bin/myjs",
+    links: &[("build/secret", "/etc/passwd")],
+    program: "build/bin/myjs",
+    library: "../lib/std.js",
+    sent: &["build/libexec/myjs"],
+    omitted: &["build-asan/CMakeCache.txt", ".hidden/a"],
+};
+const VENV: Layout = Layout {
+    engine: ".venv/bin/myjs",
+    links: &[],
+    program: ".venv/bin/myjs",
+    library: "../lib/build/std.py",
+    sent: &[
+        ".venv/CACHEDIR.TAG",
+        ".venv/pyvenv.cfg",
+        ".venv/lib/CMakeFiles/a",
+    ],
+    omitted: &[],
+};
+const LINKED: Layout = Layout {
+    engine: "./myjs",
+    links: &[("myjs", "current/myjs"), ("current", "out/release")],
+    ..CMAKE
+};
+const SHARED: Layout = Layout {
+    engine: "out/release/myjs",
+    links: &[
+        ("out/release/lib", "../debug/lib"),
+        ("out/release/source", "../.."),
+        ("out/release/stale", "../debug/none"),
+    ],
+    program: "out/release/myjs",
+    library: "lib/std.js",
+    sent: &["out/debug/lib/a"],
+    omitted: &["out/debug/myjs"],
+};
+
+#[test]
+fn a_broken_runtime_file_is_not_replaced_by_an_installed_one() {
+    for layout in [CMAKE, CARGO, PREFIX, VENV, LINKED, SHARED] {
+        // Without its library, the engine falls back to one that works.
+        let test = format!(
+            "find -L . -type f; library=$(dirname $(readlink /proc/$$/exe))/{}\n\
+             if [ -e $library ]; then . $library; fi",
+            layout.library
+        );
+        let project = Project {
+            engine: layout.engine,
+            ..Project::new(&test, "")
+        };
+        let tree = &project.tree;
+        tree.program(layout.program, std::fs::read("/bin/sh").unwrap());
+        for file in layout.sent.iter().chain(layout.omitted) {
+            tree.file(file, "");
+        }
+        for (link, target) in layout.links {
+            std::os::unix::fs::symlink(target, tree.path(link)).unwrap();
+        }
+        let mut listing = String::new();
+        for (content, code) in [("true", 0), ("false", 1)] {
+            tree.file(&layout.program.replace("myjs", layout.library), content);
+            says(&tree.subcommand(&["--shell", layout.engine]), code, &[]);
+            let on_worker = run(&mut project.command(""));
+            says(&on_worker, code, &[]);
+            listing = on_worker.all();
+        }
+        for file in layout
+            .sent
+            .iter()
+            .chain(layout.omitted)
+            .chain(&["build/secret"])
+        {
+            let is_sent = listing.contains(&format!("./{file}\n"));
+            assert_eq!(is_sent, layout.sent.contains(file), "{file}\n{listing}");
+        }
+    }
+}
+
+#[test]
+fn what_cannot_work_on_a_worker_stays_here() {
+    let with_path = Project::new("", "env.PATH = '{root}/bin:/usr/bin'");
+    let wrapped = Project::new("", "");
+    let wrapper = format!("#!/bin/sh\nLIBS={}\n", wrapped.tree.path(".libs").display());
+    wrapped.tree.program(wrapped.engine, wrapper);
+    for (project, reason) in [
+        (with_path, "the suite s sets PATH"),
+        (wrapped, "contains the project's absolute path"),
+    ] {
+        says(&run(&mut project.command("")), 2, &[reason, "help: "]);
+        let ran = run(project.command("").arg("--local-jobs=1"));
+        says(&ran, 0, &["all tests run on this machine"]);
+        assert_eq!(ran.all().matches(reason).count(), 1, "{}", ran.all());
+    }
+
+    let in_source = Project::new("# Env: HOME=/none", "directives = '#'");
+    says(&run(&mut in_source.command("")), 5, &["it sets HOME"]);
+}
+
+#[test]
+fn a_script_whose_version_query_fails_differently_needs_inputs() {
+    let project = Project::new("", "");
+    project.tree.file(".lib", "");
+    let script = "#!/bin/sh\n[ -e .lib ] && echo usage || printf 'no module\\nat main\\n'\n[ $1 != --version ]\n";
+    project.tree.program(project.engine, script);
+    let ran = run(&mut project.command(""));
+    says(
+        &ran,
+        5,
+        &[
+            "no module\n    at main\n",
+            "help: send the files that it needs with --inputs",
+        ],
+    );
+    assert_eq!(ran.all().matches("no module").count(), 1, "{}", ran.all());
+    says(&run(project.command("").arg("--inputs=.lib")), 0, &[]);
+}
+
+#[test]
+fn a_list_records_this_machines_failures_if_the_worker_lacks_a_file() {
+    let project = Project::new("", "");
+    // The local slot is blocked until the worker has got to the last test.
+    project.tree.file(
+        "test/s/a.sh",
+        "until [ ! -e .data -o -e .go ]; do sleep 0.02; done",
+    );
+    for name in ["fixed", "healthy", "intact"] {
+        project.tree.file(&format!("test/s/{name}.sh"), "cat .data");
+    }
+    project.tree.file("test/s/last.sh", "");
+    project.tree.file(".data", "");
+    project.tree.file("known-failures.txt", "s/fixed FAIL\n");
+    let mut command = project.command("");
+    command.args(["--local-jobs=1", "--order=listed", "--write-expectations"]);
+    let running = Running::until(command, "s/last");
+    project.tree.file(".go", "");
+    says(&running.end(), 0, &["only on"]);
+    let list = std::fs::read_to_string(project.tree.path("known-failures.txt")).unwrap();
+    assert!(!list.contains("s/"), "{list}");
+}
+
 #[test]
 fn a_refused_transfer_names_its_largest_directory() {
     let project = Project::new("", "");
@@ -184,7 +377,11 @@ fn a_refused_transfer_names_its_largest_directory() {
     let sparse = std::fs::File::create(project.tree.path("corpus/deep/a")).unwrap();
     sparse.set_len(1_100_000_000).unwrap();
     let ran = run(&mut project.command("--set work.store-limit=1"));
-    says(&ran, 5, &["the largest input is ", "/corpus (1.1 GB)"]);
+    says(
+        &ran,
+        5,
+        &["the largest input is ", "/corpus (1.1 GB)", "to send less"],
+    );
 }
 
 #[test]
@@ -221,15 +418,11 @@ fn an_unused_worker_gets_one_line_with_a_remedy() {
 #[test]
 fn an_engine_that_lacks_a_file_is_not_called_different() {
     let project = Project::new("", "");
-    project.tree.file("target/data", "");
-    project.compile_engine("puts(\"1.0\"); return !fopen(\"target/data\", \"r\");");
+    project.tree.file(".data", "");
+    project.compile_engine("puts(\"1.0\"); return !fopen(\".data\", \"r\");");
     let ran = run(&mut project.command(""));
     says(&ran, 5, &["the engine does not work: ", "--inputs"]);
-    says(
-        &run(project.command("").arg("--inputs=target/data")),
-        0,
-        &[],
-    );
+    says(&run(project.command("").arg("--inputs=.data")), 0, &[]);
 }
 
 #[test]

@@ -99,6 +99,8 @@ const BOTH_BUILDS: &str = "--outdir=builds/foreign,builds/own";
 #[test]
 fn each_machine_gets_the_build_that_fits_it_and_the_run_says_that_the_other_is_left() {
     let tree = with_foreign_build();
+    // A script could start anything in `builds`.
+    tree.program("builds/own/d8", fs::read("/bin/true").unwrap());
     for local_jobs in ["--local-jobs=0", "--local-jobs=1"] {
         let (ran, sent) = on_worker(&tree, &Fixture::new(), &[BOTH_BUILDS, local_jobs]);
         says(

@@ -4,10 +4,10 @@ use std::env::consts::{ARCH, OS};
 use std::path::{Component, Path};
 use std::sync::Arc;
 
+use flotilla_messages::case::is_passed_on;
 use flotilla_messages::packet::{Engine, Native, PacketError, VerifiedPacket, WorkPacket};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_messages::{Arg, Fingerprint, Part, Program, TestCase};
-use flotilla_pool::environment::is_passed_on;
 use flotilla_store::engine::{Machine, runs_here};
 
 /// The values that a packet is checked against.

@@ -48,6 +48,9 @@ pub enum ConnectError {
         /// How the link ended, including the daemon's key.
         reason: String,
     },
+    /// The daemon speaks another version of the protocol, usually because it predates an upgrade.
+    #[error("the running peerd is another version: {0}\nhelp: run `peerd restart`")]
+    OtherProtocol(String),
     /// The daemon rejected the link, or the listener does not speak the protocol.
     #[error("cannot query the peerd on {address}: {end}")]
     LinkEnded {
@@ -264,6 +267,8 @@ fn connect_error(address: Endpoint, end: End) -> ConnectError {
             address,
             reason: end.to_string(),
         },
+        // The end that dials refuses a link for no other reason.
+        End::RefusedByUs { reason } => ConnectError::OtherProtocol(reason),
         end => ConnectError::LinkEnded { address, end },
     }
 }

@@ -20,12 +20,13 @@ use actix::{
     WrapFuture,
 };
 use flotilla_messages::amount::bytes;
+use flotilla_messages::case::is_passed_on;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::{CloseReason, Hello};
-use flotilla_messages::{ChangedInputs, Extent, Fingerprint, Place};
+use flotilla_messages::{ChangedInputs, Extent, Fingerprint, Place, TestCase};
 use flotilla_net::link::{Close, Link, LinkEvent, LinkUpdate, SendMessage, WaitForCapacity};
 use flotilla_net::trust::identity::Identity;
 use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
@@ -185,17 +186,35 @@ impl PeerProxy {
         }
     }
 
+    /// Returns why no peer can run this particular test, if so.
+    fn why_local_only(&self, case: &TestCase) -> Option<String> {
+        if let Some(name) = case.env.keys().find(|name| !is_passed_on(name)) {
+            return Some(format!("it sets {name}, which other machines reserve"));
+        }
+        self.inputs
+            .tree
+            .unsent
+            .reason_for_case(case)
+            .map(String::from)
+    }
+
     /// Adds what only this machine knows about how to avoid a refusal.
     fn add_remedy(&self, reason: &mut CloseReason) {
         if let CloseReason::InputsTooLarge(text) = reason
             && let Some((dir, size)) = self.inputs.tree.largest_part()
         {
-            *text += &format!("; the largest input is {} ({})", dir.display(), bytes(size));
+            *text += &format!(
+                "; the largest input is {} ({})\n\
+                 help: to send less, move what the tests don't need out of the project, for example \
+                 by building elsewhere and installing only the engine into it",
+                dir.display(),
+                bytes(size)
+            );
         }
         if let CloseReason::StoreUnusable(text) | CloseReason::InputsTooLarge(text) = reason
             && let Reach::Worker(start) = &self.target.reach
         {
-            *text += &format!("; {}", start.store_advice());
+            *text += &format!("\nhelp: {}", start.store_advice());
         }
     }
 
@@ -477,9 +496,9 @@ impl Handler<MadeCases> for PeerProxy {
                 self.changed.insert(lease, changed);
             }
             if let Ok(case) = &case
-                && let Some(reason) = self.inputs.tree.unsent.reason_for_case(case)
+                && let Some(reason) = self.why_local_only(case)
             {
-                self.input(Input::Unsent(lease, reason.to_owned()), context);
+                self.input(Input::Unsent(lease, reason), context);
             }
             made.push((lease, case));
         }

@@ -1,5 +1,5 @@
-//! Leaves a project's build trees out of the inputs for peers. They are large and change with every
-//! build, and the engine and its libraries are sent separately.
+//! Decides which of a project's build trees are sent to peers. They are large and change with every
+//! build, so peers only get those that contain an engine.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,34 +8,93 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::{Event, EventKind, Finding, Reporter};
 use flotilla_suites::Inputs;
 
-use super::fingerprint::is_script;
+use super::engine_directory::{contains_any, follow_links, intermediates, without};
+use super::scripts::is_script;
 use crate::plan::Git;
 use crate::request::Request;
 
 /// The files with which Cargo, CMake and other tools mark their output directories.
 const MARKERS: [&str; 2] = ["CACHEDIR.TAG", "CMakeCache.txt"];
 
-/// Removes the build trees from `inputs`, except for the files that a suite mentions. Returns their
-/// names.
-pub fn omit_build_trees(request: &Request, inputs: &mut Inputs) -> Vec<String> {
+/// The number of omitted directories that the hint names. CMake has one in every directory.
+const MAX_NAMED: usize = 8;
+
+/// Adds the rest of the project to the chosen `inputs`, if tests may read it. Returns the
+/// directories that are left out, of which only the files that a suite mentions are sent.
+pub fn choose_project(request: &Request, inputs: &mut Inputs) -> Vec<PathBuf> {
     let root = &request.subject.root;
-    let omitted = build_trees(request, inputs);
-    inputs
-        .chosen
-        .retain(|path| omitted.iter().all(|dir| path != Path::new(dir)));
+    let Some(mut entries) = inputs.project.clone() else {
+        return Vec::new();
+    };
+    let mut engines = Vec::new();
+    for program in &inputs.programs {
+        if let Ok(path) = program.strip_prefix(root) {
+            let resolved = follow_links(root, path, &mut engines);
+            engines.push(resolved);
+        }
+    }
+    let mut engine_dirs = BTreeSet::from_iter(engines.iter().filter_map(|path| top_level(path)));
+    // Nothing but the engine is sent from a directory outside the project.
+    engine_dirs.retain(|dir| !root.join(dir).is_symlink());
+
+    let mut omitted = Vec::new();
+    if has_native_engine(inputs, root) {
+        omitted = ignored_build_trees(request, &(&entries - &engine_dirs));
+        let engines = Vec::from_iter(engines.iter().map(|path| root.join(path)));
+        let mut links = Vec::new();
+        for dir in engine_dirs.iter().filter(|dir| *dir != "node_modules") {
+            for path in intermediates(&root.join(dir), &engines, &mut links) {
+                omitted.extend(path.strip_prefix(root).map(PathBuf::from));
+            }
+        }
+        // A build may share files with one that is omitted.
+        for link in links.iter().flat_map(|link| link.strip_prefix(root)) {
+            let target = follow_links(root, link, &mut Vec::new());
+            if omitted.iter().any(|dir| target.starts_with(dir)) && root.join(&target).exists() {
+                inputs.chosen.push(target);
+            }
+        }
+    }
+    entries.extend(engine_dirs);
+    for entry in entries {
+        inputs.chosen.extend(without(root, entry, &omitted));
+    }
+    choose_mentioned(inputs, &omitted, root);
+    omitted.retain(|dir| !inputs.chosen.iter().any(|sent| dir.starts_with(sent)));
+    omitted
+}
+
+/// Returns the entry of the root that contains a relative path.
+fn top_level(path: &Path) -> Option<PathBuf> {
+    path.iter()
+        .next()
+        .filter(|name| *name != "..")
+        .map(PathBuf::from)
+}
+
+/// Whether the engine's location is known. A script, or an interpreter such as `sh`, may start the
+/// real engine from any directory.
+fn has_native_engine(inputs: &Inputs, root: &Path) -> bool {
+    let programs = &inputs.main_programs;
+    let is_engine = |path: &PathBuf| inputs.shells.contains(path) || path.starts_with(root);
+    programs.iter().any(is_engine) && !programs.iter().any(|path| is_script(path))
+}
+
+/// Chooses the paths in and around the `omitted` directories that a suite mentions.
+fn choose_mentioned(inputs: &mut Inputs, omitted: &[PathBuf], root: &Path) {
+    let dirs = BTreeSet::from_iter(omitted.iter().filter_map(|path| top_level(path)));
     for text in &inputs.mentions {
         // A path may be the value of an option, or part of a search path or of a shell command.
         for word in text
             .split(['=', ':', ',', ' ', '"', '\''])
             .chain([text.as_str()])
         {
-            let paths = omitted
+            let paths = dirs
                 .iter()
-                .filter_map(|dir| mentioned_path(word, dir, root));
+                .filter_map(|dir| mentioned_path(word, dir.to_str()?, root));
             inputs.chosen.extend(paths);
         }
     }
-    omitted
 }
 
 /// Returns the existing path in the top-level directory `dir` that `word` seems to mention.
@@ -53,22 +112,12 @@ fn mentioned_path(word: &str, dir: &str, root: &Path) -> Option<PathBuf> {
     (path.starts_with(dir) && root.join(&path).exists()).then_some(path)
 }
 
-/// Returns the top-level directories that git ignores, and that contain the engine or a marker.
-fn build_trees(request: &Request, inputs: &Inputs) -> Vec<String> {
+/// Returns those of the root's `entries` that git ignores, and that contain a marker.
+fn ignored_build_trees(request: &Request, entries: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
     let root = &request.root();
-    let programs = &inputs.main_programs;
-    // A script, or an interpreter such as `sh`, may start the real engine from any directory.
-    let is_engine = |path: &PathBuf| inputs.shells.contains(path) || path.starts_with(&**root);
-    if !programs.iter().any(is_engine) || programs.iter().any(|path| is_script(path)) {
-        return Vec::new();
-    }
     let mut names = Vec::new();
-    for name in &inputs.optional {
-        let dir = root.join(name);
-        let is_build = programs.iter().any(|path| path.starts_with(&dir))
-            || MARKERS.iter().any(|marker| dir.join(marker).exists());
-        let is_needed = name.ends_with("node_modules") || request.machines.inputs.contains(name);
-        if is_build && !is_needed && dir.is_dir() {
+    for name in entries {
+        if contains_any(&root.join(name), &MARKERS) && name != "node_modules" {
             names.extend(name.to_str());
         }
     }
@@ -79,14 +128,14 @@ fn build_trees(request: &Request, inputs: &Inputs) -> Vec<String> {
             .unwrap_or_default();
         names.retain(|name| ignored.contains(&root.join(name)));
     }
-    names.into_iter().map(String::from).collect()
+    names.into_iter().map(PathBuf::from).collect()
 }
 
 /// A reporter that names the omitted directories, if they could explain a result.
 #[derive(Clone, Default)]
 pub struct OmittedTrees {
-    /// The names of the directories.
-    pub names: BTreeSet<String>,
+    /// The directories, relative to the root.
+    pub names: BTreeSet<PathBuf>,
     may_be_needed: bool,
 }
 
@@ -100,10 +149,16 @@ impl Reporter for OmittedTrees {
                 self.may_be_needed |= failed_only_on_peers || report.overruled().is_some();
             }
             EventKind::RunFinished(end) if self.may_be_needed || !end.infra_errors.is_empty() => {
+                let mut names = Vec::from_iter(self.names.iter().map(|dir| dir.to_string_lossy()));
+                names.sort_by_key(|name| name.ends_with("CMakeFiles"));
+                if names.len() > MAX_NAMED {
+                    names.truncate(MAX_NAMED);
+                    names.push("...".into());
+                }
                 notice!(
                     "runner: build directories were not sent to other machines: {}\n\
                      help: if tests need files from them, add those with --inputs",
-                    Vec::from_iter(self.names.clone()).join(", ")
+                    names.join(", ")
                 );
             }
             _ => {}

@@ -6,9 +6,9 @@ use std::path::Path;
 use flotilla_messages::packet::{EngineFingerprint, VersionAnswer};
 use flotilla_messages::{Exit, ListRunner};
 use flotilla_os::PathExt;
-use flotilla_store::engine::arch_of;
 use flotilla_suites::Inputs;
 
+use super::scripts::is_script;
 use crate::engine_version::{VersionQueryError, query_version, version_args};
 use crate::request::Request;
 
@@ -72,11 +72,6 @@ pub(super) fn fingerprints(
 fn is_plain_version(answer: &VersionAnswer, program: &Path) -> bool {
     let mut paths = std::iter::once(program.to_owned()).chain(program.real_path());
     answer.exit.success() && !paths.any(|path| answer.text.contains(&*path.to_string_lossy()))
-}
-
-/// Whether a program is not a native executable.
-pub(super) fn is_script(path: &Path) -> bool {
-    path.is_file() && arch_of(path).is_none()
 }
 
 fn query_twice(

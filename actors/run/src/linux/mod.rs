@@ -10,6 +10,7 @@
 mod build_trees;
 mod check;
 mod daemons;
+mod engine_directory;
 mod executors;
 mod fingerprint;
 mod foreign;
@@ -18,6 +19,7 @@ mod no_peers;
 mod outside_files;
 mod peer_environment;
 mod peer_inputs;
+mod scripts;
 
 pub use check::check_machines;
 pub use executors::ExecutorsError;

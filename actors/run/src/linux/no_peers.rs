@@ -104,6 +104,13 @@ pub enum PeersError {
     Requirements(#[from] RequirementsError),
     #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]
     Script(PathBuf),
+    #[error(
+        "the script {} contains the project's absolute path, which differs on other machines\n\
+         help: use paths relative to the script; for a libtool wrapper, test the program in .libs, \
+         with LD_LIBRARY_PATH set to that directory",
+        .0.display()
+    )]
+    AbsolutePath(PathBuf),
     #[error(transparent)]
     OutsideFile(#[from] OutsideFileError),
     #[error("cannot open the checkout: {0}")]

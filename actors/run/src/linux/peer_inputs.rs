@@ -10,12 +10,14 @@ use flotilla_store::engine::{arch_of, requirements, runs_here, runs_on};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Inputs, Outside, RESERVED};
 
-use super::build_trees::{OmittedTrees, omit_build_trees};
+use super::build_trees::{OmittedTrees, choose_project};
+use super::engine_directory::follow_links;
 use super::executors::credential_files;
 use super::fingerprint::fingerprints;
 use super::no_peers::PeersError;
 use super::outside_files::{home_with_key, outside_files};
 use super::peer_environment::PeerEnvironment;
+use super::scripts::{has_path_into, is_script};
 use crate::machines::NetworkNeeds;
 use crate::request::Request;
 use crate::tree::environment;
@@ -52,15 +54,34 @@ pub fn platforms(
                 lacks.push(build);
             }
         }
+        check_scripts(&inputs, &needs.request.subject.root)?;
+        // An input outside the tree is not sent directly. Listing it only allows the tree to refer to
+        // it.
+        let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
+        let requested = needs.request.machines.inputs.iter().filter(is_inside);
+        inputs.chosen.extend(requested.cloned());
         omitted
             .names
-            .extend(omit_build_trees(needs.request, &mut inputs));
+            .extend(choose_project(needs.request, &mut inputs));
         variables.add_suppressions(&mut inputs, &needs.request.subject.root);
         let (engine, libraries) = engine(needs, &inputs, peer_arch)?;
         let selection = selection(needs.request, inputs, libraries)?;
         platforms.push((Platform { engine, lacks }, selection));
     }
     Ok(platforms)
+}
+
+/// Checks that no engine is a script that depends on the project's path, which differs on peers.
+/// libtool's wrappers would load an installed library there instead of the one under test.
+fn check_scripts(inputs: &Inputs, root: &Path) -> Result<(), PeersError> {
+    for script in inputs.main_programs.iter().filter(|path| is_script(path)) {
+        // An unreadable script is reported when it is sent.
+        let text = flotilla_os::read(script).unwrap_or_default();
+        if has_path_into(&String::from_utf8_lossy(&text), root) {
+            return Err(PeersError::AbsolutePath(script.clone()));
+        }
+    }
+    Ok(())
 }
 
 /// Returns what the engines require of a peer with this architecture, and the libraries to send
@@ -131,27 +152,24 @@ fn selection(
 ) -> Result<Selection, PeersError> {
     let root = &request.subject.root;
     let machines = &request.machines;
-    // An input outside the tree is not sent directly. Listing it only allows the tree to refer to
-    // it.
-    let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
-    inputs
-        .chosen
-        .extend(machines.inputs.iter().filter(is_inside).cloned());
     let sources: Vec<PathBuf> = libraries
         .iter()
         .map(|library| library.source.clone())
         .collect();
     let allowed = outside_files(request, &inputs, &sources)?;
-    let engine = |place: PathBuf| Placed {
-        source: root.join(&place),
-        place,
-    };
-    let outside = |Outside { source, place }| Placed { source, place };
-    let engines = inputs
-        .engines
-        .into_iter()
-        .map(engine)
-        .chain(inputs.outside.into_iter().map(outside));
+    let mut placed = Vec::new();
+    for mut place in inputs.engines {
+        let source = root.join(&place);
+        // An engine looks for its files beside its real path, so links to it must remain links.
+        if inputs.project.is_some() {
+            place = follow_links(root, &place, &mut inputs.chosen);
+        }
+        placed.push(Placed { source, place });
+    }
+    for Outside { source, place } in inputs.outside {
+        placed.push(Placed { source, place });
+    }
+    placed.extend(libraries);
     Ok(Selection {
         root: ReadRoot::restricted(root, allowed).map_err(PeersError::Tree)?,
         chosen: inputs.chosen,
@@ -159,6 +177,6 @@ fn selection(
             .into_iter()
             .chain(home_with_key(machines.home.clone(), root))
             .collect(),
-        placed: engines.chain(libraries).collect(),
+        placed,
     })
 }

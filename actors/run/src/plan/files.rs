@@ -25,8 +25,8 @@ pub struct RunFiles {
     /// The files that people edit or build: the engines with their libraries and snapshots, the
     /// settings, the lists, and each test's source and expected file.
     pub inputs: BTreeSet<PathBuf>,
-    /// Other files that tests mention in their commands or source, and the `inputs` of their
-    /// suites, which may be directories. Most are harnesses, but a test may also write to one.
+    /// Other files that tests mention in their commands or source, and the `inputs` of the run and
+    /// its suites, which may be directories. Most are harnesses, but a test may also write to one.
     pub named: BTreeSet<PathBuf>,
     /// The directories that are searched recursively for tests.
     pub searched: BTreeSet<PathBuf>,
@@ -106,7 +106,8 @@ impl RunFiles {
             .named
             .retain(|path| path.starts_with(root) && path.is_file());
         files.named.append(&mut certain);
-        let declared = products.test_sources().inputs.into_iter();
+        let requested = request.machines.inputs.iter().map(|input| root.join(input));
+        let declared = products.test_sources().inputs.into_iter().chain(requested);
         files
             .named
             .extend(declared.filter(|input| !root.starts_with(normalize(input))));

@@ -77,8 +77,9 @@ option_group! {
         #[arg(long, value_name = "TIME")]
         pub infra_wait: Option<Seconds>,
 
-        /// An additional file or directory that the tests need. It is sent to peers. If it is
-        /// outside the checkout, symlinks in the checkout may point to it. Can be repeated.
+        /// An additional file or directory that the tests need. It is sent to peers, and watched by
+        /// --watch. If it is outside the checkout, symlinks in the checkout may point to it. Can be
+        /// repeated.
         #[arg(long, value_name = "PATH")]
         #[serde(deserialize_with = "path_list")]
         pub inputs: Vec<PathBuf> [secret append],

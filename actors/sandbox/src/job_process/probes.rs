@@ -87,12 +87,6 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
         let mut answer =
             VersionAnswer::new(output.exit, &output.stdout.bytes, &output.stderr.bytes);
         answer.text = client.rewrite_text(answer.text);
-        if fingerprint.answer.exit == Exit::Code(0) && answer.exit != Exit::Code(0) {
-            // This is more likely a missing file than another version.
-            let command = fingerprint.argv.join(" ");
-            let why = format!("{command} {}: {}", answer.exit.verb_phrase(), answer.text);
-            return Err(ProbeError::Fails(untrusted_text(&why, MAX_PROBE_OUTPUT)));
-        }
         if let Some(difference) = fingerprint.difference(&answer) {
             return Err(ProbeError::Differs(difference));
         }

@@ -45,6 +45,27 @@ impl Attempt {
         self.has_outcome(Outcome::Pass)
     }
 
+    /// Whether the test or one of its subtests did not pass, even if that was expected.
+    pub fn has_failure(&self) -> bool {
+        let LeaseResult::Judged(judged) = &self.ending else {
+            return true;
+        };
+        let mut subtests = judged
+            .run
+            .output
+            .subtests
+            .iter()
+            .flat_map(|all| &all.results);
+        !self.is_pass() || subtests.any(|subtest| subtest.status.is_failure())
+    }
+
+    /// See [`TestCase::records_local_failures`](flotilla_messages::TestCase::records_local_failures).
+    pub fn records_local_failures(&self) -> bool {
+        self.ending
+            .case()
+            .is_some_and(|case| case.records_local_failures)
+    }
+
     /// Whether the test skipped itself.
     pub fn is_skipped(&self) -> bool {
         self.has_outcome(Outcome::Skip)

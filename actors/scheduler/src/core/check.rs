@@ -83,7 +83,7 @@ impl SchedulerCore {
             self.accept_attempt(index, attempt, trail, effects);
             return;
         };
-        if stage == Stage::Check && self.stands_unchecked(index, &attempt.place, &trail) {
+        if stage == Stage::Check && self.stands_unchecked(index, &attempt, &trail) {
             self.accept_unchecked(index, attempt, trail, effects);
             return;
         }
@@ -110,9 +110,15 @@ impl SchedulerCore {
         }
         let runs_locally = self.runs_locally(index);
         if attempt.as_expected() {
-            // A test may skip itself just because the peer lacks something that it needs.
+            // A test may skip itself, or keep failing, just because the peer lacks something that it
+            // needs.
+            let is_recorded_failure = self.check_policy != CheckPolicy::EnvironmentOnly
+                && attempt.records_local_failures()
+                && attempt.has_failure();
             let is_needed_here = runs_locally
-                && (attempt.is_skipped() || self.baseline_ok.try_reserve_check(attempt));
+                && (attempt.is_skipped()
+                    || is_recorded_failure
+                    || self.baseline_ok.try_reserve_check(attempt));
             return is_needed_here.then_some(Stage::Local);
         }
         if runs_locally && attempt.denial().is_some() {
@@ -320,7 +326,7 @@ impl SchedulerCore {
             Stage::Check if executor.is_local() => true,
             Stage::Check if *place == held.original.place => false,
             Stage::Check if self.runs_locally(index) => {
-                self.delegates_check(index) && self.health.seems_to_work(place)
+                self.delegates_check(index, &held.original) && self.health.seems_to_work(place)
             }
             Stage::Check => self.health.has_passed(place),
         }
@@ -328,8 +334,11 @@ impl SchedulerCore {
 
     /// Whether this machine leaves a check to the peers: it has no room for it, and its latest
     /// checks suggest that the engine is at fault rather than a peer.
-    fn delegates_check(&self, index: Index) -> bool {
-        if self.genuine_streak < STREAK_TO_DELEGATE || self.check_policy == CheckPolicy::Local {
+    fn delegates_check(&self, index: Index, original: &Attempt) -> bool {
+        if self.genuine_streak < STREAK_TO_DELEGATE
+            || self.check_policy == CheckPolicy::Local
+            || original.records_local_failures()
+        {
             return false;
         }
         // A busy group holds up every machine alike.
@@ -357,9 +366,10 @@ impl SchedulerCore {
 
     /// Whether a result counts without a check, because that would be up to another peer and there
     /// is none.
-    fn stands_unchecked(&self, index: Index, reporter: &Place, trail: &Trail) -> bool {
+    fn stands_unchecked(&self, index: Index, original: &Attempt, trail: &Trail) -> bool {
+        let reporter = &original.place;
         let is_up_to_peers = !self.runs_locally(index)
-            || (self.delegates_check(index) && self.health.seems_to_work(reporter));
+            || (self.delegates_check(index, original) && self.health.seems_to_work(reporter));
         is_up_to_peers && !self.has_other_peer(index, reporter, trail)
     }
 
@@ -394,7 +404,7 @@ impl SchedulerCore {
                 .iter()
                 .any(|(id, executor)| self.is_eligible(id, executor, index));
             let stands = if has_taker {
-                needs_check && self.stands_unchecked(index, reporter, &test.trail)
+                needs_check && self.stands_unchecked(index, &held.original, &test.trail)
             } else if needs_check && self.has_other_peer(index, reporter, &test.trail) {
                 // That peer may check as soon as it has passed a test.
                 is_stalled

@@ -161,10 +161,11 @@ fn loss_notice(peer: &str, loss: Loss<'_>, reason: &str, moved: usize) -> Effect
     } else {
         format!("lost {peer}")
     };
+    let (reason, details) = reason.split_at(reason.find('\n').unwrap_or(reason.len()));
     Effect::notice(match moved {
-        0 => format!("{what}: {reason}"),
-        1 => format!("{what}: {reason}; its test will run elsewhere"),
-        _ => format!("{what}: {reason}; its {moved} tests will run elsewhere"),
+        0 => format!("{what}: {reason}{details}"),
+        1 => format!("{what}: {reason}; its test will run elsewhere{details}"),
+        _ => format!("{what}: {reason}; its {moved} tests will run elsewhere{details}"),
     })
 }
 

@@ -173,7 +173,9 @@ impl SchedulerCore {
         }
         let has_failed_there = self.has_failed_on(&executor.place, trail);
         if self.runs_locally(index) {
-            return has_failed_there && self.check_policy != CheckPolicy::Local;
+            return has_failed_there
+                && self.check_policy != CheckPolicy::Local
+                && !trail.failures.iter().any(Attempt::records_local_failures);
         }
         // Any peer will do once those on which the test failed have left.
         has_failed_there

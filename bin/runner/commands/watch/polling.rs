@@ -319,9 +319,11 @@ fn files_below(dir: &Path, depth: usize) -> impl Iterator<Item = PathBuf> + use<
         .max_depth(depth)
         .follow_links(true)
         .into_iter();
-    // Hidden files belong to editors, git or the history.
-    let entries =
-        walk.filter_entry(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    // Hidden files belong to editors, git or the history, and Python rewrites its cache during a run.
+    let entries = walk.filter_entry(|entry| {
+        let name = entry.file_name();
+        !name.as_encoded_bytes().starts_with(b".") && name != "__pycache__"
+    });
     entries
         .flatten()
         .filter(|entry| !entry.file_type().is_dir())

@@ -252,9 +252,9 @@ impl UnsentInputs {
             .filter_map(|tree_path| self.reason(tree_path));
         let first = reasons.next()?;
         Some(match reasons.count() {
-            0 => format!("{first}; tests that use it will not run on peers"),
+            0 => format!("{first}; peers will not have it"),
             more => format!(
-                "{first}; tests that use it will not run on peers, and the same applies to {more} more of the inputs"
+                "{first}; peers will not have it, and the same applies to {more} more of the inputs"
             ),
         })
     }

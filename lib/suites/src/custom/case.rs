@@ -431,6 +431,7 @@ impl PreparedTest for CustomPrepared {
             slow,
             setup: suite.setup.clone().map(Box::new),
             update: values.update_command(suite),
+            records_local_failures: suite.run.options.updated_list.is_some(),
             source: test.file.clone(),
             service: suite.service.clone().map(Box::new),
             random_seed: command.args.has(Placeholder::Seed).then_some(seed),

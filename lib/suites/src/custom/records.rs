@@ -44,6 +44,8 @@ pub struct Records {
     pub entries: Vec<Entry>,
     /// A path outside the root that some record needs. If set, the suite can only run locally.
     pub outside: Option<String>,
+    /// The names of the environment variables that the records set.
+    pub variables: BTreeSet<String>,
     /// Whether any record lacks a [place for flags](Self::flags_position).
     pub lacks_flags: bool,
 }
@@ -335,6 +337,7 @@ impl Reader<'_> {
             self.records.programs.insert(first.clone(), program);
         }
         self.records.lacks_flags |= self.records.flags_position(record, run).is_none();
+        self.records.variables.extend(record.env.keys().cloned());
         for input in &record.inputs {
             match path_arg(root, input) {
                 Arg::Path(path) => self.records.inputs.insert(path.into()),

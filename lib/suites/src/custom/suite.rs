@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flotilla_messages::case::is_passed_on;
 use flotilla_messages::{Arg, Program, Service, SetupCommand};
 use flotilla_os::PathExt;
 
@@ -207,8 +208,15 @@ impl CustomSuite {
     /// Checks that the commands are valid on another machine, as far as their arguments show.
     ///
     /// # Errors
-    /// A command contains a path that is specific to this machine.
-    pub fn check_portable(&self) -> Result<(), LocalOnly> {
+    /// A command has a path or a variable that is specific to this machine.
+    pub fn check_portable(&self, suite: &str) -> Result<(), LocalOnly> {
+        let mut variables = self.config.env.keys().chain(&self.records.variables);
+        if let Some(name) = variables.find(|name| !is_passed_on(name)) {
+            return Err(LocalOnly::ReservedVariable {
+                suite: suite.into(),
+                name: name.clone(),
+            });
+        }
         if let Some(path) = &self.records.outside {
             return Err(LocalOnly::Argument(path.clone()));
         }
@@ -346,7 +354,7 @@ impl SuiteKind for Arc<CustomSuite> {
             }
         }
         paths.extend(named_files);
-        self.check_portable()?;
+        self.check_portable(suite)?;
         let engine = |program: &Program| Engine {
             program: program.clone(),
             probe: self.probe_argument(program),

@@ -414,6 +414,17 @@ pub enum LocalOnly {
     /// A command refers to a local file outside the tree.
     #[error("a command refers to {0}, which is outside the checkout")]
     Argument(String),
+    /// A suite sets a variable that peers set themselves, or that changes which code runs.
+    #[error(
+        "the suite {suite} sets {name}, which other machines reserve\n\
+         help: set it in a wrapper script instead, with paths relative to the script"
+    )]
+    ReservedVariable {
+        /// The suite's name.
+        suite: String,
+        /// The variable's name.
+        name: String,
+    },
 }
 
 /// Time between SIGTERM and SIGKILL when a test times out (V8 10.6 command.py), if SIGTERM is sent
@@ -495,6 +506,7 @@ impl CaseContext<'_> {
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
             retires_engines: false,
+            records_local_failures: false,
             name: self.name,
             id: self.id,
             prefix: self.run.prefix.clone(),

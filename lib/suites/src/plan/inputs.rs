@@ -25,9 +25,10 @@ const ENGINES: &str = "engine";
 pub struct Inputs {
     /// Directories and files, with everything below them.
     pub chosen: Vec<PathBuf>,
-    /// The entries of the root that are `chosen` only because tests may read any file.
-    pub optional: BTreeSet<PathBuf>,
-    /// Arguments and values of variables, which may mention files in `optional` directories.
+    /// If tests may read any file of the project: the entries of the root, except for hidden ones
+    /// and the output directory. The caller decides which build trees to send.
+    pub project: Option<BTreeSet<PathBuf>>,
+    /// Arguments and values of variables, which may mention files in build trees.
     pub mentions: BTreeSet<String>,
     /// The absolute path of each build's JavaScript shell, such as that of `--shell`.
     pub shells: Vec<PathBuf>,
@@ -111,10 +112,7 @@ impl Tree {
         // A V8 checkout has gigabytes that no test reads. In any other tree, tests may load any
         // file.
         if !root.join("tools/testrunner").is_dir() && may_need_more {
-            inputs.optional = all_but_the_build(run)
-                .filter(|entry| !inputs.chosen.contains(entry))
-                .collect();
-            inputs.chosen.extend(inputs.optional.clone());
+            inputs.project = Some(all_but_the_build(run).collect());
         }
 
         inputs
@@ -138,7 +136,7 @@ impl Inputs {
     pub fn merge(&mut self, other: Self) {
         let Self {
             chosen,
-            optional,
+            project,
             mentions,
             shells,
             engines,
@@ -198,7 +196,9 @@ impl Inputs {
         }
         self.outside.extend(more);
         self.chosen.extend(chosen);
-        self.optional.extend(optional);
+        if let Some(entries) = project {
+            self.project.get_or_insert_default().extend(entries);
+        }
         self.mentions.extend(mentions);
         self.shells.extend(shells);
         self.engines.extend(engines);
@@ -422,7 +422,8 @@ mod tests {
                 .iter()
                 .all(|path| found.chosen.contains(path))
         );
-        let has = |found: &Inputs, path: &str| found.chosen.contains(&path.into());
+        let has =
+            |found: &Inputs, path: &str| found.project.iter().flatten().any(|entry| entry == path);
         assert!(
             has(&found, "lib") && !has(&found, ".hidden") && !has(&found, "out"),
             "{found:?}"

@@ -20,6 +20,7 @@ fn messages() -> Vec<WorkMessage> {
         reason_patterns: Vec::new(),
         earlier_attempts: 0,
         retires_engines: false,
+        records_local_failures: false,
         name: name.clone(),
         id: "mjsunit/a/b".into(),
         prefix: vec!["nice".into()],
@@ -133,11 +134,19 @@ fn messages() -> Vec<WorkMessage> {
             slots: 3,
             local_run: true,
         }),
+        WorkMessage::WantAll,
+        WorkMessage::Bases(digests()),
+        WorkMessage::Difference(DifferencePiece {
+            blob: Digest([7; 32]),
+            base: Digest([8; 32]),
+            bytes: vec![4, 5],
+            is_last: true,
+        }),
     ]
 }
 
 /// The CBOR of these messages, a line each. To change a line takes a new protocol version.
-const VERSION_1: &str = include_str!("../work_messages.hex");
+const VERSION_1: &str = include_str!("../../../../tests/released/0.1.0/work-messages.hex");
 
 #[test]
 fn each_message_has_the_bytes_of_protocol_version_1() {

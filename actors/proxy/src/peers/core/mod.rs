@@ -809,7 +809,9 @@ impl PeersCore {
         let line = format!("{} {used}: {reason}", peer.target.name);
         // The pilots of a job tend to fail in the same way, so report each reason only once.
         let is_reported = peer.target.reach.is_awaited() && !self.shown.insert(reason.clone());
-        effects.push(peer.role(PeerRole::Out { reason }));
+        effects.push(peer.role(PeerRole::Out {
+            reason: summary(&reason),
+        }));
         if is_reported {
             return;
         }
@@ -817,9 +819,11 @@ impl PeersCore {
         // all reasons anyway.
         let ends_run = self.needs_peers && self.remaining() == 0;
         if !joined && !ends_run {
-            effects.push(Effect::Notice(line.clone()));
+            self.reasons.push(summary(&line));
+            effects.push(Effect::Notice(line));
+        } else {
+            self.reasons.push(line);
         }
-        self.reasons.push(line);
     }
 
     fn distrusted(&mut self, key: Fingerprint, reason: &str, effects: &mut Vec<Effect>) {
@@ -883,6 +887,11 @@ impl PeersCore {
             });
         }
     }
+}
+
+/// Returns the first line of a reason. The details below it are only printed once.
+fn summary(reason: &str) -> String {
+    reason.lines().next().unwrap_or_default().to_owned()
 }
 
 /// Decides what to do with a trusted peer whose proxy has ended.

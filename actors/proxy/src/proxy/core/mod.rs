@@ -419,7 +419,9 @@ impl ProxyCore {
                 self.end(untrusted_text(reason, LONG), Retry::Later, effects);
             }
             (WorkMessage::Refused { reason }, _) => {
-                self.give_up(reason.sanitized(LONG).about_sender("it says"), effects);
+                // The reason may quote the engine's output. Indented lines cannot pass for ours.
+                let text = untrusted_lines(reason.about_sender("it says"), LONG);
+                self.give_up(text.replace('\n', "\n    "), effects);
             }
             (message, state) => {
                 let what = kind(&message);

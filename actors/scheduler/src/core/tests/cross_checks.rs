@@ -1,7 +1,7 @@
 //! The rule for results from peers, step by step. `fleet` tests it on whole runs.
 
 use Outcome::{Fail, Pass, Skip};
-use flotilla_messages::Captured;
+use flotilla_messages::{Captured, Subtest, SubtestStatus, Subtests};
 
 use super::*;
 
@@ -117,6 +117,59 @@ fn a_hunt_for_rare_failures_only_checks_skips_and_confinement_errors() {
             is_checked
         );
     }
+}
+
+/// Returns a result in a suite whose list is being written, and expects the `listed` outcome.
+fn recorded(outcome: Outcome, listed: Outcome) -> Box<Judged> {
+    let mut case = fake::case(CaseId(0), &["true"]);
+    case.records_local_failures = true;
+    case.expectation.outcomes = vec![listed];
+    Box::new(Judged::from_output(
+        case,
+        Output::default(),
+        Judgement { outcome, why: None },
+    ))
+}
+
+#[test]
+fn a_known_failure_runs_here_before_it_is_recorded() {
+    let mut in_subtest = recorded(Pass, Pass);
+    in_subtest.run.output.subtests = Some(Box::new(Subtests {
+        results: vec![Subtest::new(
+            Some("a".into()),
+            SubtestStatus::Fail,
+            String::new(),
+        )],
+        missing: Vec::new(),
+        process: Pass,
+    }));
+    let mut in_test262 = recorded(Fail, Fail);
+    in_test262.case.records_local_failures = false;
+    for (result, policy, local_credit, runs_here) in [
+        (recorded(Fail, Fail), CheckPolicy::On, 3, true),
+        (in_subtest, CheckPolicy::On, 3, true),
+        (recorded(Pass, Pass), CheckPolicy::On, 3, false),
+        (in_test262, CheckPolicy::On, 3, false),
+        (recorded(Fail, Fail), CheckPolicy::On, 0, false),
+        (recorded(Fail, Fail), CheckPolicy::Off, 3, false),
+        (recorded(Fail, Fail), CheckPolicy::EnvironmentOnly, 3, false),
+    ] {
+        let mut run = bob_has_a_test(with_policy(policy), local_credit);
+        assert_eq!(run.end_oldest(BOB, result).verdicts().is_empty(), runs_here);
+        if runs_here {
+            let verdicts = run.end_oldest(HERE, recorded(Pass, Fail)).verdicts();
+            assert!(!verdicts[0].as_expected);
+        }
+    }
+}
+
+#[test]
+fn the_check_of_a_failure_that_will_be_recorded_is_never_delegated() {
+    let mut run = behind_with_checks(CheckPolicy::On, || recorded(Fail, Pass));
+    run.fail(HERE);
+    assert_eq!(run.tick().verdicts(), []);
+    add_working_peer(&mut run);
+    assert_eq!(run.tests_at(ADA), [0; 0]);
 }
 
 /// Gives bob another test, although this machine is idle too.
@@ -250,7 +303,7 @@ fn a_peer_only_overrules_a_machine_that_has_never_passed_a_test() {
 }
 
 /// Returns a run in which bob has failed ten tests, and this machine has reproduced two of them.
-fn behind_with_checks(policy: CheckPolicy) -> Run {
+fn behind_with_checks(policy: CheckPolicy, failure: fn() -> Box<Judged>) -> Run {
     let mut run = Run::with(with_policy(policy));
     run.join(BOB, 30);
     run.find(plain(0..11));
@@ -259,7 +312,9 @@ fn behind_with_checks(policy: CheckPolicy) -> Run {
     }
     run.join(HERE, 3);
     run.pass(BOB);
-    play(&mut run, &[(BOB, Fail); 10]);
+    for _ in 0..10 {
+        run.end_oldest(BOB, failure());
+    }
     play(&mut run, &[(HERE, Fail); 2]);
     assert_eq!(run.tick().verdicts(), []);
     run
@@ -268,7 +323,7 @@ fn behind_with_checks(policy: CheckPolicy) -> Run {
 #[test]
 fn the_failures_of_a_single_peer_stand_once_three_were_genuine_unless_there_is_a_baseline() {
     for (policy, standing) in [(CheckPolicy::On, 5), (CheckPolicy::Local, 0)] {
-        let mut run = behind_with_checks(policy);
+        let mut run = behind_with_checks(policy, || judged(Fail, 10));
         run.fail(HERE);
         assert_eq!(run.tick().verdicts().len(), standing);
         assert_eq!(run.tests_at(HERE).len(), 2);
@@ -278,7 +333,7 @@ fn the_failures_of_a_single_peer_stand_once_three_were_genuine_unless_there_is_a
 
 #[test]
 fn a_difference_between_two_working_peers_goes_to_this_machine() {
-    let mut run = behind_with_checks(CheckPolicy::On);
+    let mut run = behind_with_checks(CheckPolicy::On, || judged(Fail, 10));
     add_working_peer(&mut run);
     assert_eq!(run.tests_at(ADA), [0; 0]);
     run.fail(HERE);

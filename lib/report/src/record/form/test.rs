@@ -852,6 +852,7 @@ impl From<TestCase> for CaseForm {
             reason_patterns: _,
             earlier_attempts: _,
             retires_engines: _,
+            records_local_failures: _,
             serial,
             marked_flaky,
             prefix,

@@ -1,0 +1,88 @@
+//! Recognizes engine scripts that only work at the project's path on this machine.
+
+use std::path::Path;
+
+use flotilla_os::PathExt;
+use flotilla_store::engine::arch_of;
+
+/// The characters that precede a path in a script, apart from quotes.
+const SEPARATORS: [char; 10] = [' ', '\t', '=', ':', ';', ',', '(', '[', '<', '>'];
+
+/// Whether a program is not a native executable.
+pub fn is_script(path: &Path) -> bool {
+    path.is_file() && arch_of(path).is_none()
+}
+
+/// Whether a script has an absolute path into `root`, outside comments. `root` must be canonical.
+pub fn has_path_into(script: &str, root: &Path) -> bool {
+    for line in script.lines() {
+        // Without quotes, `"$HERE"/src` is one word, and `"/src"` starts with its slash.
+        let code = without_comment(line).replace(['"', '\''], "");
+        // The root may contain separators, so hide it while the line is split.
+        let code = code.replace(&*root.to_string_lossy(), "/\0");
+        for word in code.split(SEPARATORS) {
+            let word = word.trim_end_matches([')', ']', '}']);
+            let path = match word.strip_prefix('-') {
+                // As in `-L/src` and `${DIR:-/src}`.
+                Some(option) => option.trim_start_matches(char::is_alphabetic),
+                None => word,
+            };
+            // A script may have been generated in a directory that was entered through a symlink.
+            let is_root =
+                |dir: &Path| dir == "/\0" || dir.real_path().is_ok_and(|real| real == root);
+            if path.starts_with('/') && Path::new(path).ancestors().any(is_root) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+fn without_comment(line: &str) -> &str {
+    let line = line.trim_start().trim_start_matches("#!");
+    if line.starts_with('#') || line.starts_with("//") {
+        return "";
+    }
+    line.split_once(" # ").map_or(line, |(code, _)| code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_path_that_starts_with_the_root_is_found() {
+        for (script, is_found) in [
+            ("LD_LIBRARY_PATH=\"/src/.libs:$LD_LIBRARY_PATH\"", true),
+            ("(cd /src; make)", true),
+            ("exec cc -L/src/lib", true),
+            ("DIR=${DIR:-/src}", true),
+            ("import('file:///src/a.js')", true),
+            ("#!/src/venv/bin/python", true),
+            ("[ $# = 0 ] || /src/myjs", true),
+            (
+                "$HERE/../src/myjs \"$HERE\"/src $(pwd)/src ${HERE}/src",
+                false,
+            ),
+            ("/usr/src/myjs /src2/myjs /src.old", false),
+            ("  # Built in /src\n// Built in /src\nmyjs # /src", false),
+        ] {
+            assert_eq!(
+                has_path_into(script, Path::new("/src")),
+                is_found,
+                "{script}"
+            );
+        }
+        assert!(has_path_into("cd '/my src/lib'", Path::new("/my src")));
+    }
+
+    #[test]
+    fn the_root_is_found_behind_a_symlink() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().real_path().unwrap().join("real");
+        std::fs::create_dir(&root).unwrap();
+        std::os::unix::fs::symlink(&root, dir.path().join("link")).unwrap();
+        let script = format!("exec {}/link/myjs", dir.path().display());
+        assert!(has_path_into(&script, &root));
+    }
+}
