@@ -259,10 +259,10 @@ pub struct SubtestExpectation {
 }
 
 impl SubtestExpectation {
-    /// Also allows those subtests to pass that are expected not to finish.
+    /// Also allows those subtests to pass that are only expected not to finish.
     pub fn allow_unfinished_to_pass(&mut self) {
         for rule in &mut self.rules {
-            if rule.statuses.iter().any(|status| status.is_unfinished()) {
+            if rule.statuses.iter().all(|status| status.is_unfinished()) {
                 rule.statuses.push(SubtestStatus::Pass);
             }
         }

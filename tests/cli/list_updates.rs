@@ -216,3 +216,76 @@ fn fixes_are_not_failures_and_come_before_regressions() {
         "{printed}"
     );
 }
+
+#[test]
+fn only_lines_in_the_selected_directory_are_pruned() {
+    let tree = project(&["a/x", "b/x"]);
+    for directory in ["s/a", "s/a/", "test/s/a"] {
+        tree.file(LIST, "s/a/gone\ns/a/x\ns/b/gone\ns/b/x\n");
+        runner(&tree, &format!("{directory} --write-expectations"), 0);
+        assert_eq!(
+            entries(&tree, LIST),
+            "s/a/x; s/b/gone; s/b/x",
+            "{directory}"
+        );
+    }
+}
+
+#[test]
+fn a_sparse_checkout_keeps_the_lines_of_the_files_that_it_omits() {
+    let tree = project(&["a/x", "b/x"]);
+    tree.file(LIST, "s/a/x\ns/b/gone\ns/b/x\ns/gone\n");
+    for command in [
+        "init",
+        "add .",
+        "commit -m tests",
+        "sparse-checkout set --cone test/s/a",
+    ] {
+        tree.git(&Vec::from_iter(command.split(' ')));
+    }
+    runner(&tree, "--write-expectations", 0);
+    assert_eq!(entries(&tree, LIST), "s/a/x; s/b/x");
+}
+
+#[test]
+fn a_selected_variant_does_not_follow_default() {
+    let tree = Fixture::empty();
+    tree.file(
+        "runner.toml",
+        "variant-flags.jit = ['--jit']\nvariants = 'default,jit'",
+    );
+    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file} {flags}'\nvariants = true";
+    tree.file("test/s/suite.toml", suite);
+    tree.file("test/s/a.sh", "[ \"$1\" = --jit ]");
+    runner(&tree, "", 1);
+    for words in ["--rerun-failed", "runs replay"] {
+        tree.file(LIST, "");
+        runner(&tree, &format!("{words} --write-expectations"), 0);
+        assert_eq!(entries(&tree, LIST), "s/a (default) FAIL", "{words}");
+    }
+}
+
+#[test]
+fn a_list_is_not_updated_from_several_builds() {
+    let tree = Fixture::with(&[("a", "exit 1")]);
+    support::copy(&tree.path("out"), &tree.path("other"));
+    tree.file(LIST, "# unchanged\n");
+    runner(&tree, "--outdir out,other --events=log.jsonl", 1);
+    for words in ["runs replay log.jsonl", "--outdir out,other"] {
+        let ran = runner(&tree, &format!("{words} --write-expectations"), 2);
+        says(&ran, 2, &["from several builds", "--outdir"]);
+        assert_eq!(text(&tree, LIST), "# unchanged\n");
+    }
+}
+
+#[test]
+fn slow_is_suggested_for_unsettled_subtests_and_scales_the_suites_timeout() {
+    let tree = Fixture::empty();
+    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\njudge.subtests = 'tap'\ntimeout = 10";
+    tree.file("test/s/suite.toml", suite);
+    tree.file("test/s/a.sh", "echo 1..1; echo not ok 1 a");
+    tree.file(LIST, "s/a TIMEOUT");
+    says(&tree.subcommand(&[]), 1, &["mark it SLOW"]);
+    tree.file(LIST, "s/a SLOW");
+    says(&tree.subcommand(&["why", "s/a"]), 0, &["within 40 s"]);
+}

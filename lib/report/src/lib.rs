@@ -53,7 +53,7 @@ pub use console::styles::bar::Bar;
 pub use console::styles::v8::{Compact, Dots, Stream, Verbose};
 pub use console::times::Times;
 pub use files::conformance::{Conformance, Scorer};
-pub use files::expectations::Expectations;
+pub use files::expectations::{Expectations, FindUnmatched};
 pub use files::github::{Github, GithubStep};
 pub use files::json::{Json, JsonCounts};
 pub use files::junit::Junit;

@@ -586,3 +586,31 @@ fn each_subtest_has_a_row_and_the_first_has_its_source_line() {
 "#;
     says(&tree.subcommand(&["--shell", "node"]), 1, &[block]);
 }
+
+#[test]
+fn an_update_keeps_a_flaky_harness_error_and_prunes_a_removed_variant() {
+    let flaky = "wpt/url/a.any?new :: \"harness: Error: late\" ERROR MISSING\n";
+    for error in ["", "throw new Error('late');"] {
+        let test = format!("// META: variant=?new\ntest(() => {{}}, 'good'); {error}");
+        let tree = project(&[("url/a.any.js", &test)]);
+        tree.file(
+            "known.txt",
+            format!("{flaky}wpt/url/a.any?old :: \"good\" FAIL\n"),
+        );
+        let ran = tree.subcommand(&["url", KNOWN[0], KNOWN[1], "--write-expectations"]);
+        says(&ran, 0, &["Removed 1 line"]);
+        let list = text(&tree, "known.txt");
+        assert!(list.contains(flaky) && !list.contains("?old"), "{list}");
+    }
+}
+
+#[test]
+fn a_subtest_cannot_be_skipped() {
+    let tree = project(&[("url/a.any.js", HALF)]);
+    tree.file("known.txt", "wpt/url/a.any :: \"bad\" SKIP\n");
+    says(
+        &tree.subcommand(&KNOWN),
+        5,
+        &["known.txt:1:", "cannot be skipped"],
+    );
+}

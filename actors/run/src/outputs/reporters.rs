@@ -8,12 +8,12 @@ use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
 use flotilla_os::ReadRoot;
 use flotilla_report::record::Encoder;
 use flotilla_report::{
-    Commands, Conformance, Console, Context, DEFAULT_SLOW_TESTS_CUTOFF, Expectations, Footer,
-    Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter, ProgressStyle,
-    Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Scorer, Tap, Times, UpdateCommands,
-    WithoutOutput, WptReport,
+    Commands, Conformance, Console, Context, DEFAULT_SLOW_TESTS_CUTOFF, Expectations,
+    FindUnmatched, Footer, Github, Header, Json, Junit, Keep, KnownFailures, Matrix,
+    MatrixReporter, ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Scorer,
+    Tap, Times, UpdateCommands, WithoutOutput, WptReport,
 };
-use flotilla_suites::{Products, Repeats, proposed};
+use flotilla_suites::{Repeats, proposed};
 
 use super::console::{console_of_style, is_brief, style};
 use super::finish::{Closing, Finished, finish};
@@ -256,10 +256,10 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    /// Adds the reporter for `--write-expectations`. A replay has no `products`.
-    pub fn add_expectations(&mut self, products: Option<Arc<Products>>) {
+    /// Adds the reporter for `--write-expectations`. A replay cannot find unmatched lines.
+    pub fn add_expectations(&mut self, find_unmatched: Option<FindUnmatched>) {
         if let Some(path) = &self.outputs.reports.write_expectations {
-            let reporter = Expectations::new(path, &mut self.files, self.context, products);
+            let reporter = Expectations::new(path, &mut self.files, self.context, find_unmatched);
             if let Some(reporter) = self.ok_or_note_error(reporter) {
                 self.writes_unread_list = !reporter.is_read;
                 self.add(Stage::Update, reporter);

@@ -88,6 +88,11 @@ pub enum PlanError {
         list = .0.display()
     )]
     ListNamesTests(PathBuf),
+    /// A test that fails in only one of the builds would be recorded as flaky.
+    #[error(
+        "cannot update one list from several builds\nhelp: run one build, chosen with --outdir, or with --arch and --mode"
+    )]
+    ListOfSeveralBuilds,
     /// The argument after `--html` was meant as a TESTS argument.
     #[error("will not write to '{}', which selects tests\nhelp: --html takes a file name, such as report.html", .0.display())]
     PageNamesTests(PathBuf),
@@ -189,6 +194,7 @@ impl PlanError {
                 ExitCode::Broken
             }
             Self::ListNamesTests(_)
+            | Self::ListOfSeveralBuilds
             | Self::PageNamesTests(_)
             | Self::SeveralScores
             | Self::Products(_)

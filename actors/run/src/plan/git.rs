@@ -227,17 +227,18 @@ impl<'a> Git<'a> {
         Ok(paths(dir, &self.run(dir, &args)?).collect())
     }
 
-    /// Whether a sparse checkout omits any file in `dir` that matches a pathspec.
+    /// Returns the files in `dir` that match a pathspec, and that a sparse checkout omits.
     ///
     /// # Errors
     /// Fails if git fails.
-    pub fn omits_any(&self, dir: &Path, pathspec: &str) -> Result<bool, GitError> {
+    pub fn omitted(&self, dir: &Path, pathspec: &str) -> Result<Vec<PathBuf>, GitError> {
         let listing = self.run(dir, &["ls-files", "-t", "-z", "--", pathspec])?;
         // `S` stands for skip-worktree, which people also set to hide their local edits.
-        let mut skipped = listing
+        let skipped = listing
             .split(|byte| *byte == 0)
             .filter_map(|line| line.strip_prefix(b"S "));
-        Ok(skipped.any(|name| !dir.join(flotilla_os::os_string(name)).exists()))
+        let files = skipped.map(|name| dir.join(flotilla_os::os_string(name)));
+        Ok(files.filter(|file| !file.exists()).collect())
     }
 
     /// Returns the top directory of the working tree that contains `dir`.

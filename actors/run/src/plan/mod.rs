@@ -14,6 +14,7 @@ mod rerun;
 mod score;
 mod setup;
 mod snapshot;
+mod sparse;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -37,6 +38,7 @@ use self::order::{OrderInputs, OrderedCases};
 use self::rerun::SelectedCases;
 pub use self::setup::{Intent, TreeSetup};
 pub use self::snapshot::take_snapshot;
+pub(crate) use self::sparse::SparseFiles;
 use crate::history::History;
 use crate::request::{LastRun, Order, Outputs, Request, Selection, SelectionSnapshot};
 use crate::slots::wanted_slots;
@@ -292,6 +294,10 @@ impl Plan {
             let prints_notices = request.outputs.console.is_some();
             cases = rerun::select_for_rerun(cases, last, prints_notices)
                 .ok_or(OpenError::NothingFailed)?;
+        }
+        let writes_list = request.outputs.reports.write_expectations.is_some();
+        if writes_list && self.products.trees().count() > 1 {
+            return Err(PlanError::ListOfSeveralBuilds);
         }
         let wants_scores = !request.outputs.reports.conformance.is_empty();
         if wants_scores && self.products.scoring().is_none() {

@@ -55,11 +55,12 @@ impl Plan {
             return false;
         };
         let git = Git::new(&self.root, request);
-        git.omits_any(&checkout, tests).unwrap_or_else(|error| {
+        let omitted = git.omitted(&checkout, tests).unwrap_or_else(|error| {
             // This is normal outside a repository, where nothing is omitted.
             log::debug!("cannot tell whether the checkout is sparse: {error}");
-            false
-        })
+            Vec::new()
+        });
+        !omitted.is_empty()
     }
 
     /// Returns the directory of the scored suite, and git's pathspec for the tests in it.

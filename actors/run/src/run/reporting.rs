@@ -9,7 +9,7 @@ use std::sync::Arc;
 use flotilla_messages::{Cases, Event, EventKind, ListCommand, Reporter, TestReport};
 use flotilla_report::record::{Encoder, RunInfo};
 use flotilla_report::{
-    Context, FailedFiles, ProgressStyle, ReportError, Rerun, Scorer, UpdateCommands,
+    Context, FailedFiles, FindUnmatched, ProgressStyle, ReportError, Rerun, Scorer, UpdateCommands,
 };
 use flotilla_suites::{Layout, Products, Scoring, Shard, Tree, Warming, has_suite, is_test262};
 
@@ -19,7 +19,7 @@ use crate::history::{self, History};
 use crate::outputs::{
     Recording, Reporters, Stage, is_brief, proposed_features, report_files, run_info, shown,
 };
-use crate::plan::Plan;
+use crate::plan::{Git, Plan, SparseFiles};
 use crate::request::{ConsoleOutput, Outputs, Request};
 use crate::tree::omitted::{self, OmittedReporter};
 
@@ -124,6 +124,17 @@ pub(super) fn report_context(
     }
 }
 
+/// Returns the function that finds the lines of a list whose tests are gone.
+fn unmatched_finder(request: &Request, plan: &Plan) -> FindUnmatched {
+    let request = request.clone();
+    let root = plan.root.clone();
+    let products = Arc::clone(&plan.products);
+    Box::new(move |list| {
+        let mut sparse = SparseFiles::new(Git::new(&root, &request));
+        products.unmatched_lines(list, &mut |path| sparse.may_omit(path))
+    })
+}
+
 /// Whether the user selected a single test file, and therefore wants to see even a known failure.
 fn names_one_file(plan: &Plan) -> bool {
     if plan.selectors.len() != 1 {
@@ -193,7 +204,7 @@ impl<'a> Reporting<'a> {
         }
         reporters.add_summary(self.rerun_command());
         // Register the list first, so that no log can claim its file and truncate it.
-        reporters.add_expectations(Some(Arc::clone(products)));
+        reporters.add_expectations(Some(unmatched_finder(request, plan)));
         reporters.add_reports();
 
         let history = if outputs.record {

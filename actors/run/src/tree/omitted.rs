@@ -184,9 +184,11 @@ impl OmittedReporter {
             (more > 0).then_some(more),
             " for other reasons, which -v lists",
         );
+        let host_file = self.products.host_file().filter(|_| !self.is_verbose);
+        let source = clause(" (see ", host_file.map(Path::display), ")");
         for (reason, count) in &reasons {
             let tests = counted(count, "test");
-            notice!("runner: warning: skipped {tests}: {reason}{more}");
+            notice!("runner: warning: skipped {tests}: {reason}{source}{more}");
         }
         if let Some(file) = self.products.host_file()
             && !reasons.is_empty()

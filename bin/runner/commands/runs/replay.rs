@@ -222,6 +222,15 @@ fn reporters<'a>(
     } else if !outputs.reports.conformance.is_empty() {
         return Err(PlanError::NoConformance.into());
     }
+    // A merged log lists one build again for each other selection of variants.
+    let builds = reader.header().builds;
+    let has_several_builds = builds
+        .iter()
+        .skip(1)
+        .any(|build| build.variants == builds[0].variants);
+    if has_several_builds && outputs.reports.write_expectations.is_some() {
+        return Err(PlanError::ListOfSeveralBuilds.into());
+    }
     if let Some(matrix) = matrix {
         reporters.add_matrix(matrix);
     }

@@ -173,7 +173,10 @@ impl<'a> Judging<'a> {
             records.add_rejections(rejections);
         }
         let mut expected = Cow::Borrowed(expected);
-        if self.case.is_some_and(|case| case.is_still_slow(output)) {
+        // A crash leaves subtests unfinished too, so their lines must show where it happens.
+        if of_process.outcome != Outcome::Crash
+            && self.case.is_some_and(|case| case.is_still_slow(output))
+        {
             expected.to_mut().allow_unfinished_to_pass();
         }
         let (judgement, results) = subtests::judge(records, &expected, output.exit, of_process);

@@ -43,8 +43,8 @@ pub struct Footer {
     update_commands: Vec<String>,
     /// The indices of the lists that expected the fixed tests to fail.
     outdated_lists: BTreeSet<usize>,
-    /// Whether a test that is not marked SLOW has timed out unexpectedly.
-    has_new_timeout: bool,
+    /// Whether a test that is not marked SLOW may have failed for lack of time.
+    suggests_slow: bool,
     /// The number of known failures that now pass and have no other unexpected result.
     fixed: u64,
     /// How to rerun the failed tests, if known.
@@ -86,7 +86,7 @@ impl Footer {
             updates_expected: context.updates_expected,
             update_commands: context.update_commands.clone(),
             outdated_lists: BTreeSet::new(),
-            has_new_timeout: false,
+            suggests_slow: false,
             fixed: 0,
             rerun,
             skips: Skips::default(),
@@ -140,7 +140,7 @@ impl Footer {
                 .map(|omission| format!("Excluded: {}", on_one_line(&omission.reason))),
         );
         lines.extend(notes(&end.summary));
-        if self.has_new_timeout && (self.writes_list || !self.update_commands.is_empty()) {
+        if self.suggests_slow && (self.writes_list || !self.update_commands.is_empty()) {
             lines.push(
                 "If a test that timed out only needs longer, mark it SLOW in the list.".into(),
             );
@@ -320,8 +320,14 @@ impl Reporter for Footer {
             self.subtests.note(report);
             self.fixed += u64::from(report.is_fixed());
             if let Some(case) = &report.case {
-                self.has_new_timeout |=
-                    report.outcome == Outcome::Timeout && !report.as_expected && !case.slow;
+                // A file that runs out of time gets to another subtest in each run.
+                let has_unsettled_subtests = case.expectation.allows(Outcome::Timeout)
+                    && report.outcome == Outcome::Fail
+                    && report.subtests().is_some();
+                self.suggests_slow |= (report.outcome == Outcome::Timeout
+                    || has_unsettled_subtests)
+                    && !report.as_expected
+                    && !case.slow;
                 if report.is_fixed() {
                     self.outdated_lists
                         .insert(case.expectation.list_context.deciding_list);

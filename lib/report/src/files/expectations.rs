@@ -9,11 +9,10 @@ use std::sync::Arc;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Event, EventKind, Reporter, RunEnd, StopReason};
 use flotilla_os::{Access, PathExt};
-use flotilla_suites::Products;
-use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::expectations::update::{
     HEADING, Results, UnmatchedLines, UpdatedList, Updater,
 };
+use flotilla_suites::expectations::{EntryFile, may_be_plain_list};
 
 use super::locking::lock_directory_of;
 use super::{NextRun, ReportError, ReportFile, ReportFiles, Target};
@@ -24,6 +23,9 @@ use crate::text::terminal::columns;
 /// The maximum number of lines or tests that are printed under one heading.
 const MAX_PRINTED: usize = 10;
 
+/// Finds the lines of a list that match no test of the checkout.
+pub type FindUnmatched = Box<dyn Fn(&Arc<EntryFile>) -> UnmatchedLines>;
+
 /// A reporter that updates a list of known failures at the end of the run.
 pub struct Expectations {
     file: ReportFile,
@@ -31,8 +33,8 @@ pub struct Expectations {
     initial_text: String,
     updater: Updater,
     results: Results,
-    /// The tree, in which deleted tests are looked up. A replay has none.
-    products: Option<Arc<Products>>,
+    /// `None` in a replay, which has no checkout to search.
+    find_unmatched: Option<FindUnmatched>,
     /// Whether the list is one of the run's. Any other list is written as if it came last.
     pub is_read: bool,
 }
@@ -47,7 +49,7 @@ impl Expectations {
         path: &Path,
         files: &mut ReportFiles,
         context: &Context,
-        products: Option<Arc<Products>>,
+        find_unmatched: Option<FindUnmatched>,
     ) -> Result<Self, ReportError> {
         if !may_be_plain_list(path) {
             return Err(ReportError::NotPlainListName(path.to_owned()));
@@ -65,7 +67,7 @@ impl Expectations {
             }
             // A log may come from anyone, and a syntax error would quote the file.
             let real = files.root.join(list).real_path();
-            if products.is_none() && real.is_ok_and(|real| !real.starts_with(&*files.root)) {
+            if find_unmatched.is_none() && real.is_ok_and(|real| !real.starts_with(&*files.root)) {
                 return Err(ReportError::OutsideList(untrusted_text(list, LONG)));
             }
             let bytes = files
@@ -99,7 +101,7 @@ impl Expectations {
             initial_text,
             updater,
             results: Results::default(),
-            products,
+            find_unmatched,
             is_read,
         })
     }
@@ -124,14 +126,12 @@ impl Expectations {
                 access = Access::Like(permissions);
             }
         }
-        let updated =
-            self.updater
-                .update(path, &text, &self.results, |list| match &self.products {
-                    Some(products) if end.conclusion().gaps.is_empty() => {
-                        products.unmatched_lines(list)
-                    }
-                    _ => UnmatchedLines::default(),
-                });
+        let updated = self.updater.update(path, &text, &self.results, |list| {
+            match &self.find_unmatched {
+                Some(find) if end.conclusion().gaps.is_empty() => find(list),
+                _ => UnmatchedLines::default(),
+            }
+        });
         let updated =
             updated.map_err(|source| ReportError::List(path.to_owned(), Box::new(source)))?;
         self.file.write_with(updated.text.as_bytes(), access)?;
@@ -162,7 +162,7 @@ impl Expectations {
         // In a partial checkout, these removals must not be mistaken for fixes.
         if !updated.pruned.is_empty() {
             lines.push(format!(
-                "Removed {} whose test file is gone:",
+                "Removed {} whose test is gone:",
                 counted(updated.pruned.len(), "line")
             ));
             lines.extend(first_few("  ", &updated.pruned));
@@ -228,6 +228,10 @@ fn first_few(prefix: &str, items: &[impl AsRef<str>]) -> Vec<String> {
 impl Reporter for Expectations {
     fn event(&mut self, event: &Event) {
         match &event.kind {
+            EventKind::RunStarted(header) => {
+                let variants = header.builds.iter().flat_map(|build| &build.variants);
+                self.updater.selected_variants = variants.cloned().collect();
+            }
             EventKind::Finished(report) => self.results.add(report),
             EventKind::RunFinished(end) => {
                 let note = match self.finish(end) {

@@ -271,7 +271,7 @@ impl CustomPrepared {
                 fresh_dir: config.fresh_dir,
                 ..ProcessSetup::default()
             },
-            timeout: config.timeout,
+            timeout: None,
             expected_stdout: None,
             expected_stderr: None,
         };
@@ -410,10 +410,15 @@ impl PreparedTest for CustomPrepared {
 
         let seed = context.run.options.random_seed;
         let slow = context.outcomes.has(Outcomes::SLOW);
-        let mut timeout_factor = config.timeout_factor;
-        if slow {
-            timeout_factor *= context.run.rules.slow_factor;
-        }
+        let slow_factor = if slow {
+            context.run.rules.slow_factor
+        } else {
+            1.0
+        };
+        let timeout_factor = config.timeout_factor * slow_factor;
+        let suite_timeout = config
+            .timeout
+            .map(|timeout| timeout.saturating_mul(slow_factor as u32));
         let case = context.into_case(
             start.program,
             start.args,
@@ -422,7 +427,7 @@ impl PreparedTest for CustomPrepared {
             expectation,
         );
         Ok(TestCase {
-            timeout: start.timeout.unwrap_or(case.timeout),
+            timeout: start.timeout.or(suite_timeout).unwrap_or(case.timeout),
             env: start.env,
             unset_env: config.unset_env.clone(),
             expected_file: values.expected_file(judge_config)?,

@@ -71,7 +71,7 @@ pub struct SuiteToml {
     /// Environment variables to remove.
     #[serde(default)]
     pub unset_env: Vec<String>,
-    /// The timeout for each test, in seconds. Not affected by timeout factors or --timeout.
+    /// The timeout for each test, in seconds. Overrides --timeout, and is only scaled by SLOW.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Seconds"))]
     pub timeout: Option<Spanned<Seconds>>,

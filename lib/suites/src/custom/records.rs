@@ -68,7 +68,7 @@ pub struct Start {
     pub takes_flags: bool,
     pub env: BTreeMap<String, String>,
     pub process: ProcessSetup,
-    /// A fixed timeout, or `None` to derive it from the run's timeout.
+    /// A fixed timeout, or `None` to derive it from the suite's or the run's.
     pub timeout: Option<Duration>,
     /// The expected text of each stream, if a record has it.
     pub expected_stdout: Option<String>,

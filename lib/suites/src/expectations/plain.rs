@@ -11,9 +11,11 @@
 use std::borrow::Cow;
 use std::path::Path;
 
+use flotilla_messages::SubtestStatus;
 use flotilla_messages::name::{SLOPPY, STRICT};
 use flotilla_messages::name::{quote, unquote};
 use flotilla_messages::nearest::{hint, nearest};
+use flotilla_messages::subtests::WPT;
 use flotilla_messages::untrusted::is_harmful;
 
 use super::conflicts::{Region, first_conflict, regions};
@@ -238,6 +240,11 @@ fn with_rest(
         start = end;
     }
     if let Some(SubtestLine { mut rule, comment }) = subtests::read(line, start)? {
+        if rule.statuses.contains(&SubtestStatus::Skip) && entry.text.split('/').next() == Some(WPT)
+        {
+            let message = "a WPT subtest cannot be skipped: skip its file, or accept any result with PASS FAIL";
+            return Err(Problem::new(start, message));
+        }
         // A pattern matches many files, so do not require each of them to have this subtest.
         rule.must_match &= !entry.is_pattern();
         entry.subtests = Some(rule);

@@ -1,6 +1,6 @@
 //! What a tree knows that is needed to update its plain lists.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -42,34 +42,42 @@ impl Products {
         owned(&self.first().run.variants.names())
     }
 
-    /// Returns the lines of a list that match no test. Finds none if only some tests of a suite are
-    /// selected.
-    pub fn unmatched_lines(&self, list: &Arc<EntryFile>) -> UnmatchedLines {
+    /// Returns the lines of a list that match no test, in the suites and directories that are wholly
+    /// selected. `may_omit` tells whether a sparse checkout may lack a file, whose path may be given
+    /// without its extension.
+    pub fn unmatched_lines(
+        &self,
+        list: &Arc<EntryFile>,
+        may_omit: &mut dyn FnMut(&Path) -> bool,
+    ) -> UnmatchedLines {
         let tree = self.first();
         let mut lines = UnmatchedLines::default();
-        if !tree.has_whole_suites() {
+        if !tree.has_whole_directories() {
             return lines;
         }
         let used = tree.used_entries(list);
-        let unused = Vec::from_iter(
-            list.entries
+        if tree.suites.iter().all(|suite| suite.filter.matches_all()) {
+            // This includes the lines of suites that don't exist.
+            let unused = list
+                .entries
                 .iter()
-                .zip(used)
-                .filter(|(_, is_used)| !is_used),
-        );
-        lines.all.extend(unused.iter().map(|(entry, _)| entry.line));
+                .zip(&used)
+                .filter(|(_, is_used)| !**is_used);
+            lines.all.extend(unused.map(|(entry, _)| entry.line));
+        }
         for suite in &tree.suites {
-            for entry in &list.entries {
-                if list.within(&suite.name, entry).is_some() && !lines.all.contains(&entry.line) {
+            let files = TestFiles::of(suite);
+            for (entry, is_used) in list.entries.iter().zip(&used) {
+                let name = list.within(&suite.name, entry);
+                let Some(name) = name.filter(|name| files.is_selected(suite, name)) else {
+                    continue;
+                };
+                if *is_used {
                     lines.matched.insert(entry.line);
+                    continue;
                 }
-            }
-            let forms = path_forms(suite);
-            for (entry, _) in &unused {
-                if let Some(name) = list.within(&suite.name, entry)
-                    && !forms.is_empty()
-                    && forms.iter().all(|form| tree.is_deleted(form, name))
-                {
+                lines.all.insert(entry.line);
+                if tree.is_gone(&files, name, may_omit) {
                     lines.deleted.insert(entry.line);
                 }
             }
@@ -86,20 +94,43 @@ struct PathForm {
     extension: String,
 }
 
-/// Returns the forms that the paths of a suite's tests have. There are none if it has no tests, or
-/// if some are not named after their files.
-fn path_forms(suite: &Suite) -> BTreeSet<PathForm> {
-    let mut forms = BTreeSet::new();
-    suite.visit(&|_| true, &mut |name, key| {
-        let source = suite.source(TestRef {
-            name,
-            key,
-            outcomes: Outcomes::empty(),
+/// The files of a suite's tests.
+struct TestFiles {
+    /// The forms of their paths. Empty if there are no tests, or if some are not named after their
+    /// files.
+    forms: BTreeSet<PathForm>,
+    /// The files that declare their own variants, by the name of their tests without a variant.
+    by_stem: HashMap<String, PathBuf>,
+}
+
+impl TestFiles {
+    fn of(suite: &Suite) -> Self {
+        let mut forms = BTreeSet::new();
+        let mut by_stem = HashMap::new();
+        suite.visit(&|_| true, &mut |name, key| {
+            let source = suite.source(TestRef {
+                name,
+                key,
+                outcomes: Outcomes::empty(),
+            });
+            let (stem, _) = split_variant(name);
+            forms.insert(path_form(name, &source).or_else(|| path_form(stem, &source)));
+            if let Source::File(path) = source
+                && suite.info.instances_depend_on_source
+            {
+                by_stem.insert(stem.to_owned(), path);
+            }
         });
-        forms
-            .insert(path_form(name, &source).or_else(|| path_form(split_variant(name).0, &source)));
-    });
-    forms.into_iter().collect::<Option<_>>().unwrap_or_default()
+        let forms = forms.into_iter().collect::<Option<_>>().unwrap_or_default();
+        Self { forms, by_stem }
+    }
+
+    /// Whether a test with this name would be selected, by its name or by its path.
+    fn is_selected(&self, suite: &Suite, name: &str) -> bool {
+        let mut paths = self.forms.iter().map(|form| form.directory.join(name));
+        suite.filter.matches(name, drop)
+            || paths.any(|path| suite.filter.files().any(|dir| path.starts_with(dir)))
+    }
 }
 
 fn path_form(name: &str, source: &Source) -> Option<PathForm> {
@@ -115,14 +146,40 @@ fn path_form(name: &str, source: &Source) -> Option<PathForm> {
 }
 
 impl Tree {
-    fn has_whole_suites(&self) -> bool {
+    /// Whether the run selects more than single tests, and filters nothing out.
+    fn has_whole_directories(&self) -> bool {
         let options = &self.run.options;
         self.selectors
             .iter()
-            .all(|selector| selector.pattern == Pattern::All)
+            .any(|selector| !matches!(selector.pattern, Pattern::Exact(_)))
             && self.narrowing.is_empty()
             && options.shard.is_none()
             && options.previous_tests.is_empty()
+    }
+
+    /// Whether a test that the suite does not list was removed, rather than excluded or omitted.
+    fn is_gone(
+        &self,
+        files: &TestFiles,
+        name: &str,
+        may_omit: &mut dyn FnMut(&Path) -> bool,
+    ) -> bool {
+        let root = self.run.root();
+        let (stem, _) = split_variant(name);
+        if let Some(file) = files.by_stem.get(stem) {
+            // A file that cannot be read declares no variants.
+            return root.read(file).is_ok();
+        }
+        for form in &files.forms {
+            let directory = root.join(&form.directory);
+            let spellings = [name, stem, &format!("{name}{}", form.extension)];
+            if !self.is_deleted(form, name)
+                || spellings.iter().any(|file| may_omit(&directory.join(file)))
+            {
+                return false;
+            }
+        }
+        !files.forms.is_empty()
     }
 
     /// Whether the test with this name has no file of this form. The name may include the

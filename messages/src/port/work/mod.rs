@@ -179,7 +179,10 @@ impl JudgedRun {
         let diagnosis = self.output.diagnosis.as_ref();
         let is_other_failure = diagnosis.is_some_and(|found| found.lacks_known_message);
         let outcome = self.judgement.outcome;
-        let is_slow_pass = outcome == Outcome::Pass && case.is_still_slow(&self.output);
+        // With `FAIL TIMEOUT`, any pass is a fix: the line would accept the next regression.
+        let is_slow_pass = outcome == Outcome::Pass
+            && case.expectation.outcomes == [Outcome::Timeout]
+            && case.is_still_slow(&self.output);
         (case.expectation.allows(outcome) && !is_other_failure) || is_slow_pass
     }
 }

@@ -36,6 +36,33 @@ pub enum Keyword {
     Missing,
 }
 
+/// The status of a harness error.
+pub const ERROR: Keyword = Keyword::Subtest(SubtestStatus::Error);
+
+impl Keyword {
+    /// Whether the test or subtest passed.
+    pub fn is_pass(&self) -> bool {
+        matches!(
+            self,
+            Self::Test(Outcome::Pass) | Self::Subtest(SubtestStatus::Pass)
+        )
+    }
+
+    /// Whether the test or subtest ran out of time.
+    pub fn is_timeout(&self) -> bool {
+        matches!(
+            self,
+            Self::Test(Outcome::Timeout)
+                | Self::Subtest(SubtestStatus::Timeout | SubtestStatus::NotRun)
+        )
+    }
+
+    /// Whether this is a failure that a slow machine does not explain.
+    pub fn is_failure(&self) -> bool {
+        !self.is_pass() && !self.is_timeout() && *self != Self::Missing
+    }
+}
+
 /// All results that a line allows, in the order in which they are written.
 pub type Keywords = BTreeSet<Keyword>;
 
@@ -64,12 +91,18 @@ pub fn keywords_of(entry: &Entry) -> Keywords {
         .collect()
 }
 
-/// Whether several outcomes are allowed.
-pub fn is_flaky(keywords: &Keywords) -> bool {
-    keywords.range(..Keyword::Missing).count() > 1
+/// Returns the keywords other than MISSING.
+pub fn outcomes(keywords: &Keywords) -> impl Iterator<Item = &Keyword> {
+    keywords.range(..Keyword::Missing)
 }
 
-/// Whether the test is skipped or may have several outcomes, so that no run can refute the line.
+/// Whether both a pass and a failure are allowed. A harness error passes by being absent.
+pub fn is_flaky(keywords: &Keywords) -> bool {
+    (keywords.iter().any(Keyword::is_pass) && outcomes(keywords).count() > 1)
+        || *keywords == [ERROR, Keyword::Missing].into()
+}
+
+/// Whether the test is skipped or flaky, so that no run can refute the line.
 pub fn is_lenient(keywords: &Keywords) -> bool {
     is_flaky(keywords) || keywords.contains(&Keyword::Test(Outcome::Skip))
 }

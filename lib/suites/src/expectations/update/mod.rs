@@ -2,8 +2,8 @@
 //!
 //! As in a lock file, the generated lines depend only on the results, and not on earlier updates.
 //! What people wrote is kept, and so is the expectation of anything that did not run, except that
-//! variants follow `default`. Nothing here reads a file or a tree, so live runs and replays give
-//! the same list.
+//! unselected variants follow `default`. Nothing here reads a file or a tree, so live runs and
+//! replays give the same list.
 
 mod cover;
 mod document;
@@ -53,10 +53,9 @@ pub enum UpdateError {
 pub struct UnmatchedLines {
     /// All of them.
     pub all: BTreeSet<usize>,
-    /// Those whose test's file is gone.
+    /// Those whose test is gone.
     pub deleted: BTreeSet<usize>,
-    /// The other lines of the suites that ran completely. If such a line's test has no result, it
-    /// was skipped.
+    /// The other lines of the selected tests. If such a line's test has no result, it was skipped.
     pub matched: BTreeSet<usize>,
 }
 
@@ -69,6 +68,8 @@ pub struct Updater {
     pub later: Vec<EntryFile>,
     /// The project's variants, whether selected or not.
     pub variants: Vec<String>,
+    /// The variants that the run selected. Only the others follow `default`.
+    pub selected_variants: Vec<String>,
 }
 
 /// An updated list.
@@ -78,7 +79,7 @@ pub struct UpdatedList {
     pub text: String,
     /// The lines that match no test, but were kept.
     pub unmatched: Vec<String>,
-    /// The lines that were removed because their test's file is gone.
+    /// The lines that were removed because their test is gone.
     pub pruned: Vec<String>,
     /// The full names of the tests whose unexpected results were not recorded.
     pub unrecorded: Vec<String>,
@@ -105,7 +106,7 @@ impl Updater {
         )?)
     }
 
-    /// Checks that both sides of a list's conflicts have the same lines with SKIP or several outcomes.
+    /// Checks that both sides of a list's conflicts have the same flaky lines and lines with SKIP.
     ///
     /// # Errors
     /// [`UpdateError::OneSided`]
@@ -188,6 +189,7 @@ impl Updater {
                 layers,
                 target,
                 variants: &self.variants,
+                selected_variants: &self.selected_variants,
             };
             if !test.update(&mut document) {
                 unrecorded.insert(id);
@@ -247,5 +249,7 @@ fn resolve_paths(mut lists: Vec<EntryFile>, results: &Results) -> Vec<Arc<EntryF
     lists.into_iter().map(Arc::new).collect()
 }
 
+#[cfg(test)]
+mod history_tests;
 #[cfg(test)]
 mod tests;

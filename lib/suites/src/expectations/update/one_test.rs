@@ -16,7 +16,8 @@ use flotilla_messages::{Outcome, SubtestStatus};
 use super::cover::{Goal, KeptLines, Scope, fewest_lines};
 use super::document::Document;
 use super::keywords::{
-    Keyword, Keywords, Topic, is_flaky, is_handwritten, is_lenient, keywords_of, spelled,
+    ERROR, Keyword, Keywords, Topic, is_flaky, is_handwritten, is_lenient, keywords_of, outcomes,
+    spelled,
 };
 use super::results::{InstanceResult, TestId};
 use crate::expectations::entries::Layer;
@@ -25,12 +26,11 @@ use crate::expectations::plain::{ANY_VARIANT, with_new_outcomes, written};
 use crate::expectations::subtests::SEPARATOR;
 use crate::expectations::{Entry, Outcomes, Subject};
 
-/// The variant that the others follow if they did not run.
+/// The variant that the others follow if they were not selected.
 const DEFAULT: &str = "default";
 
 const PASS: Keyword = Keyword::Test(Outcome::Pass);
 const FAIL: Keyword = Keyword::Test(Outcome::Fail);
-const TIMEOUT: Keyword = Keyword::Test(Outcome::Timeout);
 const SKIP: Keyword = Keyword::Test(Outcome::Skip);
 const SUBTEST_PASS: Keyword = Keyword::Subtest(SubtestStatus::Pass);
 
@@ -45,6 +45,8 @@ pub struct OneTest<'a> {
     pub target: usize,
     /// The project's variants.
     pub variants: &'a [String],
+    /// The variants that the run selected, even if this test did not run in them.
+    pub selected_variants: &'a [String],
 }
 
 /// The lines about one topic, each in increasing precedence.
@@ -184,7 +186,7 @@ impl<'a> OneTest<'a> {
             .tested
             .extend(lines.own.iter().map(|entry| entry.line));
         let mut kept = KeptLines::new();
-        for entry in lines.own.iter().filter(|entry| self.is_kept(entry)) {
+        for entry in lines.own.iter().filter(|entry| is_handwritten(entry)) {
             let fixed = kept.entry(Scope::of(entry)).or_default();
             let keywords = keywords_of(entry);
             if is_lenient(&keywords) {
@@ -203,6 +205,7 @@ impl<'a> OneTest<'a> {
             let result = self.result_in(variant, mode);
             let goal = match result {
                 Some(result) => self.goal_in(variant, topic, result, lines),
+                None if self.selected_variants.iter().any(|name| name == variant) => None,
                 None => self.goal_following_default(variant, mode, topic, lines),
             };
             if goal.is_none() {
@@ -254,20 +257,6 @@ impl<'a> OneTest<'a> {
         is_recorded
     }
 
-    /// Whether a line has to remain. `FAIL TIMEOUT` does not once its test is fixed: an update writes
-    /// that for a slow failure, and with PASS added, it would accept a regression.
-    fn is_kept(&self, entry: &Entry) -> bool {
-        let is_quick_pass = |result: &InstanceResult| {
-            let observed = result.topics.get(&Topic::Test);
-            !result.is_still_slow
-                && observed.is_some_and(|observed| observed.keywords == [PASS].into())
-        };
-        let is_fixed = entry.outcomes == Outcomes::FAIL | Outcomes::TIMEOUT
-            && !entry.has_comment
-            && self.results.iter().all(is_quick_pass);
-        is_handwritten(entry) && !is_fixed
-    }
-
     fn result_in(&self, variant: &str, mode: &str) -> Option<&'a InstanceResult> {
         self.results
             .iter()
@@ -305,7 +294,7 @@ impl<'a> OneTest<'a> {
         Some(Goal { variant, ..goal })
     }
 
-    /// Applies the result of `default` to a variant that did not run, if both had the same
+    /// Applies the result of `default` to an unselected variant, if both had the same
     /// expectation. A wrong guess fails that variant's next run, which can then record its result.
     fn goal_following_default(
         &self,
@@ -323,7 +312,8 @@ impl<'a> OneTest<'a> {
                 .or(below(variant))
         };
         let default_goal = self.goal_in(DEFAULT, topic, result, lines)?;
-        let new = if default_goal.needs_line {
+        let is_kept = |entry: &&Entry| is_handwritten(entry) && entry.covers(DEFAULT, mode);
+        let new = if default_goal.needs_line || lines.own.iter().any(is_kept) {
             default_goal.keywords
         } else {
             below(DEFAULT)
@@ -403,7 +393,7 @@ impl<'a> OneTest<'a> {
         document: &mut Document,
     ) {
         let mut own = own.to_vec();
-        own.sort_by_key(|entry| !self.is_kept(entry));
+        own.sort_by_key(|entry| !is_handwritten(entry));
         let mut present = BTreeSet::new();
         for entry in own {
             let scope = Scope::of(entry);
@@ -414,7 +404,7 @@ impl<'a> OneTest<'a> {
                     .mode
                     .is_some_and(|mode| ![SLOPPY, STRICT].contains(&mode) && !self.has_mode(mode));
             match wanted.get(&scope) {
-                Some(keywords) if is_first || self.is_kept(entry) => {
+                Some(keywords) if is_first || is_handwritten(entry) => {
                     if *keywords != keywords_of(entry)
                         && let Some(line) = document.lines.get_mut(&entry.line)
                     {
@@ -422,7 +412,7 @@ impl<'a> OneTest<'a> {
                             .unwrap_or_else(|| self.line(topic, scope, keywords));
                     }
                 }
-                None if self.is_kept(entry) || is_foreign => {}
+                None if is_handwritten(entry) || is_foreign => {}
                 _ => {
                     document.lines.remove(&entry.line);
                 }
@@ -488,8 +478,9 @@ fn goal<'a>(
             needs_line,
         })
     };
+    let listed = own.unwrap_or(&below);
     // The test only ran because of --run-skipped.
-    if own.unwrap_or(&below).contains(&SKIP) {
+    if listed.contains(&SKIP) {
         return None;
     }
     let may_be_missing = below.contains(&Keyword::Missing);
@@ -498,7 +489,8 @@ fn goal<'a>(
         // harness does go, because it would hide the next error.
         let is_subtest =
             matches!(topic, Topic::Subtest(Some(name)) if !name.starts_with(ERROR_PREFIX));
-        if !(is_subtest && result.ended_early) {
+        let keeps_line = (is_subtest && result.ended_early) || own.is_some_and(is_flaky);
+        if !keeps_line {
             return goal([SUBTEST_PASS, Keyword::Missing].into(), !may_be_missing);
         }
         let mut keywords = own.cloned().unwrap_or(below);
@@ -511,13 +503,23 @@ fn goal<'a>(
     if keywords.is_empty() {
         return None;
     }
-    let was_missed_elsewhere =
-        result.was_killed && own.is_some_and(|own| own.contains(&Keyword::Missing));
-    if observed.attempt_count < result.attempt_count || was_missed_elsewhere {
-        keywords.insert(Keyword::Missing);
+    let has_passed = keywords.iter().any(Keyword::is_pass);
+    // Only a pass refutes a line such as `FAIL TIMEOUT`.
+    if !has_passed && outcomes(listed).count() > 1 {
+        keywords.extend(outcomes(listed));
     }
-    if result.is_still_slow {
-        keep_slower_results(&mut keywords, own.unwrap_or(&below));
+    // A slower machine reaches fewer subtests. But allowing for that would let a known crash hide
+    // an earlier one, and would make a harness error flaky.
+    if *topic == Topic::Test || !(result.may_crash || keywords.contains(&ERROR)) {
+        if result.is_still_slow {
+            keep_slower_results(&mut keywords, listed);
+        }
+        if result.timed_out {
+            keywords.extend(own.and_then(|own| own.get(&Keyword::Missing)));
+        }
+    }
+    if observed.attempt_count < result.attempt_count {
+        keywords.insert(Keyword::Missing);
     }
     if is_flaky(&below) {
         // Someone has exempted this test from a flaky pattern.
@@ -538,22 +540,21 @@ fn goal<'a>(
     let has_new_message = result.context.inherits_message
         && keywords.contains(&FAIL)
         && (observed.is_unexpected || own.is_some());
-    let needs_line =
-        !keywords.is_subset(&below) || below.contains(&SKIP) || marks_progress || has_new_message;
+    let refutes_below = has_passed && !is_flaky(&below) && below.iter().any(Keyword::is_failure);
+    let needs_line = !keywords.is_subset(&below)
+        || refutes_below
+        || below.contains(&SKIP)
+        || marks_progress
+        || has_new_message;
     goal(keywords, needs_line)
 }
 
 /// Adds the `listed` results that a slower machine would still have.
 fn keep_slower_results(keywords: &mut Keywords, listed: &Keywords) {
-    for &keyword in listed {
-        let is_timeout = keyword == TIMEOUT
-            || matches!(keyword, Keyword::Subtest(status) if status.is_unfinished());
-        if is_timeout {
-            // A listed timeout allows a slow pass already.
-            keywords.retain(|other| ![PASS, SUBTEST_PASS].contains(other));
-        }
-        if is_timeout || keyword == Keyword::Missing {
-            keywords.insert(keyword);
-        }
+    keywords.extend(listed.iter().filter(|keyword| keyword.is_timeout()));
+    keywords.extend(listed.get(&Keyword::Missing));
+    // A line with only timeouts allows a slow pass already.
+    if listed.iter().any(Keyword::is_timeout) && !keywords.iter().any(Keyword::is_failure) {
+        keywords.retain(|keyword| !keyword.is_pass());
     }
 }

@@ -16,7 +16,7 @@ pub struct Results {
     pub(super) names_by_file: HashMap<String, String>,
     /// The tests with an unexpected result that no line can describe.
     pub(super) unrecordable: BTreeSet<TestId>,
-    /// The tests whose pass was expected only because they are still slow.
+    /// The tests that passed, but keep their TIMEOUT because they are still slow.
     pub(super) slow_passes: BTreeSet<TestId>,
 }
 
@@ -36,7 +36,7 @@ impl TestId {
     }
 }
 
-/// The results of a test in one variant and mode, across all attempts, rounds and builds.
+/// The results of a test in one variant and mode, across all attempts and rounds.
 #[derive(Debug, Default)]
 pub struct InstanceResult {
     pub variant: String,
@@ -45,8 +45,10 @@ pub struct InstanceResult {
     pub attempt_count: usize,
     /// Whether an attempt ended before it had run all subtests.
     pub ended_early: bool,
-    /// Whether an attempt crashed or timed out, so that its last subtest depends on the machine.
-    pub was_killed: bool,
+    /// Whether an attempt timed out, so that its last subtest depends on the machine.
+    pub timed_out: bool,
+    /// Whether the updated list accepts a crash of the file with subtests.
+    pub may_crash: bool,
     /// Whether an attempt finished instead of timing out, but would time out on a slower machine.
     pub is_still_slow: bool,
     /// The labels of the lines that matched no subtest.
@@ -91,13 +93,9 @@ impl Results {
                 .insert(file.to_owned(), report.name.path());
         }
 
-        if report.as_expected && !case.expectation.allows(report.outcome) {
-            self.slow_passes.insert(id.clone());
-        }
-
         let context = &*case.expectation.list_context;
         let variant = &report.name.variant;
-        let instances = self.tests.entry(id).or_default();
+        let instances = self.tests.entry(id.clone()).or_default();
         let mut instance = match instances
             .iter()
             .position(|known| known.is_in(variant, context.mode()))
@@ -115,6 +113,12 @@ impl Results {
             }
         }
         instance.add(report, case);
+        if instance.is_still_slow
+            && report.outcome == Outcome::Pass
+            && !case.expectation.allows(Outcome::Pass)
+        {
+            self.slow_passes.insert(id);
+        }
         instances.push(instance);
     }
 }
@@ -148,11 +152,12 @@ impl InstanceResult {
         let Some(output) = &attempt.output else {
             return;
         };
-        // If a slow pass is unexpected, the TIMEOUT comes from a status file.
+        // The TIMEOUT of a status file does not accept a slow pass.
+        let is_listed = !self.context.inherited.contains(&Outcome::Timeout);
         self.is_still_slow |= case.expectation.allows(Outcome::Timeout)
             && !output.timed_out
             && case.is_near_timeout(output.duration)
-            && (attempt.as_expected || attempt.outcome != Outcome::Pass);
+            && (is_listed || attempt.as_expected || attempt.outcome != Outcome::Pass);
         self.attempt_count += 1;
         let Some(subtests) = attempt.subtests() else {
             self.observe(
@@ -176,7 +181,14 @@ impl InstanceResult {
             );
         }
         self.missing.extend(subtests.missing.iter().cloned());
-        self.was_killed |= process != Outcome::Pass;
+        self.timed_out |= process == Outcome::Timeout;
+        self.may_crash |= match process {
+            // A timeout leaves `CRASH TIMEOUT` as it is, but replaces a lone CRASH.
+            Outcome::Timeout => {
+                case.expectation.allows(Outcome::Crash) && case.expectation.outcomes.len() > 1
+            }
+            _ => process == Outcome::Crash,
+        };
         self.ended_early |= !subtests.is_complete();
         if !subtests.is_complete()
             && let Some(last) = subtests.without_harness().last()

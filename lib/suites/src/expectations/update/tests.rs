@@ -9,14 +9,14 @@ use super::*;
 use crate::expectations::entries::mode_name;
 use crate::expectations::{Expectations, Outcomes, Subject};
 
-const VARIANTS: [&str; 2] = ["default", "jit"];
+pub(super) const VARIANTS: [&str; 2] = ["default", "jit"];
 
 /// The outcomes of each test of the suite `s`: sloppy and strict in `default`, then in `jit`.
 /// `None` means that it did not run.
 type Run = BTreeMap<String, [Option<Outcome>; 4]>;
 
-/// Returns what a run with these lists expects of one of a test's four instances.
-fn expected(lists: &[&str], name: &str, instance: usize) -> Vec<Outcome> {
+/// Reads the expectations of the suite `s` from these lists.
+pub(super) fn expectations(lists: &[&str]) -> Expectations {
     let mut expectations = Expectations::default();
     for text in lists {
         let mut file = list(text);
@@ -24,6 +24,12 @@ fn expected(lists: &[&str], name: &str, instance: usize) -> Vec<Outcome> {
         file.resolve_variants(&VARIANTS);
         expectations.layers.push(Layer::new(&Arc::new(file), "s"));
     }
+    expectations
+}
+
+/// Returns what a run with these lists expects of one of a test's four instances.
+fn expected(lists: &[&str], name: &str, instance: usize) -> Vec<Outcome> {
+    let expectations = expectations(lists);
     let variant_and_mode = Some((instance / 2, instance % 2 == 1));
     let outcomes = expectations.layered(Subject::named(name), Outcomes::empty(), variant_and_mode);
     if outcomes.has(Outcomes::SKIP) {
@@ -65,6 +71,7 @@ fn try_update(lists: [&str; 3], run: &Run, is_complete: bool) -> Result<UpdatedL
         earlier: vec![list(lists[0])],
         later: vec![list(lists[2])],
         variants: VARIANTS.map(String::from).into(),
+        selected_variants: Vec::new(),
     };
     updater.update(Path::new("list.txt"), lists[1], &results, |file| {
         let gone = file
@@ -150,6 +157,9 @@ fn what_people_wrote_is_kept() {
     check("s/a SKIP; s/b", "a:PPPP b:FFFF", "s/a SKIP; s/b");
     check("s/a FAIL TIMEOUT", "a:TTTT", "s/a FAIL TIMEOUT");
     check("s/a FAIL TIMEOUT", "a:PPPP", "");
+    check("s/a FAIL CRASH # bug 7", "a:PPPP", "s/a PASS # bug 7");
+    check("s/a FAIL CRASH", "a:PFPF", "s/a (strict) FAIL CRASH");
+    check("s/* FAIL CRASH", "a:PPPP", "s/* FAIL CRASH; s/a PASS");
     check("s/a PASS FAIL", "a:PPPP", "s/a PASS FAIL");
     check("s/a PASS FAIL", "a:PTPP", "s/a PASS FAIL TIMEOUT");
     check("s/ FAIL", "a:PPPP b:FFFF", "s/ FAIL; s/a PASS");
