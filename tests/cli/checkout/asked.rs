@@ -176,3 +176,42 @@ fn test262_without_its_data_explains_how_to_fetch_it() {
     says(&ran, 2, &["lacks test/test262/data; to fetch it"]);
     assert!(!ran.all().contains("Traceback"), "{}", ran.all());
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn the_query_gets_the_prefix_and_commands_have_it_once() {
+    let tree = with_own_config();
+    append(
+        &tree,
+        TESTCASE,
+        "TestCase._get_suite_flags = lambda self: ['--under=' + self.options.command_prefix]",
+    );
+    let argv =
+        listed(&tree, &["mjsunit/plain", "--command-prefix=/usr/bin/env"])["argv"].to_string();
+    assert!(argv.starts_with(r#"["/usr/bin/env","out/d8","#), "{argv}");
+    assert!(argv.contains("--under=/usr/bin/env"), "{argv}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_compiled_suite_is_rejected_if_only_its_program_lists_tests() {
+    let tree = with_own_config();
+    tree.file("test/cctest/testcfg.py", "# Of no known version.\n");
+    tree.program(
+        "out/cctest",
+        "#!/bin/sh\nprintf '**>Test: test-a/A\\nTotal number of tests: 1\\n'",
+    );
+    replace(
+        &tree,
+        "tools/testrunner/standard_runner.py",
+        " == ['mjsunit']",
+        "",
+    );
+    let list = || tree.run(&["--list", "mjsunit", "cctest"]);
+    says(&list(), 5, &["cctest is rejected", "lists no tests"]);
+    tree.file(
+        "test/cctest/cctest.status",
+        "[['variant == default', {'*': [SKIP]}]]",
+    );
+    says(&list(), 0, &["mjsunit/plain"]);
+}

@@ -15,9 +15,10 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use super::instance::InstanceKey;
 use super::layout::Checkout;
 use super::tree::Suite;
+use crate::expectations::Outcomes;
 use crate::files::python;
 use crate::files::select::Selector;
-use crate::kind::{RunFacts, RunnerQuery, TestKey, UpstreamTest};
+use crate::kind::{DEFAULT, RunFacts, RunnerQuery, Source, TestKey, TestRef, UpstreamTest};
 use crate::kit::error::ListError;
 use crate::kit::map_in_parallel;
 
@@ -223,6 +224,35 @@ impl UpstreamQuerier<'_> {
         Ok(self.divide(runner, listed, suites))
     }
 
+    /// Whether a suite is wholly selected, and its program lists a test that would certainly run.
+    fn has_compiled_tests(&self, suite: &Suite) -> bool {
+        if !suite.filter.matches_all() || self.run.build.is_predictable {
+            return false;
+        }
+        let status = &suite.status.base;
+        let only = &suite.info.variants.only;
+        let mut has_any = false;
+        suite.visit(&|_| true, &mut |name, key| {
+            for (index, variant) in self.variants.iter().enumerate() {
+                let outcomes = status.outcomes(name)
+                    | status.outcomes_added_by_variant(name, index)
+                    | status.uncertain_outcomes(name, Some(index));
+                let has_variant = *variant == DEFAULT
+                    || (only.is_empty() && !outcomes.has(Outcomes::NO_VARIANTS));
+                let is_compiled = matches!(
+                    suite.source(TestRef {
+                        name,
+                        key,
+                        outcomes
+                    }),
+                    Source::Text(_)
+                );
+                has_any |= is_compiled && has_variant && !outcomes.has(Outcomes::SKIP);
+            }
+        });
+        has_any
+    }
+
     fn divide(
         &self,
         runner: &str,
@@ -232,7 +262,12 @@ impl UpstreamQuerier<'_> {
         let mut upstream_suites = Vec::new();
         for suite in suites {
             let upstream = listed.remove(&suite.name).unwrap_or_default();
-            let upstream_suite = UpstreamSuite::new(suite, upstream, self.variants);
+            // V8's loaders return an empty list if they cannot run a program.
+            let upstream_suite = if upstream.is_empty() && self.has_compiled_tests(suite) {
+                Err("lists no tests, although the suite's program does".into())
+            } else {
+                UpstreamSuite::new(suite, upstream, self.variants)
+            };
             upstream_suites.push(
                 upstream_suite.map_err(|what| QueryError::Unusable(format!("{runner} {what}"))),
             );

@@ -126,6 +126,8 @@ def describe(test, context):
     facts.update(judge_facts(judge))
   except TypeError:
     judge = None
+  # `runner` adds the prefix itself to the commands that it runs.
+  prefix = [] if IS_FAST else list(map(str, command.cmd_prefix))
   variation = getattr(test, 'procid', '').rpartition('VariantProc')[2]
   return {
       'name': '%s/%s' % (test.suite.name, test.name),
@@ -134,7 +136,7 @@ def describe(test, context):
       'reverse': '-fail-phase-reverse' in variation,
       'file': source_of(test),
       'judge': judge and judge_name(judge),
-      'argv': [str(it) for it in command.cmd_prefix] + [os.path.abspath(command.shell)] + [word(str(it)) for it in command.args],
+      'argv': prefix + [os.path.abspath(command.shell)] + [word(str(it)) for it in command.args],
       'env': changed_variables(tuple(command.env.items()), environment_key()),
       'facts': facts,
   }

@@ -39,7 +39,6 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     let run = &tree.run;
     let mut args = options(run);
     args.extend([
-        option("--command-prefix", &run.options.command_prefix),
         option("--slow-tests", run.options.select.slow().as_str()),
         option("--pass-fail-tests", run.options.select.pass_fail().as_str()),
     ]);
@@ -170,6 +169,8 @@ fn options(run: &RunFacts) -> Vec<OsString> {
             run.build.dir.as_ref().unwrap_or(&options.outdir),
         ),
         option("--random-seed", options.random_seed.to_string()),
+        // Compiled suites start their programs to list their tests.
+        option("--command-prefix", &options.command_prefix),
     ];
     args.extend(
         options

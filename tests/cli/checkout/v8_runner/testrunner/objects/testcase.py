@@ -31,7 +31,8 @@ class TestCase:
   def get_command(self, context):
     args = ['--test'] + self._get_files_params() + self.get_flags()
     shell = os.path.join(self.options.outdir, 'd8')
-    return types.SimpleNamespace(cmd_prefix=[], shell=shell, args=args, env={}, timeout=self.options.timeout)
+    prefix = (self.options.command_prefix or '').split()
+    return types.SimpleNamespace(cmd_prefix=prefix, shell=shell, args=args, env={}, timeout=self.options.timeout)
 
   def _get_files_params(self):
     return [os.path.join(self.options.test_root, 'mjsunit', 'mjsunit.js'), self.file]
