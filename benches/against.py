@@ -6,7 +6,7 @@ from pathlib import Path
 
 from engines import write_sample
 from everyday import everyday
-from local import RUN_ALL, SOME_FAIL, install_marking_engine, on_tree, queried_copy, stub_build, until_marked, v8_name
+from local import RUN_ALL, SOME_FAIL, install_marking_engine, link_test262, on_tree, queried_copy, stub_build, until_marked, v8_name
 from measuring import Failed, Row, need, ratio, run, seconds
 
 MAX_SLOWDOWN = 1.05
@@ -57,17 +57,20 @@ def list_node(options, _work):
 
 
 def query(options, work):
-    """the start of mjsunit in a V8 checkout that is queried"""
+    """the first test in a V8 checkout that is queried"""
     tree = work / "tree"
     out = queried_copy(need(options.v8, "--v8")[-1], tree)
     mark = work / "mark"
     install_marking_engine(out, mark)
 
-    def delay(runner):
-        return until_marked(on_tree(runner, tree, "--outdir", out, "--no-history", "mjsunit"), mark)
+    def delay(runner, tests):
+        return until_marked(on_tree(runner, tree, "--outdir", out, "--no-history", tests), mark)
 
-    yield ratio(f"{v8_name(tree)}, queried: until the first test of mjsunit starts: new against old", options.runs(5),
-                lambda: delay(options.runner), lambda: delay(options.against), MAX_SLOWDOWN)
+    for tests, runs in [("mjsunit/array-sort", 11), ("mjsunit", 5), ("test262", 2)]:
+        if tests == "test262":
+            link_test262(options, tree)
+        yield ratio(f"{v8_name(tree)}, queried: until the first test of {tests} starts: new against old", options.runs(runs),
+                    lambda: delay(options.runner, tests), lambda: delay(options.against, tests), MAX_SLOWDOWN)
 
 
 def mjsunit(options, work):

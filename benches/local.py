@@ -1,6 +1,7 @@
 """Benchmarks on one machine. Each takes the options and an empty directory, and yields rows."""
 
 import json
+import os
 import re
 import shlex
 import shutil
@@ -137,10 +138,34 @@ def query(options, work):
     mark = work / "mark"
     install_marking_engine(out, mark)
     for suite in ("mjsunit", "test262"):
-        if suite == "test262" and not (tree / "test/test262/data").exists():
-            (tree / "test/test262/data").symlink_to(need(options.test262, "--test262"))
+        if suite == "test262":
+            link_test262(options, tree)
         delay = until_marked(on_tree(options.runner, tree, "--outdir", out, suite), mark)
-        yield Row(f"{v8_name(tree)}, queried: until the first test of {suite} starts", delay, "s")
+        their_delay = until_marked([trees.python_of(tree), "-B", tree / "tools/run-tests.py", "--outdir", out, suite], mark)
+        yield Row(f"{v8_name(tree)}, queried: until the first test of {suite} starts", delay, "s",
+                  detail=f"{their_delay:.1f} s with `run-tests.py`")
+
+    times, sizes = zip(*query_parts(on_tree(options.runner, tree, "--outdir", out, "-j16", "--list", "test262"), work))
+    yield Row(f"{v8_name(tree)}, queried: the slowest of {len(times)} parts of test262, against that start of `run-tests.py`",
+              max(times) / their_delay, target=0.5, detail=f"{max(times):.1f} s; at most {max(sizes) / 1024:.0f} MiB each")
+
+
+def link_test262(options, tree):
+    if not (tree / "test/test262/data").exists():
+        (tree / "test/test262/data").symlink_to(need(options.test262, "--test262"))
+
+
+def query_parts(command, work):
+    """Returns the wall time in seconds and the peak memory in KiB of each part of a command's query."""
+    log = work / "parts"
+    wrapper = work / "bin/python3"
+    wrapper.parent.mkdir()
+    timed = shlex.join([need(shutil.which("time"), "GNU time"), "-a", "-o", str(log), "-f", "%e %M"])
+    python = shlex.quote(sys.executable)
+    wrapper.write_text(f'#!/bin/sh\ncase "$*" in *--fast*) exec {timed} {python} "$@";; esac\nexec {python} "$@"\n')
+    wrapper.chmod(0o755)
+    run(["env", f"PATH={wrapper.parent}:{os.environ['PATH']}", *command])
+    return [tuple(map(float, line.split())) for line in log.read_text().splitlines()]
 
 
 def start(options, work):

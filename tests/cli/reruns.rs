@@ -343,7 +343,9 @@ fn rerun_failed_runs_only_tests_that_failed() {
     let other = run(&tree, &["--rerun-failed", "--extra-flags=--jitless"]);
     assert_eq!(other.code(), Some(2), "{}", other.all());
     assert!(
-        other.stderr().contains("\n    the history has runs of: "),
+        other
+            .stderr()
+            .contains("\n    the history has runs of:\n      "),
         "{}",
         other.all()
     );

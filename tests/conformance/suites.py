@@ -53,15 +53,15 @@ def lay_out(original, test262, tree):
     builds.write(tree, tree / "out/build", "release")
 
 
-def agrees(tree, suite, is_queried):
-    command = [trees.runner(), "verify", "-v", "--root", tree, "--no-config", suite]
+def agrees(tree, suite, parts):
+    """Compares a suite that is queried in this many parts, or read natively if there are none."""
+    command = [trees.runner(), "verify", "-v", f"-j{parts}", "--root", tree, "--no-config", suite]
     ran = subprocess.run(command, capture_output=True, text=True)
     # Agreement means nothing if the suite was left out, or was not read in the intended way.
     was_compared = "Not compared" not in ran.stdout and not ran.stdout.startswith("0 tests")
-    was_queried = " --fast " in ran.stderr
-    is_good = ran.returncode == 0 and was_compared and was_queried == is_queried
+    is_good = ran.returncode == 0 and was_compared and ran.stderr.count(" --fast ") == parts
     result = ran.stdout.splitlines()[-1] if is_good else "FAILED\n" + ran.stderr + ran.stdout
-    print(f"{suite}, {'queried' if is_queried else 'native'}: {result}", flush=True)
+    print(f"{suite}, {f'queried with -j{parts}' if parts else 'native'}: {result}", flush=True)
     return is_good
 
 
@@ -77,10 +77,11 @@ def main():
         lay_out(options.tree, options.test262, tree)
         all_suites = {config.parent.name for config in tree.glob("test/*/testcfg.py")}
         suites = options.suites or sorted(all_suites - UNUSABLE_UPSTREAM)
-        results = [agrees(tree, suite, is_queried=False) for suite in suites]
+        results = [agrees(tree, suite, parts=0) for suite in suites]
         with open(tree / "tools/testrunner/base_runner.py", "a") as runner:
             runner.write("EDITED = True\n")
-        results += [agrees(tree, suite, is_queried=True) for suite in suites]
+        results += [agrees(tree, suite, parts=1) for suite in suites]
+        results += [agrees(tree, suite, parts) for suite in suites if suite in ("mjsunit", "test262") for parts in (2, 16)]
     print(f"{sum(results)} of {len(results)} comparisons agree")
     return not all(results)
 

@@ -215,3 +215,67 @@ fn a_compiled_suite_is_rejected_if_only_its_program_lists_tests() {
     );
     says(&list(), 0, &["mjsunit/plain"]);
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn the_parts_of_a_query_add_up_to_the_whole() {
+    for change in [
+        "",
+        // The loader cannot be patched.
+        "TestLoader._create_test = lambda self, name: name",
+        // The loader knows the tests by other names.
+        "TestLoader._filename_to_testname = lambda self, file: file\n\
+         TestSuite.ListTests = lambda self: [name[:-3] for name in self._test_loader.list_tests()]",
+    ] {
+        let tree = with_own_config();
+        for number in 0..9 {
+            tree.test(&format!("t{number}"), "");
+        }
+        append(&tree, TEST_SUITE, change);
+        for (jobs, parts) in [("-j2", 2), ("-j20", 16)] {
+            let ran = tree.subcommand(&["verify", "-v", jobs, "mjsunit"]);
+            says(&ran, 0, &["10 tests: the same"]);
+            assert_eq!(ran.stderr().matches(" --fast ").count(), parts);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_query_fails_with_any_of_its_parts() {
+    for (ending, reason) in [
+        ("os._exit(0)", "incomplete"),
+        ("os.kill(os.getpid(), 9)", "SIGKILL"),
+    ] {
+        let tree = with_own_config();
+        append(
+            &tree,
+            TEST_SUITE,
+            &format!("import sys\nif '1/2' in sys.argv: {ending}"),
+        );
+        says(
+            &tree.run(&["-j2", "mjsunit"]),
+            5,
+            &["mjsunit is rejected", reason],
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_rerun_of_a_suite_loads_only_its_failed_tests() {
+    let tree = with_own_config();
+    tree.test("plain", "# // CHECK: hello\necho hello");
+    tree.test("bad", "exit 1");
+    says(
+        &tree.subcommand(&["mjsunit"]),
+        1,
+        &["--rerun-failed mjsunit"],
+    );
+    append(&tree, TEST_SUITE, "def on_load(name): assert name == 'bad'");
+    says(
+        &tree.subcommand(&["--rerun-failed", "mjsunit"]),
+        1,
+        &["1 test: 1 failed"],
+    );
+}

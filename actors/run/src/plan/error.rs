@@ -144,7 +144,10 @@ fn alternatives(others: &[String]) -> String {
     if others.is_empty() {
         return "\nhelp: run the tests first".into();
     }
-    format!("\n    the history has runs of: {}", others.join("; "))
+    format!(
+        "\n    the history has runs of:\n      {}",
+        others.join("\n      ")
+    )
 }
 
 impl PlanError {

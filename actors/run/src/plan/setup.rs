@@ -14,6 +14,7 @@ use super::commands::command_runner;
 use super::error::PlanError;
 use crate::history;
 use crate::request::{BUILTIN, Environment, Order, Request, SANITIZER_OPTIONS};
+use crate::slots::wanted_slots;
 use crate::tree::builds::{self, Choice};
 use crate::tree::{environment, preparation};
 
@@ -87,6 +88,7 @@ impl TreeSetup {
             end: None,
             show_progress: |message| notice!("runner: {message}"),
             is_verbose: request.outputs.is_verbose(),
+            jobs: wanted_slots(request.machines.jobs).get(),
         };
         Ok(setup)
     }

@@ -115,6 +115,13 @@ impl ScriptOutput {
         answers.map(|json| serde_json::from_slice(json).map_err(ListError::Json))
     }
 
+    /// Whether the last line confirms that the script has printed this many values.
+    pub fn ends_with_count(&self, count: usize) -> bool {
+        self.0
+            .trim_ascii_end()
+            .ends_with(format!("\nlisted {count}").as_bytes())
+    }
+
     /// Returns the first non-blank line that is not a result.
     pub fn other_line(&self) -> Option<String> {
         let mut others = self.lines().filter(|line| !line.starts_with(MARK));

@@ -195,6 +195,8 @@ pub struct RunnerQuery {
     pub args: Vec<OsString>,
     /// Whether the tree has a build, without which the runner lists nothing.
     pub is_built: bool,
+    /// Whether the script's last line is `listed N`, which shows that its listing is complete.
+    pub ends_with_count: bool,
     /// The suites for which the runner lists all tests, because it cannot select just the requested
     /// ones.
     pub widened: Vec<String>,

@@ -429,6 +429,9 @@ pub enum ListError {
         /// The beginning of the program's output, on separate lines.
         printed: String,
     },
+    /// The program exited successfully without finishing its listing.
+    #[error("its listing is incomplete")]
+    Incomplete,
     /// A name contains bytes that are not UTF-8.
     #[error("the name {0} is not UTF-8")]
     NotText(String),

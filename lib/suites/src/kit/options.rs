@@ -177,6 +177,8 @@ pub struct ListingContext {
     pub show_progress: fn(&str),
     /// Whether to show the command of each query (`--verbose`).
     pub is_verbose: bool,
+    /// The run's `-j`, which limits the parts of a query. At least 1.
+    pub jobs: usize,
 }
 
 impl ListingContext {
@@ -221,6 +223,7 @@ impl Default for ListingContext {
             end: None,
             show_progress: |_| (),
             is_verbose: false,
+            jobs: 1,
         }
     }
 }

@@ -280,14 +280,7 @@ impl<'a> SelectionContext<'a> {
         }
         selectors.extend(self.typed_selectors());
         if !options.previous_tests.is_empty() {
-            let has_previous = |suite: &str| {
-                let below = |name: &String| {
-                    name.strip_prefix(suite)
-                        .is_some_and(|rest| rest.starts_with('/'))
-                };
-                options.previous_tests.iter().any(below)
-            };
-            selectors.retain(|selector| has_previous(&selector.suite));
+            selectors = narrowed_to_previous(selectors, &options.previous_tests);
             if selectors.is_empty() {
                 return Err(OpenError::NothingFailed);
             }
@@ -738,4 +731,20 @@ impl NameSelection {
         let typed = self.selectors.iter().filter(|selector| selector.is_typed());
         unique(typed.map(|selector| selector.text.as_str()))
     }
+}
+
+/// Drops the selectors of suites without any of the `previous` tests, and replaces those of whole
+/// suites with these tests, so that no other test has to be listed.
+fn narrowed_to_previous(selectors: Vec<Selector>, previous: &[String]) -> Vec<Selector> {
+    let mut narrowed = Vec::new();
+    for selector in selectors {
+        let prefix = format!("{}/", selector.suite);
+        let mut names = previous.iter().filter(|name| name.starts_with(&prefix));
+        if selector.pattern == Pattern::All {
+            narrowed.extend(names.map(|name| Selector::exact(name, Origin::Group)));
+        } else if names.next().is_some() {
+            narrowed.push(selector);
+        }
+    }
+    narrowed
 }

@@ -132,17 +132,21 @@ impl Checkout {
         }
     }
 
-    /// Returns the query whose result replaces our native listing for the suites of these
+    /// Returns the queries whose results replace our native listing for the suites of these
     /// selectors. The runner lists at least the selected tests, and leaves sharding and filtering
     /// to the planner.
     ///
     /// # Errors
     /// Returns a user-facing reason if the runner cannot be queried in this run.
-    pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+    pub fn listing_queries(
+        &self,
+        selectors: &[&Selector],
+        jobs: usize,
+    ) -> Result<Vec<RunnerQuery>, &'static str> {
         match self {
             Self::Plain(_) => Err("the checkout has no upstream runner"),
-            Self::V8(tree) => tree.listing_query(selectors),
-            Self::Node(tree) => tree.listing_query(selectors),
+            Self::V8(tree) => tree.listing_queries(selectors, jobs),
+            Self::Node(tree) => Ok(vec![tree.listing_query(selectors)?]),
         }
     }
 }

@@ -37,6 +37,7 @@ impl Tree {
             mut args,
             is_built,
             widened,
+            ..
         } = self.project.checkout.query(&self.selectors)?;
         if !run.root().join(runner).is_file() {
             return Err(UpstreamRunnerError::Missing);

@@ -172,7 +172,7 @@ impl UpstreamQuerier<'_> {
 
     fn query_with_fallback(&self, suites: &[&Suite]) -> Vec<Result<UpstreamSuite, QueryError>> {
         let for_all = |error: QueryError| suites.iter().map(|_| Err(error.clone())).collect();
-        let error = match self.query_together(suites) {
+        let error = match self.query_together(suites, self.run.options.listings.jobs) {
             Ok(upstream_suites) => return upstream_suites,
             Err(error @ QueryError::NotQueried(_)) => return for_all(error),
             Err(error) => error,
@@ -187,52 +187,68 @@ impl UpstreamQuerier<'_> {
         }
         // One process for all suites is faster, but one broken suite must not fail the others, so
         // retry each separately.
-        let processors = thread::available_parallelism().map_or(1, usize::from);
-        let alone = map_in_parallel(suites, processors, |_, suite| {
-            self.query_together(&[suite])
+        let alone = map_in_parallel(suites, self.max_processes(), |_, suite| {
+            self.query_together(&[suite], 1)
                 .unwrap_or_else(|error| vec![Err(error)])
         });
         alone.into_iter().flatten().collect()
     }
 
-    /// Runs the upstream runner once for all these suites, and returns the listing of each.
+    /// Returns how many queries may run at once.
+    fn max_processes(&self) -> usize {
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        processors.min(self.run.options.listings.jobs)
+    }
+
+    /// Queries all these suites together, the large ones in up to `jobs` parts. Returns the listing
+    /// of each.
     fn query_together(
         &self,
         suites: &[&Suite],
+        jobs: usize,
     ) -> Result<Vec<Result<UpstreamSuite, QueryError>>, QueryError> {
         let is_queried =
             |selector: &&Selector| suites.iter().any(|suite| suite.name == selector.suite);
         let selectors: Vec<_> = self.selectors.iter().filter(is_queried).collect();
-        let query = self.checkout.listing_query(&selectors);
-        let RunnerQuery {
-            runner,
-            script,
-            args,
-            ..
-        } = query.map_err(|reason| QueryError::NotQueried(reason.into()))?;
+        let queries = self.checkout.listing_queries(&selectors, jobs);
+        let queries = queries.map_err(|reason| QueryError::NotQueried(reason.into()))?;
+        let runner = queries.first().map_or("", |query| query.runner);
         let failed =
             |error: ListError| QueryError::Unusable(format!("{runner} cannot list it: {error}"));
-        let output = script
-            .run(args, &self.run.options.listings)
-            .map_err(failed)?;
         let mut listed: BTreeMap<String, Vec<UpstreamTest>> = BTreeMap::new();
-        for upstream in output.values::<UpstreamTest>() {
-            let upstream = upstream.map_err(failed)?;
-            let (suite, _) = upstream.name.split_once('/').unwrap_or_default();
-            listed.entry(suite.to_owned()).or_default().push(upstream);
+        for part in map_in_parallel(&queries, self.max_processes(), |_, query| self.list(query)) {
+            for upstream in part.map_err(failed)? {
+                let (suite, _) = upstream.name.split_once('/').unwrap_or_default();
+                listed.entry(suite.to_owned()).or_default().push(upstream);
+            }
         }
         Ok(self.divide(runner, listed, suites))
     }
 
-    /// Whether a suite is wholly selected, and its program lists a test that would certainly run.
+    /// Runs the upstream runner once.
+    fn list(&self, query: &RunnerQuery) -> Result<Vec<UpstreamTest>, ListError> {
+        let output = query
+            .script
+            .run(query.args.clone(), &self.run.options.listings)?;
+        let tests = output.values().collect::<Result<Vec<_>, _>>()?;
+        if query.ends_with_count && !output.ends_with_count(tests.len()) {
+            return Err(ListError::Incomplete);
+        }
+        Ok(tests)
+    }
+
+    /// Whether a suite's program lists a selected test that would certainly run.
     fn has_compiled_tests(&self, suite: &Suite) -> bool {
-        if !suite.filter.matches_all() || self.run.build.is_predictable {
+        if self.run.build.is_predictable {
             return false;
         }
         let status = &suite.status.base;
         let only = &suite.info.variants.only;
         let mut has_any = false;
         suite.visit(&|_| true, &mut |name, key| {
+            if !suite.filter.matches(name, |_| {}) {
+                return;
+            }
             for (index, variant) in self.variants.iter().enumerate() {
                 let outcomes = status.outcomes(name)
                     | status.outcomes_added_by_variant(name, index)

@@ -197,15 +197,19 @@ impl V8Tree {
         Ok(upstream_listing::query(self, selectors))
     }
 
-    /// Returns the query whose result replaces our own listing of the tests of `selectors`.
-    pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+    /// Returns the queries whose results replace our own listing of the tests of `selectors`.
+    pub fn listing_queries(
+        &self,
+        selectors: &[&Selector],
+        jobs: usize,
+    ) -> Result<Vec<RunnerQuery>, &'static str> {
         if self.detected.needs_python2() {
             return Err("that requires V8 9.8 or later");
         }
         if self.build.config.is_none() {
             return Err("that requires a build");
         }
-        Ok(upstream_listing::listing_query(self, selectors))
+        Ok(upstream_listing::listing_queries(self, selectors, jobs))
     }
 }
 

@@ -1,10 +1,11 @@
 """Prints the tests that V8's upstream runner would run, for upstream_listing.rs: one line of JSON each.
 
-usage, in the root of a tree of V8 9.8 or later: python3 upstream_listing.py LEFT-OUT,SUITES [--fast] [run-tests.py's arguments]
+usage, in the root of a tree of V8 9.8 or later: python3 upstream_listing.py LEFT-OUT,SUITES [--fast PART/COUNT] [run-tests.py's arguments]
 
 The tree's own classes do all the work. Only the processor that would start the tests, and the progress, are replaced.
 
 --fast also patches V8's loading to avoid repeated work. `runner verify` omits it, and so checks those patches.
+It lists one of COUNT parts of the tests, numbered from 0. The last line has the number of lines of JSON.
 """
 
 import collections
@@ -19,12 +20,14 @@ import os
 import pathlib
 import sys
 import types
+import zlib
 
 ROOT = os.getcwd()
 sys.path[0] = os.path.join(ROOT, 'tools')
 LEFT_OUT = sys.argv[1].split(',')
 IS_FAST = sys.argv[2:3] == ['--fast']
-ARGUMENTS = sys.argv[3:] if IS_FAST else sys.argv[2:]
+PART, PART_COUNT = map(int, sys.argv[3].split('/')) if IS_FAST else (0, 1)
+ARGUMENTS = sys.argv[4:] if IS_FAST else sys.argv[2:]
 INHERITED = dict(os.environ)
 ANSWERS = sys.stdout
 sys.stdout = sys.stderr
@@ -142,6 +145,10 @@ def describe(test, context):
   }
 
 
+def is_in_part(name):
+  return zlib.crc32(os.fsencode(name)) % PART_COUNT == PART
+
+
 class Passed(object):
   has_unexpected_output = is_rerun = is_skipped = is_grouped = False
   output = None
@@ -151,6 +158,11 @@ class Passed(object):
 class Listing(base.TestProc):
   """Replaces the processor that would run the tests."""
 
+  count = 0
+  # The names of the suites whose loaders only load this part. A loader may know a test by another name than its final one, so
+  # dividing such a suite again would lose tests.
+  divided_suites = set()
+
   def __init__(self, first, *_, **__):
     super().__init__()
     self.first = first
@@ -158,9 +170,11 @@ class Listing(base.TestProc):
     self._requirement = base.DROP_RESULT
 
   def next_test(self, test):
-    # The context is the processor's first argument.
-    context = [self.first] if takes_context(type(test)) else []
-    ANSWERS.write('\nflotilla: %s\n' % json.dumps(describe(test, context)))
+    if test.suite.name in Listing.divided_suites or is_in_part(test.name):
+      # The context is the processor's first argument.
+      context = [self.first] if takes_context(type(test)) else []
+      ANSWERS.write('\nflotilla: %s\n' % json.dumps(describe(test, context)))
+      Listing.count += 1
     self.waiting.append(test)
     return True
 
@@ -188,11 +202,15 @@ def skip_unselected(suite, selection):
   to_name = loader._filename_to_testname
   name_filter = standard_runner.NameFilterProc(selection)
 
-  def is_unselected(name):
+  def is_filtered(name):
     return name_filter._filter(types.SimpleNamespace(suite=suite, name=str(name).replace(os.sep, '/')))
 
+  def is_unselected(name):
+    Listing.divided_suites.add(suite.name)
+    return not is_in_part(name) or is_filtered(name)
+
   # If the filter needs more than a name, fail before the loader is changed.
-  is_unselected('')
+  is_filtered('')
   loader._should_filter_by_name = lambda file: is_excluded(file) or is_unselected(to_name(file))
 
 
@@ -247,5 +265,6 @@ if IS_FAST:
   # The loaded tests live until the end, so the cycle collector would only scan them again and again.
   gc.disable()
 code = Runner().execute(ARGUMENTS)
+ANSWERS.write('\nlisted %d\n' % Listing.count)
 # The exit code is 2 if no test would run.
 sys.exit(0 if code == 2 else code)

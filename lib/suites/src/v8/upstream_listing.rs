@@ -1,6 +1,6 @@
 //! Queries V8's upstream runner for the tests that it would run with this run's options.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -29,9 +29,13 @@ const CORE_MODULES: [&str; 7] = [
     "objects/testcase",
     "testproc/variant",
 ];
-/// The maximum number of selectors that [`listing_query`] passes individually. With more, it lists
+/// The maximum number of selectors that [`listing_queries`] passes individually. With more, it lists
 /// their whole suites, since the length of a command line is limited.
 const MAX_NAMED: usize = 100;
+/// The suites that are large enough to be queried in parts.
+const LARGE_SUITES: [&str; 2] = ["mjsunit", "test262"];
+/// The maximum number of parts. Each part walks the whole suite, so more would gain little.
+const MAX_PARTS: usize = 16;
 
 /// Returns the query for `runner verify`, which lists the tests of these selectors with V8's
 /// unmodified loader.
@@ -73,30 +77,57 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
         runner: RUNNER,
         script: SCRIPT,
         args,
+        ends_with_count: true,
         is_built: tree.build.config.is_some(),
         widened,
     }
 }
 
-/// Returns the query whose result replaces our own listing. It may list more tests than these
-/// selectors select, and ignores sharding and the filters for slow and pass-fail tests.
-pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
-    let run = &tree.run;
-    let mut selections = BTreeSet::new();
+/// Returns the queries whose combined results replace our own listing, for a run with this many
+/// `jobs`. They may list more tests than these selectors select, and ignore sharding and the filters
+/// for slow and pass-fail tests.
+pub fn listing_queries(tree: &V8Tree, selectors: &[&Selector], jobs: usize) -> Vec<RunnerQuery> {
+    let mut by_suite: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for selector in selectors {
+        let selections = by_suite.entry(&selector.suite).or_default();
         if selectors.len() > MAX_NAMED {
             selections.insert(format!("{}/*", selector.suite));
         } else {
             selections.extend(covering_selections(selector));
         }
     }
-    let mut args = vec![OsString::new(), "--fast".into()];
-    args.extend(options(run));
-    args.extend(selections.into_iter().map(OsString::from));
-    RunnerQuery {
-        args,
-        ..query(tree, &[])
+    let mut small = Vec::new();
+    let mut large = Vec::new();
+    for (suite, selections) in by_suite {
+        // The whole suite, or one of its top-level directories.
+        let is_broad = |text: &String| text.ends_with("/*") && text.matches('/').count() <= 2;
+        if jobs > 1 && LARGE_SUITES.contains(&suite) && selections.iter().any(is_broad) {
+            large.extend(selections);
+        } else {
+            small.extend(selections);
+        }
     }
+
+    let mut queries = Vec::new();
+    for (selections, part_count) in [(small, 1), (large, jobs.min(MAX_PARTS))] {
+        if selections.is_empty() {
+            continue;
+        }
+        for part in 0..part_count {
+            let mut args = vec![
+                OsString::new(),
+                "--fast".into(),
+                format!("{part}/{part_count}").into(),
+            ];
+            args.extend(options(&tree.run));
+            args.extend(selections.iter().map(OsString::from));
+            queries.push(RunnerQuery {
+                args,
+                ..query(tree, &[])
+            });
+        }
+    }
+    queries
 }
 
 /// Returns the known versions of V8's code.

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use flotilla_judge::UnexpectedSubtest;
-use flotilla_messages::name::quote_if_ambiguous;
+use flotilla_messages::name::{SLOPPY, STRICT, quote_if_ambiguous};
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
 use flotilla_messages::{
     Diff, Exit, Judge, Outcome, Reason, ReasonKind, SourceExcerpt, SourceLine, Stream,
@@ -335,12 +335,15 @@ impl Block {
             }
             _ => ("Debug:", &["--no-capture"][..]),
         };
-        // A debugger needs exactly one test. The other commands can run both modes of a file.
-        let name = if attempt.name.variant == "default" && !options.contains(&"--debugger") {
-            quote_if_ambiguous(&attempt.name.path()).into_owned()
-        } else {
-            context.typed_name(&attempt.name)
-        };
+        // A debugger needs exactly one test. The other commands can run both modes of a file, but
+        // should not run other builds.
+        let is_plain = matches!(attempt.name.detail.as_deref(), None | Some(SLOPPY | STRICT));
+        let name =
+            if attempt.name.variant == "default" && is_plain && !options.contains(&"--debugger") {
+                quote_if_ambiguous(&attempt.name.path()).into_owned()
+            } else {
+                context.typed_name(&attempt.name)
+            };
         let mut words = vec![name];
         words.extend(options.iter().copied().map(String::from));
         words.extend(failure::seed_option(
