@@ -249,6 +249,18 @@ impl TestReport {
         self.as_expected && !self.earlier.is_empty()
     }
 
+    /// Whether the test is flaky and has crashed, outside V8's and Node's suites. Data races and
+    /// memory errors rarely recur, so a successful retry says little.
+    pub fn is_flaky_crash(&self) -> bool {
+        let rule = self.case.as_ref().map(|case| case.judge.crash_rule());
+        self.flaky()
+            && rule != Some(crate::CrashRule::V8)
+            && self
+                .earlier
+                .iter()
+                .any(|attempt| attempt.outcome == Outcome::Crash)
+    }
+
     /// What the cross-check showed, if there was one.
     pub fn finding(&self) -> Option<Finding> {
         Some(self.cross_check.as_ref()?.finding)

@@ -326,11 +326,17 @@ pub enum CrashRule {
 
 /// The environment variable for UndefinedBehaviorSanitizer's options.
 pub const UBSAN_OPTIONS: &str = "UBSAN_OPTIONS";
+/// The environment variable for Valgrind's default options.
+pub const VALGRIND_OPTS: &str = "VALGRIND_OPTS";
 
 /// Returns the value that the variable `name` needs so that no sanitizer report is missed, or
 /// `None` if its `current` value is sufficient. Used for tests whose rule is not
 /// [`CrashRule::V8`]. The existing options come last, so they take precedence.
 pub fn strict_sanitizer_options(name: &str, current: &str) -> Option<String> {
+    // By default, Valgrind exits with the program's code. 134 is how a shell reports an abort.
+    if name == VALGRIND_OPTS {
+        return Some(format!("--error-exitcode=134 {current}"));
+    }
     let mut options = Vec::new();
     // By default, UBSan lets the process continue and exit successfully, so its report would be
     // ignored.

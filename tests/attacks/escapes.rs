@@ -312,7 +312,7 @@ fn a_shell_that_does_not_load_its_host_gets_no_verdict_on_a_peer() {
     ];
     let ran = Ran(guest.runner_in(&tree).args(args).output().unwrap());
     assert!(
-        ran.code() == Some(5) && ran.all().contains("the host d8 does not load"),
+        ran.code() == Some(5) && ran.all().contains("failed with the host d8"),
         "{}",
         ran.all()
     );

@@ -616,3 +616,14 @@ fn a_workers_engine_is_kept_until_the_end_and_its_exit_is_checked() {
         ],
     );
 }
+
+#[test]
+fn an_engine_that_exits_badly_shows_the_report_of_an_earlier_test() {
+    let tree = with(&["echo 'WARNING: ThreadSanitizer: data race' >&2", "true"]);
+    edit_host(&tree, "done'''", "done; exit 66'''");
+    says(
+        &run_warm(&tree, &["--warm=100", CHECK_NONE]),
+        5,
+        &["It printed:", "data race"],
+    );
+}

@@ -1,12 +1,13 @@
 //! `--debugger`: runs a single test in a debugger.
 
-use flotilla_messages::{CaseId, Cases, ExitCode, System, Unrunnable};
+use flotilla_messages::{CaseId, Cases, CrashRule, ExitCode, System, Unrunnable};
 use flotilla_os::ReadRoot;
 use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::process::Launcher;
 use flotilla_pool::pool::{DebuggingError, debug};
 use flotilla_report::Console;
 use flotilla_run::helper_commands::{reaper_command, shell_command};
+use flotilla_run::request::SANITIZER_OPTIONS;
 use flotilla_run::tree::environment;
 use flotilla_run::{Intent, Request, plan};
 use flotilla_suites::syntax::shlex::{self, SplitError};
@@ -109,12 +110,24 @@ pub fn main(
 ) -> Result<ExitCode, CommandError> {
     let words = words(debugger)?;
     let plan = plan(request, Intent::Check)?;
-    let case = plan
+    let mut case = plan
         .cases
         .case(single_test(&*plan.cases, request, debugger)?)
         .map_err(DebuggerError::Unrunnable)?;
     let program = request.environment.program.path()?;
     let variables = environment::for_tests(request, plan.products.environment_rules());
+    if case.judge.crash_rule() != CrashRule::V8 {
+        // By default, a sanitizer exits after its report, and leaves the debugger without a stack.
+        for name in SANITIZER_OPTIONS {
+            let inherited = variables.iter().find(|(other, _)| other == name);
+            let inherited = inherited.map(|(_, value)| value.display().to_string());
+            let options = case
+                .env
+                .entry(name.into())
+                .or_insert(inherited.unwrap_or_default());
+            options.insert_str(0, "halt_on_error=1:abort_on_error=1:");
+        }
+    }
     let launcher = Launcher::new(ReadRoot::clone(&plan.root), variables);
     let name = case.name.to_string();
     signals.stop_exiting_on_sigint();

@@ -81,9 +81,20 @@ struct EngineArgs {
     /// Same as SHELL.
     #[arg(long, value_name = "PATH", conflicts_with = "program")]
     shell: Option<String>,
-    /// Flags to pass to the shell. Can be repeated.
+    #[command(flatten)]
+    command: EngineCommand,
+}
+
+/// The arguments before and after the engine.
+#[derive(Clone, Debug, Default, Args)]
+pub struct EngineCommand {
+    /// Arguments that the engine needs before the file. For test262 and WPT, the subcommands run
+    /// and exec are detected automatically.
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
-    extra_flags: Vec<String>,
+    pub extra_flags: Vec<String>,
+    /// A command that starts the engine, such as an emulator.
+    #[arg(long, value_name = "COMMAND")]
+    pub command_prefix: Option<String>,
 }
 
 impl EngineArgs {
@@ -95,7 +106,8 @@ impl EngineArgs {
         environment: &Environment,
     ) -> Result<Options, CommandError> {
         args.settings.builds.shell = self.program.or(self.shell);
-        args.settings.invocation.extra_flags = self.extra_flags;
+        args.settings.invocation.extra_flags = self.command.extra_flags;
+        args.settings.invocation.command_prefix = self.command.command_prefix;
         let mut resolved = resolve(&args, &Mode::Inquiry, environment, &print_note);
         if let Err(Refusal {
             error: ResolveError::NoRoot,
@@ -112,13 +124,13 @@ impl EngineArgs {
 /// Probes a shell, and returns the text of a host file for it.
 pub fn probe_host_file(
     shell: String,
-    extra_flags: &[String],
+    command: &EngineCommand,
     environment: &Environment,
 ) -> Result<String, CommandError> {
     let engine = EngineArgs {
         program: Some(shell),
         shell: None,
-        extra_flags: extra_flags.into(),
+        command: command.clone(),
     };
     Ok(ShellProbe::host_file(
         engine.options(Default::default(), environment)?,

@@ -19,7 +19,7 @@ use toml::Value;
 use walkdir::WalkDir;
 
 use super::error::CommandError;
-use super::host::{check_wpt, probe_host_file};
+use super::host::{EngineCommand, check_wpt, probe_host_file};
 use super::output::{create, print};
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::{Mode, resolve};
@@ -62,15 +62,13 @@ pub(crate) struct InitCommand {
     #[arg(long, value_name = "PATH")]
     shell: Option<PathBuf>,
 
-    /// Arguments that the engine needs before the file. For test262 and WPT, the subcommands run
-    /// and exec are detected automatically.
-    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
-    extra_flags: Vec<String>,
+    #[command(flatten)]
+    command: EngineCommand,
 }
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let InitCommand { shell, extra_flags } = from_matches(matches);
+    let InitCommand { shell, command } = from_matches(matches);
     let root = std::env::current_dir()?;
     let guide = flotilla_suites::guide_topic(&root);
     if let Some(guide) = guide
@@ -79,7 +77,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         return Err(CommandError::NeedsNoInit(guide));
     }
     let mut project = Project::scan(&root);
-    project.extra_flags = extra_flags;
+    project.command = command;
     project.has_suites = guide.is_some();
     if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
         return Err(CommandError::Exists(SETTINGS_FILE.into()));
@@ -184,8 +182,7 @@ struct Project {
     wpt: Option<PathBuf>,
     /// The programs that may be the engine, the likeliest first.
     shells: Vec<PathBuf>,
-    /// The arguments that the engine needs.
-    extra_flags: Vec<String>,
+    command: EngineCommand,
     gtest: Vec<PathBuf>,
     /// Additional GoogleTest binaries whose names duplicate those in `gtest`. They may be other
     /// builds of the same programs.
@@ -262,7 +259,7 @@ impl Project {
             return Ok(None);
         }
         let has_tests = self.test262.is_some() || self.wpt.is_some() || self.has_users_test262;
-        match probe_host_file(shell.display().to_string(), &self.extra_flags, environment) {
+        match probe_host_file(shell.display().to_string(), &self.command, environment) {
             Err(CommandError::Plan(error)) if !has_tests && is_no_engine(&error) => {
                 Err(CommandError::NoSuites(error))
             }
@@ -280,7 +277,7 @@ impl Project {
             let path = Path::new(".").join(shell).display().to_string();
             let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
             print(&format!("Trying {shell} on small scripts.\n"))?;
-            match probe_host_file(path, &self.extra_flags, environment) {
+            match probe_host_file(path, &self.command, environment) {
                 Err(CommandError::Plan(error)) if is_no_engine(&error) => {
                     print(&format!(
                         "{shell} does not run JavaScript files, so it is not the engine. If it needs arguments, \
@@ -399,10 +396,19 @@ impl Project {
             }
             None => {}
         }
-        if !self.extra_flags.is_empty() {
+        if !self.command.extra_flags.is_empty() {
             add(
                 "The engine's arguments.",
-                format!("extra-flags = {}", Value::from(self.extra_flags.clone())),
+                format!(
+                    "extra-flags = {}",
+                    Value::from(self.command.extra_flags.clone())
+                ),
+            );
+        }
+        if let Some(prefix) = &self.command.command_prefix {
+            add(
+                "The command that starts the engine.",
+                format!("command-prefix = {}", Value::from(&**prefix)),
             );
         }
         if self.has_host {

@@ -4,11 +4,12 @@
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
-use flotilla_messages::{CrashRule, Exit, ExitRule, Judge, NodeJudge, Outcome, Output};
+use flotilla_messages::{CrashRule, Exit, ExitRule, Judge, NodeJudge, Outcome, Output, TestCase};
 use regex::Regex;
 
 use crate::printed::Printed;
 use crate::text::{constant_regex, pattern_of};
+use crate::valgrind;
 
 /// The exit codes that a POSIX shell uses when its child is killed by a signal: 128 plus the signal
 /// number.
@@ -48,32 +49,64 @@ static ASSERTION: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(&forms.join("|"))
 });
 
+/// Returns the message with which qemu or Valgrind, as the command prefix, refused to start the
+/// engine. Their exit codes would satisfy a negative test or a known failure.
+pub fn prefix_error(case: &TestCase, output: &Output) -> Option<String> {
+    static REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
+        constant_regex(
+            r"^(?:qemu-\S+: (?:Could not open|.*Invalid ELF)|valgrind: (?:\w+ option|failed to start)).*",
+        )
+    });
+    if case.prefix.is_empty() || output.exit.success() || case.judge.crash_rule() == CrashRule::V8 {
+        return None;
+    }
+    Some(REFUSAL.find(&output.stderr.text())?.as_str().to_owned())
+}
+
 /// Returns the patterns that [`is_crash`] looks for in both streams.
 pub(super) fn searched(judge: &Judge) -> Vec<String> {
     match judge.crash_rule() {
         CrashRule::V8 => Vec::new(),
-        _ => vec![pattern_of(&SANITIZER), pattern_of(&ASSERTION)],
+        _ => valgrind::patterns()
+            .chain([&*SANITIZER, &*ASSERTION])
+            .map(pattern_of)
+            .collect(),
     }
 }
 
-/// Whether a process crashed. A timeout is not a crash.
-pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2]) -> bool {
-    // A test that exits successfully may print anything, such as the crash messages that it is
-    // testing.
-    if output.timed_out || output.exit.success() {
+/// Whether a text has a report of a sanitizer or of Valgrind.
+pub fn has_sanitizer_report(text: &str) -> bool {
+    SANITIZER.is_match(text) || valgrind::ERROR.is_match(text)
+}
+
+/// Whether a process with this command prefix crashed. A timeout is not a crash.
+pub(super) fn is_crash(
+    judge: &Judge,
+    prefix: &[String],
+    output: &Output,
+    streams: [&Printed<'_>; 2],
+) -> bool {
+    if output.timed_out {
         return false;
+    }
+    let rule = judge.crash_rule();
+    let reports = |pattern: &Regex| streams.iter().any(|stream| stream.shows(pattern));
+    // A test that exits successfully may print anything, such as the crash messages that it is
+    // testing. But Valgrind also checks children, whose exit codes may be lost.
+    if output.exit.success() {
+        return rule != CrashRule::V8
+            && valgrind::is_in(prefix)
+            && valgrind::has_error(prefix, reports);
     }
     let wanted = match judge {
         Judge::Node(node) => return is_node_crash(node, output.exit),
         Judge::Checks(checks) => checks.exit,
         _ => ExitRule::Any,
     };
-    let rule = judge.crash_rule();
     if rule == CrashRule::V8 {
         return output.crashed() && wanted != ExitRule::Crash;
     }
-    let reports = |pattern: &Regex| streams.iter().any(|stream| stream.shows(pattern));
-    if reports(&SANITIZER) {
+    if reports(&SANITIZER) || valgrind::has_error(prefix, reports) {
         return true;
     }
     let is_abort = is_abort(output.exit);

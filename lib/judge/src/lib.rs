@@ -43,9 +43,10 @@ mod subtests;
 mod template;
 mod test262;
 mod text;
+pub mod valgrind;
 
 pub use checks::{matches_anything, pattern_problem, with_google_test};
-pub use crash::{is_abort, is_unintended_signal};
+pub use crash::{has_sanitizer_report, is_abort, is_unintended_signal, prefix_error};
 pub use difference::difference;
 pub use golden::{ReplaceError, replace};
 pub use identity::{identify, identify_run};

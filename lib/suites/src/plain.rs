@@ -24,6 +24,10 @@ const DEBUG_FACTOR: f64 = 4.0;
 const ARCHS: [&str; 9] = [
     "arm", "arm64", "ia32", "loong64", "ppc64", "riscv32", "riscv64", "s390x", "x64",
 ];
+/// The big-endian architectures, as V8 and qemu name them.
+const BIG_ENDIAN_ARCHS: [&str; 8] = [
+    "m68k", "mips", "mips64", "ppc", "ppc64", "s390", "s390x", "sparc64",
+];
 /// The other names that evaluate to themselves in conditions, as in `mode == debug`.
 /// docs/reference/layouts.md lists them.
 const CONSTANTS: [&str; 9] = [
@@ -75,7 +79,11 @@ pub fn build(
     variables.set("arch", arch);
     variables.set("mode", mode.label());
     variables.set("system", System::HOST.v8_name());
-    let is_big_endian = cfg!(target_endian = "big");
+    let is_big_endian = if arch == host_arch() {
+        cfg!(target_endian = "big")
+    } else {
+        BIG_ENDIAN_ARCHS.contains(&arch)
+    };
     variables.set("byteorder", if is_big_endian { "big" } else { "little" });
     variables.explain_unknown(
         "outside a checkout of V8, conditions can use only arch, byteorder, mode, system and variant, with values such as x64, debug or linux; write other values in quotes",

@@ -106,7 +106,7 @@ fn a_known_name_does_not_save_an_engine_its_smoke_tests() {
     let ran = project
         .tree
         .subcommand(&["--extra-flags=quits.js", "language/sum"]);
-    says(&ran, 5, &["does not load on this shell"]);
+    says(&ran, 5, &["a one-line script failed"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //!
 //! docs/design/sabotage.md describes the matrix for users.
 
+mod builds;
 mod engines;
 mod lists;
 mod machine;

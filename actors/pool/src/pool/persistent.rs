@@ -24,6 +24,9 @@ pub(super) struct SlotProcess {
     pub(super) process: PersistentProcess,
     /// The tests that a warm engine has run.
     pub(super) tests: Vec<Recipe>,
+    /// The stderr of the first test with a sanitizer's report. ThreadSanitizer lets the engine
+    /// continue, and only changes its exit code.
+    pub(super) report: Vec<u8>,
 }
 
 /// The persistent processes of one kind, at most one per slot.
@@ -55,6 +58,7 @@ impl PersistentProcesses {
         let acquired = match existing {
             Some(process) => Ok(process),
             None => PersistentProcess::start(launcher, launch, switch).map(|process| SlotProcess {
+                report: Vec::new(),
                 process,
                 tests: Vec::new(),
             }),

@@ -50,6 +50,8 @@ pub struct RunOptions {
     pub reruns: Reruns,
     /// Whether a flaky test makes the run fail.
     pub flaky_fails: bool,
+    /// Whether a flaky test that crashed makes the run fail, outside V8's and Node's suites.
+    pub flaky_crash_fails: bool,
     /// Whether the run fails if `total_timeout` cuts tests off.
     pub total_timeout_fails: bool,
     /// The parts of the selection that the run omits.
@@ -97,6 +99,7 @@ impl RunOptions {
             check_policy: CheckPolicy::default(),
             reruns: Reruns::default(),
             flaky_fails: false,
+            flaky_crash_fails: false,
             total_timeout_fails: false,
             omissions: Vec::new(),
             total_timeout: None,

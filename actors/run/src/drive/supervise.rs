@@ -211,6 +211,7 @@ fn start_actors(
     let policy = VerdictPolicy {
         keep_passing_output: options.exec.keep_passing_output,
         flaky_fails: options.flaky_fails,
+        flaky_crash_fails: options.flaky_crash_fails,
         total_timeout_fails: options.total_timeout_fails,
         omissions: std::mem::take(&mut options.omissions),
     };

@@ -127,7 +127,15 @@ fn is_well_known(name: &str) -> bool {
         .any(|prefix| name.starts_with(prefix))
         || name.ends_with("SAN_OPTIONS")
         || name.ends_with("_SYMBOLIZER_PATH")
-        || ["LANG", "TZ", "NODE_OPTIONS", "JS_GC_ZEAL", "DENO_V8_FLAGS"].contains(&name)
+        || [
+            "LANG",
+            "TZ",
+            "NODE_OPTIONS",
+            "JS_GC_ZEAL",
+            "DENO_V8_FLAGS",
+            "VALGRIND_OPTS",
+        ]
+        .contains(&name)
 }
 
 /// Whether a variable makes tests load code from this machine, or write coverage to it.

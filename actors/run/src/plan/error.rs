@@ -93,6 +93,14 @@ pub enum PlanError {
         "cannot update one list from several builds\nhelp: run one build, chosen with --outdir, or with --arch and --mode"
     )]
     ListOfSeveralBuilds,
+    /// Valgrind's report is redirected, and its exit code looks like an ordinary failure.
+    #[error(
+        "Valgrind's report is redirected, so its errors would look like ordinary failures\nhelp: use --error-exitcode=134, which counts as a crash"
+    )]
+    HiddenValgrindErrors,
+    /// The first word of the command prefix is not a program.
+    #[error("--command-prefix: cannot start `{0}`: no such program in PATH")]
+    MissingPrefix(String),
     /// The argument after `--html` was meant as a TESTS argument.
     #[error("will not write to '{}', which selects tests\nhelp: --html takes a file name, such as report.html", .0.display())]
     PageNamesTests(PathBuf),
@@ -198,6 +206,8 @@ impl PlanError {
             }
             Self::ListNamesTests(_)
             | Self::ListOfSeveralBuilds
+            | Self::HiddenValgrindErrors
+            | Self::MissingPrefix(_)
             | Self::PageNamesTests(_)
             | Self::SeveralScores
             | Self::Products(_)

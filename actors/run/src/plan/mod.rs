@@ -10,6 +10,7 @@ mod header;
 mod matching;
 mod names;
 mod order;
+mod prefix;
 mod rerun;
 mod score;
 mod setup;
@@ -307,6 +308,7 @@ impl Plan {
             return Err(PlanError::SeveralScores);
         }
         self.products.check_engines()?;
+        self.check_prefix(request)?;
         Ok(cases)
     }
 

@@ -58,7 +58,8 @@ option_group! {
         #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
         pub rerun_failures_max: Option<u64>,
 
-        /// How to count flaky tests [default: fail for V8 12.0 and later, otherwise pass].
+        /// How to count flaky tests [default: fail for V8 12.0 and later, and after a crash outside
+        /// V8 and Node.js; otherwise pass].
         #[arg(long, value_name = "fail|pass", help_heading = heading::REPEATS)]
         pub flaky: Option<Flaky>,
 

@@ -297,6 +297,7 @@ impl Execution<'_> {
                 Some(flaky) => flaky == Flaky::Fail,
                 None => products.follows(Conventions::FLAKY_FAILS),
             },
+            flaky_crash_fails: policy.flaky != Some(Flaky::Pass),
             total_timeout_fails: match policy.cut_off {
                 CutOff::AsInTree => !products.follows(Conventions::TOTAL_TIMEOUT_PASSES),
                 CutOff::Fails => true,

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use flotilla_messages::JOIN_SECRET_VARIABLE;
-use flotilla_messages::judge::{UBSAN_OPTIONS, strict_sanitizer_options};
+use flotilla_messages::judge::{UBSAN_OPTIONS, VALGRIND_OPTS, strict_sanitizer_options};
 use flotilla_suites::EnvironmentRules;
 
 use crate::request::Request;
@@ -32,7 +32,7 @@ const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 /// The environment rules for commands that list tests.
 pub const LISTING_RULES: EnvironmentRules = EnvironmentRules {
     keeps_lang: true,
-    halts_ubsan: false,
+    has_strict_sanitizers: false,
 };
 
 /// Returns the environment for every test. This is the process's environment without the GoogleTest
@@ -52,9 +52,11 @@ pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, O
     if !rules.keeps_lang {
         env.push(("LANG".into(), "en_US.UTF-8".into()));
     }
-    if rules.halts_ubsan {
-        if request.environment.variable(UBSAN_OPTIONS).is_none() {
-            env.push((UBSAN_OPTIONS.into(), OsString::new()));
+    if rules.has_strict_sanitizers {
+        for name in [UBSAN_OPTIONS, VALGRIND_OPTS] {
+            if request.environment.variable(name).is_none() {
+                env.push((name.into(), OsString::new()));
+            }
         }
         for (name, value) in &mut env {
             let strict =

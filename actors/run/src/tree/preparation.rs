@@ -20,7 +20,7 @@ pub enum PreparationError {
     /// The tree has no script for Valgrind.
     #[error(
         "--valgrind needs {RUN_VALGRIND}, which is not in this checkout\nhelp: use --command-prefix='valgrind \
-         --error-exitcode=1' instead"
+         -q --error-exitcode=134' instead"
     )]
     Valgrind,
     /// PATH has no `python`, `python2` or `python3`.

@@ -18,6 +18,8 @@ pub struct VerdictPolicy {
     pub keep_passing_output: bool,
     /// Whether a flaky test makes the run fail.
     pub flaky_fails: bool,
+    /// Whether a [flaky crash](TestReport::is_flaky_crash) makes the run fail.
+    pub flaky_crash_fails: bool,
     /// Whether the run fails if the total timeout cuts tests off.
     pub total_timeout_fails: bool,
     /// The parts of the selection that the run omits.
@@ -190,7 +192,8 @@ impl AggregatorCore {
 
     fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
         self.last_verdict_at = now.instant;
-        report.fails_as_flaky = self.policy.flaky_fails && report.flaky();
+        report.fails_as_flaky = (self.policy.flaky_fails && report.flaky())
+            || (self.policy.flaky_crash_fails && report.is_flaky_crash());
         if report.as_expected
             && !report.flaky()
             && !report

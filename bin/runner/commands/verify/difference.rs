@@ -145,7 +145,7 @@ impl<'a> Conditions<'a> {
         let variables = |keeps_lang| -> BTreeMap<String, String> {
             let rules = flotilla_suites::EnvironmentRules {
                 keeps_lang,
-                halts_ubsan: false,
+                has_strict_sanitizers: false,
             };
             environment::for_tests(request, rules)
                 .into_iter()

@@ -70,7 +70,7 @@ impl LongStream<'_> {
 
 impl<'a> Judging<'a> {
     /// Like [`Self::new`], but also applies the rule for tests that are
-    /// [still slow](TestCase::is_still_slow) to subtests.
+    /// [still slow](TestCase::is_still_slow) to subtests, and knows the command prefix.
     pub fn of_case(case: &'a TestCase, expected: Option<&'a [u8]>) -> Self {
         Self {
             case: Some(case),
@@ -137,7 +137,9 @@ impl<'a> Judging<'a> {
         {
             for other in &checks.alternatives {
                 let judge = Judge::Checks(other.clone());
-                let judgement = Judging::new(&judge, Some(self.expected)).judge(output, regexes);
+                let mut alternative = Judging::new(&judge, Some(self.expected));
+                alternative.case = self.case;
+                let judgement = alternative.judge(output, regexes);
                 if let Some(accepted) = judgement.filter(accepts) {
                     return accepted;
                 }
@@ -194,7 +196,8 @@ impl<'a> Judging<'a> {
         // The order matters. A crash or timeout takes precedence over any output, even for a
         // negative test. A skipped test has not printed its expected output, so detect skips before
         // comparing.
-        if crash::is_crash(self.judge, output, [stdout, stderr]) {
+        let prefix = self.case.map_or(&[][..], |case| &case.prefix);
+        if crash::is_crash(self.judge, prefix, output, [stdout, stderr]) {
             return Ok(because(Outcome::Crash, output.exit.reason()));
         }
         if output.timed_out {

@@ -124,7 +124,7 @@ impl ProcessError {
                 " (the file exists, but its interpreter or loader does not)"
             }
             _ if errno(&source) == Some(libc::ENOEXEC) => {
-                " (neither a program for this machine nor a script with a `#!` line)"
+                " (neither a program for this machine nor a script with a `#!` line; to use an emulator, pass --command-prefix)"
             }
             _ if errno(&source) == Some(libc::EACCES) && has_execute_bit(program) => {
                 " (its file system may be mounted noexec)"

@@ -45,6 +45,8 @@ pub struct Footer {
     outdated_lists: BTreeSet<usize>,
     /// Whether a test that is not marked SLOW may have failed for lack of time.
     suggests_slow: bool,
+    /// Whether a flaky test fails the run, and has crashed.
+    has_flaky_crash: bool,
     /// The number of known failures that now pass and have no other unexpected result.
     fixed: u64,
     /// How to rerun the failed tests, if known.
@@ -87,6 +89,7 @@ impl Footer {
             update_commands: context.update_commands.clone(),
             outdated_lists: BTreeSet::new(),
             suggests_slow: false,
+            has_flaky_crash: false,
             fixed: 0,
             rerun,
             skips: Skips::default(),
@@ -139,7 +142,7 @@ impl Footer {
                 .iter()
                 .map(|omission| format!("Excluded: {}", on_one_line(&omission.reason))),
         );
-        lines.extend(notes(&end.summary));
+        lines.extend(notes(&end.summary, self.has_flaky_crash));
         if self.suggests_slow && (self.writes_list || !self.update_commands.is_empty()) {
             lines.push(
                 "If a test that timed out only needs longer, mark it SLOW in the list.".into(),
@@ -318,6 +321,7 @@ impl Reporter for Footer {
             self.skips.note(report);
             self.shares.note(report);
             self.subtests.note(report);
+            self.has_flaky_crash |= report.fails_as_flaky && report.is_flaky_crash();
             self.fixed += u64::from(report.is_fixed());
             if let Some(case) = &report.case {
                 // A file that runs out of time gets to another subtest in each run.
@@ -360,10 +364,12 @@ impl Reporter for Footer {
 }
 
 /// Returns sentences that explain the counts or the exit code.
-fn notes(summary: &Summary) -> Vec<String> {
+fn notes(summary: &Summary, has_flaky_crash: bool) -> Vec<String> {
     let counts = &summary.counts;
     let mut notes = Vec::new();
-    if counts.flaky_failures > 0 && counts.unexpected == 0 {
+    if has_flaky_crash {
+        notes.push("A retry does not excuse a crash (unless --flaky=pass is given).".to_owned());
+    } else if counts.flaky_failures > 0 && counts.unexpected == 0 {
         notes.push("Flaky tests count as failures (unless --flaky=pass is given).".to_owned());
     }
     if summary.stopped == Some(StopReason::TotalTimeout)
@@ -605,7 +611,7 @@ mod tests {
             ..green()
         };
         assert_eq!(
-            notes(&summary),
+            notes(&summary, false),
             ["Flaky tests count as failures (unless --flaky=pass is given)."]
         );
         let cut_off = Summary {
@@ -613,12 +619,15 @@ mod tests {
             not_run: 2,
             ..green()
         };
-        assert!(notes(&cut_off).is_empty());
+        assert!(notes(&cut_off, false).is_empty());
         assert_eq!(
-            notes(&Summary {
-                total_timeout_fails: false,
-                ..cut_off
-            })
+            notes(
+                &Summary {
+                    total_timeout_fails: false,
+                    ..cut_off
+                },
+                false
+            )
             .len(),
             1
         );

@@ -4,12 +4,13 @@
 use std::borrow::Cow;
 
 use flotilla_judge::UnexpectedSubtest;
+use flotilla_messages::case::named_files;
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::output::cut_note;
 use flotilla_messages::untrusted::with_bytes_shown;
 use flotilla_messages::{
-    Captured, Diff, Exit, Finding, Outcome, Reason, ReasonKind, Subtests, TestReport, is_vague,
-    shell_words,
+    Captured, Diff, Exit, Finding, Outcome, Reason, ReasonKind, SourceLine, Subtests, TestReport,
+    is_vague, shell_words,
 };
 
 use crate::results::context::{Context, FailureDetail};
@@ -340,15 +341,26 @@ pub fn cause(report: &TestReport) -> String {
 /// Like [`cause`], but returns `None` if the message is [too vague](is_vague) without its values.
 pub fn shared_cause(report: &TestReport) -> Option<String> {
     let cause = first_reason(report).map(|reason| reason.cause());
-    if cause.as_deref().is_some_and(is_vague) {
+    let location = crash_location(report);
+    if location.is_none() && cause.as_deref().is_some_and(is_vague) {
         return None;
     }
     let compared = clause(" (", report.comparison(), ")");
     Some(format!(
-        "{}{compared}{}",
+        "{}{compared}{}{}",
         report.verdict(),
+        clause(": ", location, ""),
         clause(": ", cause, "")
     ))
+}
+
+/// Returns where in the engine a test crashed. A sanitizer's message only names a kind of bug.
+fn crash_location(report: &TestReport) -> Option<&SourceLine> {
+    let place = report.why.as_ref()?.place.as_ref()?;
+    let case = report.case.as_ref()?;
+    let is_in_test = case.source_file() == Some(&place.file)
+        || named_files(case).any(|file| *file == place.file);
+    (report.outcome == Outcome::Crash && !is_in_test).then_some(place)
 }
 
 /// Whether a test crashed, and nothing is known about it except how its process ended.

@@ -157,10 +157,14 @@ impl CustomOpening<'_> {
         let program = program.ok_or_else(|| missing_value(Placeholder::Shell))?;
         let rest = rest.fill(&self.placeholder_values).map_err(missing_value)?;
         let root = self.run.root();
-        Ok(std::iter::once(&program)
-            .chain(&rest)
-            .map(|arg| arg.resolve(root))
-            .collect())
+        let mut argv = Vec::new();
+        // Programs of the build may need an emulator, but a script that lists tests does not.
+        if first.has(Placeholder::Shell) || first.has(Placeholder::Build) {
+            argv.extend(self.run.prefix.iter().map(OsString::from));
+        }
+        argv.push(program.resolve(root));
+        argv.extend(rest.iter().map(|arg| arg.resolve(root)));
+        Ok(argv)
     }
 
     /// Calls `run` with a list command set up in the suite's environment, and adds the command line

@@ -548,10 +548,12 @@ pub enum ProbeError {
         script: &'static str,
     },
     /// The shell crashes on one of the checks.
-    #[error("it crashes on this script: {script}")]
+    #[error("it crashes on this script: {script}{}", quoted_lines(printed))]
     CrashesOn {
         /// The source of the check.
         script: &'static str,
+        /// The first lines of its output.
+        printed: Vec<String>,
     },
     /// The built-in shell is not probed.
     #[error("it is not an external program; specify one, as in --shell ./myjs")]

@@ -6,7 +6,7 @@ mod warm;
 
 use std::time::Duration;
 
-use flotilla_judge::RegexCache;
+use flotilla_judge::{RegexCache, prefix_error};
 use flotilla_messages::{Outcome, Service, SetupCommand, TestCase};
 use flotilla_os::process::{Ended, Launch, Limits, SerialLock, StopSwitch, Worker};
 
@@ -180,6 +180,9 @@ impl<'a> Attempt<'a> {
         };
         if !self.confirm_engine(&case, process.as_launch(), limits) {
             return LeaseResult::Withdrawn;
+        }
+        if let Some(reason) = prefix_error(&case, &output) {
+            return self.executor_error(reason);
         }
         if judgement.outcome != Outcome::Pass && !case.expectation.allows(judgement.outcome) {
             self.explain_failure(

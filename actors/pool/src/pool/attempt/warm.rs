@@ -11,7 +11,7 @@ use std::time::Duration;
 use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::warm::{WarmError, describe_end, exit_problem};
-use flotilla_messages::{Judgement, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
+use flotilla_messages::{Captured, Judgement, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
 use flotilla_os::process::{Ended, Launch, Limits, LongOutputSink, PersistentProcess};
 
 use super::Attempt;
@@ -263,6 +263,11 @@ impl Attempt<'_> {
                 let output =
                     self.worker
                         .run_warm(&mut engine.process, &file, limits, long, self.switch)?;
+                if engine.report.is_empty()
+                    && flotilla_judge::has_sanitizer_report(&output.stderr.text())
+                {
+                    engine.report.clone_from(&output.stderr.bytes);
+                }
                 Ok(Ended {
                     output,
                     stopped: false,
@@ -308,7 +313,14 @@ impl Attempt<'_> {
             return;
         }
         match self.replay_tests(&tests, launch) {
-            Ok(Some(process)) => self.retire(SlotProcess { process, tests }, case),
+            Ok(Some(process)) => self.retire(
+                SlotProcess {
+                    process,
+                    tests,
+                    report: Vec::new(),
+                },
+                case,
+            ),
             Ok(None) | Err(WarmError::Stopped) => {}
             Err(error) => self.distrust_engines(format!(
                 "while replaying the tests before {}, a warm engine {error}\n{}",
@@ -346,7 +358,7 @@ impl Attempt<'_> {
     /// only show up at exit, where they would have crashed a cold run of the responsible test.
     /// `case` is any test of the suite.
     fn retire(&mut self, engine: SlotProcess, case: &TestCase) {
-        let Some(output) = self.worker.retire(engine.process, LIMITS, self.switch) else {
+        let Some(mut output) = self.worker.retire(engine.process, LIMITS, self.switch) else {
             if !self.switch.is_raised() {
                 self.distrust_engines(
                     "a warm engine did not exit when its input was closed".into(),
@@ -354,6 +366,7 @@ impl Attempt<'_> {
             }
             return;
         };
+        output.stderr = Captured::whole([engine.report, output.stderr.bytes].concat());
         let judgement = flotilla_judge::judge(&case.judge, &output, None);
         let printed = describe_end(&output);
         let problem = if judgement.outcome == Outcome::Crash {

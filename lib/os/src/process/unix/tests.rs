@@ -512,7 +512,7 @@ fn a_program_that_does_not_start_has_a_reason() {
     );
     assert!(
         error(&nonsense)
-            .ends_with("(neither a program for this machine nor a script with a `#!` line)")
+            .ends_with("nor a script with a `#!` line; to use an emulator, pass --command-prefix)")
     );
     assert!(error(&orphan).ends_with("(the file exists, but its interpreter or loader does not)"));
 }

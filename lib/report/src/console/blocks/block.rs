@@ -328,8 +328,9 @@ impl Block {
             _ if !attempt.as_expected && only_differs_from_file(attempt) => {
                 ("To accept it:", &["--update"][..])
             }
-            // V8's runner reports an abort
-            // as an ordinary failure, so check for a signal too.
+            // A debugger would not stop at Valgrind's errors.
+            _ if flotilla_judge::valgrind::is_in(&case.prefix) => ("Debug:", &["--no-capture"][..]),
+            // V8's runner reports an abort as an ordinary failure, so check for a signal too.
             outcome if outcome != Outcome::Fail || is_signalled => {
                 ("Debug:", &["--debugger", "gdb --args"][..])
             }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use flotilla_judge::{NativeFrame, without_scratch_paths};
+use flotilla_judge::{NativeFrame, has_sanitizer_report, without_scratch_paths};
 use flotilla_messages::output::cut_note;
 use flotilla_messages::{Captured, Output, SourceLine};
 use regex::Regex;
@@ -14,6 +14,8 @@ use crate::text::printable::printable;
 
 /// The maximum number of frames shown for a native stack.
 const MAX_FRAMES: usize = 6;
+/// The same for a sanitizer's stack, which often starts with several layers of allocators.
+const MAX_SANITIZER_FRAMES: usize = 16;
 /// The minimum length of a quotation. A shorter string could appear in a message by chance.
 const MIN_QUOTATION: usize = 12;
 /// The placeholder for a file that was generated for the test and has since been deleted.
@@ -72,6 +74,19 @@ impl<'a> Printed<'a> {
             stderr: relative(&text_of(&output.stderr), root),
             stdout: relative(&text_of(&output.stdout), root),
             stacks: relative(stacks.unwrap_or_default(), root),
+        }
+    }
+
+    /// Returns how many frames to show of each stack that the test printed.
+    fn max_frames(&self) -> usize {
+        let streams = [&self.output.stderr, &self.output.stdout];
+        if streams
+            .iter()
+            .any(|stream| has_sanitizer_report(&stream.text()))
+        {
+            MAX_SANITIZER_FRAMES
+        } else {
+            MAX_FRAMES
         }
     }
 
@@ -180,7 +195,7 @@ impl<'a> Printed<'a> {
         if frames.is_empty() {
             return self.stacks.lines().map(String::from).collect();
         }
-        let mut lines = frame_lines(&frames);
+        let mut lines = frame_lines(&frames, MAX_FRAMES);
         if self.stacks.lines().filter(|line| is_frame(line)).count() > frames.len() {
             lines.push("--show-output=failed shows the other threads and processes.".into());
         }
@@ -199,7 +214,7 @@ impl<'a> Printed<'a> {
                 (captured.cut_bytes() > 0).then_some(captured.total),
                 " bytes",
             );
-            let lines = with_short_stacks(text);
+            let lines = with_short_stacks(text, self.max_frames());
             // A plain stack trace needs no title.
             if cut.is_empty() && lines.iter().all(|line| line.starts_with("at ")) {
                 return (String::new(), lines);
@@ -272,18 +287,18 @@ fn is_frame(line: &str) -> bool {
 }
 
 /// Splits `text` into lines, keeping only the top of each native stack.
-fn with_short_stacks(text: &str) -> Vec<String> {
+fn with_short_stacks(text: &str, max_frames: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut frames = Vec::new();
     for line in text.lines() {
         if let Some(frame) = NativeFrame::parse(line) {
             frames.push(frame);
         } else {
-            lines.extend(frame_lines(&std::mem::take(&mut frames)));
+            lines.extend(frame_lines(&std::mem::take(&mut frames), max_frames));
             lines.push(line.to_owned());
         }
     }
-    lines.extend(frame_lines(&frames));
+    lines.extend(frame_lines(&frames, max_frames));
     textwrap::dedent(&lines.join("\n"))
         .lines()
         .map(String::from)
@@ -292,11 +307,11 @@ fn with_short_stacks(text: &str) -> Vec<String> {
 
 /// Formats the top of a stack: `at lre_exec  libregexp.c:3419`. Omits frames that only raise the
 /// crash.
-fn frame_lines(frames: &[NativeFrame]) -> Vec<String> {
+fn frame_lines(frames: &[NativeFrame], max_frames: usize) -> Vec<String> {
     let named = frames
         .iter()
         .filter_map(|frame| Some((frame.function.as_ref()?, &frame.place)));
-    let top = Vec::from_iter(named.take(MAX_FRAMES));
+    let top = Vec::from_iter(named.take(max_frames));
     let width = top.iter().map(|(function, _)| function.len()).max();
     let width = width.unwrap_or_default().min(30);
     let mut lines = Vec::new();

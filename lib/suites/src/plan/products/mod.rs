@@ -34,8 +34,8 @@ use crate::kit::{owned, unique};
 pub struct EnvironmentRules {
     /// Whether tests inherit the caller's LANG; see [`Tree::keeps_lang`].
     pub keeps_lang: bool,
-    /// Whether UndefinedBehaviorSanitizer terminates a process at its first report.
-    pub halts_ubsan: bool,
+    /// Whether the sanitizers and Valgrind are configured so that no report is missed.
+    pub has_strict_sanitizers: bool,
 }
 
 /// The number of listed tests after which endless repeats start no new round. Each listed test uses
@@ -436,10 +436,10 @@ impl Products {
 
     /// Returns how the environment of tests differs from the caller's.
     pub fn environment_rules(&self) -> EnvironmentRules {
-        let halts_ubsan = |tree: &Tree| tree.run.rules.crashes != CrashRule::V8;
+        let has_strict_sanitizers = |tree: &Tree| tree.run.rules.crashes != CrashRule::V8;
         EnvironmentRules {
             keeps_lang: self.trees().all(Tree::keeps_lang),
-            halts_ubsan: self.trees().all(halts_ubsan),
+            has_strict_sanitizers: self.trees().all(has_strict_sanitizers),
         }
     }
 

@@ -531,7 +531,7 @@ impl Host {
         vec![
             smoke_test(
                 Marks::BareEnd,
-                format!("the host {kind} does not load on this shell (--host selects another)"),
+                format!("a one-line script failed with the host {kind}"),
             ),
             smoke_test(
                 Marks::Error,

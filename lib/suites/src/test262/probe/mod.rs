@@ -30,8 +30,9 @@ use crate::kit::options::{ListingContext, Options};
 use crate::kit::text_arg;
 use crate::plain;
 
-/// The timeout for each script. A shell written in Java takes seconds to start on a busy machine.
-const MAX_TIME: Duration = Duration::from_secs(20);
+/// The timeout for each script, unless `--timeout` is longer. A shell written in Java takes seconds
+/// to start on a busy machine.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum number of bytes that a script may print.
 const MAX_OUTPUT: usize = 1 << 20;
 
@@ -405,10 +406,14 @@ impl ShellProbe {
             shell: shell.clone(),
             source: error.into(),
         })?;
+        let mut command_runner = run.options.listings.clone();
+        let of_tests = Duration::try_from_secs_f64(run.options.timeout.unwrap_or_default());
+        let timeout = of_tests.unwrap_or_default().max(DEFAULT_TIMEOUT);
+        command_runner.timeout = Some(timeout.min(command_runner.timeout.unwrap_or(timeout)));
         Ok(Self {
             shell,
             command,
-            command_runner: run.options.listings.clone(),
+            command_runner,
             dir,
             write_root,
             outputs: RefCell::default(),
@@ -650,7 +655,10 @@ impl ShellProbe {
         let script = check.code;
         match flotilla_judge::judge(&judge, &output, None).outcome {
             Outcome::Timeout => Err(self.error(ProbeError::HangsOn { script })),
-            Outcome::Crash => Err(self.error(ProbeError::CrashesOn { script })),
+            Outcome::Crash => Err(self.error(ProbeError::CrashesOn {
+                script,
+                printed: printed(&output),
+            })),
             _ => Ok(Some(output)),
         }
     }
@@ -743,7 +751,7 @@ impl ShellProbe {
     }
 
     fn timeout(&self) -> Duration {
-        self.command_runner.limit(Instant::now()).0.min(MAX_TIME)
+        self.command_runner.limit(Instant::now()).0
     }
 
     /// Returns the shell's command with these host arguments.
@@ -802,7 +810,7 @@ fn create_checkout() -> std::io::Result<(TempDir, WriteRoot)> {
 
 /// Returns the first few lines of a shell's output.
 fn printed(output: &Output) -> Vec<String> {
-    const MAX_LINES: usize = 8;
+    const MAX_LINES: usize = 20;
     let text = untrusted_lines(
         format!("{}{}", output.stderr.text(), output.stdout.text()),
         LONG,
