@@ -27,12 +27,9 @@ use crate::blobs::{BlobSet, Content};
 use crate::error::{RemoteError, check};
 use crate::hashing::HashFunction;
 use crate::server::{Server, Watch, read};
-use crate::wrapper::{self, GENERATED, OUTPUTS, Plan, Report, STREAM_LIMIT};
+use crate::wrapper::{self, GENERATED, OUTPUTS, Plan, Report, STREAM_LIMIT, TREE};
 use crate::{CacheUse, RemoteSettings};
 
-/// The name of the tree in the input root. Its path is rewritten in test output, and the input root
-/// may be `/`, so the name must be something that no test prints by chance.
-pub const TREE: &str = "tree-of-flotilla";
 /// The name of `runner` in the input root. It serves as both the wrapper and the built-in shell.
 pub const RUNNER: &str = "runner";
 /// The extra time that an action is allowed beyond the timeouts that the wrapper enforces.

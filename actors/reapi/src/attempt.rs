@@ -95,10 +95,6 @@ impl Attempts {
     ) -> Result<RemoteEnding, RemoteError> {
         let expected =
             expected_output(&case, &self.planner.root, false).map_err(|error| error.to_string());
-        if case.service.is_some() {
-            let reason = "it needs a service, which remote actions do not support".into();
-            return Ok(RemoteEnding::ExecutorError { reason });
-        }
         let spec = match self.planner.test_spec(&case) {
             Ok(spec) => spec,
             Err(error) => {

@@ -119,7 +119,7 @@ impl<'a> Pieces<'a> {
 
 impl Server {
     fn storage(&self) -> ContentAddressableStorageClient<Channel> {
-        ContentAddressableStorageClient::new(self.channel.clone())
+        ContentAddressableStorageClient::new(self.storage_channel.clone())
             .max_decoding_message_size(MAX_RESPONSE)
     }
 
@@ -276,7 +276,7 @@ impl Server {
         // channel.
         let (to_server, mut pieces) = mpsc::channel(1);
         let request = self.request(stream::poll_fn(move |context| pieces.poll_recv(context)));
-        let mut client = ByteStreamClient::new(self.channel.clone());
+        let mut client = ByteStreamClient::new(self.storage_channel.clone());
         tokio::select! {
             Err(error) = self.feed(digest, content, to_server, progress) => Err(error),
             answer = client.write(request) => {
@@ -403,8 +403,8 @@ impl Server {
             read_offset: 0,
             read_limit: 0,
         };
-        let mut client =
-            ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE);
+        let mut client = ByteStreamClient::new(self.storage_channel.clone())
+            .max_decoding_message_size(MAX_RESPONSE);
         let mut pieces = client.read(self.request(request)).await?.into_inner();
         let mut bytes = Vec::new();
         while let Some(piece) = pieces.message().await? {

@@ -42,16 +42,19 @@ impl From<Status> for RemoteError {
         if let Some(first) = status.source() {
             return Self::Unavailable(format!("connection lost: {}", root_cause(first)));
         }
-        let text = format!(
-            "{:?}: {}",
-            status.code(),
-            untrusted_text(status.message(), LONG)
-        );
+        let (code, text) = error_page(&status).unwrap_or_else(|| {
+            let message = untrusted_text(status.message(), LONG);
+            (status.code(), format!("{:?}: {message}", status.code()))
+        });
         let text = text.trim_end_matches(": ");
-        match status.code() {
-            Code::Unavailable | Code::ResourceExhausted | Code::Aborted | Code::Cancelled => {
-                Self::Unavailable(format!("it returned {text}"))
-            }
+        match code {
+            Code::Internal
+            | Code::Unknown
+            | Code::DeadlineExceeded
+            | Code::Unavailable
+            | Code::ResourceExhausted
+            | Code::Aborted
+            | Code::Cancelled => Self::Unavailable(format!("it returned {text}")),
             Code::Unauthenticated | Code::PermissionDenied => Self::Refused(format!(
                 "it rejected the credentials (remote.headers, remote.certificate): {text}"
             )),
@@ -61,6 +64,20 @@ impl From<Status> for RemoteError {
             _ => Self::Failed(format!("it returned {text}")),
         }
     }
+}
+
+/// Returns the meaning and the HTTP status of a proxy's error page. tonic tries to decode the page,
+/// and only mentions the status in the text of the resulting error.
+fn error_page(status: &Status) -> Option<(Code, String)> {
+    let (_, http_status) = status
+        .message()
+        .split_once("while receiving response with status: ")?;
+    let code = match http_status.get(..3)?.parse().ok()? {
+        401 | 403 => Code::Unauthenticated,
+        408 | 429 | 500.. => Code::Unavailable,
+        _ => Code::InvalidArgument,
+    };
+    Some((code, format!("HTTP {}", untrusted_text(http_status, LONG))))
 }
 
 impl From<SendError> for RemoteError {
@@ -74,7 +91,17 @@ pub fn root_cause(error: &(dyn Error + 'static)) -> String {
     let last = std::iter::successors(Some(error), |&error| error.source())
         .last()
         .unwrap_or(error);
-    untrusted_text(last.to_string(), LONG)
+    let cause = untrusted_text(last.to_string(), LONG);
+    // rustls's error is hidden in an I/O error, and an alert is about our own certificate.
+    if !cause.to_lowercase().contains("certificate") && !cause.contains("UnknownCA") {
+        cause
+    } else if cause.contains("not valid for name") {
+        format!("{cause} (check the host in remote.url)")
+    } else if cause.contains("alert") {
+        format!("{cause} (check remote.certificate)")
+    } else {
+        format!("{cause} (check remote.ca, which must have signed the server's certificate)")
+    }
 }
 
 /// Converts a status embedded in a response into a result.

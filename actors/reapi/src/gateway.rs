@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use flotilla_messages::packet::Engine;
 use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, RemoteLease, WorkMessage};
@@ -22,9 +22,6 @@ use crate::error::RemoteError;
 use crate::planning::Planner;
 use crate::server::{Server, Watch};
 use crate::{CacheUse, RemoteSettings};
-
-/// How long the first action may be queued before the user is notified.
-const QUEUED_NOTICE_DELAY: Duration = Duration::from_secs(10);
 
 /// Presents a Remote Execution API server to a run as a peer.
 #[derive(Debug)]
@@ -129,38 +126,24 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
     planner.identifies_attempts = settings.cache == CacheUse::Off;
     let attempts = Attempts::new(actions, planner);
 
-    // A server queues an action forever if no worker matches its platform. That is
-    // indistinguishable from a busy server, so the probe keeps waiting and the user is notified
-    // once.
-    let has_started = Cell::new(false);
-    let on_executing = || has_started.set(true);
-    let probing = cancellable(
-        &attempts,
-        until_done(&mut orders),
-        &on_executing,
-        async |watch| attempts.probe(watch).await,
-    );
-    let explain = async {
-        tokio::time::sleep(QUEUED_NOTICE_DELAY).await;
-        if !has_started.get() {
-            let text = "has not started the first action: its workers may be busy, or none matches remote.platform";
-            let _ = events.send(GatewayEvent::Notice(text.into()));
+    let work = async {
+        let probe = async |watch: &Watch<'_>| attempts.probe(watch).await;
+        // The run may finish during the probe.
+        if cancellable(&attempts, until_done(&mut orders), &|| (), probe)
+            .await?
+            .is_some()
+        {
+            let _ = events.send(GatewayEvent::Received(WorkMessage::Ready {
+                credit: settings.jobs.get().into(),
+            }));
+            serve_leases(&attempts, &mut orders, &events).await;
         }
-        std::future::pending().await
+        Ok(())
     };
-    let probed = tokio::select! {
-        probed = probing => probed?,
-        never = explain => never,
-    };
-    if probed.is_none() {
-        // The run finished in the meantime.
-        return Ok(());
+    tokio::select! {
+        result = work => result,
+        never = attempts.actions.server.queue.report(&events) => never,
     }
-    let _ = events.send(GatewayEvent::Received(WorkMessage::Ready {
-        credit: settings.jobs.get().into(),
-    }));
-    serve_leases(&attempts, &mut orders, &events).await;
-    Ok(())
 }
 
 async fn until_done(orders: &mut UnboundedReceiver<WorkMessage>) {

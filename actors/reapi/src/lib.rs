@@ -23,6 +23,7 @@ mod error;
 mod gateway;
 mod hashing;
 mod planning;
+mod queue;
 mod server;
 pub mod wrapper;
 
@@ -34,13 +35,22 @@ use std::path::PathBuf;
 
 pub use gateway::RemoteGateway;
 
-/// The settings of `runner --remote`.
-#[derive(Clone)]
-pub struct RemoteSettings {
+/// The address of a gRPC service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Address {
     /// `HOST[:PORT]`.
     pub authority: String,
     /// Whether the connection uses TLS.
     pub tls: bool,
+}
+
+/// The settings of `runner --remote`.
+#[derive(Clone)]
+pub struct RemoteSettings {
+    /// Where actions are executed.
+    pub server: Address,
+    /// Where blobs and the action cache are stored. Usually the same as `server`.
+    pub storage: Address,
     /// The name of the instance; may be empty.
     pub instance: String,
     /// Sent with every request.
@@ -81,6 +91,6 @@ pub enum CacheUse {
 impl fmt::Debug for RemoteSettings {
     /// Omits the headers, which contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.authority, self.instance)
+        write!(f, "{}/{}", self.server.authority, self.instance)
     }
 }

@@ -13,8 +13,8 @@ use flotilla_os::ReadRoot;
 use flotilla_pool::environment::guest_environment;
 use flotilla_pool::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 
-use crate::action::{ActionSpec, RUNNER, TREE};
-use crate::wrapper::{GENERATED, Plan, ROOT, Report, Step, TMP};
+use crate::action::{ActionSpec, RUNNER};
+use crate::wrapper::{GENERATED, Plan, ROOT, Report, Step, TMP, TREE_PATH};
 
 /// The timeout for a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ fn text(word: impl Into<OsString>) -> String {
 impl Planner {
     /// `builtin` is the command of the built-in shell on this machine.
     pub fn new(packet: WorkPacket, root: ReadRoot, builtin: &[OsString]) -> Self {
-        let tree = Path::new(ROOT).join(TREE);
+        let tree = PathBuf::from(TREE_PATH);
         let libraries = match &packet.engine {
             Engine::Native(native) if !native.libraries.is_empty() => {
                 std::env::join_paths(native.libraries.iter().map(|dir| tree.join(dir))).ok()
@@ -203,7 +203,7 @@ impl Planner {
             Engine::Builtin => &[],
         };
         ClientPaths::new(
-            &report.root.join(TREE),
+            &report.tree,
             &report.tmp,
             &self.packet.client_root,
             elsewhere,

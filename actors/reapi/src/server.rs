@@ -1,7 +1,7 @@
 //! The connection to a server: negotiates capabilities, and executes actions in a way that survives
 //! dropped connections.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::execution_client::Ex
 use bazel_remote_apis::build::bazel::remote::execution::v2::{
     ActionResult, Digest, ExecuteOperationMetadata, ExecuteRequest, ExecuteResponse,
     GetActionResultRequest, GetCapabilitiesRequest, RequestMetadata, ServerCapabilities,
-    ToolDetails, WaitExecutionRequest, compressor, digest_function, execution_stage,
+    ToolDetails, WaitExecutionRequest, compressor, digest_function,
 };
 use bazel_remote_apis::google::longrunning::operations_client::OperationsClient;
 use bazel_remote_apis::google::longrunning::{CancelOperationRequest, Operation, operation};
@@ -20,24 +20,27 @@ use prost::Message;
 use tokio::time::{Instant, timeout};
 use tonic::metadata::{Ascii, MetadataKey, MetadataMap, MetadataValue};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
-use tonic::{Extensions, Request};
+use tonic::{Code, Extensions, Request};
 
-use crate::RemoteSettings;
+use crate::blobs::BlobSet;
 use crate::error::{Backoff, REQUEST_TIMEOUT, RemoteError, check, root_cause, with_retries};
 use crate::hashing::HashFunction;
+use crate::queue::{QueueWatch, Stage};
+use crate::wrapper::OUTPUTS;
+use crate::{Address, RemoteSettings};
 
 /// The timeout for connecting, and for the first response.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The keep-alive interval. Servers built on grpc-go disconnect clients that ping more often than
 /// every five minutes.
 const KEEP_ALIVE: Duration = Duration::from_secs(310);
-/// The maximum batch size in bytes, even if the server advertises more: gRPC's usual 4 MiB limit,
-/// less a margin.
-const MAX_BATCH: usize = 3 << 20;
+/// The maximum batch size in bytes, even if the server advertises more. Buildbarn's sample
+/// configurations limit messages to 2 MiB without saying so.
+const MAX_BATCH: usize = 3 << 19;
 /// The maximum size of a response in bytes.
 pub const MAX_RESPONSE: usize = 64 << 20;
-/// How many times an action is re-executed because the server lost its operation.
-const MAX_FORGOTTEN: u32 = 3;
+/// How many times an action is executed if the service keeps losing it.
+const MAX_EXECUTIONS: u32 = 3;
 /// A stream that lasted this long is considered healthy even if it then broke, since proxies close
 /// idle streams.
 const HEALTHY_STREAM_AGE: Duration = Duration::from_secs(10);
@@ -54,7 +57,9 @@ pub struct Watch<'a> {
 
 /// A server that can execute actions.
 pub struct Server {
-    pub channel: Channel,
+    channel: Channel,
+    pub storage_channel: Channel,
+    pub queue: QueueWatch,
     pub instance: String,
     pub function: HashFunction,
     /// The maximum size of a batch in bytes.
@@ -66,13 +71,32 @@ pub struct Server {
     metadata: MetadataMap,
 }
 
+/// Adds the settings that may be wrong if the first request to a server fails.
+fn first_request_error(error: RemoteError, settings: &RemoteSettings) -> RemoteError {
+    // Proxies reject a client certificate only after the handshake.
+    let hint = if settings.server.tls {
+        "if it needs a client certificate, check remote.certificate"
+    } else {
+        "if it needs TLS, use grpcs://"
+    };
+    match error {
+        RemoteError::Missing(why) | RemoteError::Failed(why) => RemoteError::Refused(format!(
+            "cannot query the capabilities of instance '{}' (grpc://HOST:PORT/INSTANCE): {why}; {hint}",
+            settings.instance
+        )),
+        RemoteError::Unavailable(why) => RemoteError::Unavailable(format!("{why}; {hint}")),
+        error => error,
+    }
+}
+
 impl Server {
-    /// Connects, and queries the server's capabilities.
+    /// Connects, queries the server's capabilities, and checks that its storage responds.
     pub async fn connect(settings: &RemoteSettings) -> Result<Self, RemoteError> {
         let metadata = metadata(settings)?;
-        let channel = endpoint(settings)?.connect().await;
-        let channel = channel.map_err(|error| connect_error(settings, &root_cause(&error)))?;
+        let channel = connect(&settings.server, settings).await?;
         let mut server = Self {
+            storage_channel: channel.clone(),
+            queue: QueueWatch::default(),
             channel,
             instance: settings.instance.clone(),
             function: HashFunction(digest_function::Value::Sha256),
@@ -81,27 +105,40 @@ impl Server {
             compresses_batches: false,
             metadata,
         };
+        let mut offered = server
+            .capabilities(&server.channel)
+            .await
+            .map_err(|error| first_request_error(error, settings))?;
+        if settings.storage != settings.server {
+            server.storage_channel = connect(&settings.storage, settings)
+                .await
+                .map_err(storage_error)?;
+            // Storage need not describe itself. If it does not work at all, the query below fails.
+            let of_storage = server
+                .capabilities(&server.storage_channel)
+                .await
+                .unwrap_or_default();
+            offered.cache_capabilities =
+                of_storage.cache_capabilities.or(offered.cache_capabilities);
+        }
+        server.adopt(offered)?;
+        let mut blobs = BlobSet::default();
+        blobs.add(server.function, b"flotilla".into());
+        server.missing(&blobs).await.map_err(storage_error)?;
+        Ok(server)
+    }
+
+    async fn capabilities(&self, channel: &Channel) -> Result<ServerCapabilities, RemoteError> {
         let ask = || async {
-            let request = server.request(GetCapabilitiesRequest {
-                instance_name: server.instance.clone(),
+            let request = self.request(GetCapabilitiesRequest {
+                instance_name: self.instance.clone(),
             });
-            Ok(CapabilitiesClient::new(server.channel.clone())
+            Ok(CapabilitiesClient::new(channel.clone())
                 .get_capabilities(request)
                 .await?
                 .into_inner())
         };
-        let offered = with_retries(CONNECT_TIMEOUT, ask).await.map_err(|error| match error {
-            RemoteError::Missing(why) | RemoteError::Failed(why) => RemoteError::Refused(format!(
-                "cannot query the capabilities of instance '{}' (grpc://HOST:PORT/INSTANCE): {why}",
-                server.instance
-            )),
-            RemoteError::Unavailable(why) if !settings.tls => {
-                RemoteError::Unavailable(format!("{why}; if it needs TLS, use grpcs://"))
-            }
-            error => error,
-        })?;
-        server.adopt(offered)?;
-        Ok(server)
+        with_retries(CONNECT_TIMEOUT, ask).await
     }
 
     /// Chooses the digest function, the size of batches and the compression from what the server
@@ -125,7 +162,7 @@ impl Server {
         let has = |function: &HashFunction| {
             let number = i32::from(function.0);
             (execution.digest_function == number || execution.digest_functions.contains(&number))
-                && cache.digest_functions.contains(&number)
+                && (cache.digest_functions.is_empty() || cache.digest_functions.contains(&number))
         };
         self.function = HashFunction::ALL.into_iter().find(has).ok_or_else(|| {
             let name = execution.digest_function().as_str_name();
@@ -147,20 +184,28 @@ impl Server {
         Request::from_parts(self.metadata.clone(), Extensions::new(), message)
     }
 
-    /// Executes an action. The status within the response is not checked.
+    /// Executes an action, and again if the service loses it. The response may still have an error
+    /// status.
     pub async fn execute(
         &self,
         request: &ExecuteRequest,
         watch: &Watch<'_>,
     ) -> Result<ExecuteResponse, RemoteError> {
         let mut backoff = Backoff::default();
-        let mut forgotten = 0;
+        let mut executions = 1;
+        let stage = self.queue.add();
         loop {
             let begun = Instant::now();
-            let error = match self.follow(request, watch, &mut backoff).await {
+            let error = match self.follow(request, watch, &stage, &mut backoff).await {
                 Ok(result) => {
                     watch.operation_name.take();
-                    return response(result);
+                    let response = response(result)?;
+                    let Some(error) = why_lost(&response).filter(|_| executions < MAX_EXECUTIONS)
+                    else {
+                        return Ok(response);
+                    };
+                    executions += 1;
+                    error
                 }
                 Err(error) => error,
             };
@@ -173,10 +218,10 @@ impl Server {
             // operation, and the next iteration starts a new one. Otherwise the server lacks a
             // blob, which the caller must upload.
             let has_name = watch.operation_name.borrow().is_some();
-            if matches!(error, RemoteError::Missing(_)) && has_name && forgotten < MAX_FORGOTTEN {
+            if matches!(error, RemoteError::Missing(_)) && has_name && executions < MAX_EXECUTIONS {
                 log::debug!("executing an action again, because the server has forgotten it");
                 watch.operation_name.take();
-                forgotten += 1;
+                executions += 1;
             } else {
                 backoff.wait_or_fail(error).await?;
             }
@@ -188,6 +233,7 @@ impl Server {
         &self,
         request: &ExecuteRequest,
         watch: &Watch<'_>,
+        stage: &Cell<Stage>,
         backoff: &mut Backoff,
     ) -> Result<Option<operation::Result>, RemoteError> {
         let mut client =
@@ -218,9 +264,8 @@ impl Server {
             watch.operation_name.replace(Some(name));
             let metadata =
                 metadata.and_then(|any| ExecuteOperationMetadata::decode(&*any.value).ok());
-            if metadata
-                .is_some_and(|metadata| metadata.stage() == execution_stage::Value::Executing)
-            {
+            stage.set(metadata.map_or(stage.get(), |metadata| metadata.stage()));
+            if stage.get() == Stage::Executing {
                 (watch.on_executing)();
             }
         }
@@ -250,7 +295,7 @@ impl Server {
                 digest_function: self.function.0.into(),
                 ..GetActionResultRequest::default()
             };
-            let mut client = ActionCacheClient::new(self.channel.clone())
+            let mut client = ActionCacheClient::new(self.storage_channel.clone())
                 .max_decoding_message_size(MAX_RESPONSE);
             Ok(client
                 .get_action_result(self.request(request))
@@ -266,20 +311,54 @@ impl Server {
 
 fn response(result: Option<operation::Result>) -> Result<ExecuteResponse, RemoteError> {
     let invalid = || RemoteError::Failed("it finished an operation without a valid result".into());
-    match result.ok_or_else(invalid)? {
+    let mut response = match result.ok_or_else(invalid)? {
         operation::Result::Response(any) => {
-            ExecuteResponse::decode(&*any.value).map_err(|_| invalid())
+            ExecuteResponse::decode(&*any.value).map_err(|_| invalid())?
         }
-        operation::Result::Error(status) => Err(check(Some(status)).err().unwrap_or_else(invalid)),
+        operation::Result::Error(status) => ExecuteResponse {
+            status: Some(status),
+            ..ExecuteResponse::default()
+        },
+    };
+    // The wrapper writes its report last. Whatever went wrong afterwards, running the test again
+    // could hide its failure.
+    let mut files = response
+        .result
+        .iter()
+        .flat_map(|result| &result.output_files);
+    if files.any(|file| file.path == OUTPUTS[0]) {
+        response.status = None;
+    }
+    Ok(response)
+}
+
+/// Returns the error if the service lost an action, for example with its worker. DEADLINE_EXCEEDED
+/// here means that the action reached its own timeout.
+fn why_lost(response: &ExecuteResponse) -> Option<RemoteError> {
+    let has_timed_out = response.status.as_ref()?.code == Code::DeadlineExceeded as i32;
+    let error = check(response.status.clone()).err()?;
+    (matches!(error, RemoteError::Unavailable(_)) && !has_timed_out).then_some(error)
+}
+
+fn storage_error(error: RemoteError) -> RemoteError {
+    let text = format!("cannot use its storage (remote.storage-url): {error}");
+    match error {
+        RemoteError::Unavailable(_) => RemoteError::Unavailable(text),
+        _ => RemoteError::Refused(text),
     }
 }
 
-fn connect_error(settings: &RemoteSettings, cause: &str) -> RemoteError {
-    let has_port = settings
+async fn connect(address: &Address, settings: &RemoteSettings) -> Result<Channel, RemoteError> {
+    let channel = endpoint(address, settings)?.connect().await;
+    channel.map_err(|error| connect_error(address, &root_cause(&error)))
+}
+
+fn connect_error(address: &Address, cause: &str) -> RemoteError {
+    let has_port = address
         .authority
         .rsplit_once(':')
         .is_some_and(|(_, port)| !port.ends_with(']'));
-    RemoteError::Unavailable(match settings.tls {
+    RemoteError::Unavailable(match address.tls {
         true if cause.contains("corrupt message") => "it does not speak TLS: try grpc://".into(),
         _ if has_port => format!("cannot connect: {cause}"),
         tls => format!(
@@ -289,13 +368,13 @@ fn connect_error(settings: &RemoteSettings, cause: &str) -> RemoteError {
     })
 }
 
-fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, RemoteError> {
-    let scheme = if settings.tls { "https" } else { "http" };
-    let endpoint = Endpoint::from_shared(format!("{scheme}://{}", settings.authority))
+fn endpoint(address: &Address, settings: &RemoteSettings) -> Result<Endpoint, RemoteError> {
+    let scheme = if address.tls { "https" } else { "http" };
+    let endpoint = Endpoint::from_shared(format!("{scheme}://{}", address.authority))
         .map_err(|error| RemoteError::Refused(format!("invalid address: {}", root_cause(&error))))?
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEP_ALIVE);
-    if !settings.tls {
+    if !address.tls {
         return Ok(endpoint);
     }
     let mut tls = match &settings.ca {
@@ -307,7 +386,12 @@ fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, RemoteError> {
     }
     endpoint
         .tls_config(tls.timeout(CONNECT_TIMEOUT))
-        .map_err(|error| RemoteError::Refused(format!("cannot set up TLS: {}", root_cause(&error))))
+        .map_err(|error| {
+            RemoteError::Refused(format!(
+                "cannot set up TLS (remote.certificate, remote.key, remote.ca): {}",
+                root_cause(&error)
+            ))
+        })
 }
 
 /// Reads a local file. A failure makes the server unusable.

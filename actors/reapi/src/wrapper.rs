@@ -40,8 +40,13 @@ const REAPER_START_TIMEOUT: Duration = Duration::from_secs(2);
 /// The lease id in the environment marker that identifies the test's processes.
 const LEASE: LeaseId = LeaseId(0);
 
-/// A placeholder for the absolute path of the action's input root, in arguments, variables and
-/// generated files.
+/// The name of the tree in the input root. Its path is rewritten in test output, and the input root
+/// may be `/`, so the name must be something that no test prints by chance.
+pub(crate) const TREE: &str = "tree-of-flotilla";
+/// A placeholder for the real path of [`TREE`], in arguments, variables and generated files.
+/// Buildfarm makes that directory a symlink into its cache.
+pub(crate) const TREE_PATH: &str = "/@flotilla-tree@";
+/// A placeholder for the absolute path of the action's input root, in arguments.
 pub(crate) const ROOT: &str = "/@flotilla-root@";
 /// A placeholder for an empty temporary directory with a short path.
 pub(crate) const TMP: &str = "/@flotilla-tmp@";
@@ -108,8 +113,8 @@ pub(crate) struct Report {
     pub duration: Duration,
     /// The numbers of bytes that the command wrote to standard output and to standard error.
     pub written: [u64; 2],
-    /// The actual value of [`ROOT`].
-    pub root: PathBuf,
+    /// The actual value of [`TREE_PATH`].
+    pub tree: PathBuf,
     /// The actual value of [`TMP`].
     pub tmp: PathBuf,
     /// The processes that outlived the command. They were killed.
@@ -124,7 +129,7 @@ impl Report {
             .ok()?;
         // Both paths are rewritten in the test's output, where a relative path could match
         // arbitrary text.
-        (report.root.is_absolute() && report.tmp.is_absolute()).then_some(report)
+        (report.tree.is_absolute() && report.tmp.is_absolute()).then_some(report)
     }
 }
 
@@ -154,6 +159,8 @@ struct Wrapper {
     run: RunId,
     /// The input root.
     root: PathBuf,
+    /// The real path of the tree.
+    tree: PathBuf,
     tmp: PathBuf,
     orphans: Option<Orphans>,
 }
@@ -161,6 +168,7 @@ struct Wrapper {
 fn run_action(plan: &str) -> io::Result<()> {
     let program = flotilla_os::machine::program_path()?.into_os_string();
     let root = std::env::current_dir()?;
+    let tree = root.join(TREE).real_path()?;
     let run = RunId::random();
     // The worker's sandbox may lack a writable /tmp, so fall back to the input root.
     let make_tmp = |parent| {
@@ -194,6 +202,7 @@ fn run_action(plan: &str) -> io::Result<()> {
         program,
         run,
         root,
+        tree,
         tmp,
         orphans,
     };
@@ -211,8 +220,9 @@ impl Wrapper {
         // In a sandbox the input root may be `/`. Strip the slash, or paths in test output would
         // start with `//`.
         let root = root.trim_end_matches('/');
-        let plan = parse_plan(json, root, &self.tmp.to_string_lossy())?;
-        self.lay_out(&plan, root)?;
+        let tree = self.tree.to_string_lossy();
+        let plan = parse_plan(json, root, &tree, &self.tmp.to_string_lossy())?;
+        self.lay_out(&plan, &tree)?;
         for (number, step) in plan.steps.iter().enumerate() {
             let result = self.run_step(step, &plan.directory);
             if let Some(orphans) = &self.orphans {
@@ -228,15 +238,15 @@ impl Wrapper {
         Err(io::Error::other("there is no command"))
     }
 
-    /// Populates the temporary directory. Generated files are copied there so that [`ROOT`] can be
-    /// substituted in them.
-    fn lay_out(&self, plan: &Plan, root: &str) -> io::Result<()> {
+    /// Populates the temporary directory. Generated files are copied there so that [`TREE_PATH`] can
+    /// be substituted in them.
+    fn lay_out(&self, plan: &Plan, tree: &str) -> io::Result<()> {
         let generated_dir = self.tmp.join(GENERATED);
         fs::create_dir(&generated_dir)?;
         if fs::exists(GENERATED)? {
             for file in fs::read_dir(GENERATED)? {
                 let file = file?;
-                let content = replace(&fs::read(file.path())?, ROOT, root);
+                let content = replace(&fs::read(file.path())?, TREE_PATH, tree);
                 fs::write(generated_dir.join(file.file_name()), content)?;
             }
         }
@@ -302,7 +312,7 @@ impl Wrapper {
             timed_out: output.timed_out,
             duration: output.duration,
             written: [output.stdout.total, output.stderr.total],
-            root: self.root.clone(),
+            tree: self.tree.clone(),
             tmp: self.tmp.clone(),
             left_behind: output.left_behind,
         };
@@ -310,10 +320,10 @@ impl Wrapper {
     }
 }
 
-/// Parses a plan, substituting these paths for [`ROOT`] and [`TMP`].
-fn parse_plan(json: &str, root: &str, tmp: &str) -> serde_json::Result<Plan> {
+/// Parses a plan, substituting these paths for [`ROOT`], [`TREE_PATH`] and [`TMP`].
+fn parse_plan(json: &str, root: &str, tree: &str, tmp: &str) -> serde_json::Result<Plan> {
     let mut json = json.to_owned();
-    for (placeholder, path) in [(ROOT, root), (TMP, tmp)] {
+    for (placeholder, path) in [(ROOT, root), (TREE_PATH, tree), (TMP, tmp)] {
         let quoted = serde_json::to_string(path)?;
         json = json.replace(placeholder, &quoted[1..quoted.len() - 1]);
     }
@@ -337,7 +347,7 @@ mod tests {
     #[test]
     fn paths_with_any_characters_replace_the_placeholders_of_a_plan() {
         let json = format!(r#"{{"directory":"{ROOT}/tree","links":["{TMP}"],"steps":[]}}"#);
-        let plan = parse_plan(&json, "/a\"b\\", "/t\n").unwrap();
+        let plan = parse_plan(&json, "/a\"b\\", "", "/t\n").unwrap();
         assert_eq!(plan.directory, Path::new("/a\"b\\/tree"));
         assert_eq!(plan.links, [Path::new("/t\n")]);
     }
@@ -351,7 +361,7 @@ mod tests {
                 timed_out: false,
                 duration: Duration::ZERO,
                 written: [0, 0],
-                root: "/".into(),
+                tree: "/".into(),
                 tmp: tmp.into(),
                 left_behind: Vec::new(),
             };

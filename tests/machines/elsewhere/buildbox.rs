@@ -1,8 +1,8 @@
 //! `--remote` with BuildBox, whose worker is sandboxed. Set `FLOTILLA_BUILDBOX` to the directory
 //! that contains its programs.
 
-use super::is_as_here;
 use super::site::Site;
+use super::{Running, is_as_here, sleepers};
 use support::{Fixture, says};
 
 const THERE: [&str; 3] = [
@@ -15,6 +15,10 @@ const SYSTEM: [&str; 4] = ["/usr", "/bin", "/lib", "/lib64"];
 
 /// Starts a server whose actions see these directories of this machine, where it has them.
 fn site(mounts: &[&str]) -> Site {
+    Site::start(&start_command(mounts))
+}
+
+fn start_command(mounts: &[&str]) -> String {
     let dir = std::env::var("FLOTILLA_BUILDBOX").unwrap();
     let mut line = format!("start_buildbox '{dir}'");
     for mount in mounts {
@@ -25,7 +29,7 @@ fn site(mounts: &[&str]) -> Site {
             ));
         }
     }
-    Site::start(&line)
+    line
 }
 
 #[test]
@@ -62,4 +66,47 @@ fn a_worker_without_a_c_library_is_explained() {
         ]
     };
     says(&site.ran(&tree.root(), &THERE), 5, &explanation);
+}
+
+#[test]
+#[ignore = "needs root, namespaces, /usr/sbin/nginx, $FLOTILLA_BUILDBOX"]
+fn a_run_behind_a_proxy_with_separate_storage_survives_a_restart() {
+    let mut site = site(&SYSTEM);
+    site.run("start_nginx");
+    let tree = sleepers();
+    tree.test("t7", "exit 1");
+    let storage = "FLOTILLA_RUNNER__REMOTE__STORAGE_URL=grpc://127.0.0.1:50063";
+    let args = [
+        "--remote=grpc://127.0.0.1:50062",
+        storage,
+        THERE[1],
+        THERE[2],
+    ];
+    let run = Running::until(site.runner(&tree.root(), &args), "(on 127.0.0.1:50062)");
+    site.run("pkill -KILL buildbox-casd && await grep -q 'Connection refuse[d]' site.log");
+    site.run(&start_command(&SYSTEM));
+    says(&run.end(), 1, &["30 tests: 29 passed, 1 failed"]);
+
+    for (port, reason) in [
+        (50062, "remote.storage-url"),
+        (50064, "remote.headers"),
+        (50065, "HTTP 502"),
+    ] {
+        let server = format!("--remote=grpc://127.0.0.1:{port}");
+        says(&site.ran(&tree.root(), &[&server, THERE[2]]), 5, &[reason]);
+    }
+}
+
+#[test]
+#[ignore = "needs root, namespaces, $FLOTILLA_BUILDBOX"]
+fn tests_that_need_a_service_leave_the_server_to_the_others() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let suite =
+        "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\nservice = 'sh serve {port}'";
+    tree.file("test/fetch/suite.toml", suite);
+    for number in 0..5 {
+        tree.file(&format!("test/fetch/t{number}.sh"), "");
+    }
+    let ran = site(&SYSTEM).ran(&tree.root(), &[&THERE[..], &["fetch", "mjsunit"]].concat());
+    says(&ran, 5, &["it needs a service", "1 passed"]);
 }

@@ -142,6 +142,23 @@ start_buildbox() {
   await listens 127.0.0.1 50061
 }
 
+# A proxy for BuildBox, with execution at port 50062 and storage at 50063. Port 50064 answers 401, and 50065 answers 502.
+start_nginx() {
+  cat >nginx.conf <<END
+daemon off; master_process off; pid nginx.pid; error_log stderr;
+events {}
+http {
+  access_log off; client_max_body_size 0;
+  server { listen 127.0.0.1:50062 http2; location ~ (Execution|Capabilities|Operations)/ { grpc_pass 127.0.0.1:50061; } }
+  server { listen 127.0.0.1:50063 http2; location ~ (Storage|ByteStream|ActionCache)/ { grpc_pass 127.0.0.1:50061; } }
+  server { listen 127.0.0.1:50064 http2; return 401; }
+  server { listen 127.0.0.1:50065 http2; location / { grpc_pass 127.0.0.1:1; } }
+}
+END
+  /usr/sbin/nginx -p "$dir" -c nginx.conf &
+  await listens 127.0.0.1 50065
+}
+
 while read -r line; do
   echo "+ $line"
   if eval "$line" </dev/null 3>&-; then echo ok >&3; else echo failed >&3; fi

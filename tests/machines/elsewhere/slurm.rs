@@ -27,8 +27,16 @@ fn until_nothing_is_left(site: &mut Site) {
 #[ignore = "needs root, namespaces, slurmctld, munged"]
 fn the_reports_are_those_of_a_local_run() {
     let mut site = site();
+    let store = [("FLOTILLA_RUNNER__LAUNCH__SLURM__STORE", site.path("store"))];
     is_as_here(
-        |root, args| site.ran(root, args),
+        |root, args| {
+            support::Ran(
+                site.runner(root, args)
+                    .envs(store.clone())
+                    .output()
+                    .unwrap(),
+            )
+        },
         &["--slurm=1", "--slurm-args=-c 2 -w node1"],
     );
     until_nothing_is_left(&mut site);
@@ -55,11 +63,15 @@ fn the_pilots_of_a_killed_runner_are_cancelled_whether_they_run_or_wait() {
     let mut site = site();
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "sleep 1000")]);
     let args = ["--slurm=5", "--slurm-args=-c 2", "--local-jobs=0"];
-    let mut run = Running::until(site.runner(&tree.root(), &args), ": pass");
-    site.run("squeue | grep PD");
+    site.run("mkdir -m 1777 scratch");
+    let mut command = site.runner(&tree.root(), &args);
+    command.env("TMPDIR", site.path("scratch"));
+    let mut run = Running::until(command, ": pass");
+    site.run("squeue | grep PD && find scratch cache -name store | grep .");
     run.process.kill().unwrap();
     run.process.wait().unwrap();
     until_nothing_is_left(&mut site);
+    site.run("! find scratch cache -name store | grep .");
 }
 
 #[test]

@@ -296,6 +296,41 @@ fn a_damaged_program_of_the_pilots_is_replaced() {
     says(&by_slurm(&desk, &env), 0, &["1 on slurm-1"]);
 }
 
+#[test]
+fn a_pilot_removes_its_inputs_unless_a_store_is_set() {
+    let desk = with_slurm();
+    desk.install(
+        "start-pilot",
+        r#"(TMPDIR=$SITE/node SLURM_ARRAY_TASK_ID=1 sh $(cat "$SITE/job"); touch "$SITE/over") >/dev/null 2>&1 &"#,
+    );
+    fs::create_dir(desk.home.path("node")).unwrap();
+    let store = desk.home.path("kept");
+    let setting = (
+        "FLOTILLA_RUNNER__LAUNCH__SLURM__STORE",
+        store.to_str().unwrap(),
+    );
+    for env in [&[("LAST", "echo 81")][..], &[("LAST", "echo 81"), setting]] {
+        says(&by_slurm(&desk, env), 0, &["1 on slurm-1"]);
+        until("the pilot ends", || {
+            fs::remove_file(desk.home.path("over")).is_ok()
+        });
+        assert_eq!(fs::read_dir(desk.home.path("node")).unwrap().count(), 0);
+        assert!(!desk.home.path("cache/flotilla/worker").exists());
+        assert_eq!(store.exists(), env.contains(&setting));
+    }
+}
+
+#[test]
+#[cfg(feature = "remote")]
+fn unencrypted_storage_beside_an_encrypted_server_is_refused() {
+    let storage = ("FLOTILLA_RUNNER__REMOTE__STORAGE_URL", "grpc://127.0.0.1:2");
+    says(
+        &Desk::new().ran(&["--remote=grpcs://127.0.0.1:1"], &[storage]),
+        2,
+        &["remote.storage-url must"],
+    );
+}
+
 /// Runs the test with a program that is kept in `place/bin`.
 type Placing = fn(&Desk) -> Ran;
 

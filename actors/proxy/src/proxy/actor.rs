@@ -186,8 +186,11 @@ impl PeerProxy {
         }
     }
 
-    /// Returns why no peer can run this particular test, if so.
-    fn why_local_only(&self, case: &TestCase) -> Option<String> {
+    /// Returns why this peer cannot run this particular test, if so.
+    fn why_unsent(&self, case: &TestCase) -> Option<String> {
+        if case.service.is_some() && matches!(self.target.reach, Reach::Gateway) {
+            return Some("it needs a service, which remote actions do not support".into());
+        }
         if let Some(name) = case.env.keys().find(|name| !is_passed_on(name)) {
             return Some(format!("it sets {name}, which other machines reserve"));
         }
@@ -496,7 +499,7 @@ impl Handler<MadeCases> for PeerProxy {
                 self.changed.insert(lease, changed);
             }
             if let Ok(case) = &case
-                && let Some(reason) = self.why_local_only(case)
+                && let Some(reason) = self.why_unsent(case)
             {
                 self.input(Input::Unsent(lease, reason), context);
             }
@@ -660,6 +663,7 @@ impl Handler<GatewayEvent> for PeerProxy {
                 self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
                 self.input(Input::Transferred(unpacked), context);
             }
+            GatewayEvent::Queued(is_queued) => self.input(Input::Queued(is_queued), context),
             GatewayEvent::Notice(text) => self.report(ProxyEventKind::Notice(text)),
             GatewayEvent::Outdated(reason) => self.input(Input::Outdated(reason), context),
             GatewayEvent::Failed {

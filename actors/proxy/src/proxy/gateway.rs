@@ -58,6 +58,8 @@ pub enum GatewayEvent {
         /// The size before compression, in bytes.
         unpacked: u64,
     },
+    /// Whether all work is waiting in the service's queue.
+    Queued(bool),
     /// An input has changed since the scan. This is the last event.
     Outdated(String),
     /// A status message that is displayed after the peer's name.

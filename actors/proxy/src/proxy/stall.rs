@@ -41,6 +41,9 @@ pub(super) struct StallWatch {
     allowance: Duration,
     /// Whether the peer has been shared at any point since it last made progress.
     shared: bool,
+    /// Whether a gateway is waiting in its service's queue, which does not count as `waited`.
+    pub(super) is_queued: bool,
+    time_queued: Duration,
 }
 
 impl StallWatch {
@@ -78,6 +81,16 @@ impl StallWatch {
 
     /// Counts one [`TICK`] of waiting. Returns an error message if the peer has timed out.
     pub(super) fn tick(&mut self, awaited: Awaited) -> Option<String> {
+        if self.is_queued {
+            self.time_queued += TICK;
+            let limit = self.timeout.saturating_mul(QUEUE_FACTOR);
+            return (self.time_queued > limit).then(|| {
+                format!(
+                    "it started no action in {} s (remote.platform, peer-timeout)",
+                    limit.as_secs()
+                )
+            });
+        }
         self.waited += TICK;
         self.shared |= awaited == Awaited::Slot;
         let (factor, what) = match awaited {

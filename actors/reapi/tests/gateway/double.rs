@@ -36,8 +36,10 @@ pub enum Fault {
     Short(u32),
     /// All blobs are evicted before it.
     Evicted,
-    /// The action ends with this status.
+    /// The action ends with this status, and without a result.
     Status(Code),
+    /// The action ends with this status after its command has finished.
+    LateStatus(Code),
 }
 
 #[derive(Default)]
@@ -279,15 +281,16 @@ impl execution_server::Execution for Double {
             .await
             .unwrap()?;
         let status = match fault {
-            Some(Fault::Status(code)) => Some(rpc::Status {
+            Some(Fault::Status(code) | Fault::LateStatus(code)) => Some(rpc::Status {
                 code: code.into(),
                 message: "no disk".into(),
                 details: Vec::new(),
             }),
             _ => None,
         };
+        let is_lost = matches!(fault, Some(Fault::Status(_)));
         let value = ExecuteResponse {
-            result: Some(result),
+            result: (!is_lost).then_some(result),
             status,
             ..ExecuteResponse::default()
         }

@@ -26,7 +26,7 @@ use flotilla_messages::{
     Arg, Exit, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams, TestCase,
 };
 use flotilla_proxy::proxy::{Gateway, GatewayEvent, GatewayJob};
-use flotilla_reapi::{CacheUse, RemoteGateway, RemoteSettings};
+use flotilla_reapi::{Address, CacheUse, RemoteGateway, RemoteSettings};
 use flotilla_store::inputs::{Selection, StatCache, scan};
 use tokio::sync::mpsc::unbounded_channel;
 use tonic::Code;
@@ -61,9 +61,13 @@ impl Site {
         let runner = root.path().join("runner");
         let program = env!("CARGO_BIN_EXE_wrap-action");
         fs::write(&runner, format!("#!/bin/sh\nexec '{program}' \"$@\"\n")).unwrap();
-        let settings = RemoteSettings {
+        let address = Address {
             authority: address.to_string(),
             tls: false,
+        };
+        let settings = RemoteSettings {
+            server: address.clone(),
+            storage: address,
             instance: "main".into(),
             headers: [("token".into(), "secret".into())].into(),
             ca: None,
@@ -384,21 +388,23 @@ async fn faults_of_the_server_are_mended_or_are_no_verdict() {
         (Fault::Short(8), 1),
         (Fault::Forgotten, 2),
         (Fault::Evicted, 1),
+        (Fault::Status(Code::Unavailable), 2),
+        (Fault::LateStatus(Code::Unavailable), 1),
     ] {
         site.double.state().faults.push(fault);
         assert_eq!(site.stdout(script("echo a")).await, "a\n");
         assert_eq!(site.executions(), executions, "{fault:?}");
     }
-    for code in [
-        Code::Internal,
-        Code::DeadlineExceeded,
-        Code::ResourceExhausted,
+    for (code, executions) in [
+        (Code::Internal, 3),
+        (Code::DeadlineExceeded, 1),
+        (Code::InvalidArgument, 1),
+        (Code::PermissionDenied, 1),
     ] {
-        site.double.state().faults.push(Fault::Status(code));
-        assert_eq!(
-            site.executor_error(script("exit 1")).await,
-            format!("it returned {code:?}: no disk")
-        );
+        site.double.state().faults = vec![Fault::Status(code); executions];
+        let error = site.executor_error(script("exit 1")).await;
+        assert!(error.ends_with(&format!("{code:?}: no disk")), "{error}");
+        assert_eq!(site.executions(), executions, "{code:?}");
     }
     assert!(
         site.executor_error(script("kill -9 $PPID"))
@@ -426,10 +432,7 @@ async fn a_server_that_cannot_run_the_tests_is_given_up_with_the_reason() {
             .unwrap_err()
             .contains("does not work there (remote.platform): sh exited with code 127")
     );
-    site.double
-        .state()
-        .faults
-        .push(Fault::Status(Code::Internal));
+    site.double.state().faults = vec![Fault::Status(Code::Internal); 3];
     assert_eq!(
         site.run(script("")).await.unwrap_err(),
         "the server cannot run an action: it returned Internal: no disk"
@@ -497,4 +500,36 @@ async fn a_test_runs_if_the_cache_has_lost_its_output_or_may_not_be_read() {
     site.double.state().denies_cache = true;
     assert_eq!(site.stdout(script("echo a")).await, "a\n");
     assert_eq!(site.executions(), 3);
+}
+
+#[tokio::test]
+async fn blobs_go_to_the_address_of_the_storage() {
+    let mut site = Site::new(Sha256, false);
+    let storage = Site::new(Sha256, false);
+    site.settings.storage = storage.settings.server;
+    // These two servers share nothing, so the action lacks its inputs.
+    site.executor_error(script("")).await;
+    assert!(site.double.state().blobs.is_empty() && !storage.double.state().blobs.is_empty());
+
+    site.settings.storage.authority = "127.0.0.1:1".into();
+    assert!(
+        site.run(script(""))
+            .await
+            .unwrap_err()
+            .contains("remote.storage-url")
+    );
+}
+
+#[tokio::test]
+async fn paths_behind_a_symlinked_tree_are_translated() {
+    let mut site = Site::new(Sha256, false);
+    let runner = site.root.path().join("runner");
+    let link = "mv tree-of-flotilla cached; ln -s cached tree-of-flotilla; exec ";
+    fs::write(
+        &runner,
+        fs::read_to_string(&runner).unwrap().replace("exec ", link),
+    )
+    .unwrap();
+    let wanted = format!("{}/t/small\n", site.root.path().display());
+    assert_eq!(site.stdout(script("realpath t/small")).await, wanted);
 }

@@ -37,6 +37,12 @@ pub enum ExecutorsError {
     #[cfg(feature = "remote")]
     #[error("remote.ca and remote.certificate need an address that begins with grpcs://")]
     NoTls,
+    /// The storage would get the server's credentials in clear text, or has another instance.
+    #[cfg(feature = "remote")]
+    #[error(
+        "remote.storage-url must begin with grpcs:// if the server's address does, and cannot name another instance"
+    )]
+    StorageUrl,
     /// This program was built without the `remote` feature.
     #[cfg(not(feature = "remote"))]
     #[error(
@@ -207,7 +213,7 @@ fn gateway(
 ) -> Result<Arc<dyn Gateway>, ExecutorsError> {
     use std::num::NonZeroU16;
 
-    use flotilla_reapi::{CacheUse, RemoteGateway, RemoteSettings};
+    use flotilla_reapi::{Address, CacheUse, RemoteGateway, RemoteSettings};
 
     use crate::request::CacheMode;
 
@@ -220,15 +226,30 @@ fn gateway(
     if !url.tls && (ca.is_some() || certificate.is_some()) {
         return Err(ExecutorsError::NoTls);
     }
-    if !url.tls && !remote.headers.is_empty() && !is_loopback(&url.authority) {
+    let storage = remote
+        .storage_url
+        .map_or(url.clone(), |storage| storage.value);
+    if (url.tls && !storage.tls) || !["", &url.instance].contains(&&*storage.instance) {
+        return Err(ExecutorsError::StorageUrl);
+    }
+    let is_exposed = |url: &&RemoteUrl| !url.tls && !is_loopback(&url.authority);
+    if !remote.headers.is_empty()
+        && let Some(url) = [&url, &storage].into_iter().find(is_exposed)
+    {
         notice!(
             "runner: warning: remote.headers are sent to {} unencrypted\nhelp: use grpcs://",
             url.authority
         );
     }
     Ok(Arc::new(RemoteGateway::new(RemoteSettings {
-        authority: url.authority,
-        tls: url.tls,
+        server: Address {
+            authority: url.authority,
+            tls: url.tls,
+        },
+        storage: Address {
+            authority: storage.authority,
+            tls: storage.tls,
+        },
         instance: url.instance,
         headers: remote.headers,
         ca,

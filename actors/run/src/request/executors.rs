@@ -84,8 +84,8 @@ table! {
         connect: Option<String>,
         /// Directory that the nodes share with this machine [default: ~/.cache/flotilla].
         directory: Option<PathBuf>,
-        /// Directory on the nodes in which to store the inputs [default:
-        /// ~/.cache/flotilla/worker/HOSTNAME].
+        /// Directory on the nodes in which to store the inputs between runs [default: a temporary
+        /// directory, which is removed].
         store: Option<String>,
     }
 }
@@ -95,6 +95,9 @@ table! {
     struct RemoteTable {
         /// Server URL, in the form `grpc[s]://HOST[:PORT][/INSTANCE]`.
         url: Option<Checked<RemoteUrl>>,
+        /// URL of the server's storage and action cache, which share its instance and credentials
+        /// [default: the server's address].
+        storage_url: Option<Checked<RemoteUrl>>,
         /// Number of tests to run on the server concurrently [default: 32].
         jobs: Option<NonZeroU16>,
         /// How the action cache is used [default: off].

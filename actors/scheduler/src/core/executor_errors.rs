@@ -24,9 +24,6 @@ use super::table::Index;
 /// A peer is quarantined after this many consecutive leases end in
 /// [`ExecutorError`](flotilla_pool::executor::LeaseResult::ExecutorError).
 const MAX_EXECUTOR_ERRORS: u32 = 3;
-/// A peer is quarantined if a test cannot be sent to it while more than this many wait to be
-/// reassigned. It then costs more than it saves, since each peer is offered every one of them.
-const MAX_REFUSED_TESTS: usize = 1000;
 
 impl SchedulerCore {
     /// Handles a test that an executor cannot run because of a problem with its machine.
@@ -48,21 +45,9 @@ impl SchedulerCore {
         }
     }
 
-    /// Handles a test that cannot be sent to a peer.
-    pub(super) fn on_unsent(&mut self, leased: &Leased, reason: &str, effects: &mut Vec<Effect>) {
-        self.on_refusal(leased, reason, effects);
-        if self.further.queued(Section::Reassigned).len() > MAX_REFUSED_TESTS
-            && let Place::Peer(peer) = self.executors.place(leased.executor)
-        {
-            let why =
-                format!("more than {MAX_REFUSED_TESTS} tests need files that it lacks: {reason}");
-            self.quarantine(&peer, &why, effects);
-        }
-    }
-
     /// Leaves a test that a peer cannot run to other executors. If this machine cannot run it, the
     /// attempt is given up, as it would be in a run without peers.
-    fn on_refusal(&mut self, leased: &Leased, reason: &str, effects: &mut Vec<Effect>) {
+    pub(super) fn on_refusal(&mut self, leased: &Leased, reason: &str, effects: &mut Vec<Effect>) {
         let index = leased.index;
         let place = self.executors.place(leased.executor);
         self.further.put_back(index);

@@ -4,6 +4,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Bound::{self, Excluded, Unbounded};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{CrossCheck, Finding, InfraError};
@@ -98,6 +99,8 @@ pub(super) struct FurtherAttempts {
     /// How many results of each executor are queued for a check.
     unchecked: BTreeMap<ExecutorId, usize>,
     arrivals: u64,
+    /// For each executor, a position up to which it has refused all reassigned tests.
+    refused_until: BTreeMap<ExecutorId, Position>,
 }
 
 impl FurtherAttempts {
@@ -186,6 +189,27 @@ impl FurtherAttempts {
         self.queue[section as usize].values().copied()
     }
 
+    /// Returns where an executor starts to look for a test in a section. It may have refused
+    /// thousands of reassigned tests, and looking at them again each time would be quadratic.
+    fn skip_refused(&mut self, id: ExecutorId, section: Section) -> Bound<Position> {
+        if section != Section::Reassigned {
+            return Unbounded;
+        }
+        let mut start = self
+            .refused_until
+            .get(&id)
+            .copied()
+            .map_or(Unbounded, Excluded);
+        for (position, index) in self.queue[section as usize].range((start, Unbounded)) {
+            if !self.open[index].trail.refusals.contains_key(&id) {
+                break;
+            }
+            self.refused_until.insert(id, *position);
+            start = Excluded(*position);
+        }
+        start
+    }
+
     /// Returns the tests of a section, both queued and leased.
     pub(super) fn open(&self, section: Section) -> Vec<Index> {
         let tests = self.open.keys().copied();
@@ -214,9 +238,10 @@ impl SchedulerCore {
     /// Leases the first test of a section that this executor may take. Returns whether there was
     /// one.
     pub(super) fn lease_further(&mut self, now: Instant, id: ExecutorId, section: Section) -> bool {
-        let next = self
-            .further
-            .queued(section)
+        let start = self.further.skip_refused(id, section);
+        let queued = self.further.queue[section as usize].range((start, Unbounded));
+        let next = queued
+            .map(|(_, index)| *index)
             .find(|&index| self.may_take(id, index));
         if let Some(index) = next {
             self.lease(now, id, index);

@@ -391,7 +391,7 @@ impl SchedulerCore {
             LeaseResult::ExecutorError { reason } => {
                 self.on_executor_error(&leased, &reason, effects);
             }
-            LeaseResult::Unsent { reason } => self.on_unsent(&leased, &reason, effects),
+            LeaseResult::Unsent { reason } => self.on_refusal(&leased, &reason, effects),
         }
         if !self.table.is_done(index) {
             self.leases.count_attempt(index, leased.attempt);

@@ -22,8 +22,9 @@ const MIN_WAIT_TO_MOVE: f64 = 0.1;
 const LATE_FACTOR: f64 = 3.0;
 /// The minimum time in seconds before a test is considered late.
 const MIN_LATE_THRESHOLD: f64 = 1.0;
-/// The time in seconds before a test is considered late, if no test has finished yet.
-const LATE_UNMEASURED: f64 = 10.0;
+/// The maximum time in seconds before a test is considered late. It also applies if no test has
+/// finished yet.
+const MAX_LATE_THRESHOLD: f64 = 10.0;
 
 /// Maximum number of tests that one sweep steals. This bounds the time spent on one input.
 const MAX_PER_SWEEP: u64 = 2048;
@@ -171,9 +172,10 @@ impl SchedulerCore {
         }
         let typical = self.typical.seconds();
         let allowed = if self.typical.is_measured() {
-            (LATE_FACTOR * self.table.length(leased.index).seconds(typical)).max(MIN_LATE_THRESHOLD)
+            (LATE_FACTOR * self.table.length(leased.index).seconds(typical))
+                .clamp(MIN_LATE_THRESHOLD, MAX_LATE_THRESHOLD)
         } else {
-            LATE_UNMEASURED
+            MAX_LATE_THRESHOLD
         };
         // Time spent behind other tests in the executor's queue does not count as lateness.
         let ahead = executor.queue_seconds(executor.rate(now, typical));

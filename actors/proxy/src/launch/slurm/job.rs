@@ -62,12 +62,37 @@ rm -rf "$dir" || { exec >&- 2>&-; sleep 30; rm -rf "$dir"; }
 /// The batch script, which takes the job directory and additional worker options. The runner is
 /// listening before any pilot is submitted, so a pilot that cannot reach it releases its node
 /// quickly.
+///
+/// Unless the first option is `--store`, the inputs go to a temporary directory, because a copy for
+/// each pilot would exhaust the quota of a shared home. The SIGTERM of `scancel` may arrive while
+/// that directory is being removed.
 const PILOT: &str = r#"#!/bin/sh
 dir=$1; shift
 platform=$(uname -m)-$(uname -s | tr A-Z a-z)
 [ -x "$dir/runner-$platform" ] || { echo "there is no runner for $platform (launch.worker-binaries)"; exit 1; }
-exec "$dir/runner-$platform" --subcommand=worker --join-secret-file="$dir/token" --join-wait=10 \
-  --pilot="$SLURM_ARRAY_TASK_ID" --jobs="${SLURM_CPUS_ON_NODE:-1}" "$@"
+worker() {
+  exec "$dir/runner-$platform" --subcommand=worker --join-secret-file="$dir/token" --join-wait=10 \
+    --pilot="$SLURM_ARRAY_TASK_ID" --jobs="${SLURM_CPUS_ON_NODE:-1}" "$@"
+}
+case $1 in --store=*) worker "$@" ;; esac
+
+temporary=
+make_temporary() {
+  temporary=$(mktemp -d "$1.XXXXXX") && touch "$temporary/program" && chmod u+x "$temporary/program" ||
+    { echo "cannot write to ${1%/*}: set launch.slurm.store"; exit 1; }
+}
+trap 'trap "" HUP INT TERM; [ -z "$temporary" ] || { chmod -R u+rwX "$temporary"; rm -rf "$temporary"; }' EXIT
+trap 'trap "" HUP INT TERM; kill $! 2>/dev/null; wait; exit 1' HUP INT TERM
+make_temporary "${TMPDIR:-/tmp}/flotilla"
+# Engines cannot start from a noexec mount, and files in memory count towards the job's limit.
+if [ ! -x "$temporary/program" ] || stat -f -c %T "$temporary" | grep -qxE 'tmpfs|ramfs'; then
+  rm -rf "$temporary"
+  make_temporary "$dir"
+fi
+# Root's tests run as another user.
+[ "$(id -u)" != 0 ] || chmod o+x "$temporary"
+worker --store="$temporary/store" "$@" &
+wait $!
 "#;
 
 /// A submitted job. Dropping it cancels the job.

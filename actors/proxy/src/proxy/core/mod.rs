@@ -92,6 +92,8 @@ pub enum Input {
     Made(Vec<(LeaseId, Made)>),
     /// The case for this lease must not be sent, for this reason. Precedes [`Input::Made`].
     Unsent(LeaseId, String),
+    /// Whether all of a gateway's work is waiting in its service's queue.
+    Queued(bool),
     /// The scheduler withdraws these leases.
     Withdraw(Vec<LeaseId>),
     /// The scheduler has dismissed this peer, or the run is over.
@@ -302,6 +304,7 @@ impl ProxyCore {
                 }));
             }
             Input::Suspected(_) => {}
+            Input::Queued(is_queued) => self.stall.is_queued = is_queued,
             Input::Tick => self.tick(effects),
             Input::Transferred(bytes) => self.stall.credit_transfer(bytes),
             Input::Made(made) => self.made(made, effects),

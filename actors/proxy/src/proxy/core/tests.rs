@@ -596,3 +596,20 @@ proptest! {
         prop_assert_eq!(overs, 1);
     }
 }
+
+#[test]
+fn time_in_a_services_queue_has_its_own_limit() {
+    let lasts = |queued_seconds| {
+        let mut bench = Bench::serving();
+        bench.give(1);
+        let seconds = bench.lasts(|bench, second| {
+            bench.core.handle(
+                Input::Queued((1..=queued_seconds).contains(&second)),
+                &mut Vec::new(),
+            );
+        });
+        seconds.unwrap()
+    };
+    assert_eq!(lasts(100), lasts(0) + 100);
+    assert!((300..=302).contains(&lasts(1000)));
+}

@@ -256,3 +256,22 @@ fn the_rerun_of_a_suspect_runs_alone() {
     assert!(run.all.ends_run());
     assert!(run.all.verdicts().iter().all(|verdict| verdict.as_expected));
 }
+
+#[test]
+fn a_peer_stays_however_many_tests_cannot_be_sent_to_it() {
+    let mut run = Run::new();
+    run.join(BOB, 1);
+    run.find(plain(0..1200));
+    for lease in 1..1200 {
+        run.answer(
+            BOB,
+            lease,
+            LeaseResult::Unsent {
+                reason: "it needs a service".into(),
+            },
+        );
+    }
+    assert_eq!(run.tests_at(BOB), [1199]);
+    run.join(HERE, 1);
+    assert_eq!(run.tests_at(HERE), [0]);
+}
