@@ -5,7 +5,8 @@ declare -A packages=(
   [pkill]=procps [python3]=python3 [qemu-aarch64-static]=qemu-user-static [rhino]=rhino [slurmctld]=slurm-wlm
   [ssh-keygen]=openssh-client [sshd]=openssh-server [unshare]=util-linux [unzip]=unzip [wine]=wine
   [x86_64-w64-mingw32-gcc]=gcc-mingw-w64-x86-64-win32 [podman]=podman [catatonit]=catatonit [debootstrap]=debootstrap
-  [runc]=runc [systemd-analyze]=systemd
+  [runc]=runc [systemd-analyze]=systemd [nginx]=nginx-light [valgrind]=valgrind [qemu-aarch64]=qemu-user
+  [aarch64-linux-gnu-gcc]=crossbuild-essential-arm64
 )
 missing=()
 for program in "${!packages[@]}"; do

@@ -249,6 +249,15 @@ impl TestReport {
         self.as_expected && !self.earlier.is_empty()
     }
 
+    /// Whether the test ran as expected at once, and it or one of its subtests failed. The outcome
+    /// of a file whose failing subtests are all listed is still PASS.
+    pub fn is_known_failure(&self) -> bool {
+        let mut subtests = self.subtests().into_iter().flat_map(|all| &all.results);
+        let has_failed =
+            self.verdict().is_failure() || subtests.any(|subtest| subtest.status.is_failure());
+        self.as_expected && !self.flaky() && has_failed
+    }
+
     /// Whether the test is flaky and has crashed, outside V8's and Node's suites. Data races and
     /// memory errors rarely recur, so a successful retry says little.
     pub fn is_flaky_crash(&self) -> bool {

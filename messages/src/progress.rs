@@ -239,7 +239,7 @@ impl Progress {
                 });
             } else if report.outcome == Outcome::Skip {
                 counts.skipped += 1;
-            } else if report.verdict().is_failure() {
+            } else if report.is_known_failure() {
                 counts.known_failures += 1;
             }
             return;

@@ -222,7 +222,10 @@ fn has_uuid(word: &str) -> bool {
 
 /// Whether a word is a path, or a file name with a line number.
 fn is_path(word: &str) -> bool {
-    let (file, after) = word.rsplit_once(':').unwrap_or((word, ""));
+    let (file, after) = word
+        .trim_end_matches(':')
+        .rsplit_once(':')
+        .unwrap_or((word, ""));
     let has_line = file.contains('.') && after.starts_with(|char: char| char.is_ascii_digit());
     let name = word.rsplit_once(['/', '\\']).map(|(_, name)| name);
     let is_absolute = word.starts_with(['/', '$']) && word.matches('/').count() > 1;
@@ -255,6 +258,12 @@ mod tests {
                 "{message}"
             );
         }
+    }
+
+    #[test]
+    fn a_bare_file_name_with_a_line_is_not_part_of_the_cause() {
+        let reason = Reason::from("error: a.js:3: index 1 is out of range");
+        assert_eq!(reason.cause(), "error: FILE index N is out of range");
     }
 
     #[test]

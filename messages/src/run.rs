@@ -170,8 +170,7 @@ pub struct Counts {
     pub flaky: u64,
     /// The subset of `flaky` that [fail the run](crate::TestReport::fails_as_flaky).
     pub flaky_failures: u64,
-    /// Known failures: the subset of `expected` that failed, crashed or timed out, excluding flaky
-    /// tests.
+    /// The subset of `expected` that are [known failures](crate::TestReport::is_known_failure).
     pub known_failures: u64,
     /// The subset of `expected` that skipped themselves ([`Outcome::Skip`]).
     pub skipped: u64,

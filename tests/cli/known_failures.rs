@@ -277,7 +277,11 @@ fn common_mistakes_get_advice() {
     says(&tree.subcommand(&["replay"]), 2, &["runner runs replay"]);
     says(&tree.subcommand(&["watch"]), 2, &["runner --watch"]);
     says(&tree.subcommand(&["bisct"]), 2, &["runner bisect"]);
-    says(&tree.subcommand(&["--shell=sh -s"]), 5, &["--extra-flags"]);
+    says(
+        &tree.subcommand(&["--shell=sh -s", "--junit=r.xml"]),
+        5,
+        &["--extra-flags"],
+    );
     says(&tree.subcommand(&["diff", "last"]), 3, &["could not start"]);
     tree.file("runner.toml", "engine = 'sh'");
     says(&tree.subcommand(&[]), 2, &["'shell'"]);

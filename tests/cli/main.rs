@@ -21,6 +21,7 @@ mod expectations;
 mod failures;
 mod false_passes;
 mod familiar_commands;
+mod first_steps;
 mod fork_server;
 mod golden;
 mod history;

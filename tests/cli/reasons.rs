@@ -147,7 +147,8 @@ fn the_page_names_the_commit_says_since_when_a_test_fails_and_compares_only_comm
     let since = |test: &str| &data["texts"][data["since"][test].as_u64().unwrap_or(0) as usize];
     let of_a = since("0").as_str().unwrap();
     assert!(
-        of_a.starts_with("New failure since run 1 of") && of_a.contains(&good),
+        of_a.starts_with("New: it passed in its last run. It passed in run 1 of")
+            && of_a.contains(&good),
         "{of_a}"
     );
     assert_eq!(since("1"), "");

@@ -353,3 +353,85 @@ fn the_slowest_tests_come_with_commands_to_paste_and_before_the_summary() {
         );
     }
 }
+
+#[test]
+fn the_console_and_the_reports_header_and_tabs_agree() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "files = '*.sh'\ncommand = 'sh {file}'\njudge.subtests = 'tap'",
+    );
+    let mut list = "s/skipped SKIP\ns/crashes CRASH\n".to_owned();
+    let flaky = "[ $FLOTILLA_ATTEMPT = 2 ] || printf 'not '";
+    for (name, first, second, is_listed) in [
+        ("passes", "ok", "", false),
+        ("skipped", "ok", "", false),
+        ("crashes", "ok", "kill -SEGV $$", false),
+        ("known", "not ok", "", true),
+        ("fixed", "ok", "", true),
+        ("fails", "not ok", "printf 'not '", true),
+        ("flaky", "not ok", flaky, true),
+    ] {
+        tree.file(
+            &format!("test/s/{name}.sh"),
+            format!("echo 1..2; echo {first} 1 gadget\n{second}\necho ok 2 b"),
+        );
+        if is_listed {
+            list += &format!("s/{name} :: \"gadget\" FAIL\n");
+        }
+    }
+    tree.file("known-failures.txt", list);
+    let ran = tree.subcommand(&["--retries=1", "--stacks=0", "--html=r.html"]);
+    let page = fs::read_to_string(tree.path("r.html")).unwrap();
+    let data = &page[page.find(">{\"").unwrap() + 1..];
+    let data: serde_json::Value =
+        serde_json::from_str(data.split("</script>").next().unwrap()).unwrap();
+    let text =
+        |index: &serde_json::Value| data["texts"][index.as_u64().unwrap() as usize].to_string();
+    let rows = data["tests"].as_array().unwrap().iter();
+    let rows =
+        Vec::from_iter(rows.map(|row| String::from_iter(row.as_array().unwrap().iter().map(text))));
+    for (category, count, label) in [
+        ("passed", 1, "passed,"),
+        ("failed", 1, "failed"),
+        ("unexpected_pass", 1, "passed unexpectedly"),
+        ("expected_failure", 2, "known failures"),
+        ("flaky", 1, "flaky"),
+        ("skipped", 1, "skipped"),
+    ] {
+        assert!(
+            summary(&ran).contains(&format!("{count} {label}")),
+            "{}",
+            ran.all()
+        );
+        assert_eq!(data["counts"][category], count, "{category}");
+        let in_category = rows
+            .iter()
+            .filter(|row| row.contains(&format!("\"{category}\"")));
+        assert_eq!(in_category.count(), count, "{category}");
+    }
+    let known = data["causes"]["known"].as_array().unwrap().iter();
+    assert_eq!(
+        known.flat_map(|cause| cause[1].as_array().unwrap()).count(),
+        2
+    );
+    assert!(
+        rows.iter()
+            .any(|row| row.contains("\"XFAIL\"") && row.contains("gadget")),
+        "{rows:?}"
+    );
+    assert!(!page.contains("expected PASS, got FAIL"));
+    let slots = data["machines"][0]["slots"].as_array().unwrap().iter();
+    let mut timeline = slots.flat_map(|slot| slot.as_array().unwrap());
+    assert!(timeline.any(|span| {
+        let row = &rows[span[0].as_u64().unwrap() as usize];
+        row.contains("known\"") && text(&span[3]) == "\"XFAIL\""
+    }));
+
+    tree.subcommand(&["--write-expectations", "--stacks=0", "--html=r.html"]);
+    assert!(
+        fs::read_to_string(tree.path("r.html"))
+            .unwrap()
+            .contains("3 new results recorded")
+    );
+}

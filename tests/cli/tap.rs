@@ -64,12 +64,16 @@ fn a_subtest_that_fails_in_one_variant_is_not_tolerated_in_another() {
         text(&tree, "known.txt").split_once('\n').unwrap().1,
         "s/a (ion) :: \"jit\" FAIL\n"
     );
-    says(&tree.subcommand(&[]), 0, &["2 passed"]);
+    says(
+        &tree.subcommand(&[]),
+        0,
+        &["2 tests: 1 passed, 1 known failure"],
+    );
     tree.file("broken", "");
     says(
         &tree.subcommand(&[]),
         1,
-        &["FAIL  s/a (default)", "1 passed"],
+        &["FAIL  s/a (default)", "1 known failure"],
     );
 
     tree.file("test/s/a.sh", "echo 1..1; echo ok jit");
@@ -119,7 +123,7 @@ fn the_test_runner_of_node_needs_no_script() {
         ],
     );
     tree.subcommand(&["--write-expectations"]);
-    says(&tree.subcommand(&[]), 0, &["1 test: 1 passed"]);
+    says(&tree.subcommand(&[]), 0, &["1 test: 1 known failure"]);
     tree.file(
         "test/s/a.mjs",
         source.replace("#1', () => {", "#1', () => { throw 1;"),

@@ -242,7 +242,7 @@ fn settings_without_effect_are_reported_with_their_line() {
     let expect = "[[expect]]\ntests = ['a', 'b']\noutcomes = 'PASS'\n";
     tree.file(
         "test/own/suite.toml",
-        FILES.replace("{file}", "{file} | cat") + expect,
+        format!("\nfiles = '*.sh'\ncommand = ['sh', '{{file}}', '|', 'cat']\n{expect}"),
     );
     let warnings = "runner: warning: test/own/suite.toml:3: '|' is passed as an argument: no shell runs the command\n\
                     runner: warning: test/own/suite.toml:5: 'b' matches no test\n";

@@ -82,7 +82,8 @@ pub fn hide_rare_options(command: Command) -> Command {
 
 /// Options that users may expect but this runner lacks (space-separated), each with the alternative
 /// to use.
-const TIPS: [(&str, &str); 13] = [
+const TIPS: [(&str, &str); 14] = [
+    ("--dry-run", "--list prints the tests without running them"),
     ("-q", "--quiet prints only failures and the summary"),
     (
         "--remote-jobs",
@@ -93,7 +94,7 @@ const TIPS: [(&str, &str); 13] = [
         "launch.worker-binaries is a key of runner.toml; for one run, set FLOTILLA_RUNNER__LAUNCH__WORKER_BINARIES",
     ),
     (
-        "-k -R --gtest_filter",
+        "-k -R --grep --gtest_filter",
         "'runner WORD' runs the tests whose names contain WORD; -E takes an expression",
     ),
     ("--engine", "--shell selects the engine to test"),

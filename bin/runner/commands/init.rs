@@ -21,6 +21,7 @@ use walkdir::WalkDir;
 use super::error::CommandError;
 use super::host::{EngineCommand, check_wpt, probe_host_file};
 use super::output::{create, print};
+use super::test_folder::TestFolder;
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::{Mode, resolve};
 
@@ -99,6 +100,17 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         .shell
         .filter(|shell| shell != BUILTIN)
         .map(PathBuf::from);
+    let folder = if project.has_known_tests() {
+        None
+    } else {
+        TestFolder::find(&root)
+    };
+    if let Some(folder) = &folder {
+        project.has_suites = true;
+        if !folder.is_javascript() {
+            project.shells.clear();
+        }
+    }
     let host = match shell.or(configured) {
         Some(shell) => project.set_and_probe_engine(shell, &root, environment)?,
         None => project.find_and_probe_engine(environment)?,
@@ -132,6 +144,16 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     print(&text)?;
 
     let mut steps = project.next_steps(&root);
+    if let Some(folder) = folder {
+        print(&folder.suggestion(!project.shells.is_empty()))?;
+        steps.insert(
+            0,
+            (
+                "save the suite.toml, then: runner".into(),
+                "see which tests fail".into(),
+            ),
+        );
+    }
     if project.wpt.is_some() && project.has_host {
         print("\n")?;
         let results = check_wpt(environment)?;
@@ -189,7 +211,7 @@ struct Project {
     duplicate_gtests: Vec<PathBuf>,
     skip_lists: Vec<PathBuf>,
     expectations: Vec<PathBuf>,
-    /// Whether the project has suites with a `suite.toml`.
+    /// Whether the project has suites with a `suite.toml`, or is told to add one.
     has_suites: bool,
     /// Whether the project uses the test262 checkout from the user's settings.
     has_users_test262: bool,
@@ -335,6 +357,16 @@ impl Project {
                 self.shells.push(relative);
             }
         }
+    }
+
+    /// Whether the project has tests that need no further description.
+    fn has_known_tests(&self) -> bool {
+        self.has_suites
+            || self.has_users_test262
+            || self.test262.is_some()
+            || self.wpt.is_some()
+            || !self.gtest.is_empty()
+            || !self.skip_lists.is_empty()
     }
 
     /// Whether the project should run test262: it contains test262, or it has an engine and no

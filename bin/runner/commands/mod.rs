@@ -15,6 +15,7 @@ mod peers;
 mod run;
 pub mod runs;
 pub mod subcommand;
+mod test_folder;
 mod until_fail;
 mod verify;
 mod watch;

@@ -98,7 +98,8 @@ function paged(container, items, first, render) {
     more.hidden = shown >= items.length;
     more.textContent = `Show more (${number(items.length - shown)} left)`;
   }
-  extend(first);
+  // A button for a single item would be larger than what it hides.
+  extend(items.length === first + 1 ? items.length : first);
   return [container, more];
 }
 

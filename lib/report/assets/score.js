@@ -9,8 +9,9 @@ function scoreRow([name, percent, passed, failed, skipped, passedSubtests, subte
 function failingFiles({ failures, texts }) {
   const all = failures.flatMap(([shared, files]) => {
     const [prefix, directory, edition, ...features] = shared.map((index) => texts[index]);
-    return files.map(([rest, cause, line]) => {
-      return { name: prefix + texts[rest], cause: texts[cause], line, directory, edition, features };
+    return files.map(([rest, cause, line, passed, all]) => {
+      const subtests = passed < all && `${number(all - passed)} of ${counted(all, "subtest")} ${all - passed > 1 ? "fail" : "fails"}`;
+      return { name: prefix + texts[rest], cause: texts[cause], line, subtests, directory, edition, features };
     });
   });
   return all.sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -18,7 +19,10 @@ function failingFiles({ failures, texts }) {
 
 /** Lists the causes of these files, the largest first. Each opens to its files. */
 function causeList(files, showName) {
-  const fileItem = ({ name, line }) => h("li", showName(name), line > 0 && h("span.muted", ` line\u00a0${line}`));
+  function fileItem({ name, line, subtests }) {
+    const details = [line > 0 && `line\u00a0${line}`, subtests].filter(Boolean);
+    return h("li", showName(name), details.length > 0 && h("span.muted", ` ${details.join(", ")}`));
+  }
   function causeItem([cause, own]) {
     const title = cause ? h("code", cause) : h("em", "with rarer causes, which are left out to keep this page small");
     const item = h("details", h("summary", h("strong.number", number(own.length)), title));
@@ -64,6 +68,7 @@ function scoreColumns(hasSubtests) {
 function scoreTables(score) {
   const isScored = (file) => !score.hasSubtests || file.name.endsWith(".any");
   return [
+    { title: "Whole suite", column: "Suite", rows: [score.total.with(0, score.suite)], has: (_, file) => isScored(file) },
     { title: "Editions", column: "Edition", rows: score.editions, has: (name, file) => file.edition === name },
     {
       title: score.hasModules ? "Modules" : "Directories",
@@ -159,7 +164,7 @@ function scoreView(score, showName) {
   update();
   const help =
     files.length > 0
-      ? "Open a row to see why its files fail. Causes omit numbers, paths and values. Passing and skipped files are only counted."
+      ? "Open a row to see why its files fail. Shared causes omit numbers and values. Passing and skipped files are only counted."
       : "No file failed.";
   return [search, h("p.muted", help), cards];
 }

@@ -109,7 +109,7 @@ fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
             "document.querySelector('select').value == '{group}'"
         ));
         assert_shows(browser, ".details", &parts);
-        assert_shows(browser, ".details", &["New failure since run 1"]);
+        assert_shows(browser, ".details", &["It passed in run 1"]);
         let is_too_wide =
             "[...document.querySelectorAll('pre')].some((it) => it.scrollWidth > it.clientWidth)";
         assert_eq!(browser.eval(is_too_wide), false);

@@ -44,8 +44,8 @@ fn two_clicks_lead_from_an_edition_to_a_failing_line() {
         );
     }
     let browser = &mut open_page(&tree);
-    assert_eq!(browser.text("h2"), "Editions");
-    browser.click("button.opener");
+    assert_eq!(browser.text("h2"), "Whole suite");
+    browser.click("[aria-label=Editions] button.opener");
     browser.click("summary");
     assert_shows(browser, "summary", &["5", "TypeError: &amp; </script"]);
     assert_shows(browser, "li", &["annexB/<img src=a> line\u{a0}4"]);

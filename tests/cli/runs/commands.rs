@@ -166,12 +166,13 @@ fn one_file_has_the_whole_history() {
 fn a_run_that_cannot_begin_is_the_last_run() {
     let tree = mixed();
     runner(&tree, "mjsunit/passes", 0);
-    runner(&tree, "mjsunit/passes --shell /nope", 5);
+    tree.file("nope", "not executable");
+    runner(&tree, "mjsunit/passes --shell ./nope", 5);
     printed(
         &runner(&tree, "runs replay --junitout=xml", 5),
         "replaying run 2 of 20",
     );
-    assert!(text(&tree, "xml").contains("/nope"));
+    assert!(text(&tree, "xml").contains("nope"));
 }
 
 #[test]

@@ -189,3 +189,35 @@ fn the_list_of_another_runner_is_rejected_with_the_way_out() {
         &["--write-expectations"],
     );
 }
+
+#[test]
+#[ignore = "needs node"]
+fn node_imports_modules_and_its_report_has_its_version() {
+    let test =
+        "promise_test(async () => assert_equals((await import('./b.mjs')).default, 7), 'imports');";
+    let tree = project(&[("url/a.any.js", test), ("url/b.mjs", "export default 7;")]);
+    says(
+        &tree.subcommand(&["--shell=node", "--wptreport=r.json"]),
+        0,
+        &["1 passed"],
+    );
+    let info = &support::json(&tree.path("r.json"))["run_info"];
+    assert_eq!(info["os"], "linux");
+    assert!(
+        info["browser_version"]
+            .as_str()
+            .unwrap()
+            .starts_with(char::is_numeric)
+    );
+}
+
+#[test]
+fn a_missing_script_is_listed_by_its_name() {
+    let tree = project(&[("url/a.any.js", "// META: script=/other/gadget.js\n")]);
+    says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
+    let list = text(&tree, "known-failures.txt");
+    assert!(
+        list.contains("cannot read the script gadget.js\" ERROR"),
+        "{list}"
+    );
+}

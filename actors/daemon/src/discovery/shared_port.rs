@@ -73,7 +73,7 @@ impl SharedPort {
             }
         };
         if nics.is_empty() {
-            let error = io::Error::other("none is up");
+            let error = io::Error::other("none is up, or none matches discovery.interfaces");
             warn(&mut self.warned, "network interfaces".into(), &error);
         }
         let mut any_is_new = false;

@@ -352,7 +352,13 @@ fn replace_locations<'t>(
         if after.first().is_some_and(u8::is_ascii_alphanumeric) {
             continue;
         }
-        let digits = after.strip_prefix(b":").unwrap_or_default();
+        // Perl's JE prints `FILE, line N`.
+        let separator: &[u8] = if after.starts_with(b",") {
+            b", line "
+        } else {
+            b":"
+        };
+        let digits = after.strip_prefix(separator).unwrap_or_default();
         let digits = &digits[..digits
             .iter()
             .take_while(|byte| byte.is_ascii_digit())
@@ -365,7 +371,7 @@ fn replace_locations<'t>(
         };
         written.extend_from_slice(&text[copied..start]);
         written.extend_from_slice(location.as_bytes());
-        let length = line.map_or(0, |_| 1 + digits.len());
+        let length = line.map_or(0, |_| separator.len() + digits.len());
         copied = text.len() - after.len() + length;
     }
     if copied == 0 {
@@ -431,6 +437,8 @@ mod tests {
             String::from_utf8(named).unwrap(),
             "at /t/a.js:11:3\nat f (/t/assert.js:7)\n/x/c.js:1: /t/a.js, /x/c.json /t/a.js"
         );
+        let named = |text| replace_locations(text, b"/x/c", origin);
+        assert_eq!(named(b"/x/c.js, line 99."), named(b"/x/c.js:99."));
     }
 
     #[test]

@@ -92,6 +92,8 @@ pub fn check_output_name(path: &Path) -> Result<(), ReportError> {
 
 /// Opens a file in the user's browser. Best-effort: a missing browser does not fail the run.
 fn open_in_browser(path: &Path, environment: &Environment) {
+    // A detached opener may fail unnoticed, for example without a display.
+    notice!("runner: opening {}", path.display());
     let opened = match environment.text("BROWSER") {
         Some(browser) => starting_detached(|| open::with_detached(path, browser)),
         None => starting_detached(|| open::that_detached(path)),

@@ -214,7 +214,7 @@ impl<'a> Reporters<'a> {
             );
         }
         if let Some(file) = self.file(paths.wptreport.as_ref()) {
-            self.add(Stage::Document, WptReport::new(file));
+            self.add(Stage::Document, WptReport::new(file, self.context));
         }
         if let Some(path) = &paths.logfile {
             let log = self.files.open_log(path);

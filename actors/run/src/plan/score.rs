@@ -23,8 +23,10 @@ impl Plan {
             versions.suite = head_commit(&checkout);
         }
         // Shards are scored once they are merged, so each must record the engine's version.
-        let is_scored =
-            !request.outputs.reports.conformance.is_empty() || request.selection.shard.is_some();
+        let reports = &request.outputs.reports;
+        let is_scored = !reports.conformance.is_empty()
+            || reports.wptreport.is_some()
+            || request.selection.shard.is_some();
         if is_scored && self.products.scoring().is_some() {
             // An engine without `--version` may print its prompt instead.
             versions.engine = engine_version(request, self)

@@ -50,7 +50,7 @@ pub fn run_observed(
             request,
             context,
             RunEnd::unstarted(reason, begun.elapsed(), None),
-            true,
+            None,
         ),
         Err(Stop::Error(error)) => finish_with_error(request, context, error, begun),
     }
@@ -67,7 +67,7 @@ pub fn refuse(
     print_error(error);
     let stopped = StopReason::CouldNotStart { exit_code };
     let end = RunEnd::unstarted(stopped, std::time::Duration::ZERO, Some(error.to_string()));
-    unstarted::finish(request, context, end, true)
+    unstarted::finish(request, context, end, None)
 }
 
 fn finish_with_error(
@@ -100,13 +100,11 @@ fn finish_with_error(
             RunEnd::unstarted(stopped, elapsed, Some(error.to_string()))
         }
     };
-    // If the tests have no scores, leave the `--conformance` file untouched.
-    let writes_conformance = !matches!(error, RunError::Plan(PlanError::NoConformance));
     let mut request = request.clone();
     if let RunError::Plan(PlanError::PageNamesTests(_)) = error {
         request.outputs.live.html = None;
     }
-    let record = unstarted::finish(&request, context, end, writes_conformance);
+    let record = unstarted::finish(&request, context, end, Some(&error));
     if has_console && record.end.summary.stopped == Some(StopReason::NothingToRerun) {
         Console::monochrome().line(&error.to_string());
     }

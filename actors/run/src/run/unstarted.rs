@@ -5,25 +5,26 @@
 //! mistaken for this run's. Only the `--write-expectations` list is left unchanged, since there are
 //! no new results.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::{ExitCode, RunEnd, StopReason};
 use flotilla_report::record::{Encoder, RecordStore, RecordedCases};
 use flotilla_report::{Console, Context, ProgressStyle, Scorer, Tap};
+use flotilla_suites::OpenError;
 
 use super::context::RunContext;
-use super::record::RunRecord;
+use super::record::{RunError, RunRecord};
 use crate::outputs::{Recording, Reporters, Stage, report_files, reserve_list, run_info};
-use crate::plan::TreeSetup;
+use crate::plan::{PlanError, TreeSetup};
 use crate::request::Request;
 
-/// Writes the reports for a run that stopped with `end`, including the `--conformance` files if
-/// `writes_conformance`.
+/// Writes the reports for a run that stopped with `end`, possibly because of an `error`.
 pub(super) fn finish(
     request: &Request,
     context: &RunContext,
     end: RunEnd,
-    writes_conformance: bool,
+    error: Option<&RunError>,
 ) -> RunRecord {
     let outputs = &request.outputs;
     let mut files = report_files(request);
@@ -33,7 +34,8 @@ pub(super) fn finish(
     let cases = Arc::new(RecordedCases::default());
     let mut reporters = Reporters::new(outputs, &report_context, cases.clone(), files);
     reporters.add_reports();
-    if writes_conformance {
+    // If the tests have no scores, leave the `--conformance` file untouched.
+    if !matches!(error, Some(RunError::Plan(PlanError::NoConformance))) {
         reporters.add_conformance(Scorer::new(Box::new(|_| None), Vec::new()));
     }
     if outputs
@@ -56,7 +58,7 @@ pub(super) fn finish(
     let is_uninteresting = matches!(
         end.conclusion().exit_code,
         ExitCode::Usage | ExitCode::Success
-    );
+    ) || error.is_some_and(|error| is_typo(error, request));
     let has_files = !reporters.files.has_only_streams()
         || outputs.live.events.is_some()
         || outputs.live.html.is_some();
@@ -89,6 +91,19 @@ pub(super) fn finish(
         }
     }
     RunRecord::new(actix_rt::System::new().block_on(reporters.finish(end)))
+}
+
+/// Whether a run was probably refused for a typo, although the error is not a usage error.
+fn is_typo(error: &RunError, request: &Request) -> bool {
+    let RunError::Plan(error) = error else {
+        return false;
+    };
+    let is_shell_typed = request.typed.iter().any(|key| key == "shell");
+    let is_missing = |shell: PathBuf| {
+        !request.subject.root.join(&shell).exists() && which::which(shell).is_err()
+    };
+    matches!(error, PlanError::Open(OpenError::UnknownVariant { .. }))
+        || (is_shell_typed && request.subject.engine().is_some_and(is_missing))
 }
 
 /// Returns where the run is recorded, if its build can be found.

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use flotilla_messages::case::with_root;
 use flotilla_messages::{
     Captured, Cases, Conclusion, Diff, Event, EventKind, Finding, Output, Reporter, RunEnd, Skip,
     SkippedTest, Summary, TestCase, TestName, TestReport, shell_words,
@@ -520,9 +521,12 @@ fn command(case: &TestCase, context: &Context) -> String {
         Some(_) => context.command(case),
         None => shell_words::command(
             context.system(),
-            &case.env,
+            &case.env_at(&context.root),
             &case.unset_env,
-            &case.relative_argv(),
+            &Vec::from_iter(
+                case.relative_argv_iter()
+                    .map(|arg| with_root(&arg, &context.root)),
+            ),
         ),
     };
     String::from_utf8_lossy(&line).into_owned()

@@ -11,6 +11,8 @@ use flotilla_suites::WPT;
 use serde_json::{Value, json};
 
 use super::ReportFile;
+use crate::record::Versions;
+use crate::results::context::Context;
 
 /// A reporter that collects the results, and writes them at the run's end.
 pub struct WptReport {
@@ -18,14 +20,19 @@ pub struct WptReport {
     begun: SystemTime,
     /// The name of the runtime's program.
     product: String,
+    versions: Versions,
+    /// The operating system of the run.
+    os: &'static str,
     /// The result of each file, by its URL.
     results: BTreeMap<String, Value>,
 }
 
 impl WptReport {
     /// Creates a reporter that writes to `file`.
-    pub fn new(file: ReportFile) -> Self {
+    pub fn new(file: ReportFile, context: &Context) -> Self {
         Self {
+            versions: context.versions.clone(),
+            os: context.system().v8_name(),
             file,
             begun: UNIX_EPOCH,
             product: String::new(),
@@ -81,6 +88,14 @@ fn status_of(report: &TestReport) -> (&'static str, Option<&String>) {
     (status, Some(&harness.message))
 }
 
+/// Returns the number in a line such as `v24.1.0` or `deno 2.9.6 (stable)`.
+fn version_number(line: &str) -> &str {
+    let mut words = line.split(' ').map(|word| word.trim_start_matches('v'));
+    words
+        .find(|word| word.starts_with(|char: char| char.is_ascii_digit()))
+        .unwrap_or(line)
+}
+
 fn unix_millis(time: SystemTime) -> u128 {
     time.duration_since(UNIX_EPOCH)
         .unwrap_or_default()
@@ -101,7 +116,13 @@ impl Reporter for WptReport {
                 let document = json!({
                     "time_start": unix_millis(self.begun),
                     "time_end": unix_millis(event.at),
-                    "run_info": {"product": self.product, "incomplete": end.conclusion().incomplete_because()},
+                    "run_info": {
+                        "product": self.product,
+                        "browser_version": self.versions.engine.as_deref().map(version_number),
+                        "revision": self.versions.suite,
+                        "os": self.os,
+                        "incomplete": end.conclusion().incomplete_because(),
+                    },
                     "results": Vec::from_iter(self.results.values()),
                 });
                 self.file.write_or_warn(format!("{document}\n").as_bytes());

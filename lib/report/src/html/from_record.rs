@@ -160,17 +160,14 @@ fn changes(
             && test.subtest.is_empty()
         {
             let key = (test.name.clone(), test.variant.clone());
-            if then.is_failure() {
-                // The history's note reaches further back.
-                failing_since
-                    .entry(key)
-                    .or_insert(format!("It also failed in {title}."));
+            let verb = if then.is_failure() {
+                "also failed"
             } else {
-                failing_since.insert(
-                    key,
-                    format!("New failure since {title}, in which it passed."),
-                );
-            }
+                "passed"
+            };
+            // Only the history knows the runs in between, and so whether the failure is new.
+            let note = failing_since.entry(key).or_default();
+            *note = format!("{note} It {verb} in {title}.").trim_start().into();
         }
     }
     if difference.is_partial {

@@ -183,17 +183,14 @@ impl HtmlReport {
         if let Some(failure) = &known_failure {
             self.known_failures.add(failure);
         }
+        let report = known_failure.as_ref().unwrap_or(report);
         if known_failure.is_some() || report.unexpected_attempts().next().is_some() {
             let budget = if known_failure.is_some() || report.is_fixed() {
                 &mut self.minor_evidence_budget
             } else {
                 &mut self.evidence_budget
             };
-            let attempts = known_failure
-                .as_ref()
-                .unwrap_or(report)
-                .all_attempts()
-                .into_iter();
+            let attempts = report.all_attempts().into_iter();
             let attempts: Option<Vec<_>> = attempts
                 .map(|attempt| budget.spend(|| AttemptEvidence::new(attempt, &self.context)))
                 .collect();
@@ -369,6 +366,11 @@ fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
             .first()
             .map_or(conclusion.headline(), String::as_str);
         (tone, text.to_owned())
+    } else if end.is_accepted && counts.unexpected > 0 {
+        (
+            "warn",
+            format!("{} recorded", counted(counts.unexpected, "new result")),
+        )
     } else if counts.flaky > 0 {
         ("warn", tests(counts.flaky, "needed a rerun"))
     } else if counts.passed() == counts.finished() {

@@ -15,6 +15,7 @@ use flotilla_messages::{
 };
 use serde::Serialize;
 
+use crate::results::failure::known_failure;
 use crate::results::summary::stop_announcement;
 use crate::text::format::bytes;
 
@@ -198,7 +199,7 @@ impl Timeline {
             name: report.name.clone(),
             start,
             duration,
-            verdict: Some(report.verdict()),
+            verdict: Some(known_failure(report).as_ref().unwrap_or(report).verdict()),
             times: report.times,
         };
         self.machine(report.place.peer())

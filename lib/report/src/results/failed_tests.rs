@@ -174,7 +174,7 @@ impl FailedTests {
         }
         let mut groups = Vec::from_iter(groups.into_values());
         groups.sort_by_key(|group| {
-            Reverse((group.has_cause(), group.scored_count, group.tests.len()))
+            Reverse((group.has_cause(), group.tests.len(), group.scored_count))
         });
         groups
     }

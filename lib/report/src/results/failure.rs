@@ -253,10 +253,13 @@ pub fn expectation_with(report: &TestReport, why: &str) -> String {
     let doubt = clause("\nDoubtful: ", report.doubt(), "");
     let checked = clause("\n", cross_check_note(report), "");
     let changed = clause("\nIt ", report.changed.note(), ".");
-    format!(
-        "expected {expected}, got {}{other}{compared}{why}{rule}{doubt}{checked}{changed}",
-        report.outcome
-    )
+    // Subtests have their own expectations, and an unexpected pass fails their file too.
+    let result = if report.outcome == Outcome::Fail && report.subtests().is_some() {
+        report.verdict().to_string()
+    } else {
+        format!("expected {expected}, got {}{other}", report.outcome)
+    };
+    format!("{result}{compared}{why}{rule}{doubt}{checked}{changed}")
 }
 
 /// Explains a cross-check that did not reproduce a failure, and did not overrule it either.
@@ -288,15 +291,12 @@ pub fn unexpected_subtests(report: &TestReport) -> Vec<UnexpectedSubtest<'_>> {
 /// Returns the report if the test is a known failure. A file with subtests passes if all of its
 /// failures are known, so its report is converted into a failing one.
 pub fn known_failure(report: &TestReport) -> Option<TestReport> {
-    if !report.as_expected || report.flaky() {
+    if !report.is_known_failure() {
         return None;
     }
     let subtests = report
         .subtests()
         .and_then(Subtests::with_failures_as_unexpected);
-    if !report.verdict().is_failure() && subtests.is_none() {
-        return None;
-    }
     let mut failure = report.clone();
     if let Some(subtests) = subtests {
         if report.outcome == Outcome::Pass {

@@ -277,7 +277,7 @@ impl Config {
             .chain(&raw.setup)
             .chain(&raw.service)
             .chain(of_tests);
-        let problems = commands.flat_map(|command| operator_warnings(text, command));
+        let problems = commands.flat_map(operator_warnings);
         let warnings = problems.map(|problem| {
             let Diagnostic { line, message, .. } = problem.located(path, text);
             format!("{}:{line}: {message}", path.display())
@@ -810,7 +810,8 @@ fn skip_exit_code(value: &Spanned<i64>, exit: ExitRule) -> Result<i32, Problem> 
 /// Parses a command, given either as a string with shell-style quoting or as a list of arguments.
 ///
 /// # Errors
-/// An unclosed quotation mark, an invalid placeholder, or an empty command.
+/// An unclosed quotation mark, an unquoted shell operator, an invalid placeholder, or an empty
+/// command.
 pub fn parse_command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<Template, Problem> {
     let mut words: Vec<(usize, String)> = Vec::new();
     for item in &value.texts {
@@ -818,6 +819,17 @@ pub fn parse_command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<
         let whole = item.get_ref();
         if value.is_list {
             words.push((start, whole.clone()));
+        } else if let Some(operator) = unquoted_operator(whole) {
+            // Whatever follows it would silently not run.
+            let message = format!(
+                "'{operator}' has no effect, because no shell runs the command; quote it if it is an argument\n\
+                 help: check the output with [judge], or start a shell, for example:\n      \
+                 command = [\"bash\", \"-o\", \"pipefail\", \"-c\", '\"$@\" | grep ok', \"-\", \"{{shell}}\", \"{{file}}\"]"
+            );
+            return Err(Problem::new(
+                offset_in(text, &item.span(), &operator.to_string()),
+                message,
+            ));
         } else {
             let split =
                 shlex::split(whole).map_err(|error| Problem::new(start, error.to_string()))?;
@@ -839,26 +851,32 @@ const OPERATORS: [&str; 11] = [
     "|", "||", "&", "&&", ";", "<", ">", ">>", "2>", "2>&1", "|&",
 ];
 
-/// Returns a warning, with its position, for each shell operator in a command.
-pub fn operator_warnings(text: &str, value: &OneOrMany) -> Vec<Problem> {
+/// Returns the first character of a command that a shell would treat as part of an operator.
+fn unquoted_operator(command: &str) -> Option<char> {
+    let mut quote = None;
+    let mut chars = command.chars();
+    while let Some(char) = chars.next() {
+        match (quote, char) {
+            (None | Some('"'), '\\') => {
+                chars.next();
+            }
+            (None, '|' | '&' | ';' | '<' | '>') => return Some(char),
+            (None, '"' | '\'') => quote = Some(char),
+            _ if quote == Some(char) => quote = None,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// Returns a warning, with its position, for each shell operator in a list of arguments.
+pub fn operator_warnings(value: &OneOrMany) -> Vec<Problem> {
     let mut found = Vec::new();
     for item in &value.texts {
-        let whole = item.get_ref();
-        let words = if value.is_list {
-            vec![whole.clone()]
-        } else {
-            shlex::split(whole).unwrap_or_default()
-        };
-        for word in words
-            .iter()
-            .filter(|word| OPERATORS.contains(&word.as_str()))
-        {
-            // A quoted operator is meant as a literal argument.
-            if whole.split_whitespace().any(|bare| bare == word) {
-                let message =
-                    format!("'{word}' is passed as an argument: no shell runs the command");
-                found.push(Problem::new(offset_in(text, &item.span(), word), message));
-            }
+        let word = item.get_ref();
+        if OPERATORS.contains(&word.as_str()) {
+            let message = format!("'{word}' is passed as an argument: no shell runs the command");
+            found.push(Problem::new(item.span().start, message));
         }
     }
     found

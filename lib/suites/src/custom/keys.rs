@@ -16,7 +16,8 @@ use crate::expectations::table::{Expect, OneOrMany};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct SuiteToml {
-    /// How tests are discovered.
+    /// How tests are discovered [default: files].
+    #[serde(default)]
     pub kind: RawKind,
     /// For kind = "files": globs that match the test files, relative to `dir`. `*` matches within
     /// one directory, and `**` across directories.
@@ -262,11 +263,12 @@ pub struct RawComment {
 }
 
 /// How the tests of a suite are found.
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RawKind {
     /// Each file is a test.
+    #[default]
     Files,
     /// A GoogleTest binary lists its tests.
     Gtest,

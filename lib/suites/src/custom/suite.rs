@@ -242,6 +242,11 @@ impl CustomSuite {
     }
 }
 
+/// Whether a line of a `suite.toml` uses the engine.
+fn mentions_shell(line: &str) -> bool {
+    line.contains("{shell}") && !line.starts_with('#')
+}
+
 impl SuiteKind for Arc<CustomSuite> {
     fn info(&self) -> SuiteInfo {
         SuiteInfo {
@@ -260,6 +265,13 @@ impl SuiteKind for Arc<CustomSuite> {
             inputs: [self.config.inputs.clone(), absent_stdin_files(self)].concat(),
             has_setup: !self.setup_and_service_commands.is_empty(),
             keeps_lang: true,
+            // A list or setup command may be the only one that uses the engine.
+            options: Vec::from_iter(
+                self.text
+                    .lines()
+                    .any(mentions_shell)
+                    .then(|| "shell".into()),
+            ),
             looks_in_path: true,
             omits_variant: self.run.rules.layout == Layout::Plain
                 && (!self.config.uses_variants || self.run.variants.all.len() == 1),

@@ -16,7 +16,7 @@ use super::upstream_suite::{UpstreamInstance, UpstreamSuite};
 use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{
-    Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, TestRef, Variant,
+    Layout, Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, TestRef, Variant,
 };
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::option_groups::FlakyTests;
@@ -93,6 +93,16 @@ impl Tree {
                 .suites
                 .iter()
                 .any(|suite| suite.info.options.contains(key))
+    }
+
+    /// Whether a selected suite may use the run's engine. Checkouts also find their build by it.
+    pub(super) fn uses_engine(&self) -> bool {
+        let engine = self.run.engine();
+        let is_used = |info: &SuiteInfo| {
+            info.programs.contains(&engine) || info.options.iter().any(|key| key == "shell")
+        };
+        self.run.rules.layout != Layout::Plain
+            || self.suites.iter().any(|suite| is_used(&suite.info))
     }
 
     /// Whether all tests inherit the caller's LANG, because V8's runner would set it for none of

@@ -120,7 +120,10 @@ impl WptPrepared {
                 }
                 Err(error) => {
                     let location = format!("{}:{line}", self.suite.recipe_path(&self.file));
-                    let problem = format!("{location}: cannot read the script {url}: {error}");
+                    // The first line names an entry in users' lists, in which paths are blanked.
+                    let name = path.rsplit('/').next().unwrap_or_default();
+                    let problem =
+                        format!("{location}: cannot read the script {name}\n{url}: {error}");
                     self.problem.get_or_insert(problem);
                 }
             }

@@ -43,7 +43,7 @@ static QUOTED_SOURCE: LazyLock<Regex> =
 /// Redundant output after an error: the properties of Node's AssertionError, and everything from a
 /// sanitizer's summary onwards.
 static REDUNDANT_TRAILER: LazyLock<Regex> = LazyLock::new(|| {
-    constant_regex(r"(?s) \{\n +generatedMessage: .*?\n\}|={20,}\n|\nSUMMARY: \w+Sanitizer.*")
+    constant_regex(r"(?s) \{\n +generatedMessage: .*?\n\}|(?m:^)={20,}\n|\nSUMMARY: \w+Sanitizer.*")
 });
 /// V8 output that a debugger's stack trace supersedes: V8's own trace, and its response to the
 /// signal that stops a hung test.

@@ -103,6 +103,8 @@ struct ScoredRun {
 pub(super) struct Cause {
     /// See [`Reason::cause`].
     pub text: String,
+    /// The first line of the message, with its values but without absolute paths.
+    pub message: String,
     /// The failing line of the test's own file, from 1.
     pub line: Option<usize>,
 }
@@ -138,6 +140,7 @@ impl Cause {
         reason.message = without_paths(&reason.message);
         Self {
             text: reason.cause(),
+            message: reason.message.lines().next().unwrap_or_default().into(),
             line,
         }
     }
@@ -147,7 +150,9 @@ impl Cause {
 /// it extends to the last separator on its line.
 pub fn without_paths(text: &str) -> String {
     static PATH: LazyLock<Regex> = LazyLock::new(|| {
-        constant_regex(r#"(?-u:\B/[\w.-]{2,}/|\b[A-Z]:\\)[\w.](?:.*[/\\])?[^\s'"»)]*"#)
+        constant_regex(
+            r#"(?-u:(?:\B|\\[nt]|-[IL])/(?:\w/)?[\w.-]{2,}/|\b[A-Z]:\\)[\w.@](?:.*[/\\])?[^\s'"»)]*"#,
+        )
     });
     PATH.replace_all(text, "FILE").into_owned()
 }
@@ -589,6 +594,7 @@ pub mod tests {
             ),
             (r"--exclude=C:\Users\ada b\a", "--exclude=FILE"),
             ("file:///src/a", "file://FILE"),
+            (r"got 'a \n/ada/@scope'", "got 'a FILE'"),
             ("aa/bb/c 1 / 2 /a/g /abc/", "aa/bb/c 1 / 2 /a/g /abc/"),
         ] {
             assert_eq!(without_paths(text), expected);

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use flotilla_messages::is_vague;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_suites::Scoring;
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use crate::results::page::{StringTable, embedded, shown};
 /// The number of levels of directories that have rows.
 const DEPTH: usize = 4;
 /// The byte budget for causes. It keeps the page for all of test262 below 3 MB.
-const CAUSE_BUDGET_BYTES: usize = 300_000;
+const CAUSE_BUDGET_BYTES: usize = 800_000;
 
 /// Returns the rows of the tables, and the failing files with their causes.
 pub fn view_data(scores: &Scores) -> Value {
@@ -58,21 +59,32 @@ fn row(name: &str, score: Score, note: Option<&str>) -> Value {
 }
 
 /// Returns the failing files, grouped by what they share: `[[prefix, directory, edition,
-/// features...], files]`. Each file is `[name after the prefix, cause, line or 0]`. Strings are
-/// indices into `texts`, and an omitted cause is empty.
+/// features...], files]`. Each file is `[name after the prefix, cause, line or 0]`, followed for WPT
+/// by the numbers of its passing subtests and of all. Strings are indices into `texts`, and an
+/// omitted cause is empty.
 fn failures(scores: &Scores, texts: &mut StringTable) -> Value {
+    let all_files = scores.files.iter().chain(&scores.other_scope_files);
+    let mut file_counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for cause in all_files.clone().filter_map(|(_, file)| file.cause()) {
+        *file_counts.entry(&cause.text).or_default() += 1;
+    }
     let mut by_cause: BTreeMap<String, Vec<_>> = BTreeMap::new();
-    for (name, file) in scores.files.iter().chain(&scores.other_scope_files) {
+    for (name, file) in all_files {
         let mut score = Score::default();
         score.add(file);
         if score.failed() > 0 {
-            let cause = file
-                .cause()
-                .map_or("a part of the file was skipped", |cause| &cause.text);
+            let cause = match file.cause() {
+                None => "a part of the file was skipped",
+                // Values are only left out to bring related files together.
+                Some(cause) if file_counts[&*cause.text] == 1 || is_vague(&cause.text) => {
+                    &cause.message
+                }
+                Some(cause) => &cause.text,
+            };
             by_cause
                 .entry(untrusted_text(cause, SHORT))
                 .or_default()
-                .push((name, file));
+                .push((name, file, score));
         }
     }
     // The rarest causes are the first to be omitted.
@@ -89,7 +101,7 @@ fn failures(scores: &Scores, texts: &mut StringTable) -> Value {
         } else {
             &cause
         });
-        for (name, file) in files {
+        for (name, file, score) in files {
             let (prefix, rest) = name.split_at(name.rfind('/').map_or(0, |slash| slash + 1));
             let edition = file.edition.to_string();
             let shared = [prefix, &file.directory, &edition]
@@ -99,7 +111,11 @@ fn failures(scores: &Scores, texts: &mut StringTable) -> Value {
                 .entry(shared.map(|text| texts.intern(text)).collect())
                 .or_default();
             let line = file.cause().and_then(|cause| cause.line);
-            group.push([texts.intern(rest), cause, line.unwrap_or(0)]);
+            let mut fields = vec![texts.intern(rest), cause, line.unwrap_or(0)];
+            if score.subtests > 0 {
+                fields.extend([score.passed_subtests as usize, score.subtests as usize]);
+            }
+            group.push(fields);
         }
     }
     json!(Vec::from_iter(groups))
@@ -111,6 +127,33 @@ mod tests {
 
     use super::*;
     use crate::Scorer;
+
+    #[test]
+    fn a_vague_cause_or_that_of_one_file_is_shown_as_its_message() {
+        let mut scorer = Scorer::new(Box::new(|_| None), Vec::new());
+        let messages = [
+            "expected <1> found <2>",
+            "expected <3> found <4>",
+            "no 5 in /w/ada/a.js",
+            "bad index 6",
+            "bad index 7",
+        ];
+        for (number, message) in messages.into_iter().enumerate() {
+            let mut report = TestReport::for_tests(&format!("d/t{number}"));
+            report.outcome = Outcome::Fail;
+            report.name.suite = "test262".into();
+            report.output = Some(Output::default());
+            report.why = Some(message.into());
+            scorer.note(&report);
+        }
+        let data = view_data(scorer.scores());
+        for text in [messages[0], messages[1], "no 5 in FILE", "bad index N"] {
+            assert!(
+                data["texts"].as_array().unwrap().contains(&text.into()),
+                "{text}"
+            );
+        }
+    }
 
     #[test]
     fn with_too_many_causes_the_rare_ones_are_omitted_but_no_file_is() {

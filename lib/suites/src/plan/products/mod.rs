@@ -375,6 +375,12 @@ impl Products {
             (owned(&["wptreport"]), "WPT"),
         ];
         let mut warnings = Vec::new();
+        if typed.iter().any(|key| key == "shell") && !self.trees().any(Tree::uses_engine) {
+            warnings.push(
+                "--shell has no effect on the selected tests: their commands have no {shell}"
+                    .into(),
+            );
+        }
         for (keys, suites) in groups {
             for key in keys {
                 if typed.contains(&key) && !self.trees().any(|tree| tree.uses_option(&key)) {

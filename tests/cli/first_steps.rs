@@ -1,0 +1,128 @@
+//! A newcomer with a plain folder of tests, and the mistakes that come naturally.
+
+use support::runs::{runner, text};
+use support::{Fixture, says};
+
+/// Returns the lines of a message that set these keys.
+fn suggested(message: &str, keys: &[&str]) -> String {
+    let is_setting = |line: &&str| {
+        keys.iter()
+            .any(|key| line.trim().starts_with(&format!("{key} = ")))
+    };
+    Vec::from_iter(message.lines().filter(is_setting)).join("\n")
+}
+
+#[test]
+fn a_folder_of_tests_runs_after_one_hint() {
+    for (file, failure, init) in [
+        ("tests/deep/a.sh", "false", &["init"][..]),
+        ("tests/a.js", "throw 1", &["init", "--shell=builtin"]),
+    ] {
+        let tree = Fixture::empty();
+        tree.file(file, "");
+        tree.file("tests/a.txt", "");
+        let ran = tree.subcommand(init);
+        says(
+            &ran,
+            0,
+            &["save this as tests/suite.toml", "must exit with an error"],
+        );
+        assert!(!text(&tree, "runner.toml").contains("test262"));
+        tree.file(
+            "tests/suite.toml",
+            suggested(&ran.stdout(), &["files", "command"]),
+        );
+        says(&tree.subcommand(&[]), 0, &["1 passed"]);
+        tree.file(file, failure);
+        runner(&tree, "", 1);
+    }
+}
+
+#[test]
+fn files_that_only_define_tests_get_pytest() {
+    let tree = Fixture::empty();
+    tree.file("tests/test_a.py", "def test_a():\n    assert False\n");
+    says(
+        &tree.subcommand(&["init"]),
+        0,
+        &["python3 -m pytest {file}"],
+    );
+}
+
+fn with_command(command: &str, test: &str) -> Fixture {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        format!("files = '*.sh'\ncommand = '''{command} '''"),
+    );
+    tree.file("test/s/a.sh", test);
+    tree
+}
+
+#[test]
+fn only_an_unquoted_shell_operator_is_an_error() {
+    for (rest, code) in [
+        ("|grep ok", 5),
+        (" && true", 5),
+        ("; true", 5),
+        (" 2>/dev/null", 5),
+        (" '|'", 0),
+        (r#" \| "a\";'""#, 0),
+    ] {
+        runner(
+            &with_command(&format!("sh {{file}}{rest}"), "[ \"$1\" = '|' ]"),
+            "",
+            code,
+        );
+    }
+}
+
+#[test]
+fn the_suggested_pipe_is_red_if_the_engine_crashes() {
+    let tree = with_command("{shell} {file} | grep ok", "");
+    let message = tree.subcommand(&[]).stderr();
+    let command = suggested(&message, &["command"]);
+    let command = command
+        .lines()
+        .find(|line| line.contains("pipefail"))
+        .unwrap();
+    tree.file("test/s/suite.toml", format!("files = '*.sh'\n{command}"));
+    for (test, code) in [
+        ("echo ok", 0),
+        ("echo no", 1),
+        ("echo ok; kill -SEGV $$", 1),
+    ] {
+        tree.file("test/s/a.sh", test);
+        runner(&tree, "--shell=sh --stacks=0", code);
+    }
+}
+
+#[test]
+fn an_unused_shell_gets_a_warning() {
+    for (command, warns) in [
+        ("sh {file}", true),
+        ("{shell} {file}", false),
+        ("sh {file} {shell}", false),
+    ] {
+        let ran = with_command(command, "").subcommand(&["--shell=bash"]);
+        assert_eq!(
+            ran.stderr().contains("--shell has no effect"),
+            warns,
+            "{command}"
+        );
+    }
+}
+
+#[test]
+fn a_typo_only_becomes_the_last_run_if_it_overwrites_a_report() {
+    let tree = with_command("{shell} {file}", "false");
+    runner(&tree, "--shell=sh", 1);
+    for (words, replayed_code) in [
+        ("--variants=defualt", 1),
+        ("--shell=bsah", 1),
+        ("--shell=bsah --junit=r.xml", 5),
+    ] {
+        runner(&tree, words, 5);
+        runner(&tree, "runs replay", replayed_code);
+    }
+}
