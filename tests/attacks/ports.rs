@@ -423,15 +423,14 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
         .set_read_timeout(Some(Duration::from_secs(20)))
         .unwrap();
     let mut buffer = [0; 1024];
-    let announced = loop {
+    until("the new statement is announced", || {
         let size = listener.recv(&mut buffer).unwrap();
         let presence = Datagram::open(&buffer[..size]).unwrap().presence;
-        if presence.serial == status["statement"]["serial"] {
-            break presence;
-        }
-    };
-    assert_eq!(
-        announced.interval, 5,
-        "strangers have made announcements rarer"
-    );
+        let is_new = presence.serial == status["statement"]["serial"];
+        assert!(
+            !is_new || presence.interval == 5,
+            "strangers have made announcements rarer"
+        );
+        is_new
+    });
 }
