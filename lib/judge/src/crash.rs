@@ -166,6 +166,7 @@ mod tests {
     use crate::Judging;
 
     const ABORT: Exit = Exit::Signal(6);
+    const ACCESS_VIOLATION: Exit = Exit::Code(0xC000_0005_u32.cast_signed());
     const REPORTS: [&str; 11] = [
         "parser.y:12:3: runtime error: shift exponent 32 is too large",
         "\x1b[1mvm.c:3:5:\x1b[1m\x1b[31m runtime error: \x1b[1m\x1b[0mdivision by zero",
@@ -205,6 +206,43 @@ mod tests {
     }
 
     #[test]
+    fn a_prefix_that_does_not_start_the_engine_gives_no_verdict() {
+        let refusal = "qemu-aarch64: Could not open '/lib/ld-linux-aarch64.so.1'";
+        for (prefix, rule, code, printed, is_error) in [
+            ("qemu", CrashRule::Strict, 255, refusal, true),
+            (
+                "qemu",
+                CrashRule::Strict,
+                139,
+                "qemu: uncaught target signal 11",
+                false,
+            ),
+            ("qemu", CrashRule::Strict, 0, refusal, false),
+            ("qemu", CrashRule::V8, 255, refusal, false),
+            ("", CrashRule::Strict, 255, refusal, false),
+        ] {
+            let case = TestCase {
+                prefix: prefix.split_whitespace().map(String::from).collect(),
+                judge: judge_of(rule, ExitRule::Failure),
+                ..TestCase::for_tests("a")
+            };
+            let mut output = Output::for_tests("", Exit::Code(code));
+            output.stderr = Captured::whole(printed);
+            assert_eq!(
+                prefix_error(&case, &output).as_deref(),
+                is_error.then_some(printed)
+            );
+        }
+    }
+
+    #[test]
+    fn a_report_is_recognized_without_an_exit_code() {
+        assert!(has_sanitizer_report(REPORTS[0]));
+        assert!(has_sanitizer_report("==7== Invalid read of size 4"));
+        assert!(!has_sanitizer_report("TypeError: Invalid URL"));
+    }
+
+    #[test]
     fn the_errors_of_scripts_are_no_reports() {
         for text in [
             "Assertion failed: the sum is 5",
@@ -228,6 +266,7 @@ mod tests {
             (Strict, ExitRule::Code(0), Exit::Code(139), "", Crash),
             (Strict, ExitRule::Code(0), Exit::Code(143), "", Fail),
             (Strict, ExitRule::Failure, Exit::Code(143), "", Crash),
+            (Strict, ExitRule::Failure, ACCESS_VIOLATION, "", Crash),
             (V8, ExitRule::Code(0), ABORT, assertion, Fail),
             (AbortFails, ExitRule::Failure, ABORT, "", Pass),
             (AbortFails, ExitRule::Failure, ABORT, assertion, Crash),
@@ -246,7 +285,7 @@ mod tests {
     fn a_report_is_found_in_the_part_of_a_stream_that_is_not_kept() {
         let filler = "noise\n".repeat(1000);
         let judge = judge_of(CrashRule::Strict, ExitRule::Failure);
-        for report in REPORTS {
+        for report in REPORTS.into_iter().chain(["==7== Invalid read of size 4"]) {
             let mut output = Output::for_tests("", Exit::Code(1));
             output.stderr = Captured::whole(format!("{filler}{report}\n{filler}"));
             let mut judging = Judging::new(&judge, None);

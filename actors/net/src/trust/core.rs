@@ -807,13 +807,79 @@ mod tests {
     }
 
     #[test]
+    fn approving_a_key_again_withdraws_only_its_own_revocation() {
+        let mut host = Host::with_chain();
+        host.hear(NOW, Input::Revoke(name(2)));
+        host.hear(NOW, Input::Revoke(name(3)));
+        host.hear(NOW, Input::Approve(secret(2).verifying_key()));
+        let published = &host.core.issued().unwrap().revocations;
+        assert_eq!(
+            *published,
+            [Revocation {
+                key: name(3),
+                time: NOW
+            }]
+        );
+    }
+
+    #[test]
+    fn a_key_is_known_from_its_statement() {
+        let core = Host::with_chain().core;
+        assert_eq!(core.key(&name(2)), Some(secret(2).verifying_key()));
+        assert_eq!(core.key(&name(3)), None);
+    }
+
+    #[test]
+    fn the_statement_of_a_formerly_trusted_key_is_not_passed_on() {
+        let mut host = Host::with_chain();
+        host.hear(NOW, Input::LinkUp(name(1)));
+        host.statement(NOW, says(1, 2, NOW, &[]));
+        let statement = says(2, 2, NOW, &[4]);
+        assert_eq!(
+            host.statement(NOW, statement.clone()),
+            [Effect::Store(TrustRecord::Statement(statement))]
+        );
+    }
+
+    #[test]
+    fn a_copy_of_the_own_key_is_noticed_even_at_the_same_serial() {
+        let mut host = Host::with_chain();
+        let serial = host.core.issued().unwrap().serial;
+        let effects = host.statement(NOW, says(0, serial, NOW, &[5]));
+        assert!(effects.contains(&Effect::Refused(Refusal::OwnKeyElsewhere { serial })));
+    }
+
+    /// Like [`secret`], for tests that need hundreds of keys.
+    fn numbered_secret(number: usize) -> ed25519_dalek::SigningKey {
+        let mut seed = [0xff; 32];
+        seed[..8].copy_from_slice(&(number as u64).to_le_bytes());
+        ed25519_dalek::SigningKey::from_bytes(&seed)
+    }
+
+    #[test]
+    fn a_statement_beyond_the_limit_displaces_that_of_an_untrusted_key() {
+        let mut core = Host::with_chain().core;
+        for secret in (2..MAX_TRUSTED).map(numbered_secret) {
+            let statement = Statement::new(secret.verifying_key(), 1, NOW, []);
+            core.keep(statement.sign(&secret).unwrap(), &mut Vec::new());
+        }
+        let statement = says(3, 1, NOW, &[4]);
+        core.handle(
+            NOW,
+            Input::Statement {
+                from: None,
+                statement,
+            },
+            &mut Vec::new(),
+        );
+        assert_eq!(core.statements.len(), MAX_TRUSTED);
+        assert!(core.trusts(&name(4)));
+    }
+
+    #[test]
     fn a_key_beyond_the_limit_is_rejected_and_displaces_no_direct_approval() {
         let mut host = Host::with_chain();
-        let numbered = |number: usize| {
-            let mut seed = [0xff; 32];
-            seed[..8].copy_from_slice(&(number as u64).to_le_bytes());
-            ed25519_dalek::SigningKey::from_bytes(&seed).verifying_key()
-        };
+        let numbered = |number| numbered_secret(number).verifying_key();
         for number in 1..MAX_TRUSTED {
             host.core
                 .handle(NOW, Input::Approve(numbered(number)), &mut Vec::new());

@@ -374,6 +374,10 @@ mod tests {
     }
 
     fn summary(core: &mut AggregatorCore) -> Summary {
+        end(core).summary
+    }
+
+    fn end(core: &mut AggregatorCore) -> RunEnd {
         match handled(
             core,
             AggregatorMsg::Over {
@@ -386,7 +390,7 @@ mod tests {
             Some(Event {
                 kind: EventKind::RunFinished(end),
                 ..
-            }) => end.summary,
+            }) => *end,
             other => panic!("no summary: {other:?}"),
         }
     }
@@ -576,6 +580,7 @@ mod tests {
             let mut core = AggregatorCore::new(
                 VerdictPolicy {
                     flaky_fails,
+                    flaky_crash_fails: true,
                     ..VerdictPolicy::default()
                 },
                 Instant::now(),
@@ -642,6 +647,7 @@ mod tests {
             (3, Outcome::Crash, Outcome::Crash),
             (4, Outcome::Pass, Outcome::Fail),
             (5, Outcome::Fail, Outcome::Pass),
+            (6, Outcome::Skip, Outcome::Pass),
         ] {
             verdict(&mut core, test, judged(outcome, expected));
         }
@@ -654,7 +660,7 @@ mod tests {
         );
         assert_eq!(
             (counts.passed_unexpectedly, counts.finished(), skipped),
-            (1, 5, 9)
+            (1, 6, 10)
         );
     }
 
@@ -687,6 +693,33 @@ mod tests {
             (Duration::from_secs(2), 1)
         );
         assert_eq!(end.not_run, [CaseId(1)]);
+    }
+
+    #[test]
+    fn unreliable_warm_results_fail_a_run_whose_tests_all_passed() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass));
+        handled(
+            &mut core,
+            AggregatorMsg::WarmEngineUnreliable("it leaks".into()),
+        );
+        assert_eq!(end(&mut core).conclusion().exit_code, ExitCode::Broken);
+    }
+
+    #[test]
+    fn the_end_names_the_tests_without_a_result_and_the_first_cause() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        let error = InfraError {
+            test: CaseId(1),
+            reason: "disk full".into(),
+        };
+        handled(&mut core, AggregatorMsg::GivenUp(error.clone()));
+        for cause in ["first", "second"] {
+            handled(&mut core, AggregatorMsg::Broken(cause.into()));
+        }
+        let end = end(&mut core);
+        assert_eq!(end.infra_errors, [error]);
+        assert_eq!(end.cause.as_deref(), Some("first"));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::SchedulerCore;
 use super::effect::Effect;
 use super::executors::Executor;
 use super::further::{Reason, Section, Trail};
-use super::table::{Constraint, Index};
+use super::table::Index;
 use crate::aggregator::{AggregatorMsg, Attempt};
 use crate::options::CheckPolicy;
 
@@ -341,11 +341,7 @@ impl SchedulerCore {
         {
             return false;
         }
-        // A busy group holds up every machine alike.
-        let constraint = Constraint {
-            group: None,
-            ..self.table.constraint(index)
-        };
+        let constraint = self.table.constraint(index);
         !self.executors.local().is_some_and(|here| {
             here.has_room_for_cross_check() && here.may_have(constraint, &self.leases)
         })

@@ -3,7 +3,7 @@
 use flotilla_messages::judge::{HarnessReport, PhasePatterns};
 use flotilla_messages::{
     Captured, Checks, Compare, CompareBy, CrashRule, ExitRule, Judge, LineRules, Negative,
-    Patterns, Phase, SkipRule, Stream, TemplateRules, Uncaught,
+    Patterns, Phase, SkipRule, Stream, SubtestExpectation, TemplateRules, Uncaught,
 };
 use proptest::prelude::*;
 
@@ -399,4 +399,24 @@ fn output_that_cannot_be_judged_fails_with_a_reason() {
             .unwrap()
             .contains("only a part of it was kept")
     );
+}
+
+#[test]
+fn an_unhandled_rejection_in_a_long_stderr_fails_a_wpt_file() {
+    let judge = Judge::Subtests(SubtestExpectation {
+        rules: Vec::new(),
+        process: vec![Outcome::Pass],
+    });
+    let records = "Flotilla:Subtests:@\n@\tcheck-stderr\n@\tsubtest\t\"a\"\n\
+                   @\tstatus\t0\tPASS\t\"\"\t0\n@\tharness\tPASS\t\"\"\n";
+    for (printed, outcome) in [
+        ("noise\n", Outcome::Pass),
+        ("Unhandled rejection: no\n", Outcome::Fail),
+    ] {
+        let mut judging = Judging::new(&judge, None);
+        let stderr = pass(&mut judging.stderr, printed.as_bytes(), &[3]);
+        let output = ended(0, Captured::whole(records), stderr);
+        let judgement = judging.judge(&output, &RegexCache::default());
+        assert_eq!(judgement.unwrap().outcome, outcome, "{printed}");
+    }
 }

@@ -430,7 +430,12 @@ mod long_stream_tests;
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::{Captured, Exit, LineRules};
+    use std::time::Duration;
+
+    use flotilla_messages::{
+        Captured, Exit, ExitRule, LineRules, SubtestExpectation, SubtestRule, SubtestStatus,
+        TemplateRules,
+    };
 
     use super::*;
 
@@ -557,6 +562,68 @@ mod tests {
         assert_eq!(outcome(true, "", 1), Outcome::Fail);
         assert_eq!(outcome(true, "b\n", 0), Outcome::Fail);
         assert_eq!(outcome(false, "", 0), Outcome::Fail);
+    }
+
+    #[test]
+    fn a_matching_message_with_the_wrong_exit_code_only_passes_in_old_checkouts() {
+        let output = Output::for_tests("a\n", Exit::Code(0));
+        for (exit_code_counts, expected) in [(true, Outcome::Fail), (false, Outcome::Pass)] {
+            let template = Judge::Template {
+                fails: true,
+                basename: "a.js".into(),
+                exit_code_counts,
+                rules: TemplateRules::default(),
+            };
+            assert_eq!(judge(&template, &output, Some(b"a\n")).outcome, expected);
+        }
+    }
+
+    #[test]
+    fn a_test_passes_if_any_set_of_checks_accepts_it() {
+        let exits_with = |code| Checks {
+            exit: ExitRule::Code(code),
+            ..Checks::default()
+        };
+        let either = Judge::Checks(Checks {
+            alternatives: vec![exits_with(3)],
+            ..exits_with(0)
+        });
+        for (code, expected) in [(0, Outcome::Pass), (3, Outcome::Pass), (1, Outcome::Fail)] {
+            assert_eq!(
+                outcome(&either, &Output::for_tests("", Exit::Code(code))),
+                expected,
+                "{code}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_subtest_that_is_listed_as_timing_out_may_only_pass_in_a_slow_run_without_a_crash() {
+        let rule = SubtestRule {
+            pieces: vec!["a".into()],
+            statuses: vec![SubtestStatus::Timeout],
+            must_match: true,
+        };
+        let mut case = TestCase::for_tests("a");
+        case.expectation.has_listed_timeout = true;
+        case.judge = Judge::Subtests(SubtestExpectation {
+            rules: vec![rule],
+            process: vec![Outcome::Pass, Outcome::Crash],
+        });
+        let records = "Flotilla:Subtests:@\n@\tsubtest\t\"a\"\n\
+                       @\tstatus\t0\tPASS\t\"\"\t0\n@\tharness\tPASS\t\"\"\n";
+        for (duration, exit, expected) in [
+            (case.timeout, Exit::Code(0), Outcome::Pass),
+            (Duration::ZERO, Exit::Code(0), Outcome::Fail),
+            (case.timeout, Exit::Signal(11), Outcome::Fail),
+        ] {
+            let output = Output {
+                duration,
+                ..Output::for_tests(records, exit)
+            };
+            let judgement = Judging::of_case(&case, None).judge(&output, &RegexCache::default());
+            assert_eq!(judgement.unwrap().outcome, expected, "{duration:?} {exit}");
+        }
     }
 
     #[test]

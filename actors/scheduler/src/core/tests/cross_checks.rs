@@ -429,3 +429,74 @@ fn another_peer_cannot_attribute_a_timeout_to_slowness() {
     assert_eq!(run.end_oldest(ADA, pass_after(5000)).verdicts(), []);
     assert_eq!(run.tests_at(BOB), [1]);
 }
+
+#[test]
+fn after_an_edit_the_peers_result_counts_if_only_it_had_the_original_files() {
+    for (is_edited_on_bob, is_edited_here, verdict) in [
+        (false, true, failed(1).on(BOB)),
+        (true, false, passed(1)),
+        (true, true, passed(1)),
+    ] {
+        let mut run = checked_here();
+        for (executor, outcome, is_edited) in
+            [(BOB, Fail, is_edited_on_bob), (HERE, Pass, is_edited_here)]
+        {
+            let mut result = judged(outcome, 10);
+            result
+                .changed
+                .files
+                .extend(is_edited.then(|| "a.js".into()));
+            run.end_oldest(executor, result);
+        }
+        assert_eq!(run.all.verdicts(), [verdict.found(Finding::InputsChanged)]);
+    }
+}
+
+#[test]
+fn between_two_peers_a_failure_is_unconfirmed_if_the_next_machine_leaves() {
+    for (results, leaver) in [
+        (&[(BOB, Fail)][..], ADA),
+        (&[(BOB, Fail), (ADA, Pass)], BOB),
+    ] {
+        let mut run = bob_has_a_test(SchedulerOptions::default(), 0);
+        add_working_peer(&mut run);
+        play(&mut run, results);
+        run.lose(leaver);
+        run.tick();
+        assert_eq!(
+            run.all.verdicts(),
+            [failed(1).on(BOB).found(Finding::Unconfirmed)]
+        );
+    }
+}
+
+#[test]
+fn the_next_wave_of_failures_is_checked_again_once_this_machine_has_caught_up() {
+    for (checks_left, standing) in [(2, 3), (1, 2), (0, 0)] {
+        let mut run = Run::new();
+        run.starts_at_once = true;
+        run.join(BOB, 30);
+        run.find(plain(0..9));
+        run.starts_at_once = false;
+        run.join(HERE, 3);
+        run.pass(BOB);
+        play(&mut run, &[(BOB, Fail); 5]);
+        play(&mut run, &[(HERE, Fail); 3]);
+        while run.tests_at(HERE).len() > checks_left {
+            run.fail(HERE);
+        }
+        assert_eq!(
+            play(&mut run, &[(BOB, Fail); 3]).len(),
+            standing,
+            "{checks_left}"
+        );
+    }
+}
+
+#[test]
+fn a_failure_that_only_peers_reproduce_is_not_known_to_be_genuine() {
+    let mut run = behind_with_checks(CheckPolicy::On, || judged(Fail, 10));
+    add_working_peer(&mut run);
+    play(&mut run, &[(HERE, Fail), (ADA, Fail)]);
+    assert_eq!(run.core.genuine_streak, 3);
+}

@@ -1,6 +1,6 @@
 //! Tests that run again: after unexpected outcomes, and alone if they are serial.
 
-use flotilla_messages::ChangedInputs;
+use flotilla_messages::{ChangedInputs, Checks, CrashRule, Judge};
 
 use super::*;
 
@@ -350,4 +350,46 @@ fn a_failure_that_awaits_a_retry_gets_its_verdict_if_the_last_peer_is_lost() {
     let effects = run.lose(ADA);
     assert_eq!(effects.verdicts(), [failed(5).on(ADA)]);
     assert_eq!(effects.last(), Some(&over(&[], true)));
+}
+
+/// Returns the result of a test that is listed as FAIL.
+fn listed_as_failing(outcome: Outcome, crashes: CrashRule) -> Box<Judged> {
+    let mut result = judged(outcome, 10);
+    result.case.expectation.outcomes = vec![Outcome::Fail];
+    result.case.judge = Judge::Checks(Checks {
+        crashes,
+        ..Checks::default()
+    });
+    result
+}
+
+#[test]
+fn a_known_failure_in_a_rerun_does_not_excuse_a_crash() {
+    for (first, rule, is_excused) in [
+        (Outcome::Crash, CrashRule::Strict, false),
+        (Outcome::Crash, CrashRule::V8, true),
+        (Outcome::Timeout, CrashRule::Strict, true),
+    ] {
+        let mut run = here(times(1), 1);
+        run.end_oldest(HERE, listed_as_failing(first, rule));
+        let effects = run.end_oldest(HERE, listed_as_failing(Outcome::Fail, rule));
+        assert_eq!(
+            effects.verdicts()[0].as_expected,
+            is_excused,
+            "{first} {rule:?}"
+        );
+    }
+}
+
+#[test]
+fn a_fixed_test_does_not_count_towards_the_failure_limit() {
+    let mut run = Run::with(SchedulerOptions {
+        failure_limit: failure_limit(1),
+        ..SchedulerOptions::default()
+    });
+    run.join(HERE, 1);
+    run.find_last(plain(1..=3));
+    run.end_oldest(HERE, listed_as_failing(Outcome::Pass, CrashRule::Strict));
+    assert_eq!(run.all.stops_after_failures(), None);
+    assert_eq!(run.fail(HERE).stops_after_failures(), Some(1));
 }

@@ -185,6 +185,40 @@ fn a_line_that_only_stays_for_its_comment_does_not_cause_a_second_change() {
     assert_eq!(update(&list, Style::FinishedSubtests, &passes), list);
 }
 
+#[test]
+fn a_slow_pass_is_exempted_from_a_pattern_that_allows_a_failure() {
+    let behavior = Behavior {
+        steps: [Pass; 3],
+        is_slow: true,
+    };
+    let list = update("s/* FAIL TIMEOUT\n", Style::ExitCode, &[behavior]);
+    assert_eq!(list, "s/* FAIL TIMEOUT\ns/a TIMEOUT\n");
+}
+
+#[test]
+fn a_subtest_that_is_not_reached_keeps_its_line() {
+    let behavior = Behavior {
+        steps: [Pass, Timeout, Fail],
+        is_slow: true,
+    };
+    let list = update("s/a :: \"2\" FAIL\n", Style::FinishedSubtests, &[behavior]);
+    assert!(list.contains("\"2\" FAIL MISSING"), "{list}");
+}
+
+#[test]
+fn a_timeout_that_replaces_a_crash_may_stop_at_any_subtest() {
+    let behavior = Behavior {
+        steps: [Fail, Timeout, Pass],
+        is_slow: true,
+    };
+    let list = update(
+        "s/a CRASH\ns/a :: \"0\" FAIL MISSING\n",
+        Style::FinishedSubtests,
+        &[behavior],
+    );
+    assert_eq!(list, "s/a TIMEOUT\ns/a :: \"0\" FAIL MISSING\n");
+}
+
 proptest! {
     #[test]
     fn an_updated_list_accepts_its_run_and_no_regression(

@@ -120,7 +120,6 @@ impl Updater {
             {
                 let meaning = Entry {
                     has_comment: false,
-                    reason: None,
                     ..entry
                 };
                 lenient.push((side, meaning, format!("line {number}: {line}")));

@@ -271,6 +271,11 @@ fn conflicts_are_repaired_only_with_results() {
     );
     check("s/a PASS; s/a FAIL", "a:FFFF", "s/a FAIL");
     check(
+        "<<<<<<<; s/b SKIP # bug 7; =======; s/b SKIP; >>>>>>>",
+        "a:PPPP",
+        "s/b SKIP # bug 7; s/b SKIP",
+    );
+    check(
         "s/a CRASH; s/a PASS FAIL # flaky",
         "a:PPPP",
         "s/a PASS FAIL # flaky",
@@ -286,6 +291,90 @@ fn conflicts_are_repaired_only_with_results() {
             .conflict
             .is_none()
     );
+}
+
+/// Updates a list after slow runs of one test in `default`. The test has only one mode.
+fn update_one(text: &str, name: &str, outcomes: &[Outcome], context: ListContext) -> String {
+    let (suite, name) = name.split_once('/').unwrap();
+    let mut case = TestCase::for_tests(name);
+    case.expectation.outcomes.clone_from(&context.inherited);
+    *case.expectation.list_context = context;
+    let mut results = Results::default();
+    for &outcome in outcomes {
+        let mut report = TestReport {
+            outcome,
+            as_expected: case.expectation.allows(outcome),
+            case: Some(case.clone()),
+            output: Some(Output {
+                duration: case.timeout,
+                ..Output::default()
+            }),
+            ..TestReport::for_tests(name)
+        };
+        report.name.suite = suite.into();
+        results.add(&report);
+    }
+    let updater = Updater {
+        variants: VARIANTS.map(String::from).into(),
+        ..Updater::default()
+    };
+    let updated = updater.update(Path::new("list.txt"), text, &results, |_| {
+        UnmatchedLines::default()
+    });
+    updated
+        .unwrap()
+        .text
+        .trim_start_matches(HEADING)
+        .trim()
+        .into()
+}
+
+#[test]
+fn a_new_line_does_not_cover_a_namesake_or_a_variant_with_its_own_status() {
+    let has_namesake = ListContext {
+        file: Some("a.mjs".into()),
+        shares_name: true,
+        ..ListContext::default()
+    };
+    assert_eq!(update_one("", "s/a", &[Fail], has_namesake), "s/a.mjs FAIL");
+    let special = ListContext {
+        special_variants: vec!["jit".into()],
+        ..ListContext::default()
+    };
+    assert_eq!(
+        update_one("", "s/a", &[Fail], special),
+        "s/a (default) FAIL"
+    );
+}
+
+#[test]
+fn the_timeout_of_a_status_file_survives_a_slow_failure_but_not_a_slow_pass() {
+    for (outcome, wanted) in [(Fail, "s/a FAIL TIMEOUT"), (Pass, "s/a PASS")] {
+        let context = ListContext {
+            inherited: vec![Timeout],
+            ..ListContext::default()
+        };
+        assert_eq!(update_one("", "s/a", &[outcome], context), wanted);
+    }
+}
+
+#[test]
+fn lines_in_less_common_forms_are_updated_too() {
+    for (text, name, outcomes, wanted) in [
+        ("s/a (strict) FAIL", "s/a", &[Pass][..], ""),
+        ("test/custom/a.js FAIL", "test262/custom/a", &[Pass], ""),
+        (
+            "s/ SKIP\ns/a PASS",
+            "s/a",
+            &[Pass, Fail],
+            "s/ SKIP\ns/a PASS FAIL",
+        ),
+    ] {
+        assert_eq!(
+            update_one(text, name, outcomes, ListContext::default()),
+            wanted
+        );
+    }
 }
 
 /// Generates a run in which all instances take part if it is complete.
