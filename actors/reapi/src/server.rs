@@ -200,8 +200,10 @@ impl Server {
                 Ok(result) => {
                     watch.operation_name.take();
                     let response = response(result)?;
-                    let Some(error) = why_lost(&response).filter(|_| executions < MAX_EXECUTIONS)
-                    else {
+                    if executions >= MAX_EXECUTIONS {
+                        return Ok(response);
+                    }
+                    let Some(error) = why_lost(&response) else {
                         return Ok(response);
                     };
                     executions += 1;

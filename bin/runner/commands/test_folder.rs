@@ -85,7 +85,7 @@ impl TestFolder {
             "\nTo run the files in {name}, save this as {name}/suite.toml:\n\n  \
              files = \"**/{files}.{extension}\"\n  command = \"{program}{option} {{file}}\"\n\n\
              Only the files that match are run; 'runner --list' shows them.\n\
-Each file must exit with an error when it fails. Files for pytest, mocha and the\n\
+             Each file must exit with an error when it fails. Files for pytest, mocha and the\n\
              like need that framework's command, or they may pass without testing anything.\n"
         )
     }

@@ -17,7 +17,9 @@ impl Plan {
     /// The prefix's program does not exist, or neither Valgrind's output nor its exit code would
     /// reveal an error.
     pub(super) fn check_prefix(&self, request: &Request) -> Result<(), PlanError> {
-        if !self.products.environment_rules().has_strict_sanitizers {
+        if self.options.command_prefix.is_empty()
+            || !self.products.environment_rules().has_strict_sanitizers
+        {
             return Ok(());
         }
         // Paths and quoted names are only reported when a test starts.

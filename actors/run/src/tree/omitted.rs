@@ -184,8 +184,11 @@ impl OmittedReporter {
             (more > 0).then_some(more),
             " for other reasons, which -v lists",
         );
-        let host_file = self.products.host_file().filter(|_| !self.is_verbose);
-        let source = clause(" (see ", host_file.map(Path::display), ")");
+        let source = if self.is_verbose {
+            String::new()
+        } else {
+            clause(" (see ", self.products.host_file().map(Path::display), ")")
+        };
         for (reason, count) in &reasons {
             let tests = counted(count, "test");
             notice!("runner: warning: skipped {tests}: {reason}{source}{more}");

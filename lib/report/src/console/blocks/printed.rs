@@ -14,7 +14,8 @@ use crate::text::printable::printable;
 
 /// The maximum number of frames shown for a native stack.
 const MAX_FRAMES: usize = 6;
-/// The same for a sanitizer's stack, which often starts with several layers of allocators.
+/// The maximum number of frames shown for a sanitizer's stack, which often starts with several
+/// layers of allocators.
 const MAX_SANITIZER_FRAMES: usize = 16;
 /// The minimum length of a quotation. A shorter string could appear in a message by chance.
 const MIN_QUOTATION: usize = 12;
