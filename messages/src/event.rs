@@ -252,9 +252,8 @@ impl TestReport {
     /// Whether the test ran as expected at once, and it or one of its subtests failed. The outcome
     /// of a file whose failing subtests are all listed is still PASS.
     pub fn is_known_failure(&self) -> bool {
-        let mut subtests = self.subtests().into_iter().flat_map(|all| &all.results);
         let has_failed =
-            self.verdict().is_failure() || subtests.any(|subtest| subtest.status.is_failure());
+            self.verdict().is_failure() || self.subtests().is_some_and(Subtests::has_failure);
         self.as_expected && !self.flaky() && has_failed
     }
 

@@ -179,6 +179,13 @@ pub struct Subtests {
 }
 
 impl Subtests {
+    /// Whether a subtest failed, even if that was expected.
+    pub fn has_failure(&self) -> bool {
+        self.results
+            .iter()
+            .any(|subtest| subtest.status.is_failure())
+    }
+
     /// Returns the results without those of the harness.
     pub fn without_harness(&self) -> impl Iterator<Item = &Subtest> {
         self.results

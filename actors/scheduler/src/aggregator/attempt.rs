@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_messages::confinement::denial;
 use flotilla_messages::subtests::is_fix;
-use flotilla_messages::{Comparison, CrashRule, Outcome, Place, Times};
+use flotilla_messages::{Comparison, CrashRule, Outcome, Place, Subtests, Times};
 use flotilla_pool::executor::LeaseResult;
 
 /// One attempt at a test that ended with an outcome.
@@ -50,13 +50,8 @@ impl Attempt {
         let LeaseResult::Judged(judged) = &self.ending else {
             return true;
         };
-        let mut subtests = judged
-            .run
-            .output
-            .subtests
-            .iter()
-            .flat_map(|all| &all.results);
-        !self.is_pass() || subtests.any(|subtest| subtest.status.is_failure())
+        let subtests = judged.run.output.subtests.as_deref();
+        !self.is_pass() || subtests.is_some_and(Subtests::has_failure)
     }
 
     /// See [`TestCase::records_local_failures`](flotilla_messages::TestCase::records_local_failures).

@@ -50,11 +50,11 @@ impl Keyword {
 
     /// Whether the test or subtest ran out of time.
     pub fn is_timeout(&self) -> bool {
-        matches!(
-            self,
-            Self::Test(Outcome::Timeout)
-                | Self::Subtest(SubtestStatus::Timeout | SubtestStatus::NotRun)
-        )
+        match self {
+            Self::Test(outcome) => *outcome == Outcome::Timeout,
+            Self::Subtest(status) => status.is_unfinished(),
+            Self::Missing => false,
+        }
     }
 
     /// Whether this is a failure that a slow machine does not explain.
