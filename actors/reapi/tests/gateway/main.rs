@@ -394,6 +394,11 @@ async fn faults_of_the_server_are_mended_or_are_no_verdict() {
         site.double.state().faults.push(fault);
         assert_eq!(site.stdout(script("echo a")).await, "a\n");
         assert_eq!(site.executions(), executions, "{fault:?}");
+
+        site.double.state().faults.push(fault);
+        let failed = site.judged(script("exit 1")).await;
+        assert_eq!(failed.judgement.outcome, Outcome::Fail, "{fault:?}");
+        assert_eq!(site.executions(), executions, "{fault:?}");
     }
     for (code, executions) in [
         (Code::Internal, 3),
