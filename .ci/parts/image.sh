@@ -38,8 +38,9 @@ echo 'id -u | grep -vx 0' >"$suite/user.sh"
 echo '! grep -aqs FLOTILLA_JOIN_SECRE[T] /proc/[0-9]*/environ' >"$suite/secret.sh"
 run() { TZ=Asia/Kathmandu "$runner" --root "$scratch/tree" --no-config --no-history --local-jobs 0 --infra-wait 60 "$@"; }
 
-launch="${podman[*]} run --rm -i --network none --read-only --cap-drop all $image"
+launch="${podman[*]} run --rm -i --network none --read-only --tmpfs /tmp:exec --cap-drop all -v flotilla:/store $image"
 run --launch "$launch"
+run --launch "$launch" | grep -F '(nothing to send)'
 "$runner" --root tests/demo --no-history --local-jobs 0 --launch "$launch"
 
 FLOTILLA_JOIN_SECRET=$("$runner" worker --new-secret)

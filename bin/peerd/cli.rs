@@ -43,7 +43,8 @@ pub enum Command {
     Run(RunArgs),
     /// Let running tests finish, and stop the daemon. Waits for it to exit.
     Stop(StopArgs),
-    /// Let running tests finish, and restart the daemon. Starts it if it is not running.
+    /// Let running tests finish, and restart the daemon. Starts it if it is not running. To restart
+    /// a service, use systemctl instead.
     #[command(after_long_help = config::help())]
     Restart(RestartArgs),
     /// Stop or resume accepting tests from other machines. Running tests are allowed to finish.

@@ -46,8 +46,13 @@ pub fn stop(home: &Home, now: bool) -> Result<(), CommandError> {
     print(&format!("peerd has stopped (pid {pid})\n"))
 }
 
-/// Stops the daemon, if it is running, and starts a new one.
+/// Stops the daemon, if it is running, and starts a new one. Fails if [`launch`] did not start the
+/// running one, since the new one would run outside its service manager.
 pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandError> {
+    let old_keys = match home.daemon_pid() {
+        Ok(Some(pid)) => keys_set_at_launch(pid).ok_or(CommandError::NotLaunched(pid))?,
+        _ => Vec::new(),
+    };
     peerd::refuse_root(args.allow_root)?;
     // Load the configuration first, so that an invalid one leaves the old daemon running. The new
     // daemon prints any warnings.
@@ -61,7 +66,24 @@ pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandEr
         Err(StopError::NotRunning) => {}
         Err(error) => return Err(error.into()),
     }
+    for key in old_keys {
+        if args.set.iter().all(|set| set.key.to_string() != key) {
+            notice!(
+                "peerd: warning: the earlier --set {key} no longer applies; to keep a setting, put it in peerd.toml"
+            );
+        }
+    }
     start(home, args)
+}
+
+/// Returns the keys of a daemon's `--set` options, or `None` unless [`launch`] started it. This reads
+/// its command line, because a daemon of another version cannot be queried.
+fn keys_set_at_launch(pid: u32) -> Option<Vec<String>> {
+    let command_line = std::fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+    let command_line = String::from_utf8_lossy(&command_line);
+    let (_, options) = command_line.split_once("\0--background\0")?;
+    let settings = options.split('\0').filter_map(|arg| arg.split_once('='));
+    Some(settings.map(|(key, _)| key.to_owned()).collect())
 }
 
 /// Checks that a new daemon could read its token and bind its TCP ports once the old one has

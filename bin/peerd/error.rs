@@ -145,6 +145,13 @@ pub enum CommandError {
     /// The daemon cannot be started in the background.
     #[error(transparent)]
     Launch(#[from] LaunchError),
+    /// The daemon to restart belongs to a service manager or a terminal.
+    #[error(
+        "cannot restart peerd (pid {0}), because `peerd start` did not start it\n\
+         help: restart it the way it was started; for a service, run `systemctl --user restart peerd` \
+         or `sudo systemctl restart peerd`"
+    )]
+    NotLaunched(u32),
     /// A new daemon would not start, so the old one was not stopped.
     #[error("{0} (the running daemon was not stopped)")]
     NotRestarted(Box<Self>),

@@ -201,7 +201,9 @@ pub fn text(
     if software != installed {
         line(
             "warning",
-            &format!("version {installed} is installed: run `peerd restart` to use it"),
+            &format!(
+                "version {installed} is installed: to use it, run `peerd restart` or restart the service"
+            ),
         );
     }
     for warning in &overview.warnings {

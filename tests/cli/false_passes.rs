@@ -245,7 +245,8 @@ fn a_worker_that_cannot_start_programs_fails_no_test() {
     let script = r#"mkdir store; mount -t tmpfs -o noexec store store
         "$RUNNER" --no-config --local-jobs=0 --infra-wait=1 --launch "'$RUNNER' worker --store=$PWD/store/s""#;
     let ran = with_mounts(&scripts("", &[("a", "")]), script);
-    says(&ran, 5, &["mounted noexec"]);
+    says(&ran, 5, &["store/s/0/work", "mounted noexec", "--store"]);
+    assert!(!ran.all().contains("--inputs"), "{}", ran.all());
 }
 
 /// Nothing but its content tells the second file from the first: tmpfs does not notice writes

@@ -111,6 +111,9 @@ async fn a_local_daemon_with_another_protocol_needs_a_restart() {
     let address = cluster.peers[0].home().local_endpoint();
     let refused = Client::connect(address, &cluster.peers[0].identity()).await;
     let error = refused.err().unwrap().to_string();
-    assert!(error.ends_with("help: run `peerd restart`"), "{error}");
+    assert!(
+        error.ends_with("help: run `peerd restart`, or restart its service"),
+        "{error}"
+    );
     cluster.end().await;
 }

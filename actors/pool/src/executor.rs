@@ -100,6 +100,9 @@ pub enum ExecutorEventKind {
     /// The executor gives each serial test a private network namespace, so it can run serial tests
     /// concurrently.
     IsolatesSerial,
+    /// A test holds a slot, and waits for its setup command or service. From now on it is not
+    /// moved, although its timeout and duration only count from [`ExecutorEventKind::Started`].
+    Preparing(LeaseId),
     /// A test's process is about to be started.
     Started {
         /// The lease that the test runs under.

@@ -39,7 +39,8 @@ const RUNNER_PREFIX: &str = "FLOTILLA_RUNNER__";
 /// One `--set SECTION.KEY=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Set {
-    key: SettingKey,
+    /// The setting that is overridden.
+    pub key: SettingKey,
     value: String,
 }
 

@@ -197,3 +197,59 @@ fn a_worker_reduces_its_slots_to_the_file_limit() {
         &[r#""slots":96"#],
     );
 }
+
+/// Regression: the test moved to the idle machine and back, and passed on half of its data.
+#[test]
+fn a_slow_setup_is_not_interrupted_and_does_not_count_as_the_tests_time() {
+    let tree = Fixture::empty();
+    let suite = "files = '*.sh'\ncommand = 'sh {file}'\n";
+    // The quick test makes the other one look late after a second.
+    tree.file("test/quick/suite.toml", suite);
+    tree.file("test/quick/a.sh", "");
+    tree.file(
+        "test/slow/suite.toml",
+        format!("{suite}setup = 'sh generate'"),
+    );
+    tree.file("test/slow/a.sh", "! grep -r bad data");
+    tree.file(
+        "generate",
+        "mkdir data || exit 0; sleep 5; echo bad >data/last",
+    );
+    let homes = [Fixture::new(), Fixture::new()];
+    let [first, second] = homes
+        .each_ref()
+        .map(|home| format!("{} --store={}", worker(home), home.path("store").display()));
+    let args = [
+        &first,
+        &second,
+        "--local-jobs=0",
+        "--timeout=4",
+        "--confirm-failures=off",
+    ];
+    let run = ran(&tree.root(), &homes[0], &args);
+    says(&run, 1, &["1 passed, 1 failed", "data/last:bad"]);
+    assert!(!run.all().contains("SLOW"), "{}", run.all());
+}
+
+/// The worker image's entry point has a `--store`, and the user's arguments follow it.
+#[test]
+fn a_workers_store_option_can_be_followed_by_any_other() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    let launch = format!(
+        "{} --store={1}/image --store={1}/own",
+        worker(&home),
+        home.root().display()
+    );
+    says(
+        &ran(&tree.root(), &home, &[&launch, "--local-jobs=0"]),
+        0,
+        &["1 passed"],
+    );
+    assert!(home.path("own").exists() && !home.path("image").exists());
+    says(
+        &home.subcommand(&["worker", "--store=image", "--new-secret"]),
+        0,
+        &[],
+    );
+}

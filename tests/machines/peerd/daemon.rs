@@ -140,6 +140,65 @@ fn restart_replaces_the_daemon_or_starts_one() {
 }
 
 #[test]
+fn restart_leaves_a_daemon_to_its_service_manager() {
+    let machine = Machine::new();
+    let mut service = machine.foreground(|_| {});
+    machine.refused(&["restart"], 1, &["systemctl restart peerd"]);
+    assert_eq!(machine.pid(), Some(service.id()));
+    machine.done(&["stop"]);
+    assert!(service.wait().unwrap().success());
+}
+
+#[test]
+fn restart_names_the_settings_that_it_drops_without_their_values() {
+    let machine = Machine::new();
+    machine.start(&["--set=work.env.TOKEN=a=secret", "--set=work.jobs=3"]);
+    let restarted = machine
+        .serving("restart", &["--set=work.jobs=2"])
+        .output()
+        .unwrap();
+    let warnings = String::from_utf8_lossy(&restarted.stderr);
+    assert!(restarted.status.success(), "{warnings}");
+    assert!(warnings.contains("--set work.env.TOKEN "), "{warnings}");
+    assert!(
+        !warnings.contains("secret") && !warnings.contains("work.jobs"),
+        "{warnings}"
+    );
+}
+
+#[test]
+#[ignore = "needs root, namespaces"]
+fn a_daemon_on_a_noexec_mount_offers_no_slots_and_says_why() {
+    let machine = Machine::new();
+    let start = machine.serving("start", &[]);
+    let script = r#"mkdir -p "$0"; mount -t tmpfs -o noexec work "$0"; exec "$@""#;
+    let mut mounted = Command::new("unshare");
+    mounted
+        .args(["--mount", "sh", "-ec", script])
+        .arg(machine.home().work());
+    mounted.arg(start.get_program()).args(start.get_args());
+    mounted.envs(
+        start
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    assert!(mounted.output().unwrap().status.success());
+
+    let status = machine.done(&["status"]);
+    assert!(status.contains("jobs       0"), "{status}");
+    let cause = format!(
+        "{}, because it is mounted noexec",
+        machine.home().work().display()
+    );
+    for text in [status, machine.log()] {
+        assert!(
+            text.contains(&cause) && text.contains("FLOTILLA_HOME"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn the_next_daemon_gets_the_ports_of_the_one_before() {
     let machine = Machine::running();
     let ports = machine.ports().unwrap();

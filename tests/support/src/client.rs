@@ -260,7 +260,7 @@ impl Client {
         let news = self.news(ends).await;
         let endings = news.into_iter().filter_map(|news| match news {
             LeaseUpdate::Finished { lease, ending, .. } => Some((lease, ending)),
-            LeaseUpdate::Started { .. } => None,
+            LeaseUpdate::Preparing(_) | LeaseUpdate::Started { .. } => None,
         });
         let endings: BTreeMap<_, _> = endings.collect();
         assert_eq!(endings.len(), ends, "one for each");

@@ -100,7 +100,16 @@ impl Daemon {
         };
         let confinement = detect_confinement(home, &settings.work_settings, &mut warnings).await;
         let extent = confinement.as_ref().ok().map(|found| found.extent);
-        if extent.is_none() {
+        let executable = work::check_executable(&home.work());
+        if let Err(why) = &executable {
+            let warning = format!(
+                "this machine {why}. Move peerd's home to another file system with --home or \
+                 FLOTILLA_HOME. Under systemd, add it to the unit's ExecPaths"
+            );
+            log::warn!("{warning}");
+            warnings.push(warning);
+        }
+        if extent.is_none() || executable.is_err() {
             // Every job would be rejected, so other machines must not count on this one.
             settings.slots = 0;
         }

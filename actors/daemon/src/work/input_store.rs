@@ -28,6 +28,7 @@ use flotilla_os::linux::trash::remove_tree;
 use flotilla_store::blobs::{BlobError, BlobStore, Owner, PinId};
 use flotilla_store::cleaning::Retention;
 use flotilla_store::workspace::{Workspace, WorkspaceError, WorkspaceUpdate};
+use rustix::fs::{StatVfsMountFlags, statvfs};
 use walkdir::WalkDir;
 
 /// Where inputs are stored, and the limits of the store.
@@ -58,6 +59,9 @@ pub enum StoreError {
         /// The underlying I/O error.
         source: io::Error,
     },
+    /// No engine could start from the workspaces in this directory.
+    #[error("cannot run engines from {}, because it is mounted noexec", .0.display())]
+    Noexec(PathBuf),
     /// The blob store failed, or rejected a blob.
     #[error(transparent)]
     Blob(#[from] BlobError),
@@ -116,11 +120,22 @@ impl StoreError {
         matches!(
             self,
             Self::Io { .. }
+                | Self::Noexec(_)
                 | Self::Blob(BlobError::Disk(_))
                 | Self::Workspace(
                     WorkspaceError::Disk(_) | WorkspaceError::Blob(BlobError::Disk(_))
                 )
         )
+    }
+}
+
+/// Checks that programs can start from the workspaces in `dir`, which need not exist yet.
+pub(crate) fn check_executable(dir: &Path) -> Result<(), StoreError> {
+    match dir.ancestors().find_map(|dir| statvfs(dir).ok()) {
+        Some(mount) if mount.f_flag.contains(StatVfsMountFlags::NOEXEC) => {
+            Err(StoreError::Noexec(dir.into()))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -328,6 +343,7 @@ impl InputStore {
         root: Digest,
         offers_all: bool,
     ) -> Result<MissingInputs, StoreError> {
+        check_executable(&self.settings.work)?;
         let is_empty = self.get_or_open_store()?.usage().used == 0 && self.jobs.is_empty();
         if !self.jobs.contains_key(&id) {
             self.begin_job(id, client, root);

@@ -501,6 +501,7 @@ impl Handler<ExecutorEvent> for WorkSession {
     ) {
         self.failures.note(self.client.key, &what);
         let input = match what {
+            ExecutorEventKind::Preparing(lease) => Input::Preparing(lease.0),
             ExecutorEventKind::Started { lease, name, .. } => {
                 self.suite.clone_from(&name.suite);
                 Input::Started {

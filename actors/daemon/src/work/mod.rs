@@ -71,6 +71,7 @@ pub mod sharing;
 
 pub use admission::AdmissionPolicy;
 pub use input_store::StoreSettings;
+pub(crate) use input_store::check_executable;
 pub use job::{ConfinementError, detect_confinement};
 pub use settings::{ClientTimeouts, MAX_QUEUED_BYTES, WorkSettings};
 

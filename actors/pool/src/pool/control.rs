@@ -47,7 +47,8 @@ struct ControlState {
     /// The leases that no thread has taken yet, in start order. Includes withdrawn leases, because
     /// every lease must be answered.
     waiting: VecDeque<QueuedTest>,
-    /// Leases that have neither started nor been withdrawn.
+    /// Leases that have not been withdrawn, and whose withdrawal would not stop a process: those
+    /// that have not started, and those in [`Control::defer_withdrawal`].
     queued: BTreeSet<LeaseId>,
     /// Leases that have started but not finished.
     running: BTreeSet<LeaseId>,
@@ -161,6 +162,19 @@ impl Control {
                 self.switches.iter().any(|switch| switch.withdraw(lease));
             }
         }
+    }
+
+    /// Runs a step of a lease that only a pool-wide stop may interrupt. Returns `None` if the lease
+    /// was withdrawn in the meantime.
+    pub(super) fn defer_withdrawal<T>(
+        &self,
+        lease: LeaseId,
+        step: impl FnOnce() -> Option<T>,
+    ) -> Option<T> {
+        self.state().queued.insert(lease);
+        let result = step();
+        let is_wanted = self.state().queued.remove(&lease);
+        if is_wanted { result } else { None }
     }
 
     /// Removes the leases that no thread has taken, and returns them in order. The pool does not
@@ -311,6 +325,24 @@ mod tests {
             .map(|test| test.lease.0)
             .collect();
         assert_eq!(order, [2, 4, 1, 3, 5]);
+    }
+
+    #[test]
+    fn a_setup_is_interrupted_by_a_stop_but_not_by_a_withdrawal() {
+        let control = control();
+        let switch = control.switch(0).unwrap();
+        let lease = LeaseId(1);
+        control.enqueue([queued(1, false)]);
+        assert!(control.begin(lease, switch));
+        assert_eq!(control.defer_withdrawal(lease, || Some(7)), Some(7));
+        let result = control.defer_withdrawal(lease, || {
+            control.withdraw(&[lease]);
+            assert!(!switch.is_raised());
+            control.stop(false);
+            assert!(switch.is_raised());
+            Some(7)
+        });
+        assert_eq!(result, None);
     }
 
     #[test]

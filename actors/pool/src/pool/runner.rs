@@ -120,7 +120,7 @@ impl ProcessRunner {
                 Err(failed) => return LeaseResult::Failed(failed),
             };
             let attempt = Attempt {
-                on_baseline_check: &|check| event_sink(ExecutorEventKind::BaselineTried(check)),
+                report: &*event_sink,
                 control: &control,
                 lease,
                 isolated: control.setup.isolates(&case, alone),

@@ -49,7 +49,9 @@ pub enum ConnectError {
         reason: String,
     },
     /// The daemon speaks another version of the protocol, usually because it predates an upgrade.
-    #[error("the running peerd is another version: {0}\nhelp: run `peerd restart`")]
+    #[error(
+        "the running peerd is another version: {0}\nhelp: run `peerd restart`, or restart its service"
+    )]
     OtherProtocol(String),
     /// The daemon rejected the link, or the listener does not speak the protocol.
     #[error("cannot query the peerd on {address}: {end}")]

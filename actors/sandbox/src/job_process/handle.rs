@@ -86,8 +86,16 @@ struct JobChannel {
     /// Encoded orders waiting to be written.
     orders: RefCell<BytesMut>,
     orders_queued: Notify,
-    /// The leases without a result, and whether their start was reported.
-    open: RefCell<BTreeMap<u64, (TestCase, bool)>>,
+    /// The leases without a result, and what was last reported about them.
+    open: RefCell<BTreeMap<u64, (TestCase, LeaseStage)>>,
+}
+
+/// How far a lease without a result has progressed.
+#[derive(PartialEq)]
+enum LeaseStage {
+    Queued,
+    Preparing,
+    Started,
 }
 
 impl JobProcess {
@@ -182,7 +190,7 @@ impl JobProcess {
             self.shared
                 .open
                 .borrow_mut()
-                .insert(id, (lease.case, false));
+                .insert(id, (lease.case, LeaseStage::Queued));
         }
         if let Err(error) = sent {
             let reason = error.to_string();
@@ -271,9 +279,19 @@ impl JobChannel {
                     events(ready);
                 }
             }
+            JobEvent::Preparing(lease) => {
+                if let Some((_, stage @ LeaseStage::Queued)) =
+                    self.open.borrow_mut().get_mut(&lease)
+                {
+                    *stage = LeaseStage::Preparing;
+                    events(ExecutorEventKind::Preparing(LeaseId(lease)));
+                }
+            }
             JobEvent::Started(lease) => {
-                if let Some((case, started @ false)) = self.open.borrow_mut().get_mut(&lease) {
-                    *started = true;
+                if let Some((case, stage)) = self.open.borrow_mut().get_mut(&lease)
+                    && *stage != LeaseStage::Started
+                {
+                    *stage = LeaseStage::Started;
                     let name = case.name.clone();
                     let timeout = case.timeout;
                     events(ExecutorEventKind::Started {
@@ -287,7 +305,7 @@ impl JobChannel {
             JobEvent::Reclaimed(leases) => {
                 for lease in leases.into_iter().rev() {
                     if let Entry::Occupied(open) = self.open.borrow_mut().entry(lease)
-                        && let (_, false) = open.get()
+                        && let (_, LeaseStage::Queued) = open.get()
                     {
                         reclaimed(lease, open.remove().0);
                     }

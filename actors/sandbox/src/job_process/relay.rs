@@ -188,8 +188,11 @@ impl Outbox {
         let mut state = self.state();
         let is_first = state.frames.is_empty();
         match event {
+            // These two cannot fail: only a result can be too large for a frame.
+            ExecutorEventKind::Preparing(lease) => {
+                let _ = state.push(&JobEvent::Preparing(lease.0));
+            }
             ExecutorEventKind::Started { lease, .. } => {
-                // Cannot fail: only a result can be too large for a frame.
                 let _ = state.push(&JobEvent::Started(lease.0));
             }
             ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),

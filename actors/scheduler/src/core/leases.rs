@@ -19,6 +19,8 @@ pub(super) struct Leased {
     /// The number of the attempt, from 1.
     pub(super) attempt: u32,
     pub(super) since: Instant,
+    /// Whether the executor has begun the test's setup command or service.
+    pub(super) setup_began: bool,
     pub(super) started: Option<Instant>,
     pub(super) overlap: Overlap,
     /// How long the test waited at its executor, as measured and reported by the executor.
@@ -36,9 +38,9 @@ pub(super) struct Leased {
 }
 
 impl Leased {
-    /// Whether the lease is live, and its test has not started.
+    /// Whether the lease is live, and neither its test nor its setup has started.
     pub(super) fn is_waiting(&self) -> bool {
-        self.live && self.started.is_none()
+        self.live && !self.setup_began && self.started.is_none()
     }
 }
 
@@ -86,6 +88,7 @@ impl Leases {
             executor,
             attempt,
             since: now,
+            setup_began: false,
             started: None,
             overlap: Overlap::Others,
             queued: None,
@@ -121,6 +124,10 @@ impl Leases {
             let Some(leased) = self.out.get_mut(lease).filter(|leased| !leased.live) else {
                 continue;
             };
+            // An executor finishes a setup before it answers. Its proxy limits that time.
+            if leased.setup_began {
+                continue;
+            }
             let (seen, waited) = leased.hand_back_wait.get_or_insert((now, Duration::ZERO));
             *waited += now.saturating_duration_since(*seen).min(MAX_TICK);
             *seen = now;

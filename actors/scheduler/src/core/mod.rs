@@ -288,6 +288,11 @@ impl SchedulerCore {
                 self.take_back(id, excess);
             }
             ExecutorEventKind::IsolatesSerial => executor.isolates_serial = true,
+            ExecutorEventKind::Preparing(lease) => {
+                if let Some(leased) = self.leases.held_by_mut(id, lease) {
+                    leased.setup_began = true;
+                }
+            }
             ExecutorEventKind::Started {
                 lease,
                 name,

@@ -2,7 +2,8 @@
 //! tests that other executors have not started.
 //!
 //! A test that has started is never moved or copied: a second copy would always beat one that
-//! hangs, and so hide the hang.
+//! hangs, and so hide the hang. Nor is a test whose setup or service is starting, since the other
+//! executor would have to start that from the beginning.
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::{Duration, Instant};

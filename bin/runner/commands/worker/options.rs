@@ -28,7 +28,8 @@ pub struct WorkerCommand {
 
     /// Directory in which to cache inputs between runs [default: ~/.cache/flotilla/worker/HOSTNAME,
     /// or /var/cache/flotilla/worker/HOSTNAME for root without confinement].
-    #[arg(long, value_name = "DIR")]
+    // The worker image passes this option before the user's own.
+    #[arg(long, value_name = "DIR", overrides_with = "store")]
     pub store: Option<PathBuf>,
 
     /// Override a setting in peerd's 'work' section, such as work.confine=full. Can be repeated.
@@ -57,7 +58,7 @@ pub struct WorkerCommand {
     pub join_wait: Seconds,
 
     /// Print a new secret for --join and --listen, and exit.
-    #[arg(long, exclusive = true)]
+    #[arg(long, conflicts_with = "join")]
     pub new_secret: bool,
 
     // The task's index in a Slurm job array.

@@ -138,6 +138,8 @@ pub struct RemoteLease {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "half of all updates are results")]
 pub enum LeaseUpdate {
+    /// The test of this lease holds a slot, and waits for its setup command or service.
+    Preparing(u64),
     /// The test's process is about to start.
     Started {
         /// The client's number for the lease.

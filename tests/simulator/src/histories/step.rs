@@ -198,6 +198,7 @@ fn executor_event(event: &ExecutorEventKind) -> Option<String> {
 
 fn work_message(message: &WorkMessage) -> String {
     let entry = |news: &LeaseUpdate| match news {
+        LeaseUpdate::Preparing(lease) => format!("{lease} prepares"),
         LeaseUpdate::Started { lease, .. } => format!("{lease} starts"),
         LeaseUpdate::Finished {
             lease,

@@ -72,7 +72,10 @@ fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
         (Some(Lie::Babbles), WorkMessage::Ready { credit }) => *credit = u32::MAX,
         (Some(Lie::Babbles), WorkMessage::Updates(all)) => {
             room.send(socket, SocketEvent::Work(WorkMessage::Updates(all.clone())));
-            for LeaseUpdate::Started { lease, .. } | LeaseUpdate::Finished { lease, .. } in all {
+            for LeaseUpdate::Preparing(lease)
+            | LeaseUpdate::Started { lease, .. }
+            | LeaseUpdate::Finished { lease, .. } in all
+            {
                 *lease += room.dice.u64(..2) << 32;
             }
         }

@@ -61,6 +61,8 @@ pub enum Input {
     Broken(String),
     /// The job process died while it had tests, for this reason.
     JobDied(String),
+    /// The test of this lease waits for its setup command or service.
+    Preparing(u64),
     /// A test's process is about to start.
     Started {
         /// The lease's number, as assigned by the client.
@@ -339,6 +341,9 @@ impl Session {
             (Input::Drain(on), _) => self.drain(on, effects),
             (Input::Reclaimed { lease, case }, _) => self.reclaimed(now, lease, *case, effects),
             (Input::Time, _) => self.time(now, effects),
+            (Input::Preparing(lease), SessionState::Working) => {
+                self.enqueue_update(now, LeaseUpdate::Preparing(lease), 0, effects);
+            }
             (Input::Started { lease, name }, SessionState::Working) => {
                 self.started(now, lease, name, effects);
             }

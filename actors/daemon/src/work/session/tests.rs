@@ -131,7 +131,7 @@ fn news(effects: &[Effect]) -> Vec<LeaseUpdate> {
 fn ended(effects: &[Effect]) -> Vec<(u64, RemoteEnding)> {
     let ends = news(effects).into_iter().filter_map(|news| match news {
         LeaseUpdate::Finished { lease, ending, .. } => Some((lease, ending)),
-        LeaseUpdate::Started { .. } => None,
+        LeaseUpdate::Preparing(_) | LeaseUpdate::Started { .. } => None,
     });
     ends.collect()
 }
@@ -649,7 +649,7 @@ impl Witness {
                     prop_assert!((1..=MAX_UPDATES_PER_BATCH).contains(&news.len()));
                     for news in news {
                         match news {
-                            LeaseUpdate::Started { lease, .. } => {
+                            LeaseUpdate::Preparing(lease) | LeaseUpdate::Started { lease, .. } => {
                                 prop_assert!(self.out.contains(lease));
                             }
                             LeaseUpdate::Finished { lease, .. } => {

@@ -12,6 +12,7 @@ use flotilla_os::process::{Launch, Limits, Worker};
 
 use super::process::{checked, until_judged};
 use super::{Attempt, SETUP_OUTPUT_CAP};
+use crate::executor::ExecutorEventKind;
 use crate::pool::baseline::{self, Rerun};
 use crate::pool::evidence::{RunEvidence, expected_output};
 use crate::pool::launch::TestLaunch;
@@ -74,7 +75,7 @@ impl<'a> Attempt<'a> {
             && let Some(baseline_check) =
                 baseline::try_on(baseline, budget, setup.launcher.root(), case, self)
         {
-            (self.on_baseline_check)(baseline_check);
+            (self.report)(ExecutorEventKind::BaselineTried(baseline_check));
         }
     }
 

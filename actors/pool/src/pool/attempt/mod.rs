@@ -16,7 +16,7 @@ use super::permits::Permits;
 use super::prerequisites::SetupError;
 use super::scratch_dir::ScratchDir;
 use super::setup::Setup;
-use crate::executor::{BaselineCheck, Failed, LeaseId, LeaseResult};
+use crate::executor::{ExecutorEventKind, Failed, LeaseId, LeaseResult};
 
 /// The grace period between SIGTERM and SIGKILL for a setup command that times out.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
@@ -40,8 +40,8 @@ pub(super) struct Attempt<'a> {
     pub(super) serial_lock: &'a mut Option<SerialLock>,
     /// Called once, just before the test's first process starts.
     pub(super) on_start: Option<&'a mut dyn FnMut(&TestCase)>,
-    /// Called if the test passes and is then also run on the baseline.
-    pub(super) on_baseline_check: &'a dyn Fn(BaselineCheck),
+    /// Receives the attempt's events other than its start and its result.
+    pub(super) report: &'a dyn Fn(ExecutorEventKind),
     /// Why earlier warm results are unreliable, if they are. Attached to the slot's next result.
     pub(super) warm_warning: &'a mut Option<String>,
 }
@@ -72,12 +72,17 @@ impl<'a> Attempt<'a> {
             *self.serial_lock = Some(lock);
         }
 
+        if case.preparing_commands().next().is_some() {
+            (self.report)(ExecutorEventKind::Preparing(self.lease));
+        }
         if let Some(command) = &case.setup {
-            match self
-                .control
-                .setup_commands
-                .get_or_run(command, || self.run_setup_command(command))
-            {
+            let commands = &self.control.setup_commands;
+            // A withdrawal may have been sent before the event above arrived. It must not kill the
+            // command, whose next run could mistake half-written files for finished ones.
+            let result = self.control.defer_withdrawal(self.lease, || {
+                commands.get_or_run(command, || self.run_setup_command(command))
+            });
+            match result {
                 Some(Ok(())) => {}
                 None => return LeaseResult::Withdrawn,
                 Some(Err(error)) if error.is_shortage => {

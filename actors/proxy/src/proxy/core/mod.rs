@@ -435,6 +435,14 @@ impl ProxyCore {
 
     fn on_lease_update(&mut self, update: LeaseUpdate, effects: &mut Vec<Effect>) {
         match update {
+            LeaseUpdate::Preparing(lease) => match self.leases.get(&LeaseId(lease)) {
+                Some(LeaseState::Sent { .. }) => {
+                    effects.push(Effect::ToScheduler(ExecutorEventKind::Preparing(LeaseId(
+                        lease,
+                    ))));
+                }
+                _ => self.count_stray_update(effects),
+            },
             LeaseUpdate::Started { lease, .. } => match self.leases.get(&LeaseId(lease)) {
                 // Take the name from our copy of the case, so that a peer cannot inject text into
                 // the display.

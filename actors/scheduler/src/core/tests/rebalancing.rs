@@ -16,6 +16,34 @@ fn a_test_that_has_started_is_never_copied_or_moved() {
     }
 }
 
+/// Regression: two idle machines killed each other's setup forever.
+#[test]
+fn a_test_whose_setup_is_running_is_not_moved() {
+    let mut run = Run::new();
+    run.join(BOB, 3);
+    run.find_last(plain([1]));
+    assert_eq!(
+        run.report(BOB, ExecutorEventKind::Preparing(LeaseId(1))),
+        []
+    );
+    run.join(HERE, 3);
+    assert_eq!(run.wait(1000), []);
+    assert_eq!(run.report(BOB, ExecutorEventKind::Suspected), []);
+}
+
+#[test]
+fn a_peer_may_finish_a_setup_before_it_hands_back_a_test_of_a_group() {
+    let mut run = Run::new();
+    run.join(BOB, 3);
+    run.find_last(grouped([1]));
+    run.join(HERE, 3);
+    assert_eq!(run.wait(11), [withdrawal(BOB, &[1])]);
+    run.report(BOB, ExecutorEventKind::Preparing(LeaseId(1)));
+    for _ in 0..60 {
+        assert_eq!(run.wait(1), []);
+    }
+}
+
 #[test]
 fn a_test_that_does_not_start_moves_to_an_idle_executor() {
     let mut run = Run::new();
