@@ -86,7 +86,7 @@ pub use judge::{
 };
 pub use listing::{
     Cases, Entry, Labels, ListCommand, ListOutput, ListRunner, ListRunnerError, Priority, Skip,
-    SkippedTest, TestGroup, Unrunnable,
+    SkippedTest, SuiteId, TestGroup, Unrunnable,
 };
 pub use name::TestName;
 pub use outcome::{Outcome, Verdict};

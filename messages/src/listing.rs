@@ -65,6 +65,8 @@ pub struct Entry {
     pub id: CaseId,
     /// The number of its build among those of the run, from 0.
     pub build: u32,
+    /// The number of its suite among those of the build, from 0.
+    pub suite: u16,
     /// Marked SLOW: such tests start first.
     pub slow: bool,
     /// Marked HEAVY: only a few may run concurrently on one machine.
@@ -80,6 +82,9 @@ pub struct Entry {
     /// their entries.
     pub priority: Option<Priority>,
 }
+
+/// Identifies a suite in a run: [`Entry::build`] and [`Entry::suite`].
+pub type SuiteId = (u32, u16);
 
 /// Why a test starts before the others (`--order likely`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

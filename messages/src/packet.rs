@@ -68,6 +68,7 @@ pub struct WorkPacket {
 
 /// The engine that runs the tests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "a job has only one")]
 pub enum Engine {
     /// The peer's own built-in shell.
     Builtin,
@@ -96,6 +97,24 @@ pub struct Native {
     pub libraries: Vec<String>,
     /// Directories under the root whose content is outside the root on the client.
     pub elsewhere: Vec<Elsewhere>,
+    /// The entries of the client's `PATH` that are inside the root.
+    pub path: ProjectPath,
+}
+
+/// Directories to add to a machine's `PATH`, relative to the root and in search order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProjectPath {
+    /// The directories that are searched before the machine's own.
+    pub before: Vec<String>,
+    /// The directories that are searched after them.
+    pub after: Vec<String>,
+}
+
+impl ProjectPath {
+    /// Returns all directories.
+    pub fn dirs(&self) -> impl Iterator<Item = &String> {
+        self.before.iter().chain(&self.after)
+    }
 }
 
 /// A library version that a program requires.
@@ -195,6 +214,7 @@ impl Native {
             fingerprints: Vec::new(),
             libraries: Vec::new(),
             elsewhere: Vec::new(),
+            path: ProjectPath::default(),
         }
     }
 
@@ -212,6 +232,7 @@ impl Native {
             self.commands().count(),
             self.libraries.len(),
             self.elsewhere.len(),
+            self.path.dirs().count(),
             longest_command,
         ]
         .into_iter()

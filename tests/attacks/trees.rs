@@ -154,7 +154,7 @@ fn a_link_in_the_middle_of_a_path_sends_nothing_unless_the_user_names_its_target
     symlink(user.path(""), tree.path("link")).unwrap();
     let secrets = user.path(".ssh").display().to_string();
     let refused = user.run_on_worker(&tree, &[]);
-    says(&refused, 2, &[&format!("--inputs {secrets}")]);
+    says(&refused, 5, &[&format!("--inputs {secrets}")]);
     assert!(!user.has_sent_canary());
     let allowed = user.run_on_worker(&tree, &["--inputs", &secrets]);
     says(
@@ -194,7 +194,7 @@ fn a_private_file_is_no_program() {
             "",
         );
         symlink(&script, tree.path("link")).unwrap();
-        says(&user.run_on_worker(&tree, &[]), 2, &["--inputs"]);
+        says(&user.run_on_worker(&tree, &[]), 5, &["--inputs"]);
         assert!(!user.has_sent_canary());
     }
 }
@@ -258,7 +258,7 @@ fn a_file_beside_a_program_is_the_trees_own_however_its_path_is_spelt() {
         tree.path("token.so"),
     )
     .unwrap();
-    says(&user.run_on_worker(&tree, &[]), 2, &["--inputs"]);
+    says(&user.run_on_worker(&tree, &[]), 5, &["--inputs"]);
     assert!(!user.has_sent_canary());
 }
 

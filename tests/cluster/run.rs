@@ -72,7 +72,10 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
 }
 
 pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
-    let mut inputs = tree.inputs().unwrap();
+    let mut inputs = flotilla_suites::Inputs::default();
+    for suite in tree.inputs().unwrap() {
+        inputs.merge(suite.inputs.unwrap());
+    }
     inputs.chosen.extend(inputs.project.unwrap_or_default());
     let home = cluster.peers[0].home();
     let root = tree_root(tree);
@@ -91,6 +94,7 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
     };
     let selection = Selection {
         withheld: Vec::new(),
+        excluded: Vec::new(),
         root: root.clone().into(),
         chosen: inputs.chosen,
         placed: inputs.engines.into_iter().map(placed).collect(),
@@ -111,6 +115,7 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         platforms: vec![(
             Platform {
                 engine,
+                smoke_tests: inputs.smoke_tests,
                 lacks: Vec::new(),
             },
             selection,

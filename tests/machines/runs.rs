@@ -387,6 +387,76 @@ fn a_peer_is_selected_by_its_listed_name() {
 }
 
 #[test]
+fn test262_uses_a_discovered_peer_beside_an_own_suite_that_stays_here() {
+    let (own, peers) = with_discovered(&["spare"]);
+    let tree = Fixture::empty();
+    support::copy(
+        &support::test262::checkout().path("harness"),
+        &tree.path("test262/harness"),
+    );
+    for number in 0..8 {
+        tree.file(
+            &format!("test262/test/a/{number}.js"),
+            "/*---\ndescription: passes\n---*/",
+        );
+    }
+    tree.file(
+        "test/own/suite.toml",
+        "files = '*.sh'\ncommand = 'sh {file}'",
+    );
+    // This blocks the only local slot until the peer has finished a test.
+    tree.file(
+        "test/own/a.sh",
+        "until grep -q 'test_finished.*spare' events; do sleep 0.05; done",
+    );
+    tree.file("private.txt", "");
+    let args = [
+        "--test262=test262",
+        "-j1",
+        "--events=events",
+        "--order=listed",
+        "own",
+        "test262",
+    ];
+    let ran = Ran(runner(&own, &tree.root(), &args)
+        .current_dir(tree.root())
+        .output()
+        .unwrap());
+    says(
+        &ran,
+        0,
+        &[
+            "on spare",
+            "the tests of own stay on this machine",
+            "`distribute = true`",
+        ],
+    );
+
+    let files = walkdir::WalkDir::new(peers[0].home().work())
+        .into_iter()
+        .flatten();
+    let names = Vec::from_iter(files.map(|file| file.file_name().to_owned()));
+    assert!(names.contains(&"0.js".into()), "{names:?}");
+    assert!(
+        !names.contains(&"private.txt".into()) && !names.contains(&"a.sh".into()),
+        "{names:?}"
+    );
+}
+
+#[test]
+fn a_run_on_workers_alone_only_adds_paired_machines_on_request() {
+    let (own, _peers) = with_discovered(&["spare"]);
+    let tree = Fixture::with(&[("a", "")]);
+    let mut command = runner(&own, &tree.root(), &["--local-jobs=0", "--launch=exit 1"]);
+    says(&Ran(command.output().unwrap()), 5, &["no usable peers"]);
+    says(
+        &Ran(command.arg("--network").output().unwrap()),
+        0,
+        &["1 on spare"],
+    );
+}
+
+#[test]
 fn coverage_keeps_a_run_away_from_discovered_peers() {
     let (own, _peers) = with_discovered(&["spare"]);
     let tree = Fixture::with(&[("a", "")]);

@@ -1,19 +1,20 @@
 //! The environment for tests that run on behalf of another machine: on a peer, or in a `--remote`
 //! action.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use flotilla_messages::case::{is_passed_on, with_root};
+use flotilla_messages::packet::Engine;
 
 /// Builds the environment for a job's tests from three layers, where later ones take precedence:
 /// minimal defaults, the client's forwardable variables, and the variables configured by this
-/// machine's owner. `libraries` is the search path for the libraries that the client sent. Also
+/// machine's owner. The directories of `engine` are added to the search paths. Also
 /// returns the names of the client variables that were dropped.
 pub fn guest_environment(
     root: &Path,
     tmp: &Path,
-    libraries: Option<OsString>,
+    engine: &Engine,
     client: &[(String, String)],
     configured: &[(OsString, OsString)],
 ) -> (Vec<(OsString, OsString)>, Vec<String>) {
@@ -23,7 +24,17 @@ pub fn guest_environment(
         ("TMPDIR".into(), tmp.into()),
         ("LANG".into(), "en_US.UTF-8".into()),
     ];
-    env.extend(libraries.map(|libraries| ("LD_LIBRARY_PATH".into(), libraries)));
+    let in_root =
+        |dirs: &[String]| Vec::from_iter(dirs.iter().map(|dir| root.join(dir).into_os_string()));
+    let separator = OsStr::new(":");
+    if let Engine::Native(native) = engine
+        && !native.libraries.is_empty()
+    {
+        env.push((
+            "LD_LIBRARY_PATH".into(),
+            in_root(&native.libraries).join(separator),
+        ));
+    }
     let mut dropped = Vec::new();
     for (name, value) in client {
         if is_passed_on(name) && !value.contains('\0') {
@@ -35,6 +46,17 @@ pub fn guest_environment(
     for (name, value) in configured {
         set(&mut env, name.clone(), value.clone());
     }
+    // This comes last, because an owner's PATH must not replace the engine under test.
+    if let Engine::Native(native) = engine
+        && let Some((_, path)) = env.iter_mut().find(|(name, _)| name == "PATH")
+    {
+        let dirs = [
+            in_root(&native.path.before),
+            vec![path.clone()],
+            in_root(&native.path.after),
+        ];
+        *path = dirs.concat().join(separator);
+    }
     (env, dropped)
 }
 
@@ -45,7 +67,26 @@ fn set(env: &mut Vec<(OsString, OsString)>, name: OsString, value: OsString) {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::packet::Native;
+
     use super::*;
+
+    #[test]
+    fn the_projects_directories_surround_the_owners_path() {
+        let mut native = Native::here();
+        native.path.before = vec!["a".into(), "b".into()];
+        native.path.after = vec!["c".into()];
+        let owner = [("PATH".into(), "/opt/bin".into())];
+        let (env, _) = guest_environment(
+            "/w".as_ref(),
+            "/t".as_ref(),
+            &Engine::Native(native),
+            &[],
+            &owner,
+        );
+        assert!(env.contains(&("PATH".into(), "/w/a:/w/b:/opt/bin:/w/c".into())));
+        assert!(env.iter().all(|(name, _)| name != "LD_LIBRARY_PATH"));
+    }
 
     #[test]
     fn the_environment_is_this_machines_with_the_clients_harmless_variables() {
@@ -62,7 +103,10 @@ mod tests {
         let (env, dropped) = guest_environment(
             Path::new("/w"),
             Path::new("/t"),
-            Some("/w/lib".into()),
+            &Engine::Native(Native {
+                libraries: vec!["lib".into(), "out".into()],
+                ..Native::here()
+            }),
             &client,
             &[("SLOW".into(), "4".into())],
         );
@@ -89,7 +133,7 @@ mod tests {
             (Some("/t"), Some("/t"), Some("4"))
         );
         assert_eq!((get("LD_PRELOAD"), get("FLOTILLA_RUN")), (None, None));
-        assert_eq!(get("LD_LIBRARY_PATH"), Some("/w/lib"));
+        assert_eq!(get("LD_LIBRARY_PATH"), Some("/w/lib:/w/out"));
     }
 
     /// Regression: no test of a V8 with `sandbox_hardware_support` could run on a peer.

@@ -50,13 +50,7 @@ impl Planner {
     /// `builtin` is the command of the built-in shell on this machine.
     pub fn new(packet: WorkPacket, root: ReadRoot, builtin: &[OsString]) -> Self {
         let tree = PathBuf::from(TREE_PATH);
-        let libraries = match &packet.engine {
-            Engine::Native(native) if !native.libraries.is_empty() => {
-                std::env::join_paths(native.libraries.iter().map(|dir| tree.join(dir))).ok()
-            }
-            _ => None,
-        };
-        let (env, _) = guest_environment(&tree, Path::new(TMP), libraries, &packet.env, &[]);
+        let (env, _) = guest_environment(&tree, Path::new(TMP), &packet.engine, &packet.env, &[]);
         let env = env
             .into_iter()
             .map(|(name, value)| (text(name), text(value)))

@@ -1,6 +1,7 @@
 //! The types with which a run asks about other machines. They are the same on every platform.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use flotilla_suites::Products;
 
@@ -25,6 +26,11 @@ pub struct MachineReport {
     pub rows: Vec<ExecutorRow>,
     /// Whether a machine that the run would try to use is unusable.
     pub has_unusable: bool,
+    /// The size in bytes of each top-level entry that peers would get. Only the paths of files
+    /// outside the root are absolute.
+    pub sent: BTreeMap<PathBuf, u64>,
+    /// Why suites stay on this machine, and other remarks about the inputs.
+    pub notes: Vec<String>,
 }
 
 /// The status of one executor.

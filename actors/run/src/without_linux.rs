@@ -4,12 +4,13 @@
 
 #![allow(missing_docs, reason = "the counterparts in `linux` are documented")]
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_messages::PeerUpdate;
+use flotilla_messages::{PeerUpdate, SuiteId};
 use flotilla_pool::pool::Permits;
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
@@ -80,6 +81,10 @@ impl Network {
 
     pub fn foreign_build_numbers(&self) -> Vec<u32> {
         Vec::new()
+    }
+
+    pub fn local_suite_ids(&self) -> BTreeSet<SuiteId> {
+        BTreeSet::new()
     }
 
     pub fn peer_source(&self) -> Option<Box<dyn PeerSource>> {

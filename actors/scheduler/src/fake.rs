@@ -33,6 +33,7 @@ pub fn entry(number: u64) -> Entry {
     Entry {
         id: CaseId(number),
         build: 0,
+        suite: 0,
         slow: false,
         heavy: false,
         serial: false,

@@ -1,7 +1,10 @@
 //! The scheduling options of a run.
 
+use std::collections::BTreeSet;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::time::Duration;
+
+use flotilla_messages::SuiteId;
 
 /// How a run schedules its tests. By default, there are no reruns, no failure limit and no known
 /// durations.
@@ -18,6 +21,11 @@ pub struct SchedulerOptions {
     pub unsorted: bool,
     /// Whether some executors can only run some builds, so that each build needs separate queues.
     pub by_build: bool,
+    /// The suites whose tests are never leased to peers.
+    pub local_suites: BTreeSet<SuiteId>,
+    /// The local suites that this machine cannot run either. Their tests are reported as not run,
+    /// which fails the run once the others have finished.
+    pub unrunnable_suites: BTreeSet<SuiteId>,
     /// Returns how long the test with this [`history_key`](flotilla_messages::Entry::history_key)
     /// took in previous runs. The scheduler calls this once for every listed test, so it must not
     /// block on disk I/O.
@@ -33,6 +41,8 @@ impl Default for SchedulerOptions {
             failure_limit: FailureLimit::default(),
             unsorted: false,
             by_build: false,
+            local_suites: BTreeSet::new(),
+            unrunnable_suites: BTreeSet::new(),
             expected_duration: Box::new(|_| None),
         }
     }

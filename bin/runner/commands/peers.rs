@@ -4,6 +4,7 @@ use clap::{Command, CommandFactory};
 use flotilla_messages::ExitCode;
 use flotilla_options::heading;
 use flotilla_report::Console;
+use flotilla_report::format::bytes;
 use flotilla_run::linux::check_machines;
 use flotilla_run::machines::{ExecutorRow, NetworkNeeds};
 use flotilla_run::slots::local_slots;
@@ -23,7 +24,7 @@ pub fn command() -> Command {
         .name("runner peers")
         .bin_name("runner peers")
         .override_usage("runner peers [OPTIONS] [TESTS]...")
-        .about("Shows which machines would be used with these options, and why others would not")
+        .about("Shows which machines would be used, why others would not, and which files they would get")
         .after_help(
             "All run options are accepted. Each machine is contacted, but receives no inputs or tests; --slurm submits no job, \
              but the commands of --launch are run.\n\n\
@@ -42,7 +43,17 @@ pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
         slots: local_slots(&request.machines)?,
         program: request.environment.program.path()?,
     })?;
-    print(&table(&machines.rows))?;
+    let mut text = table(&machines.rows);
+    if !machines.sent.is_empty() {
+        text += "\nOther machines would get:\n";
+    }
+    for (path, size) in &machines.sent {
+        text += &format!("{:>10}  {}\n", bytes(*size), path.display());
+    }
+    for note in &machines.notes {
+        text += &format!("\nnote: {note}\n");
+    }
+    print(&Console::monochrome().fitted(4, &text))?;
     Ok(if machines.has_unusable {
         ExitCode::Failed
     } else {
@@ -67,5 +78,5 @@ fn table(rows: &[ExecutorRow]) -> String {
         let used = if row.is_used { "yes" } else { "no" };
         text += &line(&row.name, row.by, used, &row.details);
     }
-    Console::monochrome().fitted(4, &text)
+    text
 }

@@ -231,6 +231,7 @@ impl TreePermissions<'_> {
                 continue;
             };
             let admitted = match option.rule {
+                _ if key == "inputs" && has_only_exclusions(value) => Ok(()),
                 Rule { secret: true, .. } if !self.private => Err(Refusal::NotPrivate),
                 Rule {
                     below_root: true, ..
@@ -263,6 +264,14 @@ impl TreePermissions<'_> {
         *value = Value::String(path.display().to_string());
         Ok(())
     }
+}
+
+/// Whether a value of `inputs` can only reduce what is sent.
+fn has_only_exclusions(inputs: &Value) -> bool {
+    let is_exclusion = |input: &Value| input.as_str().is_some_and(|path| path.starts_with('!'));
+    inputs
+        .as_array()
+        .is_some_and(|all| all.iter().all(is_exclusion))
 }
 
 /// Returns the absolute form of a path below the root, or a description of how it could escape.

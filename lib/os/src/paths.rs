@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::System;
+use flotilla_messages::case::normalize;
 
 /// Extensions to [`Path`] for code that also runs on Windows.
 pub trait PathExt {
@@ -15,6 +16,10 @@ pub trait PathExt {
     /// The path does not exist or cannot be resolved.
     fn real_path(&self) -> io::Result<PathBuf>;
 
+    /// Returns this absolute path relative to the canonical `root`, if it leads into it. Links are
+    /// only followed until it does, as in a path that starts with a shell's `$PWD`.
+    fn path_in(&self, root: &Path) -> Option<PathBuf>;
+
     /// Returns the path with `/` between its components, as in the names of tests; `None` if it is
     /// not Unicode.
     fn to_slashed(&self) -> Option<Cow<'_, str>>;
@@ -23,6 +28,18 @@ pub trait PathExt {
 impl PathExt for Path {
     fn real_path(&self) -> io::Result<PathBuf> {
         dunce::canonicalize(self)
+    }
+
+    fn path_in(&self, root: &Path) -> Option<PathBuf> {
+        let mut reached = PathBuf::new();
+        for name in &normalize(self) {
+            let is_inside = reached.starts_with(root);
+            reached.push(name);
+            if !is_inside && reached.is_symlink() {
+                reached = reached.real_path().ok()?;
+            }
+        }
+        Some(reached.strip_prefix(root).ok()?.to_owned())
     }
 
     fn to_slashed(&self) -> Option<Cow<'_, str>> {

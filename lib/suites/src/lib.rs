@@ -65,10 +65,10 @@ pub use kit::{host_arch, map_in_parallel};
 pub use node::{NodeStatus, Runtime};
 pub use plan::choose::{Choices, NameSelection};
 pub use plan::description::Description;
-pub use plan::inputs::{Inputs, Outside, RESERVED};
+pub use plan::inputs::{Inputs, Outside, RESERVED, SuiteInputs};
 pub use plan::instance::Listed;
 pub use plan::layout::{
-    SETTINGS_FILE, default_test_root, find_root, guide_topic, has_suite, suite_of_file,
+    SETTINGS_FILE, default_test_root, find_root, guide_topic, has_suite, is_root, suite_of_file,
 };
 pub use plan::narrow::IneffectiveExclusions;
 pub use plan::products::{EnvironmentRules, Products, ProductsError};

@@ -1,5 +1,6 @@
 //! An engine gets the same variables and files on a worker as here, or the user is told.
 
+use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use super::{Running, command};
@@ -100,7 +101,7 @@ fn a_suppressions_file_is_sent_only_from_inside_the_project() {
     says(&with(file.to_str().unwrap()), 0, &[]);
 
     std::fs::rename(&file, project.home.path("private")).unwrap();
-    std::os::unix::fs::symlink(project.home.path("private"), &file).unwrap();
+    symlink(project.home.path("private"), &file).unwrap();
     says(
         &with(".lsan"),
         1,
@@ -175,7 +176,7 @@ fn build_trees_are_left_out_except_for_what_is_named() {
 
     // A versioned library is both beside the engine and in the input.
     let link = project.tree.path("target/release/libmyjs.so.1");
-    std::os::unix::fs::symlink("libmyjs.so", link).unwrap();
+    symlink("libmyjs.so", link).unwrap();
     says(&run(project.command("").arg("--inputs=target")), 0, &[]);
 
     // A script may need anything.
@@ -286,7 +287,7 @@ fn a_broken_runtime_file_is_not_replaced_by_an_installed_one() {
             tree.file(file, "");
         }
         for (link, target) in layout.links {
-            std::os::unix::fs::symlink(target, tree.path(link)).unwrap();
+            symlink(target, tree.path(link)).unwrap();
         }
         let mut listing = String::new();
         for (content, code) in [("true", 0), ("false", 1)] {
@@ -308,6 +309,261 @@ fn a_broken_runtime_file_is_not_replaced_by_an_installed_one() {
     }
 }
 
+/// Returns a `PATH` that starts with this directory of the project.
+fn path_with(project: &Project, dir: &str) -> String {
+    format!("{}:/usr/bin:/bin", project.tree.path(dir).display())
+}
+
+#[test]
+fn an_engine_that_is_started_by_name_is_the_projects() {
+    // Without its library, the engine falls back to one that works, as the installed copy does.
+    const CHECK: &str =
+        "library=$(dirname $(readlink /proc/$$/exe))/../lib/std\n[ ! -e $library ] || . $library";
+    let with_shebang = format!("#!/usr/bin/env myjs\n{CHECK}");
+    for (command, test) in [
+        ("myjs {file}", CHECK),
+        ("timeout 60 myjs {file}", CHECK),
+        ("tools/wrapper {file}", CHECK),
+        ("sh {file}", "myjs check"),
+        ("{file}", &with_shebang),
+    ] {
+        // Unlike `dist`, `out` is only sent for the command's own program, or on request.
+        for prefix in ["dist", "out"] {
+            let project = Project::new("", "");
+            let tree = &project.tree;
+            let mut suite = format!("files = '*.sh'\ncommand = '{command}'\n");
+            tree.file("test/s/suite.toml", &suite);
+            tree.program("test/s/a.sh", test);
+            tree.file("check", CHECK);
+            tree.program("tools/wrapper", "#!/bin/sh\nexec myjs \"$@\"");
+            // A confined test only sees the system and its workspace, so "install" a copy in the latter.
+            for dir in [prefix, "installed"] {
+                tree.program(
+                    &format!("{dir}/bin/myjs"),
+                    std::fs::read("/bin/sh").unwrap(),
+                );
+            }
+            let mut runner = project.command("--set work.env.PATH=installed/bin:/usr/bin:/bin");
+            runner.env("PATH", path_with(&project, &format!("{prefix}/bin")));
+
+            if prefix == "out" && command != "myjs {file}" {
+                says(
+                    &run(&mut runner),
+                    5,
+                    &["add \"out\" to `inputs`", "1 not run"],
+                );
+                suite += "inputs = ['out']";
+                tree.file("test/s/suite.toml", &suite);
+            }
+            for (library, code) in [("true", 0), ("false", 1)] {
+                tree.file(&format!("{prefix}/lib/std"), library);
+                says(&run(&mut runner), code, &["1 on launch-1"]);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_directory_in_path_must_be_sent_with_its_programs() {
+    let project = Project::new("tool", "setup = ['sh', '-c', 'tool']");
+    let tree = &project.tree;
+    tree.file("bin/README", "");
+    tree.program(".tools/tool", "#!/bin/sh");
+    project.home.program("tool", "#!/bin/sh");
+    let outside = project.home.path("tool");
+    for (target, input, code, text) in [
+        ("/bin/true", "bin", 0, "1 passed"),
+        ("/bin/true", "!bin/README", 0, "1 passed"),
+        ("/bin/true", "!bin", 5, "bin is excluded"),
+        ("/bin/true", "!bin/tool", 5, "bin/tool is excluded"),
+        ("../.tools/tool", "bin", 5, "add \".tools\""),
+        ("../.tools/tool", ".tools", 0, "1 passed"),
+        (
+            outside.to_str().unwrap(),
+            "bin",
+            5,
+            "leads out of the project",
+        ),
+    ] {
+        symlink(target, tree.path("bin/tool")).unwrap();
+        let ran = run(project
+            .command("")
+            .args(["--inputs", input])
+            .env("PATH", path_with(&project, "bin")));
+        says(&ran, code, &[text]);
+        std::fs::remove_file(tree.path("bin/tool")).unwrap();
+    }
+}
+
+#[test]
+fn a_worker_does_not_take_its_debugger_from_the_project() {
+    let project = Project::new("kill -SEGV $$", "");
+    project
+        .tree
+        .program("bin/gdb", "#!/bin/sh\necho planted >&2; exit 1");
+    let mut runner = project.command("--set work.env.PATH=/nowhere");
+    runner
+        .arg("--stacks=1")
+        .env("PATH", path_with(&project, "bin"));
+    let ran = run(&mut runner);
+    says(&ran, 1, &["1 crashed"]);
+    assert!(!ran.all().contains("planted"), "{}", ran.all());
+}
+
+#[test]
+fn the_version_of_a_commands_program_from_the_users_path_is_compared() {
+    let project = Project::new("", "");
+    project.compile_engine("puts(getenv(\"OLD\") ? \"1.0\" : \"2.0\");");
+    std::fs::rename(project.tree.path(project.engine), project.home.path("shim")).unwrap();
+    project.tree.file(
+        "test/s/suite.toml",
+        "files = '*.sh'\ncommand = 'shim {file}'",
+    );
+    let path = format!("{}:/usr/bin:/bin", project.home.root().display());
+    says(&run(project.command("").env("PATH", &path)), 0, &[]);
+    let ran = run(project.command("--set work.env.OLD=1").env("PATH", &path));
+    says(&ran, 5, &["it has a different engine"]);
+}
+
+#[test]
+fn exclusions_accumulate_and_beat_inclusions() {
+    let project = Project::new("find .; exit 1", "inputs = ['keys/a', 'data/keys/b']");
+    let tree = &project.tree;
+    for file in [
+        "keys/a",
+        "keys/b",
+        "data/kept",
+        "data/secret",
+        "target/release/key.bin",
+    ] {
+        tree.file(file, "");
+    }
+    symlink("kept", tree.path("data/link")).unwrap();
+    symlink("../keys", tree.path("data/keys")).unwrap();
+    tree.file(
+        "runner.toml",
+        "inputs = ['!keys/', '!./data/link', '!data/keys', '!target/release/key.bin']",
+    );
+    let ran = run(project
+        .command("")
+        .args(["--inputs=!data/secret", "--inputs=data"]));
+    says(&ran, 1, &["./data/kept\n", "!data/secret, !keys"]);
+    for path in [
+        "./keys",
+        "./data/keys",
+        "./data/link",
+        "./data/secret",
+        "./target/release/key.bin",
+    ] {
+        assert!(!ran.all().contains(path), "{path}\n{}", ran.all());
+    }
+}
+
+#[test]
+fn an_exclusion_cannot_remove_the_engine_or_a_test() {
+    let project = Project::new("", "");
+    for (input, error) in [
+        ("!target", "myjs, which other machines need"),
+        ("!test/s", "a.sh, which other machines need"),
+        ("!*.pem", "is a pattern"),
+    ] {
+        says(
+            &run(project
+                .command("")
+                .args(["--local-jobs=1", "--inputs", input])),
+            2,
+            &[error],
+        );
+    }
+    let local = Project::new("", "distribute = false");
+    says(
+        &run(local.command("").args(["--local-jobs=1", "--inputs=!test"])),
+        0,
+        &["1 passed"],
+    );
+    let in_suite = Project::new("", "inputs = ['!a']");
+    says(
+        &run(&mut in_suite.command("")),
+        5,
+        &["suite.toml:4", "runner.toml"],
+    );
+}
+
+#[test]
+fn a_setups_hidden_directory_is_only_sent_if_it_is_a_venv() {
+    let project = Project::new("cat .ci/key", "setup = '.ci/prepare'");
+    project.tree.program(".ci/prepare", "#!/bin/sh");
+    project.tree.file(".ci/key", "");
+    says(
+        &run(&mut project.command("")),
+        1,
+        &["not sent to other machines: .ci\n"],
+    );
+    project.tree.file(".ci/pyvenv.cfg", "");
+    says(
+        &run(&mut project.command("")),
+        0,
+        &["get the hidden directory .ci"],
+    );
+    let named = run(project.command("").arg("--inputs=.ci"));
+    assert!(
+        named.code() == Some(0) && !named.all().contains("hidden"),
+        "{}",
+        named.all()
+    );
+}
+
+#[test]
+fn a_local_suite_does_not_keep_the_others_here() {
+    for setting in ["distribute = false", "env.HOME = '{tmp}'"] {
+        let project = Project::new("false", setting);
+        project.tree.file(
+            "test/t/suite.toml",
+            "files = '*.sh'\ncommand = 'node_modules/.bin/tool {file}'",
+        );
+        project.tree.file("test/t/a.sh", "");
+        let shim = format!(
+            "#!/bin/sh\nNODE_PATH={}\necho 1",
+            project.tree.root().display()
+        );
+        project.tree.program("node_modules/.bin/tool", shim);
+        says(
+            &run(&mut project.command("")),
+            5,
+            &["the tests of s stay", "1 passed", "1 not run"],
+        );
+        says(
+            &run(project.command("").arg("--local-jobs=1")),
+            1,
+            &["1 passed, 1 failed"],
+        );
+    }
+}
+
+#[test]
+fn a_directory_that_is_no_project_is_only_sent_with_root() {
+    let dir = Fixture::empty();
+    dir.file(
+        "mine/checks/s/suite.toml",
+        "files = '*.js'\ndistribute = true",
+    );
+    dir.file("mine/checks/s/a.js", "");
+    dir.file("private/a", [0; 2000]);
+    let peers = |home: &str, args: &[&str]| {
+        let mut command = dir.in_environment(runner_path());
+        command
+            .args(["peers", "--test-root=mine/checks"])
+            .args(args);
+        run(command.current_dir(dir.root()).env("HOME", dir.path(home)))
+    };
+    let (sent, kept) = (["2.0 kB  private\n"], ["pass --root"]);
+    says(&peers("/", &[]), 0, &kept);
+    dir.git(&["init"]);
+    says(&peers("/", &[]), 0, &sent);
+    says(&peers("private", &[]), 0, &kept);
+    says(&peers("private", &["--root=."]), 0, &sent);
+}
+
 #[test]
 fn what_cannot_work_on_a_worker_stays_here() {
     let with_path = Project::new("", "env.PATH = '{root}/bin:/usr/bin'");
@@ -318,9 +574,13 @@ fn what_cannot_work_on_a_worker_stays_here() {
         (with_path, "the suite s sets PATH"),
         (wrapped, "contains the project's absolute path"),
     ] {
-        says(&run(&mut project.command("")), 2, &[reason, "help: "]);
+        says(
+            &run(&mut project.command("")),
+            5,
+            &[reason, "help: ", "1 not run"],
+        );
         let ran = run(project.command("").arg("--local-jobs=1"));
-        says(&ran, 0, &["all tests run on this machine"]);
+        says(&ran, 0, &["the tests of s stay on this machine"]);
         assert_eq!(ran.all().matches(reason).count(), 1, "{}", ran.all());
     }
 
@@ -380,7 +640,11 @@ fn a_refused_transfer_names_its_largest_directory() {
     says(
         &ran,
         5,
-        &["the largest input is ", "/corpus (1.1 GB)", "to send less"],
+        &[
+            "the largest input is ",
+            "/corpus (1.1 GB)",
+            "--inputs '!PATH'",
+        ],
     );
 }
 

@@ -65,6 +65,7 @@ impl Files {
             chosen,
             placed: Vec::new(),
             withheld: Vec::new(),
+            excluded: Vec::new(),
         };
         scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap()
     }

@@ -100,10 +100,11 @@ fn check_engine(native: &Native, machine: &Machine) -> Result<(), AdmissionError
     for place in native
         .libraries
         .iter()
+        .chain(native.path.dirs())
         .chain(native.elsewhere.iter().map(|elsewhere| &elsewhere.place))
     {
         check_below_root("the directory", place)?;
-        // Library directories are joined into a colon-separated list, where an empty entry or a
+        // Search paths are joined into a colon-separated list, where an empty entry or a
         // colon would add another directory.
         if place.is_empty() || place.contains(':') {
             return Err(AdmissionError::InvalidDirectory(place.clone()));
@@ -296,6 +297,8 @@ pub(super) mod tests {
         for path in ["/bin/sh", "../sh", "a/../../sh", "a\0"] {
             assert!(bad(&|native| native.probes = vec![vec![path.into()]]).contains("is outside"));
             assert!(bad(&|native| native.libraries = vec![path.into()]).contains("is outside"));
+            assert!(bad(&|native| native.path.before = vec![path.into()]).contains("is outside"));
+            assert!(bad(&|native| native.path.after = vec![path.into()]).contains("is outside"));
             let elsewhere = Elsewhere {
                 place: path.into(),
                 path: "/opt".into(),

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::ffi::OsString;
 use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -699,11 +698,10 @@ pub fn job_setup(
         Engine::Native(native) => Some(native),
         Engine::Builtin => None,
     };
-    let libraries = native.and_then(|native| library_path(job_dirs, &native.libraries));
     let (env, left_out) = guest_environment(
         &job_dirs.root,
         &job_dirs.tmp,
-        libraries,
+        &packet.engine,
         &packet.env,
         &settings.env,
     );
@@ -745,21 +743,6 @@ pub fn job_setup(
     }
 }
 
-/// Returns the LD_LIBRARY_PATH of a job's tests, if libraries were sent along.
-fn library_path(job_dirs: &JobDirs, libraries: &[String]) -> Option<OsString> {
-    let dirs: Vec<_> = libraries
-        .iter()
-        .map(|dir| job_dirs.root.join(dir))
-        .collect();
-    // This fails if the path of the home directory contains a colon. The probe then reports the
-    // missing libraries.
-    if dirs.is_empty() {
-        None
-    } else {
-        std::env::join_paths(dirs).ok()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use flotilla_messages::packet::Elsewhere;
@@ -780,8 +763,5 @@ mod tests {
         let told =
             client.rewrite_text("/w/root/.flotilla/engine/0/qjs /w/root/a.js /w/tmp/x".into());
         assert_eq!(told, "/opt/qjs /home/ada/v8/a.js $TMPDIR/x");
-        let dirs = library_path(&job_dirs, &[".flotilla/lib".into(), "out".into()]);
-        assert_eq!(dirs, Some("/w/root/.flotilla/lib:/w/root/out".into()));
-        assert_eq!(library_path(&job_dirs, &[]), None);
     }
 }

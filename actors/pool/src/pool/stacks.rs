@@ -79,6 +79,8 @@ type DebuggerCommand = (&'static [&'static str], Vec<OsString>);
 pub(super) struct StackCollector<'a> {
     pub(super) budget: &'a Budget,
     pub(super) launcher: &'a Launcher,
+    /// Whether the test is a client's, whose `PATH` entries must not choose the debugger.
+    pub(super) is_for_client: bool,
     /// How the test is started. The debugger uses the same environment and marker.
     pub(super) launch: Launch<'a>,
     pub(super) switch: &'a StopSwitch,
@@ -227,7 +229,13 @@ impl StackCollector<'_> {
                 return Err(DebuggerError::Stopped);
             }
             let name = fixed_args[0];
-            let argv = [os_args(fixed_args), rest].concat();
+            let mut argv = [os_args(fixed_args), rest].concat();
+            if self.is_for_client {
+                let Some(debugger) = self.launcher.program_outside_root(name) else {
+                    continue;
+                };
+                argv[0] = debugger.into();
+            }
             let launch = Launch {
                 argv: &argv,
                 env: &env,

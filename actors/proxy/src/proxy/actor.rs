@@ -204,12 +204,16 @@ impl PeerProxy {
     /// Adds what only this machine knows about how to avoid a refusal.
     fn add_remedy(&self, reason: &mut CloseReason) {
         if let CloseReason::InputsTooLarge(text) = reason
-            && let Some((dir, size)) = self.inputs.tree.largest_part()
+            && let Some((dir, size)) = self
+                .inputs
+                .tree
+                .part_sizes()
+                .into_iter()
+                .max_by_key(|(_, size)| *size)
         {
             *text += &format!(
                 "; the largest input is {} ({})\n\
-                 help: to send less, move what the tests don't need out of the project, for example \
-                 by building elsewhere and installing only the engine into it",
+                 help: to send less, exclude what the tests don't need with --inputs '!PATH'",
                 dir.display(),
                 bytes(size)
             );
@@ -233,6 +237,7 @@ impl PeerProxy {
             bases: self.inputs.bases.all(),
             ..self.job.packet.clone()
         };
+        packet.exec.smoke_tests = self.inputs.platform.smoke_tests.clone();
         if let Engine::Native(native) = &packet.engine {
             relocate_programs(
                 packet

@@ -208,6 +208,7 @@ mod tests {
             chosen: vec!["text".into()],
             placed: Vec::new(),
             withheld: Vec::new(),
+            excluded: Vec::new(),
         };
         let tree = scan(&selection, &mut StatCache::load(dir.path().join("cache"))).unwrap();
         let mut first = None;

@@ -1,5 +1,6 @@
 //! The builds of a run that one kind of machine can run.
 
+use flotilla_messages::SmokeTest;
 use flotilla_messages::packet::Engine;
 use flotilla_store::engine::runs_on;
 
@@ -12,6 +13,8 @@ pub struct Platform {
     /// The [builds](flotilla_messages::Entry::build) that these machines cannot run, and are
     /// therefore not sent.
     pub lacks: Vec<u32>,
+    /// The smoke tests of the suites that these machines get.
+    pub smoke_tests: Vec<SmokeTest>,
 }
 
 impl Platform {

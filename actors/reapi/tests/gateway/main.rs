@@ -97,6 +97,7 @@ impl Site {
             chosen: vec!["t".into()],
             placed: Vec::new(),
             withheld: Vec::new(),
+            excluded: Vec::new(),
         };
         let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
         let engine = Engine::Native(self.engine.clone());

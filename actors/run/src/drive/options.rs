@@ -1,5 +1,6 @@
 //! The options of a run, and its errors.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
 use std::num::NonZeroU64;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_history::KnownResults;
-use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerUpdate, RunHeader};
+use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerUpdate, RunHeader, SuiteId};
 use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_pool::pool::Permits;
@@ -26,6 +27,8 @@ pub struct RunOptions {
     /// The [builds](flotilla_messages::Entry::build) that this machine cannot run. Their tests only
     /// run on peers.
     pub lacks: Vec<u32>,
+    /// The suites whose tests never run on peers.
+    pub local_suites: BTreeSet<SuiteId>,
     /// The command of the built-in shell. The test's arguments are appended to it; its program is
     /// an absolute path.
     pub builtin: Vec<OsString>,
@@ -89,6 +92,7 @@ impl RunOptions {
             root,
             jobs,
             lacks: Vec::new(),
+            local_suites: BTreeSet::new(),
             builtin: Vec::new(),
             env: Vec::new(),
             exec: ExecSettings::default(),

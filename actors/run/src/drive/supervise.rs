@@ -64,7 +64,7 @@ pub async fn drive(
     stop: StopSource,
 ) -> Result<RunEnd, RunError> {
     let local_share = local_share(&options);
-    if options.jobs == 0 && options.peers.is_none() {
+    if options.jobs == 0 && options.peers.is_none() && options.local_suites.is_empty() {
         return Err(RunError::Nowhere);
     }
     // Signals, timers and actors all report to this task through a single channel.
@@ -231,9 +231,14 @@ fn start_actors(
         },
         unsorted: options.unsorted,
         by_build: !options.lacks.is_empty(),
+        unrunnable_suites: options.local_suites.clone(),
         ..SchedulerOptions::default()
     };
+    scheduling
+        .unrunnable_suites
+        .retain(|(build, _)| options.jobs == 0 || options.lacks.contains(build));
     if let Some(peers) = &options.peers {
+        scheduling.local_suites = options.local_suites.clone();
         scheduling.by_build |= peers.has_several_platforms();
     }
     if let Some(history) = options.history.clone()

@@ -8,7 +8,9 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::{Event, EventKind, Finding, Reporter};
 use flotilla_suites::Inputs;
 
-use super::engine_directory::{contains_any, follow_links, intermediates, without};
+use super::engine_directory::{
+    contains_any, follow_links, intermediates, is_hidden, link_chain, top_level, without,
+};
 use super::scripts::is_script;
 use crate::plan::Git;
 use crate::request::Request;
@@ -19,23 +21,45 @@ const MARKERS: [&str; 2] = ["CACHEDIR.TAG", "CMakeCache.txt"];
 /// The number of omitted directories that the hint names. CMake has one in every directory.
 const MAX_NAMED: usize = 8;
 
-/// Adds the rest of the project to the chosen `inputs`, if tests may read it. Returns the
-/// directories that are left out, of which only the files that a suite mentions are sent.
-pub fn choose_project(request: &Request, inputs: &mut Inputs) -> Vec<PathBuf> {
+/// The directories that a user may not expect to be left out, or to be sent. They are relative to
+/// the root.
+#[derive(Default)]
+pub struct ProjectChoice {
+    /// The directories of which peers only get individual files.
+    pub omitted: Vec<PathBuf>,
+    /// The hidden directories that are sent for a program, without being in `inputs`.
+    pub hidden: Vec<PathBuf>,
+}
+
+/// Adds the rest of the project to the chosen `inputs`, if tests may read it.
+pub fn choose_project(request: &Request, inputs: &mut Inputs) -> ProjectChoice {
     let root = &request.subject.root;
     let Some(mut entries) = inputs.project.clone() else {
-        return Vec::new();
+        return ProjectChoice::default();
     };
     let mut engines = Vec::new();
+    let mut setup_dirs = Vec::new();
     for program in &inputs.programs {
-        if let Ok(path) = program.strip_prefix(root) {
-            let resolved = follow_links(root, path, &mut engines);
-            engines.push(resolved);
+        let Ok(path) = program.strip_prefix(root) else {
+            continue;
+        };
+        for path in link_chain(root, path) {
+            // A directory such as `.ci` has secrets beside its scripts.
+            let is_in_venv = path
+                .ancestors()
+                .any(|dir| root.join(dir).join("pyvenv.cfg").exists());
+            if is_hidden(&path) && !inputs.test_programs.contains(program) && !is_in_venv {
+                setup_dirs.extend(top_level(&path));
+            } else {
+                engines.push(path);
+            }
         }
     }
     let mut engine_dirs = BTreeSet::from_iter(engines.iter().filter_map(|path| top_level(path)));
     // Nothing but the engine is sent from a directory outside the project.
     engine_dirs.retain(|dir| !root.join(dir).is_symlink());
+    let mut hidden = Vec::from_iter(engine_dirs.clone());
+    hidden.retain(|dir| is_hidden(dir) && !inputs.chosen.contains(dir));
 
     let mut omitted = Vec::new();
     if has_native_engine(inputs, root) {
@@ -60,16 +84,9 @@ pub fn choose_project(request: &Request, inputs: &mut Inputs) -> Vec<PathBuf> {
         inputs.chosen.extend(without(root, entry, &omitted));
     }
     choose_mentioned(inputs, &omitted, root);
+    omitted.extend(setup_dirs);
     omitted.retain(|dir| !inputs.chosen.iter().any(|sent| dir.starts_with(sent)));
-    omitted
-}
-
-/// Returns the entry of the root that contains a relative path.
-fn top_level(path: &Path) -> Option<PathBuf> {
-    path.iter()
-        .next()
-        .filter(|name| *name != "..")
-        .map(PathBuf::from)
+    ProjectChoice { omitted, hidden }
 }
 
 /// Whether the engine's location is known. A script, or an interpreter such as `sh`, may start the
@@ -131,10 +148,10 @@ fn ignored_build_trees(request: &Request, entries: &BTreeSet<PathBuf>) -> Vec<Pa
     names.into_iter().map(PathBuf::from).collect()
 }
 
-/// A reporter that names the omitted directories, if they could explain a result.
+/// A reporter that names the omitted and excluded paths, if they could explain a result.
 #[derive(Clone, Default)]
 pub struct OmittedTrees {
-    /// The directories, relative to the root.
+    /// The paths, relative to the root. Exclusions start with `!`.
     pub names: BTreeSet<PathBuf>,
     may_be_needed: bool,
 }
@@ -156,8 +173,8 @@ impl Reporter for OmittedTrees {
                     names.push("...".into());
                 }
                 notice!(
-                    "runner: build directories were not sent to other machines: {}\n\
-                     help: if tests need files from them, add those with --inputs",
+                    "runner: these paths were not sent to other machines: {}\n\
+                     help: if tests need files from them, add those with --inputs, or remove their exclusion",
                     names.join(", ")
                 );
             }

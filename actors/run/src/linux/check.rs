@@ -1,5 +1,7 @@
 //! Checks whether the machines in a request are usable, for `runner peers`.
 
+use std::collections::BTreeMap;
+use std::error::Error;
 use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,9 +11,12 @@ use flotilla_proxy::launch::{Launchers, WorkerStart};
 use flotilla_proxy::peers::PeersOptions;
 use flotilla_proxy::proxy::{Reach, Target, check_port};
 use flotilla_report::format::counted;
+use flotilla_store::inputs::{StatCache, scan};
 
+use super::daemons::Found;
 use super::executors::ExecutorsError;
-use super::network::NetworkSetup;
+use super::local_suites::explain;
+use super::network::{Network, NetworkSetup};
 use crate::machines::{ExecutorRow, MachineReport, NetworkNeeds};
 
 impl ExecutorRow {
@@ -73,8 +78,43 @@ async fn check_network(setup: NetworkSetup, needs: &NetworkNeeds<'_>) -> Machine
     {
         rows.push(ExecutorRow::new("paired machines", "peerd", Err(why)));
     }
+    let mut report = MachineReport {
+        rows,
+        has_unusable,
+        sent: BTreeMap::new(),
+        notes: Vec::new(),
+    };
+    if let Err(error) = describe_inputs(&mut network, needs, &mut report) {
+        let note = error.to_string();
+        if report.rows.iter().all(|row| row.details != note) {
+            report.notes.push(note);
+        }
+    }
     network.close().await;
-    MachineReport { rows, has_unusable }
+    report
+}
+
+/// Adds what peers would get to the report, even if there are none.
+fn describe_inputs(
+    network: &mut Network,
+    needs: &NetworkNeeds<'_>,
+    report: &mut MachineReport,
+) -> Result<(), Box<dyn Error>> {
+    let distribution = match network.distribution.take() {
+        Some(distribution) => distribution,
+        None => network.setup.distribution(needs)?,
+    };
+    report.notes = explain(&distribution.local_suites, |_| true);
+    report.notes.extend(distribution.notices);
+    let mut cache = StatCache::load(Found::none(needs.request).cache);
+    for (_, selection) in &distribution.platforms {
+        for (path, size) in scan(selection, &mut cache)?.part_sizes() {
+            let name = path.strip_prefix(&selection.root).unwrap_or(path);
+            let largest = report.sent.entry(name.into()).or_default();
+            *largest = size.max(*largest);
+        }
+    }
+    Ok(())
 }
 
 async fn check_all(peers: PeersOptions) -> Vec<ExecutorRow> {

@@ -30,6 +30,14 @@ pub fn follow_links(root: &Path, path: &Path, links: &mut Vec<PathBuf>) -> PathB
     path
 }
 
+/// Returns the links that [`follow_links`] follows, and then its result.
+pub fn link_chain(root: &Path, path: &Path) -> Vec<PathBuf> {
+    let mut chain = Vec::new();
+    let target = follow_links(root, path, &mut chain);
+    chain.push(target);
+    chain
+}
+
 /// Returns the first symlink in `path`, and the path without it, unless that is outside `root`.
 fn follow_first_link(root: &Path, path: &Path) -> Option<(PathBuf, PathBuf)> {
     let links = path.ancestors().filter(|part| root.join(part).is_symlink());
@@ -117,4 +125,17 @@ pub fn without(root: &Path, path: PathBuf, omitted: &[PathBuf]) -> Vec<PathBuf> 
             .collect();
     }
     vec![path]
+}
+
+/// Returns the entry of the root that contains a relative path.
+pub fn top_level(path: &Path) -> Option<PathBuf> {
+    path.iter()
+        .next()
+        .filter(|name| *name != "..")
+        .map(PathBuf::from)
+}
+
+/// Whether a normalized, relative path starts with a hidden name.
+pub fn is_hidden(path: &Path) -> bool {
+    path.as_os_str().as_encoded_bytes().starts_with(b".")
 }

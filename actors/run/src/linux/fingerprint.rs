@@ -12,8 +12,8 @@ use super::scripts::is_script;
 use crate::engine_version::{VersionQueryError, query_version, version_args};
 use crate::request::Request;
 
-/// Queries the version of each script among the main programs, and of the run's engine. Warns if
-/// a script's output is unusable.
+/// Queries the version of each script among the main programs, of the run's engine, and of
+/// programs from the user's `PATH`. Warns if a script's output is unusable.
 pub(super) fn fingerprints(
     request: &Request,
     inputs: &Inputs,
@@ -24,10 +24,13 @@ pub(super) fn fingerprints(
     if args.is_empty() {
         return fingerprints;
     }
-    for program in &inputs.main_programs {
-        let is_native = !is_script(program);
+    for program in &inputs.test_programs {
+        let is_wrapper = is_script(program) && inputs.main_programs.contains(program);
         // Other native programs may ignore the arguments. GoogleTest would run all its tests.
-        if is_native && !inputs.shells.contains(program) {
+        if !is_wrapper
+            && !inputs.shells.contains(program)
+            && !is_from_users_path(program, &request.subject.root)
+        {
             continue;
         }
         let place = match inputs.outside.iter().find(|file| file.source == *program) {
@@ -38,7 +41,7 @@ pub(super) fn fingerprints(
         };
         let answer = query_twice(runner, program, args);
         // Many native engines have no such option, and most need no comparison.
-        if is_native
+        if !is_wrapper
             && !answer
                 .as_ref()
                 .is_ok_and(|answer| is_plain_version(answer, program))
@@ -66,6 +69,16 @@ pub(super) fn fingerprints(
         }
     }
     fingerprints
+}
+
+/// Whether `PATH` finds a program outside the project and the system's directories. It may be the
+/// shim of a version manager, which picks another version on a peer.
+fn is_from_users_path(program: &Path, root: &Path) -> bool {
+    const SYSTEM_DIRS: [&str; 5] = ["/bin", "/sbin", "/usr/bin", "/usr/sbin", "/usr/local/bin"];
+    let name = program.file_name().unwrap_or_default();
+    !program.starts_with(root)
+        && !SYSTEM_DIRS.iter().any(|dir| program.starts_with(dir))
+        && which::which(name).is_ok_and(|found| found == program)
 }
 
 /// Whether the program accepted the query, and printed nothing that depends on its location.

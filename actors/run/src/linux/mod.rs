@@ -14,11 +14,13 @@ mod engine_directory;
 mod executors;
 mod fingerprint;
 mod foreign;
+mod local_suites;
 mod network;
 mod no_peers;
 mod outside_files;
 mod peer_environment;
 mod peer_inputs;
+mod project_path;
 mod scripts;
 
 pub use check::check_machines;

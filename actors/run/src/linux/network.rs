@@ -1,11 +1,12 @@
 //! Finds the peers that can run tests for this run, or the reason why none can.
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_messages::PeerUpdate;
+use flotilla_messages::{PeerRole, PeerUpdate, SuiteId};
 use flotilla_net::link::Timing;
 use flotilla_options::Seconds;
 use flotilla_os::machine::raise_open_file_limit;
@@ -16,13 +17,13 @@ use flotilla_report::ReportFiles;
 use flotilla_scheduler::ASSUMED_SLOTS;
 use flotilla_scheduler::peers::PeerSource;
 
-use super::build_trees::OmittedTrees;
 use super::daemons::{DaemonSearch, Found, LocalDaemon, is_paired};
 use super::executors::{Executors, ExecutorsError};
 use super::foreign::{ForeignBuild, foreign_builds};
+use super::local_suites::{LocalReason, LocalSuite, explain};
 use super::no_peers::{NoPeers, PeersError, Reliance};
 use super::peer_environment::{PeerEnvironment, with_time_zone};
-use super::peer_inputs::platforms;
+use super::peer_inputs::Distribution;
 use crate::machines::NetworkNeeds;
 use crate::outputs::{Reporters, Stage};
 use crate::request::{CacheMode, Machines, Request};
@@ -56,6 +57,9 @@ pub enum NoExecutors {
     /// Failures must be compared with a baseline, which can only run on this machine.
     #[error("--baseline cannot be used, since {0}: the baseline runs on this machine")]
     Baseline(ForeignBuild),
+    /// An exclusion in `inputs` is invalid.
+    #[error(transparent)]
+    Exclusion(NoPeers),
 }
 
 /// What a run needs from other machines, before any of them is contacted.
@@ -119,7 +123,22 @@ impl NetworkSetup {
             notice!("runner: peers are not used: {why}");
         }
         let setup = &network.setup;
+        if setup.is_needed(needs) {
+            network.print_local_suites(|_| true);
+        } else if network.is_wanted {
+            network.print_local_suites(|reason| !reason.is_configured());
+        }
         match network.peers {
+            // Without local slots, the scheduler reports their tests as not run.
+            Err(ref why) if matches!(*why.reason, PeersError::AllLocal) => {}
+            Err(why)
+                if matches!(
+                    *why.reason,
+                    PeersError::Excluded(_) | PeersError::ExcludedPattern(_)
+                ) =>
+            {
+                return Err(NoExecutors::Exclusion(why));
+            }
             Err(why) if !why.is_expected && needs.slots == 0 => {
                 return Err(NoExecutors::NoSlots(why));
             }
@@ -148,17 +167,30 @@ impl NetworkSetup {
         needs.slots == 0 || !self.foreign.is_empty()
     }
 
+    /// Whether the run asks for other machines, rather than using those that happen to be there.
+    fn is_requested(&self, needs: &NetworkNeeds<'_>) -> bool {
+        self.reliance(needs).is_requested() || !self.executors.is_empty()
+    }
+
+    /// Determines what peers would get.
+    pub(super) fn distribution(
+        &self,
+        needs: &NetworkNeeds<'_>,
+    ) -> Result<Distribution, PeersError> {
+        Distribution::new(needs, &self.environment, self.is_requested(needs))
+    }
+
     /// Looks for peers, and claims slots from the local daemon.
     pub(super) async fn find(self, needs: &NetworkNeeds<'_>) -> Network {
         let reliance = self.reliance(needs);
         let mut search = DaemonSearch::default();
         let mut why_no_daemons = None;
-        let mut omitted_trees = OmittedTrees::default();
+        let mut distribution = None;
         let found = if needs.request.machines.no_network {
             Err(PeersError::Off)
         } else {
             let found = search.find(needs, reliance, !self.is_needed(needs)).await;
-            match found.and_then(|found| self.check_environment(found, reliance)) {
+            match found.and_then(|found| self.check_discovered(needs, found, reliance)) {
                 Err(error) if !self.executors.is_empty() => {
                     why_no_daemons = Some(reliance.no_peers(error));
                     Ok(Found::none(needs.request))
@@ -166,20 +198,23 @@ impl NetworkSetup {
                 found => found,
             }
         };
+        let is_wanted =
+            self.is_requested(needs) || found.as_ref().is_ok_and(|found| !found.targets.is_empty());
         let peers = match found {
             Err(error) => Err(reliance.no_peers(error)),
             Ok(_) if needs.request.outputs.updates_expected => {
                 Err(reliance.no_peers(PeersError::WritesExpected))
             }
             Ok(found) => {
-                let is_wanted = reliance.is_requested()
-                    || !found.targets.is_empty()
-                    || !self.executors.is_empty();
-                let options =
-                    self.options(needs, found, search.daemon.as_ref(), &mut omitted_trees);
+                let options = self.distribution(needs).and_then(|decided| {
+                    self.options(needs, found, &mut search, distribution.insert(decided))
+                });
                 options.map_err(|reason| NoPeers {
+                    is_expected: match reason {
+                        PeersError::AllLocal => !self.is_requested(needs),
+                        _ => !is_wanted,
+                    },
                     reason: Box::new(reason),
-                    is_expected: !is_wanted,
                 })
             }
         };
@@ -187,14 +222,24 @@ impl NetworkSetup {
             setup: self,
             peers,
             why_no_daemons,
-            omitted_trees,
+            distribution,
+            is_wanted,
             unusable: search.unusable,
             daemon: search.daemon,
         }
     }
 
-    /// Rejects peers that were merely discovered, if tests would lack a variable there.
-    fn check_environment(&self, found: Found, reliance: Reliance) -> Result<Found, PeersError> {
+    /// Rejects peers that were merely discovered, if tests would lack a variable there, or if the
+    /// user has chosen where all tests run.
+    fn check_discovered(
+        &self,
+        needs: &NetworkNeeds<'_>,
+        found: Found,
+        reliance: Reliance,
+    ) -> Result<Found, PeersError> {
+        if needs.slots == 0 && !reliance.is_requested() {
+            return Err(PeersError::OnlyWorkers);
+        }
         match self.environment.local_only.first() {
             None => Ok(found),
             Some(_) if reliance.is_requested() => Ok(found),
@@ -221,11 +266,22 @@ impl NetworkSetup {
         &self,
         needs: &NetworkNeeds<'_>,
         mut found: Found,
-        daemon: Option<&LocalDaemon>,
-        omitted_trees: &mut OmittedTrees,
+        search: &mut DaemonSearch,
+        distribution: &Distribution,
     ) -> Result<PeersOptions, PeersError> {
         let machines = &needs.request.machines;
-        let platforms = platforms(needs, &self.environment, omitted_trees)?;
+        if distribution.platforms.is_empty() {
+            for target in found.targets {
+                let reason = PeersError::AllLocal.to_string();
+                search.unusable.push(PeerUpdate {
+                    peer: target.name,
+                    role: PeerRole::Idle { reason },
+                });
+            }
+            return Err(PeersError::AllLocal);
+        }
+        let mut warnings = self.environment.warnings();
+        warnings.extend(distribution.notices.iter().cloned());
         let Executors {
             targets,
             launch,
@@ -256,7 +312,7 @@ impl NetworkSetup {
             others_join: found.others_join,
             trusted: found.trusted,
             after: after.0,
-            platforms,
+            platforms: distribution.platforms.clone(),
             stat_cache_file: found.cache,
             bases_dir: needs
                 .request
@@ -265,25 +321,28 @@ impl NetworkSetup {
                 .as_ref()
                 .map(|dir| dir.join("bases")),
             env: with_time_zone(self.environment.sent.clone()),
-            warnings: self.environment.warnings(),
+            warnings,
             timeout: machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).0,
             infra_wait: machines.infra_wait.unwrap_or(infra_wait).0,
             timing: Timing::default(),
-            daemon: daemon.map(|daemon| daemon.session.clone()),
+            daemon: search.daemon.as_ref().map(|daemon| daemon.session.clone()),
         })
     }
 }
 
 /// The other machines that a run can use.
 pub struct Network {
-    setup: NetworkSetup,
+    pub(super) setup: NetworkSetup,
     pub(super) peers: Result<PeersOptions, NoPeers>,
     /// Why peers with daemons are not used, when the run still has workers or a gateway.
     pub(super) why_no_daemons: Option<NoPeers>,
     /// Machines that were discovered or specified but that the run cannot use, with the reasons.
     pub unusable: Vec<PeerUpdate>,
     daemon: Option<LocalDaemon>,
-    omitted_trees: OmittedTrees,
+    /// What peers get. It is only determined if there may be any.
+    pub(super) distribution: Option<Distribution>,
+    /// Whether the user asked for other machines, or some are usable.
+    is_wanted: bool,
 }
 
 impl Network {
@@ -299,6 +358,23 @@ impl Network {
             .iter()
             .map(|build| build.number)
             .collect()
+    }
+
+    fn local_suites(&self) -> &[LocalSuite] {
+        self.distribution
+            .as_ref()
+            .map_or(&[], |distribution| &distribution.local_suites)
+    }
+
+    /// Returns the suites that must not run on peers.
+    pub fn local_suite_ids(&self) -> BTreeSet<SuiteId> {
+        self.local_suites().iter().map(|suite| suite.id).collect()
+    }
+
+    fn print_local_suites(&self, is_shown: impl Fn(&LocalReason) -> bool) {
+        for message in explain(self.local_suites(), is_shown) {
+            notice!("runner: {message}");
+        }
     }
 
     /// Excludes the run's output files, which may be inside the tree, from the inputs sent to
@@ -341,17 +417,23 @@ impl Network {
 
     /// Adds the reporter that names the directories which peers do not get, if there are any.
     pub(crate) fn report_omitted_trees(&self, reporters: &Reporters<'_>) {
-        if !self.omitted_trees.names.is_empty() {
-            reporters.add(Stage::Live, self.omitted_trees.clone());
+        if let Some(Distribution { omitted, .. }) = &self.distribution
+            && self.peers.is_ok()
+            && !omitted.names.is_empty()
+        {
+            reporters.add(Stage::Live, omitted.clone());
         }
     }
 
     /// Says why paired machines did not help, after a run that was long enough for them.
     pub fn explain_unused_peers(&self, machines: &Machines, elapsed: Duration) {
+        let outlasted = |default| elapsed >= machines.network_min_seconds.unwrap_or(default).0;
+        if outlasted(DEFAULT_NETWORK_MIN_SECONDS) {
+            self.print_local_suites(|reason| matches!(reason, LocalReason::NoConsent));
+        }
         let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers()) else {
             return;
         };
-        let outlasted = |default| elapsed >= machines.network_min_seconds.unwrap_or(default).0;
         match *why.reason {
             // The reason was printed before the run.
             _ if !why.is_expected => {}

@@ -46,7 +46,7 @@ impl Reliance {
     /// peers are simply not set up.
     pub fn no_peers(self, reason: PeersError) -> NoPeers {
         let is_expected = match reason {
-            PeersError::Off | PeersError::LocalVariable(_) => true,
+            PeersError::Off | PeersError::OnlyWorkers | PeersError::LocalVariable(_) => true,
             PeersError::NoIdentity(_) => self == Self::Optional,
             PeersError::NoHome | PeersError::NoneUsable(_) | PeersError::NotRunning(_) => {
                 !self.is_requested()
@@ -102,15 +102,20 @@ pub enum PeersError {
     LocalOnly(#[from] LocalOnly),
     #[error("cannot {0}")]
     Requirements(#[from] RequirementsError),
-    #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]
-    Script(PathBuf),
+    #[error("all selected suites stay on this machine")]
+    AllLocal,
+    #[error("--local-jobs=0 with workers only uses those; to add paired machines, pass --network")]
+    OnlyWorkers,
     #[error(
-        "the script {} contains the project's absolute path, which differs on other machines\n\
-         help: use paths relative to the script; for a libtool wrapper, test the program in .libs, \
-         with LD_LIBRARY_PATH set to that directory",
+        "`inputs` excludes {}, which other machines need\n\
+         help: narrow the exclusion, or keep the suite here with `distribute = false` or --no-network",
         .0.display()
     )]
-    AbsolutePath(PathBuf),
+    Excluded(PathBuf),
+    #[error(
+        "the input '{0}' is a pattern, which would withhold nothing\nhelp: exclude each file or directory by its path"
+    )]
+    ExcludedPattern(String),
     #[error(transparent)]
     OutsideFile(#[from] OutsideFileError),
     #[error("cannot open the checkout: {0}")]

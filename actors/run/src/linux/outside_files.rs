@@ -56,7 +56,7 @@ pub fn home_with_key(named: Option<PathBuf>, root: &Path) -> Option<PathBuf> {
 
 /// Returns the canonical paths outside the tree that tests need: the files that make up the
 /// programs in `inputs`, their `libraries`, and the directories that selected files are symlinked
-/// into. Prints those that are not part of the installed system.
+/// into.
 ///
 /// # Errors
 /// Fails on the first file that may not be sent.
@@ -68,6 +68,11 @@ pub fn outside_files(
     let rule = Rule::new(request, inputs);
     let mut files = rule.linked_directories()?;
     files.append(&mut rule.engine_files(libraries)?);
+    Ok(files)
+}
+
+/// Prints those of the [`outside_files`] that are not part of the installed system.
+pub fn print_outside_files(files: &BTreeSet<PathBuf>) {
     let notable = files.iter().filter(|path| !is_system_path(path));
     let notable: Vec<String> = notable.map(|path| shown(path)).collect();
     if !notable.is_empty() {
@@ -76,7 +81,6 @@ pub fn outside_files(
             notable.join(", ")
         );
     }
-    Ok(files)
 }
 
 /// The allow rule, applied to the inputs of one run.
@@ -212,7 +216,7 @@ impl<'a> Rule<'a> {
 
 /// Whether a canonical path belongs to the installed system. The user's home does not, even if it
 /// is under `/opt`.
-fn is_system_path(real: &Path) -> bool {
+pub fn is_system_path(real: &Path) -> bool {
     let home = std::env::home_dir().and_then(|home| home.real_path().ok());
     // A service account's home may be `/`, which does not make every file private.
     let inner_home = home.filter(|home| home.parent().is_some_and(is_installed));

@@ -1,38 +1,182 @@
 //! Determines what peers need in order to run the tests: files and libraries.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::packet::{Elsewhere, Engine, Native};
-use flotilla_os::ReadRoot;
+use flotilla_messages::SuiteId;
+use flotilla_messages::packet::{Elsewhere, Engine, Native, ProjectPath};
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_proxy::proxy::Platform;
 use flotilla_store::engine::{arch_of, requirements, runs_here, runs_on};
-use flotilla_store::inputs::{Placed, Selection};
-use flotilla_suites::{Inputs, Outside, RESERVED};
+use flotilla_store::inputs::{Placed, Selection, is_excluded};
+use flotilla_suites::{Inputs, Outside, RESERVED, SuiteInputs, Tree};
 
-use super::build_trees::{OmittedTrees, choose_project};
-use super::engine_directory::follow_links;
+use super::build_trees::{OmittedTrees, ProjectChoice, choose_project};
+use super::engine_directory::{follow_links, link_chain};
 use super::executors::credential_files;
 use super::fingerprint::fingerprints;
+use super::local_suites::{LocalSuite, sendable};
 use super::no_peers::PeersError;
-use super::outside_files::{home_with_key, outside_files};
+use super::outside_files::{home_with_key, outside_files, print_outside_files};
 use super::peer_environment::PeerEnvironment;
-use super::scripts::{has_path_into, is_script};
+use super::project_path::{PathError, project_path, require_path};
 use crate::machines::NetworkNeeds;
 use crate::request::Request;
 use crate::tree::environment;
 
-/// Returns the inputs to send to peers: for each architecture among the builds, the builds that run
-/// on it. `omitted` receives the build trees that are left out.
-pub fn platforms(
-    needs: &NetworkNeeds<'_>,
-    variables: &PeerEnvironment,
-    omitted: &mut OmittedTrees,
-) -> Result<Vec<(Platform, Selection)>, PeersError> {
-    let builds = needs.tree.inputs_of_builds()?;
+/// What peers get of a run, and what they don't.
+#[derive(Default)]
+pub struct Distribution {
+    /// For each architecture among the builds, the inputs of the builds that run on it. Empty if all
+    /// suites are local.
+    pub platforms: Vec<(Platform, Selection)>,
+    pub local_suites: Vec<LocalSuite>,
+    pub omitted: OmittedTrees,
+    /// The messages to show when the first peer is contacted.
+    pub notices: BTreeSet<String>,
+}
+
+/// A suite that may run on peers.
+struct SentSuite<'a> {
+    id: SuiteId,
+    name: &'a str,
+    tree: &'a Tree,
+    inputs: Inputs,
+}
+
+/// The merged inputs for the peers of one architecture.
+struct PlatformInputs {
+    arch: &'static str,
+    /// The builds that these peers cannot run.
+    lacks: Vec<u32>,
+    inputs: Inputs,
+    choice: ProjectChoice,
+}
+
+impl Distribution {
+    /// Decides which suites run on peers, and with which files. `is_requested` is whether the run
+    /// asks for other machines.
+    pub fn new(
+        needs: &NetworkNeeds<'_>,
+        variables: &PeerEnvironment,
+        is_requested: bool,
+    ) -> Result<Self, PeersError> {
+        let request = needs.request;
+        let root = &request.subject.root;
+        let mut distribution = Self::default();
+        let mut sent = Vec::new();
+        for (build, tree) in (0..).zip(needs.tree.trees()) {
+            for (number, SuiteInputs { name, inputs }) in (0..).zip(tree.inputs()?) {
+                let id = (build, number);
+                match sendable(request, inputs, is_requested) {
+                    Ok(inputs) => sent.push(SentSuite {
+                        id,
+                        name,
+                        tree,
+                        inputs,
+                    }),
+                    Err(reason) => distribution.local_suites.push(LocalSuite {
+                        id,
+                        name: name.into(),
+                        reason,
+                    }),
+                }
+            }
+        }
+        // Whether a directory in PATH is sent depends on all suites together. The second attempt has
+        // no suite that uses PATH, so it succeeds.
+        let platforms = loop {
+            match merge_by_platform(request, &sent) {
+                Ok(platforms) => break platforms,
+                Err(error) => {
+                    for SentSuite { id, name, .. } in
+                        sent.extract_if(.., |suite| suite.inputs.uses_path)
+                    {
+                        distribution.local_suites.push(LocalSuite {
+                            id,
+                            name: name.into(),
+                            reason: error.clone().into(),
+                        });
+                    }
+                }
+            }
+        };
+        distribution.check_exclusions(request, &sent)?;
+
+        for PlatformInputs {
+            arch,
+            lacks,
+            mut inputs,
+            choice,
+        } in platforms
+        {
+            distribution.omitted.names.extend(choice.omitted);
+            for dir in choice.hidden {
+                distribution.notices.insert(format!(
+                    "other machines get the hidden directory {}, which has a program of the tests; \
+                     withhold any secrets with --inputs '!PATH'",
+                    dir.display()
+                ));
+            }
+            variables.add_suppressions(&mut inputs, root);
+            let (engine, libraries) = engine(needs, &inputs, arch)?;
+            let platform = Platform {
+                engine,
+                lacks,
+                smoke_tests: inputs.smoke_tests.clone(),
+            };
+            distribution
+                .platforms
+                .push((platform, selection(request, inputs, libraries)?));
+        }
+        Ok(distribution)
+    }
+
+    /// Fails if the user excludes a test of these suites, and notes the exclusions for messages.
+    fn check_exclusions(
+        &mut self,
+        request: &Request,
+        suites: &[SentSuite<'_>],
+    ) -> Result<(), PeersError> {
+        let root = &request.subject.root;
+        for path in request.machines.excluded(root) {
+            for suite in suites {
+                if let Some(test) = suite
+                    .tree
+                    .find_test_file(suite.name, |test| test.starts_with(&path))
+                {
+                    return Err(PeersError::Excluded(test));
+                }
+            }
+            let name = format!("!{}", path.strip_prefix(root).unwrap_or(&path).display());
+            if name.contains('*') && !path.exists() {
+                return Err(PeersError::ExcludedPattern(name));
+            }
+            self.omitted.names.insert(name.into());
+        }
+        Ok(())
+    }
+}
+
+/// Returns the inputs for each architecture among the builds of these suites.
+fn merge_by_platform(
+    request: &Request,
+    suites: &[SentSuite<'_>],
+) -> Result<Vec<PlatformInputs>, PathError> {
+    let root = &request.subject.root;
+    let mut builds = BTreeMap::<u32, Inputs>::new();
+    for SentSuite {
+        id: (build, _),
+        inputs,
+        ..
+    } in suites
+    {
+        builds.entry(*build).or_default().merge(inputs.clone());
+    }
     // A build without an architecture has only the built-in shell, which runs everywhere.
     let mut archs = Vec::new();
-    for inputs in &builds {
+    for inputs in builds.values() {
         let mut of_programs = inputs.programs.iter().filter_map(|path| arch_of(path));
         let foreign = of_programs.find(|arch| !runs_here(arch));
         archs.push(inputs.native.then_some(foreign.unwrap_or(ARCH)));
@@ -40,48 +184,37 @@ pub fn platforms(
     let mut peer_archs: Vec<&str> = archs.iter().flatten().copied().collect();
     peer_archs.sort_by_key(|arch| (*arch != ARCH, *arch));
     peer_archs.dedup();
-    if peer_archs.is_empty() {
+    if peer_archs.is_empty() && !builds.is_empty() {
         peer_archs.push(ARCH);
     }
     let mut platforms = Vec::new();
     for peer_arch in peer_archs {
         let mut inputs = Inputs::default();
         let mut lacks = Vec::new();
-        for (build, (own, arch)) in (0..).zip(builds.iter().zip(&archs)) {
+        for ((build, own), arch) in builds.iter().zip(&archs) {
             if arch.is_none_or(|arch| runs_on(arch, peer_arch)) {
                 inputs.merge(own.clone());
             } else {
-                lacks.push(build);
+                lacks.push(*build);
             }
         }
-        check_scripts(&inputs, &needs.request.subject.root)?;
         // An input outside the tree is not sent directly. Listing it only allows the tree to refer to
         // it.
-        let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
-        let requested = needs.request.machines.inputs.iter().filter(is_inside);
-        inputs.chosen.extend(requested.cloned());
-        omitted
-            .names
-            .extend(choose_project(needs.request, &mut inputs));
-        variables.add_suppressions(&mut inputs, &needs.request.subject.root);
-        let (engine, libraries) = engine(needs, &inputs, peer_arch)?;
-        let selection = selection(needs.request, inputs, libraries)?;
-        platforms.push((Platform { engine, lacks }, selection));
+        for path in request.machines.included() {
+            inputs.chosen.extend(root.join(path).path_in(root));
+        }
+        let choice = choose_project(request, &mut inputs);
+        if inputs.uses_path {
+            require_path(request, &mut inputs)?;
+        }
+        platforms.push(PlatformInputs {
+            arch: peer_arch,
+            lacks,
+            inputs,
+            choice,
+        });
     }
     Ok(platforms)
-}
-
-/// Checks that no engine is a script that depends on the project's path, which differs on peers.
-/// libtool's wrappers would load an installed library there instead of the one under test.
-fn check_scripts(inputs: &Inputs, root: &Path) -> Result<(), PeersError> {
-    for script in inputs.main_programs.iter().filter(|path| is_script(path)) {
-        // An unreadable script is reported when it is sent.
-        let text = flotilla_os::read(script).unwrap_or_default();
-        if has_path_into(&String::from_utf8_lossy(&text), root) {
-            return Err(PeersError::AbsolutePath(script.clone()));
-        }
-    }
-    Ok(())
 }
 
 /// Returns what the engines require of a peer with this architecture, and the libraries to send
@@ -96,11 +229,6 @@ fn engine(
     }
     let library_path = &environment::library_path(needs.request);
     let required = requirements(&inputs.programs, library_path)?;
-    if let Some(script) = &required.not_elf
-        && !library_path.is_empty()
-    {
-        return Err(PeersError::Script(script.clone()));
-    }
     let place = Path::new(RESERVED).join("lib");
     let libraries: Vec<_> = required
         .libraries
@@ -139,6 +267,11 @@ fn engine(
             vec![text(&place)]
         },
         elsewhere,
+        path: if inputs.uses_path {
+            project_path(needs.request)
+        } else {
+            ProjectPath::default()
+        },
         ..Native::here()
     };
     Ok((Engine::Native(native), libraries))
@@ -157,6 +290,17 @@ fn selection(
         .map(|library| library.source.clone())
         .collect();
     let allowed = outside_files(request, &inputs, &sources)?;
+    print_outside_files(&allowed);
+    let excluded = machines.excluded(root);
+    for program in inputs.programs.iter().chain(&sources) {
+        let chain = link_chain(root, program.strip_prefix(root).unwrap_or(program));
+        if chain
+            .iter()
+            .any(|path| is_excluded(&root.join(path), &excluded))
+        {
+            return Err(PeersError::Excluded(program.clone()));
+        }
+    }
     let mut placed = Vec::new();
     for mut place in inputs.engines {
         let source = root.join(&place);
@@ -177,6 +321,7 @@ fn selection(
             .into_iter()
             .chain(home_with_key(machines.home.clone(), root))
             .collect(),
+        excluded,
         placed,
     })
 }

@@ -106,7 +106,7 @@ impl RunFiles {
             .named
             .retain(|path| path.starts_with(root) && path.is_file());
         files.named.append(&mut certain);
-        let requested = request.machines.inputs.iter().map(|input| root.join(input));
+        let requested = request.machines.included().map(|input| root.join(input));
         let declared = products.test_sources().inputs.into_iter().chain(requested);
         files
             .named

@@ -2,14 +2,16 @@
 
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use clap::Args;
 use flotilla_messages::SshHost;
+use flotilla_messages::case::normalize;
 use flotilla_options::Seconds;
 use flotilla_options::paths::path_list;
 use flotilla_options::{heading, option_group, options};
+use flotilla_os::PathExt;
 use flotilla_suites::split_words;
 use flotilla_suites::syntax::shlex::SplitError;
 use serde::Serialize;
@@ -21,6 +23,11 @@ fn parse_jobs(text: &str) -> Result<usize, &'static str> {
         return Ok(0);
     }
     text.parse().map_err(|_| "expected a number, or auto")
+}
+
+/// Returns the path of an input that is written as `!PATH`.
+fn exclusion(input: &Path) -> Option<&str> {
+    input.to_str()?.strip_prefix('!')
 }
 
 option_group! {
@@ -78,8 +85,8 @@ option_group! {
         pub infra_wait: Option<Seconds>,
 
         /// An additional file or directory that the tests need. It is sent to peers, and watched by
-        /// --watch. If it is outside the checkout, symlinks in the checkout may point to it. Can be
-        /// repeated.
+        /// --watch. If it is outside the checkout, symlinks in the checkout may point to it. '!PATH'
+        /// withholds a file or directory from peers instead. Can be repeated.
         #[arg(long, value_name = "PATH")]
         #[serde(deserialize_with = "path_list")]
         pub inputs: Vec<PathBuf> [secret append],
@@ -109,6 +116,21 @@ option_group! {
 }
 
 impl Machines {
+    /// Returns the `inputs` that are not exclusions.
+    pub fn included(&self) -> impl Iterator<Item = &PathBuf> {
+        self.inputs.iter().filter(|path| exclusion(path).is_none())
+    }
+
+    /// Returns the absolute paths that `inputs` excludes. `root` must be canonical.
+    pub fn excluded(&self, root: &Path) -> Vec<PathBuf> {
+        let mut excluded = Vec::new();
+        for path in self.inputs.iter().filter_map(|path| exclusion(path)) {
+            let path = normalize(&root.join(path));
+            excluded.push(root.join(path.path_in(root).unwrap_or(path)));
+        }
+        excluded
+    }
+
     /// Whether the run opens a port for workers to join.
     pub fn listens(&self) -> bool {
         !self.no_network && self.launch.join.listen.is_some()

@@ -85,9 +85,9 @@ impl Request {
             &subject.suites.expectations[..],
             &subject.suites.skip_list,
             &subject.suites.gtest,
-            &self.machines.inputs,
         ]
         .concat();
+        paths.extend(self.machines.included().cloned());
         paths.extend(subject.suites.test_root.clone());
         paths.extend(subject.suites.shell_dir.clone());
         paths.extend(subject.suites.checkouts().cloned());

@@ -270,6 +270,7 @@ impl Execution<'_> {
             root: plan.root.clone(),
             jobs: executors.slots,
             lacks: network.foreign_build_numbers(),
+            local_suites: network.local_suite_ids(),
             builtin: shell_command(program),
             reaper: Some(reaper_command(program)),
             env: environment::for_tests(request, products.environment_rules()),

@@ -154,6 +154,7 @@ impl Cases for Commands {
         let entry = |id| Entry {
             id: CaseId(id),
             build: 0,
+            suite: 0,
             slow: false,
             heavy: false,
             serial: false,

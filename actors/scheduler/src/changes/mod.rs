@@ -316,7 +316,9 @@ impl InputWatch {
                 }
                 MAX_NAMED => {
                     self.notice(
-                        "more inputs have changed; they are only listed in test results".into(),
+                        "more inputs have changed; they are only listed in test results\n\
+                         help: if tests write these files, exclude them with --inputs '!PATH'"
+                            .into(),
                     );
                 }
                 _ => {}

@@ -106,6 +106,10 @@ impl SchedulerCore {
         };
         if ended {
             self.over = true;
+            if self.table.has_unrunnable && !self.ending.has_begun() {
+                let reason = "the remaining tests must stay on this machine, which cannot run them";
+                self.abort(now, reason.into(), effects);
+            }
             if let Some(cause) = self.health.why_invalid() {
                 effects.push(Effect::notice(cause.clone()));
                 effects.push(Effect::Tell(AggregatorMsg::Broken(cause)));

@@ -257,8 +257,11 @@ impl Executor {
             && self.fits(constraint)
     }
 
-    /// Whether the executor can run the build of a test with this constraint.
+    /// Whether the executor can run the suite and the build of a test with this constraint.
     pub(super) fn fits(&self, constraint: Constraint) -> bool {
+        if constraint.local && !self.is_local() {
+            return false;
+        }
         constraint
             .build
             .is_none_or(|build| !self.lacks.contains(&build))
@@ -397,6 +400,7 @@ mod tests {
 
     const FREE: Constraint = Constraint {
         build: None,
+        local: false,
         heavy: false,
         serial: false,
         group: None,

@@ -96,6 +96,8 @@ impl SchedulerCore {
     /// Creates a scheduler for a new run.
     pub fn new(options: SchedulerOptions) -> Self {
         let mut table = Table::new(options.unsorted);
+        table.local_suites = options.local_suites;
+        table.unrunnable_suites = options.unrunnable_suites;
         if options.by_build {
             table.separate_builds();
         }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use flotilla_messages::{CaseId, Entry, TestGroup};
+use flotilla_messages::{CaseId, Entry, SuiteId, TestGroup};
 
 /// A test's position in the table, from 0.
 pub(super) type Index = u32;
@@ -24,6 +24,14 @@ pub(super) struct Table {
     builds: Option<Vec<u32>>,
     /// The tests that are serial.
     serial: BTreeSet<Index>,
+    /// See [`SchedulerOptions::local_suites`](crate::SchedulerOptions::local_suites).
+    pub(super) local_suites: BTreeSet<SuiteId>,
+    /// The suites whose tests are counted, but never queued.
+    pub(super) unrunnable_suites: BTreeSet<SuiteId>,
+    /// Whether a test of those suites was found.
+    pub(super) has_unrunnable: bool,
+    /// The tests of the local suites.
+    local: BTreeSet<Index>,
     /// Tests that have a [`Constraint`], by constraint. They start as early as possible.
     constrained: BTreeMap<Constraint, VecDeque<Index>>,
     /// The tests that have a priority.
@@ -52,6 +60,10 @@ impl Table {
             groups: BTreeMap::new(),
             builds: None,
             serial: BTreeSet::new(),
+            local_suites: BTreeSet::new(),
+            unrunnable_suites: BTreeSet::new(),
+            has_unrunnable: false,
+            local: BTreeSet::new(),
             constrained: BTreeMap::new(),
             prioritized: BTreeSet::new(),
             early: VecDeque::new(),
@@ -94,10 +106,18 @@ impl Table {
         if entry.priority.is_some() {
             self.prioritized.insert(index);
         }
+        let suite = (entry.build, entry.suite);
+        if self.unrunnable_suites.contains(&suite) {
+            self.has_unrunnable = true;
+            return;
+        }
+        if self.local_suites.contains(&suite) {
+            self.local.insert(index);
+        }
         self.waiting += 1;
         let constraint = self.constraint(index);
         let needs_sorting =
-            constraint.serial || (constraint.build.is_some() && !constraint.excludes_others());
+            constraint.serial || (!constraint.is_unconstrained() && !constraint.excludes_others());
         if needs_sorting && entry.priority.is_none() {
             // Many of these tests can run concurrently, so keep them sorted longest first, after
             // those with a priority.
@@ -223,6 +243,7 @@ impl Table {
         Constraint {
             heavy: self.flag(index, HEAVY),
             serial: self.serial.contains(&index),
+            local: self.local.contains(&index),
             group: self.groups.get(&index).copied(),
             build: self
                 .builds
@@ -287,12 +308,14 @@ impl Table {
 
 /// Restrictions on what may run concurrently with a test. Only a few HEAVY tests run at a time per
 /// machine, only one serial test per network namespace, and only one test of a group in the whole
-/// run. A test's build may also restrict which executors can run it.
+/// run. A test's suite and build may also restrict which executors can run it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Constraint {
     pub(super) heavy: bool,
     pub(super) serial: bool,
     pub(super) group: Option<TestGroup>,
+    /// Whether only this machine may run the test.
+    pub(super) local: bool,
     /// The test's build, if not every executor can run all builds.
     pub(super) build: Option<u32>,
 }

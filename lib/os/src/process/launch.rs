@@ -288,6 +288,12 @@ impl Launcher {
         found.ok_or_else(|| ProcessError::NotInPath(word.to_string_lossy().into_owned()))
     }
 
+    /// Looks up a program in `PATH`, skipping the directories below the root.
+    pub fn program_outside_root(&self, name: &str) -> Option<PathBuf> {
+        let mut found = which::which_in_all(name, self.search_path.as_ref(), &self.root).ok()?;
+        found.find(|path| !path.starts_with(&self.root))
+    }
+
     /// Returns the error for a program that failed to start, with its probable cause.
     pub fn explain(&self, launch: Launch<'_>, program: &Path, source: io::Error) -> ProcessError {
         ProcessError::from_spawn(program, launch.dir.unwrap_or(&self.root), source)

@@ -51,6 +51,9 @@ pub struct Selection {
     /// Credential files, and the files and directories that the run writes. They are matched by
     /// inode, so they are excluded under any path.
     pub withheld: Vec<PathBuf>,
+    /// The absolute paths of the files and directories that the user excludes. A symlink only stands
+    /// for itself.
+    pub excluded: Vec<PathBuf>,
 }
 
 /// A file or directory, such as the engine, that is mapped to a given place in the tree.
@@ -106,6 +109,10 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
             base,
         });
     }
+    starts.retain(|start| {
+        !is_excluded(&start.path, &selection.excluded)
+            && !is_excluded(&root.join(&start.tree_path), &selection.excluded)
+    });
     // The walk does not follow links, so only the path to a starting point can lead outside the
     // root.
     for Start { path, .. } in starts.iter().filter(|start| !start.path.is_symlink()) {
@@ -121,7 +128,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     let mut leaves = Vec::new();
     let mut found = Vec::new();
     let mut links = Vec::new();
-    for directory in walk(&starts, cache, withheld)? {
+    for directory in walk(&starts, cache, withheld, &selection.excluded)? {
         leaves.push((directory.tree_path, directory.leaves));
         found.push(directory.files);
         links.extend(directory.links);
@@ -163,6 +170,21 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         unsent,
         scanned,
     })
+}
+
+/// Whether a path is at or below one of the `excluded` ones, also if it leads there through a linked
+/// directory. All paths are absolute.
+pub fn is_excluded(path: &Path, excluded: &[PathBuf]) -> bool {
+    if excluded.is_empty() {
+        return false;
+    }
+    let real = match (path.parent().map(Path::real_path), path.file_name()) {
+        (Some(Ok(dir)), Some(name)) => dir.join(name),
+        _ => path.to_owned(),
+    };
+    excluded
+        .iter()
+        .any(|dir| path.starts_with(dir) || real.starts_with(dir))
 }
 
 /// Returns the first file of each blob, and the counts of all files.
@@ -310,7 +332,8 @@ pub enum SendError {
         source: io::Error,
     },
     /// The file has changed since the scan.
-    #[error("cannot send {}: it has changed since the run began", .0.display())]
+    #[error("cannot send {}: it has changed since the run began\n\
+         help: if tests write it, exclude it with --inputs '!PATH', or let them write to {{tmp}}", .0.display())]
     Changed(PathBuf),
     /// The peer requests a blob that it was not offered.
     #[error("cannot send blob {0}: it is not in the tree")]

@@ -32,16 +32,22 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Returns the largest entry of the root, or file outside it, with its size in bytes.
-    pub fn largest_part(&self) -> Option<(&Path, u64)> {
+    /// Returns the size in bytes of each entry of the root, and of each file outside it.
+    pub fn part_sizes(&self) -> BTreeMap<&Path, u64> {
         let mut sizes = BTreeMap::new();
-        for Source { path, size, .. } in self.files.values() {
-            let top = path
-                .ancestors()
-                .find(|part| part.parent() == Some(&self.on_disk));
-            *sizes.entry(top.unwrap_or(path)).or_default() += size;
+        // A run hands `scanned` over to its watch. Identical files then count once, as in a transfer.
+        let mut files =
+            BTreeMap::from_iter(self.files.values().map(|file| (&file.path, file.size)));
+        files.extend(self.scanned.iter().map(|file| (&file.path, file.stat.size)));
+        for (path, size) in files {
+            if !path.is_symlink() {
+                let top = path
+                    .ancestors()
+                    .find(|part| part.parent() == Some(&self.on_disk));
+                *sizes.entry(top.unwrap_or(path)).or_default() += size;
+            }
         }
-        sizes.into_iter().max_by_key(|(_, size)| *size)
+        sizes
     }
 
     /// Returns the batches to send for `WantAll`: the directories level by level, followed by the

@@ -15,14 +15,14 @@ use flotilla_os::files::{Directory, FileStamp};
 use flotilla_os::{PathExt, unix_nanos};
 use rayon::Scope;
 
-use super::ScanError;
 use super::file::{self, BUFFER, HashedFile, Location};
 use super::stat_cache::{StatCache, may_cache};
 use super::watched::ScannedFile;
+use super::{ScanError, is_excluded};
 
 /// Names of directories that no test reads and that change all the time. Entries with these names
 /// are skipped when a directory is listed, even if they are files.
-pub const EXCLUDED: [&str; 5] = [".git", ".hg", ".svn", "__pycache__", ".flotilla"];
+pub const EXCLUDED: [&str; 6] = [".git", ".hg", ".jj", ".svn", "__pycache__", ".flotilla"];
 
 /// Maximum bytes of file content cached in memory to avoid reading it twice. This is enough for all
 /// files of a suite that a peer has never seen.
@@ -79,7 +79,7 @@ pub(super) struct FoundFile {
 
 /// Returns everything at and below the starting points, sorted by place and name because
 /// neighboring files compress better together. Anything with the same inode as an entry of
-/// `withheld` is excluded.
+/// `withheld` is left out, as are the `excluded` paths below the starting points.
 ///
 /// # Errors
 /// The first [`ScanError`] in that order.
@@ -87,10 +87,12 @@ pub(super) fn walk(
     starts: &[Start],
     cache: &StatCache,
     withheld: Vec<FileStamp>,
+    excluded: &[PathBuf],
 ) -> Result<Vec<FoundDirectory>, ScanError> {
     let walk = Walk {
         cache,
         withheld,
+        excluded,
         room: AtomicU64::new(MAX_KEPT_BYTES),
         blocks: Mutex::default(),
         found: Mutex::default(),
@@ -116,6 +118,7 @@ type Position = (PathBuf, PathBuf);
 struct Walk<'a> {
     cache: &'a StatCache,
     withheld: Vec<FileStamp>,
+    excluded: &'a [PathBuf],
     /// The bytes of content that may still be kept.
     room: AtomicU64,
     /// The unused remainders of blocks that no thread is currently reading into.
@@ -171,7 +174,7 @@ impl Walk<'_> {
             tree_path: tree_path.into(),
             ..FoundDirectory::default()
         };
-        let (directories, mut others): (Vec<_>, Vec<_>) = match list(path) {
+        let (directories, mut others): (Vec<_>, Vec<_>) = match list(path, self.excluded) {
             Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
             Err(error) => {
                 self.push_result(
@@ -351,13 +354,16 @@ impl Walk<'_> {
     }
 }
 
-/// Returns the entries of a directory, sorted by name, without [`EXCLUDED`].
-fn list(path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
+/// Returns the entries of a directory, sorted by name, without [`EXCLUDED`] and the `excluded` paths.
+fn list(path: &Path, excluded: &[PathBuf]) -> io::Result<Vec<(OsString, FileType)>> {
     let mut entries = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         let name = entry.file_name();
-        if !EXCLUDED.iter().any(|excluded| name == *excluded) {
+        // Comparing names first avoids resolving every path.
+        let is_unwanted = excluded.iter().any(|path| path.ends_with(&name))
+            && is_excluded(&entry.path(), excluded);
+        if !is_unwanted && !EXCLUDED.iter().any(|excluded| name == *excluded) {
             entries.push((name, entry.file_type()?));
         }
     }

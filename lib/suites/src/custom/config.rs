@@ -57,6 +57,8 @@ pub struct Config {
     pub setup_timeout: Duration,
     /// Whether the tests run in all selected variants, rather than only in `default`.
     pub uses_variants: bool,
+    /// Whether the tests may run on other machines, if the suite specifies that.
+    pub distribute: Option<bool>,
     /// Files and directories that the tests need on other machines. All are inside the root and
     /// relative to it.
     pub inputs: Vec<PathBuf>,
@@ -423,6 +425,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             .as_ref()
             .map_or(Ok(SETUP_TIMEOUT), seconds)?,
         uses_variants: raw.variants,
+        distribute: raw.distribute,
         inputs: raw.inputs.iter().map(input).collect::<Result<_, _>>()?,
         directive_prefix: raw
             .directives
@@ -670,6 +673,12 @@ fn check_contradictions(
 
 /// Checks that an input is a relative path inside the root.
 fn input(value: &Spanned<String>) -> Result<PathBuf, Problem> {
+    if value.get_ref().starts_with('!') {
+        return Err(Problem::in_value(
+            value,
+            "exclusions apply to all suites, so they belong in the `inputs` of runner.toml",
+        ));
+    }
     let path = Path::new(value.get_ref());
     let is_below = path
         .components()
@@ -680,7 +689,7 @@ fn input(value: &Spanned<String>) -> Result<PathBuf, Problem> {
             "inputs must be relative paths inside the project root",
         ));
     }
-    Ok(path.to_owned())
+    Ok(flotilla_messages::case::normalize(path))
 }
 
 /// Rejects keys that do not apply to the suite's kind.

@@ -106,6 +106,11 @@ pub struct SuiteToml {
     /// `{flags}`.
     #[serde(default)]
     pub variants: bool,
+    /// Whether the tests may run on other machines, which then get the project's files. By default,
+    /// a suite that needs the whole project only runs there if the run asks for other machines.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "bool"))]
+    pub distribute: Option<bool>,
     /// Additional files and directories that the tests need, relative to the root.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]

@@ -315,9 +315,13 @@ impl CustomOpening<'_> {
 /// Resolves a program given as a path, or looks it up in PATH if it is a bare name.
 pub fn program_named(root: &Path, text: &str) -> Program {
     if text.contains(std::path::is_separator) {
-        program_at(root, text.as_ref())
-    } else {
-        Program::Shell(Arg::Text(crate::kit::resolve_in_path(text)))
+        return program_at(root, text.as_ref());
+    }
+    let found = crate::kit::resolve_in_path(text);
+    // One of the project's programs needs the files around it, wherever the project is.
+    match root.join(&found).path_in(root) {
+        Some(inside) if found != text => program_at(root, &inside),
+        _ => Program::Shell(Arg::Text(found)),
     }
 }
 

@@ -15,8 +15,8 @@ use super::records::Records;
 use super::template::{Placeholder, Template, Values};
 use crate::files::select::NameFilter;
 use crate::kind::{
-    EMPTY_SCRIPT, Engine, Layout, LocalOnly, Modes, Needs, PreparedTest, RunFacts, Source,
-    SuiteInfo, SuiteKind, TestError, TestKey, TestRef, VariantChoice,
+    EMPTY_SCRIPT, Engine, Layout, LocalOnly, Modes, Needs, PreparedTest, ProgramRole, RunFacts,
+    Source, SuiteInfo, SuiteKind, TestError, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::error::ReadError;
 use crate::kit::place::ArgDir;
@@ -337,6 +337,9 @@ impl SuiteKind for Arc<CustomSuite> {
     }
 
     fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, LocalOnly> {
+        if self.config.distribute == Some(false) {
+            return Err(LocalOnly::Forbidden);
+        }
         let mut paths = Vec::new();
         // Send no directories for a standalone binary: it may have been specified outside any
         // project, so the root could be the user's home directory.
@@ -367,11 +370,22 @@ impl SuiteKind for Arc<CustomSuite> {
         }
         paths.extend(named_files);
         self.check_portable(suite)?;
-        let engine = |program: &Program| Engine {
-            program: program.clone(),
-            probe: self.probe_argument(program),
-            is_main: self.probe_argument(program).is_some()
-                || self.commands().any(|command| command.starts(program)),
+        let programs = self.programs();
+        let engine = |program: &Program| {
+            let probe = self.probe_argument(program);
+            let role = if probe.is_some() || self.commands().any(|command| command.starts(program))
+            {
+                ProgramRole::Main
+            } else if programs.contains(&program) {
+                ProgramRole::Test
+            } else {
+                ProgramRole::Setup
+            };
+            Engine {
+                program: program.clone(),
+                probe,
+                role,
+            }
         };
         // A setup program that does not exist locally cannot be sent. Its tests report the error if
         // they run.
@@ -383,17 +397,14 @@ impl SuiteKind for Arc<CustomSuite> {
             .filter(exists);
         Ok(Needs {
             paths,
-            engines: self
-                .programs()
-                .into_iter()
-                .chain(setups)
-                .map(engine)
-                .collect(),
+            engines: programs.iter().copied().chain(setups).map(engine).collect(),
             // If each test has its own program, tests may be native programs.
             native: self
                 .commands()
                 .any(|command| matches!(command.program, TestProgram::PerTest(_))),
             may_read_whole_tree: self.has_directory,
+            is_custom: true,
+            allows_distribution: self.config.distribute == Some(true),
         })
     }
 

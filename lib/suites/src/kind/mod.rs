@@ -28,8 +28,8 @@ pub use facts::{
 };
 pub use suite::{
     CaseContext, EMPTY_SCRIPT, Engine, FileError, KindFlags, LocalOnly, Modes, Needs, PreparedTest,
-    Scoring, Source, SourceSkip, Strictness, SuiteInfo, SuiteKind, TERM_GRACE, TestError, TestFile,
-    TestFlags, TestKey, TestRef, VariantChoice,
+    ProgramRole, Scoring, Source, SourceSkip, Strictness, SuiteInfo, SuiteKind, TERM_GRACE,
+    TestError, TestFile, TestFlags, TestKey, TestRef, VariantChoice,
 };
 pub use upstream_test::{Fact, UpstreamTest, portable_arg};
 

@@ -375,6 +375,10 @@ pub struct Needs {
     pub native: bool,
     /// Whether tests may load files from elsewhere in the tree.
     pub may_read_whole_tree: bool,
+    /// Whether the user wrote the commands, which may start any program by name.
+    pub is_custom: bool,
+    /// Whether the suite sets `distribute = true`.
+    pub allows_distribution: bool,
 }
 
 /// A program that tests run.
@@ -385,14 +389,27 @@ pub struct Engine {
     /// The argument with which to check that the program runs, or `None` if no such argument is
     /// known.
     pub probe: Option<&'static str>,
-    /// Whether this is the program that runs most of the suite's tests, as opposed to a setup
-    /// command or a program for individual tests.
-    pub is_main: bool,
+    /// What the program is used for.
+    pub role: ProgramRole,
+}
+
+/// What a suite uses a program for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProgramRole {
+    /// It runs most of the suite's tests.
+    Main,
+    /// It runs individual tests.
+    Test,
+    /// It is a setup command or a service.
+    Setup,
 }
 
 /// The reason why the tests can run only on this machine.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LocalOnly {
+    /// The suite forbids other machines.
+    #[error("suite.toml has `distribute = false`")]
+    Forbidden,
     /// Coverage is collected in a local directory.
     #[error("--sancov-dir refers to a directory on this machine")]
     Coverage,

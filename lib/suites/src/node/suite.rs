@@ -14,8 +14,8 @@ use super::testcfg::{NodeTest, SuiteClass, Testcfg};
 use crate::files::entries;
 use crate::files::select::NameFilter;
 use crate::kind::{
-    CaseContext, Engine, FileError, LocalOnly, Needs, PreparedTest, Scoring, Source, SuiteInfo,
-    SuiteKind, TestError, TestFile, TestKey, TestRef, UpstreamTest, VariantChoice,
+    CaseContext, Engine, FileError, LocalOnly, Needs, PreparedTest, ProgramRole, Scoring, Source,
+    SuiteInfo, SuiteKind, TestError, TestFile, TestKey, TestRef, UpstreamTest, VariantChoice,
 };
 use crate::kit::error::ReadError;
 use crate::kit::option_groups::NodeOptions;
@@ -203,7 +203,7 @@ impl SuiteKind for Arc<NodeSuite> {
         let engines = vec![Engine {
             program: program.clone(),
             probe: Some("--version"),
-            is_main: true,
+            role: ProgramRole::Main,
         }];
         Ok(Needs {
             paths,
@@ -212,7 +212,7 @@ impl SuiteKind for Arc<NodeSuite> {
                 self.config.class,
                 SuiteClass::Addon | SuiteClass::SerialAddon
             ),
-            may_read_whole_tree: false,
+            ..Needs::default()
         })
     }
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::{Arg, ListRunner, Program};
+use flotilla_messages::{Arg, ListRunner, Program, SmokeTest};
 use flotilla_os::PathExt;
 
 use super::products::Products;
-use super::tree::Tree;
+use super::tree::{Suite, Tree};
 use crate::files::entries;
-use crate::kind::{Engine, LocalOnly, Needs, RunFacts};
+use crate::kind::{Engine, LocalOnly, ProgramRole, RunFacts, Source};
 
 /// The extensions of files that V8's engine loads from its directory: snapshots, ICU data, and the
 /// shared libraries of component builds.
@@ -41,6 +41,14 @@ pub struct Inputs {
     /// The subset of `programs` that are main engines, and can therefore be queried for their
     /// version.
     pub main_programs: BTreeSet<PathBuf>,
+    /// The subset of `programs` that run tests, as opposed to setups and services.
+    pub test_programs: BTreeSet<PathBuf>,
+    /// Whether tests may start the project's programs through `PATH`.
+    pub uses_path: bool,
+    /// Whether the user has not said that peers may get the project for these tests.
+    pub needs_consent: bool,
+    /// The smoke tests of the suites, which need their files.
+    pub smoke_tests: Vec<SmokeTest>,
     /// Commands that check whether the engines run. The first argument of each is a path relative
     /// to the root.
     pub probes: Vec<Vec<String>>,
@@ -59,60 +67,72 @@ pub struct Outside {
     pub place: PathBuf,
 }
 
+/// What another machine needs for one selected suite.
+#[derive(Debug)]
+pub struct SuiteInputs<'a> {
+    /// The suite's name.
+    pub name: &'a str,
+    /// The suite's inputs, or why it only runs on this machine.
+    pub inputs: Result<Inputs, LocalOnly>,
+}
+
 impl Tree {
-    /// Returns the inputs that another machine needs to run the selected tests. Reads the engines'
-    /// directories.
+    /// Returns the inputs of each selected suite, in the order of their
+    /// [numbers](flotilla_messages::Entry::suite). Reads the engines' directories.
     ///
-    /// These are the inputs of each suite, the `tools` directory (tests load its scripts), and the
-    /// engines with the files that they load. A tree that is not a V8 checkout is needed in full,
-    /// except for its build and hidden files, unless its suite kinds declare that they need less.
+    /// These are the suite's files, the `tools` directory (tests load its scripts), and the engines
+    /// with the files that they load. A tree that is not a V8 checkout is needed in full, except for
+    /// its build and hidden files, unless the suite's kind declares that it needs less.
     ///
     /// # Errors
-    /// [`LocalOnly`] if something exists only on this machine.
-    pub fn inputs(&self) -> Result<Inputs, LocalOnly> {
-        let run = &self.run;
-        let root = run.root();
-        if !run.prefix.is_empty() {
+    /// [`LocalOnly`] if an option ties all tests to this machine.
+    pub fn inputs(&self) -> Result<Vec<SuiteInputs<'_>>, LocalOnly> {
+        if !self.run.prefix.is_empty() {
             return Err(LocalOnly::Prefix);
         }
-        if run.options.v8.sancov_dir.is_some() {
+        if self.run.options.v8.sancov_dir.is_some() {
             return Err(LocalOnly::Coverage);
         }
+        let suites = self.suites.iter().map(|suite| SuiteInputs {
+            name: &suite.name,
+            inputs: self.inputs_of(suite),
+        });
+        Ok(suites.collect())
+    }
+
+    fn inputs_of(&self, suite: &Suite) -> Result<Inputs, LocalOnly> {
+        let run = &self.run;
+        let root = run.root();
+        let needs = suite.kind.needs(&suite.name, &suite.filter)?;
         let mut inputs = Inputs {
+            chosen: needs.paths,
+            native: needs.native,
             builds: Vec::from_iter(run.build.dir.clone()),
             mentions: BTreeSet::from_iter(run.build.extra_flags.clone()),
+            smoke_tests: suite.info.smoke_tests.clone(),
             ..Inputs::default()
         };
+        inputs.mentions.extend(suite.kind.mentions());
         if let Program::Shell(shell) = run.engine() {
             inputs.shells.push(shell.resolve(root).into());
         }
         let mut dirs = Vec::new();
-        let mut may_need_more = false;
-        for suite in &self.suites {
-            let Needs {
-                paths,
-                engines,
-                native,
-                may_read_whole_tree,
-            } = suite.kind.needs(&suite.name, &suite.filter)?;
-            inputs.chosen.extend(paths);
-            inputs.mentions.extend(suite.kind.mentions());
-            inputs.native |= native;
-            may_need_more |= may_read_whole_tree;
-            for engine in engines {
-                inputs.add(&engine, root, &mut dirs)?;
-            }
-        }
-        if may_need_more {
-            inputs.chosen.push("tools".into());
+        for engine in &needs.engines {
+            inputs.add(engine, root, &mut dirs)?;
         }
         inputs
             .chosen
             .extend(run.build.symbolizer.map(PathBuf::from));
-        // A V8 checkout has gigabytes that no test reads. In any other tree, tests may load any
-        // file.
-        if !root.join("tools/testrunner").is_dir() && may_need_more {
-            inputs.project = Some(all_but_the_build(run).collect());
+        if needs.may_read_whole_tree {
+            inputs.chosen.push("tools".into());
+            // A V8 checkout has gigabytes that no test reads. In any other tree, tests may load any
+            // file.
+            if !root.join("tools/testrunner").is_dir() {
+                inputs.project = Some(all_but_the_build(run).collect());
+                // The built-in shell starts no programs.
+                inputs.uses_path = needs.is_custom && inputs.native;
+                inputs.needs_consent = needs.is_custom && !needs.allows_distribution;
+            }
         }
 
         inputs
@@ -120,6 +140,27 @@ impl Tree {
             .retain(|path| root.join(path).symlink_metadata().is_ok());
         inputs.sort_and_dedup();
         Ok(inputs)
+    }
+
+    /// Returns the first file of a test in `suite` that `is_wanted` accepts, unless that test is
+    /// skipped. Paths are absolute.
+    pub fn find_test_file(
+        &self,
+        suite: &str,
+        is_wanted: impl Fn(&Path) -> bool,
+    ) -> Option<PathBuf> {
+        for test in self.tests().filter(|test| test.suite.name == suite) {
+            if let Source::File(path) = test.source()
+                && is_wanted(&path)
+                && test
+                    .listed()
+                    .iter()
+                    .any(|instance| instance.skip().is_none())
+            {
+                return Some(path);
+            }
+        }
+        None
     }
 }
 
@@ -131,8 +172,8 @@ impl Products {
 }
 
 impl Inputs {
-    /// Merges the inputs of another product. Its engines from outside the tree are moved to
-    /// directories that this product does not use.
+    /// Merges the inputs of another suite or build. Its engines from outside the tree are moved to
+    /// directories that these inputs do not use.
     pub fn merge(&mut self, other: Self) {
         let Self {
             chosen,
@@ -143,11 +184,15 @@ impl Inputs {
             outside,
             programs,
             main_programs,
+            test_programs,
+            uses_path,
+            needs_consent,
+            smoke_tests,
             probes,
             native,
             builds,
         } = other;
-        // Each product has numbered its outside directories from 0, so both may have an `engine/0`
+        // Each side has numbered its outside directories from 0, so both may have an `engine/0`
         // with different contents. The numbers of `other` are therefore shifted past the highest
         // one here.
         let number = |place: &Path| -> Option<usize> {
@@ -160,7 +205,7 @@ impl Inputs {
             .filter_map(|known| number(&known.place))
             .max()
             .map_or(0, |last| last + 1);
-        // If both products use the same outside directory, reuse the location that it already has
+        // If both sides use the same outside directory, reuse the location that it already has
         // here: an engine only finds its libraries and data next to itself.
         let moved = |place: &Path| -> PathBuf {
             let name = place.file_name().unwrap_or_default();
@@ -190,7 +235,11 @@ impl Inputs {
             if let Some(word) = probe.first_mut() {
                 *word = moved(Path::new(word)).to_string_lossy().into_owned();
             }
-            if !self.probes.contains(&probe) {
+            if self
+                .probes
+                .iter()
+                .all(|known| known.first() != probe.first())
+            {
                 self.probes.push(probe);
             }
         }
@@ -208,6 +257,10 @@ impl Inputs {
             }
         }
         self.main_programs.extend(main_programs);
+        self.test_programs.extend(test_programs);
+        self.uses_path |= uses_path;
+        self.needs_consent |= needs_consent;
+        self.smoke_tests.extend(smoke_tests);
         self.native |= native;
         self.builds.extend(builds);
         self.sort_and_dedup();
@@ -244,15 +297,17 @@ impl Inputs {
             Program::Shell(engine) => return Err(LocalOnly::Engine(engine.relative())),
         };
         self.native = true;
-        if engine.is_main {
+        if engine.role != ProgramRole::Setup {
+            self.test_programs.insert(path.clone());
+        }
+        if engine.role == ProgramRole::Main {
             self.main_programs.insert(path.clone());
         }
         self.add_program(path, &place, engine.probe);
         Ok(())
     }
 
-    /// Adds an engine and the command that checks whether it runs. Does nothing if another suite
-    /// added the same engine.
+    /// Adds an engine and the command that checks whether it runs. Does nothing if it is known.
     fn add_program(&mut self, path: PathBuf, place: &Path, probe: Option<&str>) {
         if self.programs.contains(&path) {
             return;
@@ -401,7 +456,7 @@ mod tests {
             command_prefix: command_prefix.into(),
             ..Options::default()
         };
-        Tree::open(options).unwrap().inputs()
+        Tree::open(options).unwrap().inputs()?.remove(0).inputs
     }
 
     fn paths(of: &[&str]) -> Vec<PathBuf> {
@@ -560,7 +615,7 @@ mod tests {
             },
             ..Options::default()
         };
-        Tree::open(options).unwrap().inputs()
+        Tree::open(options).unwrap().inputs()?.remove(0).inputs
     }
 
     #[test]
@@ -635,7 +690,13 @@ mod tests {
                 },
                 ..Options::default()
             };
-            Tree::open(options).unwrap().inputs().unwrap()
+            Tree::open(options)
+                .unwrap()
+                .inputs()
+                .unwrap()
+                .remove(0)
+                .inputs
+                .unwrap()
         };
         let beside = |engine: &str| paths(&["bin/icudtl.dat", "bin/libv8.so.1", engine]);
         assert_eq!(

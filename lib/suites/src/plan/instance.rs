@@ -257,6 +257,7 @@ impl<'a> Instance<'a> {
         Entry {
             id: self.id(),
             build: 0,
+            suite: self.test.suite_number,
             slow: self.test.tree.is_slow(self.outcomes),
             heavy: self.outcomes.has(Outcomes::HEAVY),
             serial: match self.upstream {

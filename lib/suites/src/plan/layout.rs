@@ -164,13 +164,17 @@ pub fn guide_topic(root: &Path) -> Option<&'static str> {
     }
 }
 
-/// Returns the nearest directory, from `start` upwards, that contains a [`SETTINGS_FILE`] or suites
-/// of any kind.
+/// Whether a directory contains a [`SETTINGS_FILE`] or suites of any kind.
+pub fn is_root(dir: &Path) -> bool {
+    dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || guide_topic(dir).is_some()
+}
+
+/// Returns the nearest [root](is_root), from `start` upwards.
 pub fn find_root(start: &Path) -> Option<PathBuf> {
-    let is_root = |dir: &&Path| {
-        dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || guide_topic(dir).is_some()
-    };
-    start.ancestors().find(is_root).map(Path::to_path_buf)
+    start
+        .ancestors()
+        .find(|dir| is_root(dir))
+        .map(Path::to_path_buf)
 }
 
 /// Returns a tree's test root, relative to its root. This is `test`, unless that contains no suite

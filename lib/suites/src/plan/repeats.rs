@@ -176,6 +176,7 @@ mod tests {
         let entry = |id| Entry {
             id: CaseId(id),
             build: 0,
+            suite: 0,
             slow: false,
             heavy: false,
             serial: false,

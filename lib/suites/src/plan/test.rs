@@ -22,6 +22,8 @@ const FAST_VARIANT: &str = "turbofan";
 pub struct Test<'a> {
     pub tree: &'a Tree,
     pub suite: &'a Suite,
+    /// The position of `suite` in the tree.
+    pub suite_number: u16,
     /// The test's number in the order in which tests start.
     pub index: u32,
     /// The test's name within its suite.

@@ -220,6 +220,7 @@ impl Tree {
         Some(Test {
             tree: self,
             suite: self.suites.get(usize::from(row.suite))?,
+            suite_number: row.suite,
             index,
             name: found.name(row),
             key: row.key,

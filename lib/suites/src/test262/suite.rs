@@ -14,8 +14,8 @@ use super::read_ahead::ReadAhead;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    EMPTY_SCRIPT, Engine, FileError, LocalOnly, Needs, PreparedTest, RunFacts, Scoring, Source,
-    SuiteInfo, SuiteKind, TestError, TestKey, TestRef,
+    EMPTY_SCRIPT, Engine, FileError, LocalOnly, Needs, PreparedTest, ProgramRole, RunFacts,
+    Scoring, Source, SuiteInfo, SuiteKind, TestError, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
 use crate::kit::option_groups::Test262Options;
@@ -189,7 +189,7 @@ impl SuiteKind for Arc<Test262Suite> {
         let engines = vec![Engine {
             program: self.program.clone(),
             probe: Some(EMPTY_SCRIPT),
-            is_main: true,
+            role: ProgramRole::Main,
         }];
         Ok(Needs {
             paths,

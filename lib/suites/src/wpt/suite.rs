@@ -12,8 +12,8 @@ use super::server::Server;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::{
-    EMPTY_SCRIPT, Engine, LocalOnly, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteInfo,
-    SuiteKind, TestError, TestKey, TestRef,
+    EMPTY_SCRIPT, Engine, LocalOnly, Needs, PreparedTest, ProgramRole, RunFacts, Scoring, Source,
+    SuiteInfo, SuiteKind, TestError, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
 use crate::test262::{Host, Scope};
@@ -125,7 +125,7 @@ impl SuiteKind for Arc<WptSuite> {
             engines: vec![Engine {
                 program: self.program.clone(),
                 probe: Some(EMPTY_SCRIPT),
-                is_main: true,
+                role: ProgramRole::Main,
             }],
             ..Needs::default()
         })

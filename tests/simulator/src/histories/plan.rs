@@ -217,6 +217,7 @@ impl Test {
         Entry {
             id: self.id,
             build: 0,
+            suite: 0,
             slow: false,
             heavy: self.heavy,
             serial: false,

@@ -52,6 +52,7 @@ impl<'a> Attempt<'a> {
         StackCollector {
             budget: &self.control.stack_budget,
             launcher: &self.setup().launcher,
+            is_for_client: self.setup().client.is_some(),
             launch: process.as_launch(),
             switch: self.switch,
             hang_stacks: Cell::default(),

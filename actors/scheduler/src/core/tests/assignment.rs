@@ -146,3 +146,37 @@ fn a_peer_gets_only_the_builds_that_fit_it_and_a_build_that_fits_none_breaks_the
     assert_eq!(ran, [(ADA, 0), (ADA, 3), (BOB, 1), (BOB, 4)]);
     assert!(run.all.is_stuck());
 }
+
+/// Returns tests with these numbers. The odd ones are in suite 1.
+fn in_two_suites(numbers: std::ops::Range<u64>) -> Vec<Entry> {
+    let in_suite = |entry: Entry| Entry {
+        suite: entry.id.0 as u16 % 2,
+        ..entry
+    };
+    plain(numbers).into_iter().map(in_suite).collect()
+}
+
+#[test]
+fn a_local_suite_is_neither_leased_to_a_peer_nor_taken_over() {
+    let mut run = Run::with(SchedulerOptions {
+        local_suites: [(0, 1)].into(),
+        ..SchedulerOptions::default()
+    });
+    run.join(BOB, 8);
+    assert_eq!(run.find_last(in_two_suites(1..2)).given(), []);
+    assert_eq!(run.join(HERE, 8).given(), [(HERE, 1, 1)]);
+    assert_eq!(run.wait(1000), []);
+}
+
+#[test]
+fn an_unrunnable_suite_fails_the_run_after_the_other_tests() {
+    let mut run = Run::with(SchedulerOptions {
+        unrunnable_suites: [(0, 1)].into(),
+        ..SchedulerOptions::default()
+    });
+    run.join(BOB, 8);
+    assert_eq!(run.find_last(in_two_suites(1..3)).given(), [(BOB, 2, 1)]);
+    assert!(!run.all.is_stuck());
+    run.answer(BOB, 1, LeaseResult::Judged(judged(Outcome::Pass, 10)));
+    assert!(run.all.is_stuck());
+}

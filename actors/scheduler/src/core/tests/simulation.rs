@@ -446,6 +446,7 @@ impl World {
                     self.groups.extend(group.map(|group| (id, group)));
                     entries.push(Entry {
                         build: build_of(id),
+                        suite: 0,
                         priority: None,
                         id,
                         slow,

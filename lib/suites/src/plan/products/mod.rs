@@ -18,13 +18,12 @@ use flotilla_messages::{
 use flotilla_options::keys;
 
 use super::description::Description;
-use super::inputs::Inputs;
 use super::instance::{Instance, Listed};
 use super::narrow::IneffectiveExclusions;
 use super::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed, shuffled};
 use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
-use crate::kind::{Conventions, LocalOnly, Scoring};
+use crate::kind::{Conventions, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
 use crate::kit::option_groups::{NodeOptions, Test262Options, V8Options};
 use crate::kit::{owned, unique};
@@ -418,26 +417,6 @@ impl Products {
         self.suites()
             .flat_map(|suite| suite.info.smoke_tests.clone())
             .collect()
-    }
-
-    /// Returns the inputs that another machine needs to run the selected tests of all products.
-    ///
-    /// # Errors
-    /// [`LocalOnly`] if something exists only on this machine.
-    pub fn inputs(&self) -> Result<Inputs, LocalOnly> {
-        let mut all = Inputs::default();
-        for inputs in self.inputs_of_builds()? {
-            all.merge(inputs);
-        }
-        Ok(all)
-    }
-
-    /// Returns the inputs of each [build](Entry::build).
-    ///
-    /// # Errors
-    /// As [`inputs`](Self::inputs).
-    pub fn inputs_of_builds(&self) -> Result<Vec<Inputs>, LocalOnly> {
-        self.trees().map(Tree::inputs).collect()
     }
 
     /// Returns how the environment of tests differs from the caller's.

@@ -22,8 +22,8 @@ use super::tree::PYTHON;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    CaseContext, EMPTY_SCRIPT, Engine, LocalOnly, Needs, PreparedTest, RunFacts, Source, SuiteInfo,
-    SuiteKind, TestError, TestKey, TestRef, UpstreamTest, VariantChoice,
+    CaseContext, EMPTY_SCRIPT, Engine, LocalOnly, Needs, PreparedTest, ProgramRole, RunFacts,
+    Source, SuiteInfo, SuiteKind, TestError, TestKey, TestRef, UpstreamTest, VariantChoice,
 };
 use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
@@ -352,7 +352,7 @@ impl SuiteKind for Arc<V8Suite> {
         let engine = |program: &Program| Engine {
             program: program.clone(),
             probe: Some(self.probe_argument()),
-            is_main: true,
+            role: ProgramRole::Main,
         };
         let engines = suite_program
             .into_iter()
@@ -364,6 +364,7 @@ impl SuiteKind for Arc<V8Suite> {
             engines,
             native: false,
             may_read_whole_tree: true,
+            ..Needs::default()
         })
     }
 }

@@ -1,0 +1,136 @@
+//! Decides which suites stay on this machine, and explains that to the user.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::SuiteId;
+use flotilla_os::{PathExt, repository_of};
+use flotilla_store::engine::{RequirementsError, requirements};
+use flotilla_suites::{Inputs, LocalOnly, is_root};
+
+use super::outside_files::{OutsideFileError, outside_files};
+use super::project_path::PathError;
+use super::scripts::{has_path_into, is_script};
+use crate::request::Request;
+use crate::tree::environment;
+
+/// Why a suite only runs on this machine.
+#[derive(Debug, thiserror::Error)]
+pub enum LocalReason {
+    #[error(
+        "other machines would get the project's files; to allow that, set `distribute = true` in suite.toml, or pass --network"
+    )]
+    NoConsent,
+    #[error(
+        "other machines would get all of {}, which does not look like a project\n\
+         help: run from the project's directory, or pass --root to send this one",
+        .0.display()
+    )]
+    NoProject(PathBuf),
+    #[error(transparent)]
+    Suite(#[from] LocalOnly),
+    #[error(transparent)]
+    Path(#[from] PathError),
+    #[error("cannot {0}")]
+    Requirements(#[from] RequirementsError),
+    #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]
+    Script(PathBuf),
+    #[error(
+        "the script {} contains the project's absolute path, which differs on other machines\n\
+         help: use paths relative to the script; for a script in a venv, use `python -m`; for a libtool \
+         wrapper, test the program in .libs, with LD_LIBRARY_PATH set to that directory",
+        .0.display()
+    )]
+    AbsolutePath(PathBuf),
+    #[error(transparent)]
+    OutsideFile(#[from] OutsideFileError),
+}
+
+impl LocalReason {
+    /// Whether the suite's `distribute` key, or its absence, is the reason.
+    pub fn is_configured(&self) -> bool {
+        matches!(self, Self::NoConsent | Self::Suite(LocalOnly::Forbidden))
+    }
+}
+
+/// A suite that only runs on this machine.
+#[derive(Debug)]
+pub struct LocalSuite {
+    pub id: SuiteId,
+    pub name: String,
+    pub reason: LocalReason,
+}
+
+/// Returns a message for each reason that `is_shown` accepts, with the suites that it applies to.
+pub fn explain(suites: &[LocalSuite], is_shown: impl Fn(&LocalReason) -> bool) -> Vec<String> {
+    let mut names = BTreeMap::<_, BTreeSet<&str>>::new();
+    for suite in suites.iter().filter(|suite| is_shown(&suite.reason)) {
+        names
+            .entry(suite.reason.to_string())
+            .or_default()
+            .insert(&suite.name);
+    }
+    let mut messages = Vec::new();
+    for (reason, names) in names {
+        let names = Vec::from_iter(names).join(", ");
+        messages.push(format!(
+            "the tests of {names} stay on this machine: {reason}"
+        ));
+    }
+    messages
+}
+
+/// Returns the inputs of a suite if they may be sent. `is_requested` is whether the run asks for
+/// other machines.
+pub fn sendable(
+    request: &Request,
+    inputs: Result<Inputs, LocalOnly>,
+    is_requested: bool,
+) -> Result<Inputs, LocalReason> {
+    let root = &request.subject.root;
+    let inputs = inputs?;
+    if inputs.needs_consent && !is_requested {
+        return Err(LocalReason::NoConsent);
+    }
+    if inputs.project.is_some() && !request.subject.is_root_named && !is_project(root) {
+        return Err(LocalReason::NoProject(root.clone()));
+    }
+    check_scripts(&inputs, root)?;
+    let library_path = environment::library_path(request);
+    if let Some(script) = requirements(&inputs.programs, &library_path)?.not_elf
+        && !library_path.is_empty()
+    {
+        return Err(LocalReason::Script(script));
+    }
+    outside_files(request, &inputs, &[])?;
+    Ok(inputs)
+}
+
+/// Whether a root is more than the directory in which the user happened to be.
+fn is_project(root: &Path) -> bool {
+    let marked = if is_root(root) {
+        Some(root)
+    } else {
+        repository_of(root)
+    };
+    // Many people keep their home directory in a repository.
+    let home = std::env::home_dir().and_then(|home| home.real_path().ok());
+    marked.is_some_and(|dir| !home.is_some_and(|home| home.starts_with(dir)))
+}
+
+/// Checks that no engine is a script that depends on the project's path, which differs on peers.
+/// libtool's wrappers would load an installed library there instead of the one under test.
+fn check_scripts(inputs: &Inputs, root: &Path) -> Result<(), LocalReason> {
+    for script in inputs.main_programs.iter().filter(|path| is_script(path)) {
+        // pnpm's shims only have the path in NODE_PATH, as a fallback.
+        if script.with_file_name("").ends_with("node_modules/.bin") {
+            continue;
+        }
+        // An unreadable script is reported when it is sent.
+        let text = flotilla_os::read(script).unwrap_or_default();
+        if has_path_into(&String::from_utf8_lossy(&text), root) {
+            return Err(LocalReason::AbsolutePath(script.clone()));
+        }
+    }
+    Ok(())
+}
