@@ -172,7 +172,7 @@ fn nothing_of_the_home_of_peerd_is_sent_even_if_the_user_names_it() {
     let user = User::new();
     user.file("peerd/data/other", CANARY, 0o600);
     let home = user.path("").display().to_string();
-    for (input, code) in [("link/peerd/data/other", 2), ("link/peerd", 0)] {
+    for (input, code) in [("link/peerd/data/other", 5), ("link/peerd", 0)] {
         let tree = scripts(&format!("inputs = ['{input}']"), "");
         symlink(&home, tree.path("link")).unwrap();
         says(&user.run_on_worker(&tree, &["--inputs", &home]), code, &[]);

@@ -396,6 +396,54 @@ fn a_directory_in_path_must_be_sent_with_its_programs() {
 }
 
 #[test]
+fn a_script_in_path_that_an_installed_program_would_replace_keeps_its_suite_here() {
+    for (script, is_venv, code) in [
+        ("tool", false, 5),
+        ("tool", true, 0),
+        ("pip3", true, 0),
+        ("sort", true, 5),
+    ] {
+        let project = Project::new("", "");
+        let tree = &project.tree;
+        tree.program(
+            &format!("env/bin/{script}"),
+            format!("#!{}", tree.path("env/bin/python").display()),
+        );
+        if is_venv {
+            tree.file("env/pyvenv.cfg", "");
+        }
+        says(
+            &run(project
+                .command("")
+                .env("PATH", path_with(&project, "env/bin"))),
+            code,
+            &[],
+        );
+    }
+}
+
+#[test]
+fn a_program_in_path_gets_its_libraries() {
+    let project = Project::new("tool", "");
+    let tree = &project.tree;
+    tree.file("lib/a.c", "int a(void) { return 0; }");
+    tree.file("bin/tool.c", "int a(void); int main(void) { return a(); }");
+    let build = "cc -shared -fPIC lib/a.c -o lib/liba.so && cc bin/tool.c -Llib -la -o bin/tool";
+    says(
+        &run(Command::new("sh")
+            .args(["-c", build])
+            .current_dir(tree.root())),
+        0,
+        &[],
+    );
+    let mut runner = project.command("");
+    runner
+        .env("PATH", path_with(&project, "bin"))
+        .env("LD_LIBRARY_PATH", tree.path("lib"));
+    says(&run(&mut runner), 0, &["1 passed"]);
+}
+
+#[test]
 fn a_worker_does_not_take_its_debugger_from_the_project() {
     let project = Project::new("kill -SEGV $$", "");
     project

@@ -10,7 +10,7 @@ use flotilla_suites::{Inputs, LocalOnly, is_root};
 
 use super::outside_files::{OutsideFileError, outside_files};
 use super::project_path::PathError;
-use super::scripts::{has_path_into, is_script};
+use super::scripts::is_tied_to;
 use crate::request::Request;
 use crate::tree::environment;
 
@@ -95,7 +95,13 @@ pub fn sendable(
     if inputs.project.is_some() && !request.subject.is_root_named && !is_project(root) {
         return Err(LocalReason::NoProject(root.clone()));
     }
-    check_scripts(&inputs, root)?;
+    if let Some(script) = inputs
+        .main_programs
+        .iter()
+        .find(|path| is_tied_to(path, root))
+    {
+        return Err(LocalReason::AbsolutePath(script.clone()));
+    }
     let library_path = environment::library_path(request);
     if let Some(script) = requirements(&inputs.programs, &library_path)?.not_elf
         && !library_path.is_empty()
@@ -116,21 +122,4 @@ fn is_project(root: &Path) -> bool {
     // Many people keep their home directory in a repository.
     let home = std::env::home_dir().and_then(|home| home.real_path().ok());
     marked.is_some_and(|dir| !home.is_some_and(|home| home.starts_with(dir)))
-}
-
-/// Checks that no engine is a script that depends on the project's path, which differs on peers.
-/// libtool's wrappers would load an installed library there instead of the one under test.
-fn check_scripts(inputs: &Inputs, root: &Path) -> Result<(), LocalReason> {
-    for script in inputs.main_programs.iter().filter(|path| is_script(path)) {
-        // pnpm's shims only have the path in NODE_PATH, as a fallback.
-        if script.with_file_name("").ends_with("node_modules/.bin") {
-            continue;
-        }
-        // An unreadable script is reported when it is sent.
-        let text = flotilla_os::read(script).unwrap_or_default();
-        if has_path_into(&String::from_utf8_lossy(&text), root) {
-            return Err(LocalReason::AbsolutePath(script.clone()));
-        }
-    }
-    Ok(())
 }

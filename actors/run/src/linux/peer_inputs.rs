@@ -153,6 +153,13 @@ impl Distribution {
             if name.contains('*') && !path.exists() {
                 return Err(PeersError::ExcludedPattern(name));
             }
+            // A configured exclusion may be for a file that only some checkouts have.
+            if request.typed.iter().any(|key| key == "inputs") && path.symlink_metadata().is_err() {
+                notice!(
+                    "runner: warning: the input '{name}' withholds nothing: {} does not exist",
+                    path.display()
+                );
+            }
             self.omitted.names.insert(name.into());
         }
         Ok(())

@@ -7,12 +7,15 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::packet::ProjectPath;
 use flotilla_os::PathExt;
 use flotilla_os::files::has_execute_bit;
+use flotilla_store::engine::arch_of;
 use flotilla_store::inputs::is_excluded;
 use flotilla_suites::Inputs;
 
 use super::engine_directory::{follow_links, is_hidden, link_chain, top_level};
 use super::outside_files::is_system_path;
+use super::scripts::is_tied_to;
 use crate::request::Request;
+use crate::tree::environment::library_path;
 
 /// Returns the entries of the user's `PATH` that are inside the project. They need not exist, since
 /// a setup may create them.
@@ -59,13 +62,21 @@ pub enum PathError {
         path.display()
     )]
     Outside { dir: String, path: PathBuf },
+    #[error(
+        "PATH contains {dir}, but the script {} has the project's absolute path, which differs on other machines\n\
+         help: use paths relative to the script, or remove {dir} from PATH",
+        path.display()
+    )]
+    Script { dir: String, path: PathBuf },
 }
 
 /// Checks that peers get the project's directories in `PATH`, with the programs in them. Links to
-/// installed programs, such as a venv's `python`, are added to `inputs`.
+/// installed programs, such as a venv's `python`, are added to `inputs`, and so are programs that may
+/// need libraries from `LD_LIBRARY_PATH`.
 pub fn require_path(request: &Request, inputs: &mut Inputs) -> Result<(), PathError> {
     let root = &request.subject.root;
     let excluded = request.machines.excluded(root);
+    let has_library_path = !library_path(request).is_empty();
     let mut engines = Vec::from_iter(
         inputs
             .engines
@@ -86,6 +97,12 @@ pub fn require_path(request: &Request, inputs: &mut Inputs) -> Result<(), PathEr
             } else if !inputs.chosen.iter().any(overlaps) {
                 return Err(PathError::Unsent { dir, path });
             }
+            if is_tied_to(&absolute, root) && may_be_replaced(&absolute, root) {
+                return Err(PathError::Script { dir, path });
+            }
+            if has_library_path && arch_of(&absolute).is_some() {
+                inputs.programs.push(absolute.clone());
+            }
             let Ok(real) = absolute.real_path() else {
                 continue;
             };
@@ -102,6 +119,18 @@ pub fn require_path(request: &Request, inputs: &mut Inputs) -> Result<(), PathEr
         }
     }
     Ok(())
+}
+
+/// Whether an installed program may silently take the place of a script that cannot work on peers.
+/// All scripts in a venv are like that, but they don't even start, and a shell then tries the next one in
+/// `PATH`. So they only matter if this machine has another copy, which it always has of pip.
+fn may_be_replaced(script: &Path, root: &Path) -> bool {
+    if !script.with_file_name("../pyvenv.cfg").exists() {
+        return true;
+    }
+    let name = script.file_name().unwrap_or_default().to_string_lossy();
+    let mut copies = which::which_all(&*name).into_iter().flatten();
+    !name.starts_with("pip") && copies.any(|copy| copy.path_in(root).is_none())
 }
 
 /// Returns `dir` if it exists, the programs in it, and the links and files that they lead to.

@@ -13,8 +13,20 @@ pub fn is_script(path: &Path) -> bool {
     path.is_file() && arch_of(path).is_none()
 }
 
+/// Whether a program is a script that depends on the project's path, which differs on peers. libtool's
+/// wrappers would load an installed library there instead of the one under test.
+pub fn is_tied_to(program: &Path, root: &Path) -> bool {
+    // pnpm's shims only have the path in NODE_PATH, as a fallback.
+    if !is_script(program) || program.with_file_name("").ends_with("node_modules/.bin") {
+        return false;
+    }
+    // An unreadable script is reported when it is sent.
+    let text = flotilla_os::read(program).unwrap_or_default();
+    has_path_into(&String::from_utf8_lossy(&text), root)
+}
+
 /// Whether a script has an absolute path into `root`, outside comments. `root` must be canonical.
-pub fn has_path_into(script: &str, root: &Path) -> bool {
+fn has_path_into(script: &str, root: &Path) -> bool {
     for line in script.lines() {
         // Without quotes, `"$HERE"/src` is one word, and `"/src"` starts with its slash.
         let code = without_comment(line).replace(['"', '\''], "");

@@ -1,5 +1,6 @@
 //! Where tests run.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -123,12 +124,18 @@ impl Machines {
 
     /// Returns the absolute paths that `inputs` excludes. `root` must be canonical.
     pub fn excluded(&self, root: &Path) -> Vec<PathBuf> {
-        let mut excluded = Vec::new();
+        let mut excluded = BTreeSet::new();
         for path in self.inputs.iter().filter_map(|path| exclusion(path)) {
             let path = normalize(&root.join(path));
-            excluded.push(root.join(path.path_in(root).unwrap_or(path)));
+            // A file that is named through a linked directory would also be sent by its real path.
+            if let (Some(Ok(dir)), Some(name)) =
+                (path.parent().map(Path::real_path), path.file_name())
+            {
+                excluded.insert(dir.join(name));
+            }
+            excluded.insert(path);
         }
-        excluded
+        Vec::from_iter(excluded)
     }
 
     /// Whether the run opens a port for workers to join.
