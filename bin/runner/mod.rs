@@ -21,7 +21,7 @@ use flotilla_messages::ExitCode;
 use flotilla_os::explain_thread_panics;
 use flotilla_os::stdio::set_inherited_cloexec;
 use flotilla_run::request::Environment;
-use flotilla_suites::{Layout, find_root};
+use flotilla_suites::Layout;
 use log::LevelFilter;
 
 use self::commands::{help, subcommand};
@@ -77,7 +77,7 @@ fn parse_and_run(name: &str, words: &[OsString], environment: &Environment) -> E
             help::print_run_help(words, &error)
         }
         Err(error) => {
-            let root = environment.here.as_deref().and_then(find_root);
+            let root = environment.here.as_deref().and_then(resolve::find_root);
             let layout = root.map_or(Layout::Plain, |root| Layout::at(&root, None));
             args::help::with_tip(error, layout).exit()
         }

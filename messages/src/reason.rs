@@ -27,6 +27,8 @@ pub enum ReasonKind {
     BareExit,
     /// How the process ended, with details such as the expected code or the top of its stack.
     Exit,
+    /// The kernel killed the process because the machine ran out of memory.
+    OutOfMemory,
     /// The output differs from the expected output. The message describes the first difference.
     OutputDiffers,
     /// The output differs from the expected output. The message is an error in the added lines.
@@ -81,7 +83,10 @@ impl Reason {
 
     /// Whether this is about how the process ended.
     pub fn is_exit(&self) -> bool {
-        matches!(self.kind, ReasonKind::BareExit | ReasonKind::Exit)
+        matches!(
+            self.kind,
+            ReasonKind::BareExit | ReasonKind::Exit | ReasonKind::OutOfMemory
+        )
     }
 
     fn parse_with_location(text: &str) -> Option<Self> {

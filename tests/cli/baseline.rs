@@ -213,3 +213,23 @@ fn an_engine_does_not_replace_the_interpreter_of_a_script() {
         &["1 not compared"],
     );
 }
+
+#[test]
+fn a_fixed_subtest_is_not_compared_with_the_baseline() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "files = '*.js'\njudge.subtests = 'tap'",
+    );
+    tree.file("test/s/a.js", "");
+    tree.program("old/engine", "#!/bin/sh\necho 1..1; echo not ok 1 - one");
+    tree.program("new/engine", "#!/bin/sh\necho 1..1; echo ok 1 - one");
+    says(
+        &tree.subcommand(&["--shell=old/engine", "--write-expectations"]),
+        0,
+        &[],
+    );
+    let ran = tree.subcommand(&["--shell=new/engine", "--baseline=old/engine"]);
+    says(&ran, 1, &["XPASS"]);
+    assert!(!ran.all().contains("Baseline: new"), "{}", ran.all());
+}

@@ -249,6 +249,34 @@ fn a_worker_that_cannot_start_programs_fails_no_test() {
     assert!(!ran.all().contains("--inputs"), "{}", ran.all());
 }
 
+#[test]
+#[ignore = "needs root, namespaces"]
+fn an_update_does_not_record_an_oom_kill() {
+    let tree = scripts(
+        "",
+        &[
+            ("hog", "echo oom_kill 1 >vmstat; kill -KILL $$"),
+            ("fails", "false"),
+        ],
+    );
+    tree.file("vmstat", "oom_kill 0\n");
+    let live = with_mounts(
+        &tree,
+        r#"mount --bind vmstat /proc/vmstat; "$RUNNER" --write-expectations"#,
+    );
+    for ran in [
+        live,
+        tree.subcommand(&["runs", "replay", "--write-expectations"]),
+    ] {
+        says(&ran, 1, &["a lower -j", "by hand:\n  s/hog CRASH\n"]);
+    }
+    let list = support::runs::text(&tree, "known-failures.txt");
+    assert!(
+        list.contains("s/fails FAIL") && !list.contains("hog"),
+        "{list}"
+    );
+}
+
 /// Nothing but its content tells the second file from the first: tmpfs does not notice writes
 /// through `mmap`.
 #[test]

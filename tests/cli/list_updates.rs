@@ -56,14 +56,39 @@ fn only_a_complete_live_run_removes_the_lines_of_deleted_files() {
 }
 
 #[test]
+fn a_crash_that_passes_on_a_retry_is_only_recorded_by_hand_or_under_stress() {
+    let tree = project(&["other"]);
+    tree.file(
+        "test/s/a.sh",
+        "rm crashed && exit; touch crashed; kill -SEGV $$",
+    );
+    for words in ["--retries 1", "runs replay"] {
+        let ran = runner(&tree, &format!("{words} --write-expectations"), 1);
+        says(
+            &ran,
+            1,
+            &["not when retried", "by hand:\n  s/a PASS CRASH\n"],
+        );
+        assert_eq!(entries(&tree, LIST), "s/other FAIL");
+    }
+    runner(&tree, "-j1 --stress 2 --retries 1 --write-expectations", 0);
+    assert_eq!(entries(&tree, LIST), "s/a PASS CRASH; s/other FAIL");
+}
+
+#[test]
 fn a_new_list_overrides_an_imported_one_in_the_next_run_too() {
     let tree = project(&[]);
     tree.file("imported.status", "[[ALWAYS, {'s/good': [FAIL]}]]");
     runner(&tree, "--expectations imported.status", 1);
-    runner(
+    let updated = runner(
         &tree,
         "--expectations imported.status --write-expectations",
         0,
+    );
+    says(
+        &updated,
+        0,
+        &["Remove the fixed tests from imported.status"],
     );
     runner(&tree, "--expectations imported.status", 0);
 }

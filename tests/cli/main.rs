@@ -39,6 +39,7 @@ mod reasons;
 mod records;
 mod released;
 mod report_contents;
+mod repositories;
 mod reruns;
 mod run;
 mod runs;

@@ -126,7 +126,7 @@ fn init_pins_the_host_of_a_named_engine_and_says_what_it_leaves_out() {
 }
 
 #[test]
-fn a_path_into_a_checkout_works_from_outside_but_a_trees_file_cannot_name_one() {
+fn a_path_into_a_checkout_works_from_outside() {
     let tree = project();
     let path = "vendor/test262/test/language/import";
     says(&tree.subcommand(&[path]), 0, &["passed"]);
@@ -143,9 +143,9 @@ fn a_path_into_a_checkout_works_from_outside_but_a_trees_file_cannot_name_one() 
     );
     tree.file("other/runner.toml", "test262 = '../vendor/test262'");
     says(
-        &run_in(&tree, "other", &[]),
-        2,
-        &["test262 must stay below the root"],
+        &run_in(&tree, "other", &["test262/language/import"]),
+        0,
+        &["passed"],
     );
 }
 

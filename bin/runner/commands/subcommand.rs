@@ -7,9 +7,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::nearest::{hint, nearest};
-use flotilla_suites::{default_test_root, find_root, has_suite};
+use flotilla_suites::{default_test_root, has_suite};
 
 use crate::runner::args::{SUBCOMMANDS, value_among};
+use crate::runner::resolve::find_root;
 
 /// As the first argument, this forces the next one to be a subcommand, regardless of suite names.
 const OPTION: &str = "--subcommand";

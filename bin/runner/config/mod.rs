@@ -7,9 +7,11 @@ mod keys;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::case::normalize;
 use flotilla_messages::{System, with_bytes_shown};
 use flotilla_options::{Declares, all};
 use flotilla_os::PathExt;
+use flotilla_os::files::is_planted;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
 use flotilla_suites::{SETTINGS_FILE, guide_topic};
 use serde::Deserialize;
@@ -153,13 +155,11 @@ fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> 
     } = merge_layers(SECTIONS, layers)?;
     for dir in settings.suites.checkouts_mut() {
         *dir = root.join(expanded(dir).as_ref().unwrap_or(dir));
+        // Behind `..` or a link, a checkout outside the project must not look like a part of it.
+        *dir = dir.real_path().unwrap_or_else(|_| normalize(dir));
     }
     settings.invocation.temp_dir = settings.invocation.temp_dir.map(|dir| root.join(dir));
-    if let Some(name) = settings
-        .builds
-        .shell
-        .as_deref()
-        .filter(|name| *name != BUILTIN)
+    if let Some(name) = settings.builds.shell.as_deref()
         && let Some(path) = in_path(name, root)
     {
         settings.builds.shell = Some(text("shell", path)?);
@@ -182,13 +182,19 @@ fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
     )
 }
 
-/// Returns the test262 checkout that a project's `runner.toml` specifies, if the file is valid and
-/// owned by the user or root.
-pub fn test262_of(root: &Path) -> Option<PathBuf> {
-    let file = ConfigFile::read(root.join(SETTINGS_FILE), Some("")).ok()??;
-    root.join(file.settings.get("test262")?.as_str()?)
-        .real_path()
-        .ok()
+/// Returns the canonical `test-root`, `test262` and `wpt` of a project's `runner.toml`, unless that
+/// belongs to another user. Its other keys may be invalid, which is reported when it is loaded.
+pub fn suite_dirs_of(root: &Path) -> Vec<PathBuf> {
+    let path = root.join(SETTINGS_FILE);
+    if other_owner_of_path(&path).is_some() {
+        return Vec::new();
+    }
+    let bytes = flotilla_os::read(&path).unwrap_or_default();
+    let settings: Table = toml::from_slice(&bytes).unwrap_or_default();
+    let dirs = ["test-root", "test262", "wpt"]
+        .into_iter()
+        .filter_map(|key| settings.get(key)?.as_str());
+    dirs.flat_map(|dir| root.join(dir).real_path()).collect()
 }
 
 /// Resolves a `host` value: a host kind is returned unchanged, and a file in `dir` becomes an
@@ -382,11 +388,19 @@ fn text(option: &str, path: PathBuf) -> Result<String, ConfigError> {
 
 /// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name.
 fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
-    let is_file_here = System::HOST.program(&dir.join(name)).exists();
-    if name.contains(std::path::is_separator) || is_file_here {
+    if !is_looked_up_in_path(name, dir) {
         return None;
     }
     which::which(name).ok()
+}
+
+/// Whether a `shell` value is a bare name that no file in `dir` has, apart from a planted one.
+pub fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
+    let path = dir.join(name);
+    let file = System::HOST.program(&path);
+    name != BUILTIN
+        && !name.contains(std::path::is_separator)
+        && (!file.exists() || is_planted(&file))
 }
 
 /// Removes `[remote]` from all layers below one that specifies a different server.

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use flotilla_messages::with_bytes_shown;
+use flotilla_os::files::is_planted;
 use flotilla_run::Request;
 use flotilla_suites::expectations::may_be_plain_list;
 
@@ -15,6 +16,7 @@ pub fn check(given: &ResolveInputs<'_>, request: &Request) -> Result<(), Resolve
     let ResolveInputs { args, mode, .. } = *given;
     names_as_text("TESTS", &given.located.tests)?;
     names_as_text("--exclude", &args.exclude)?;
+    check_not_planted(given, request)?;
     if *mode == Mode::Inquiry {
         return Ok(());
     }
@@ -41,6 +43,32 @@ pub fn check(given: &ResolveInputs<'_>, request: &Request) -> Result<(), Resolve
     }
     if *mode == Mode::Verify {
         check_verifiable(request)?;
+    }
+    Ok(())
+}
+
+/// Checks the files that a run would pick up from a shared directory without their path being typed.
+fn check_not_planted(given: &ResolveInputs<'_>, request: &Request) -> Result<(), ResolveError> {
+    let subject = &request.subject;
+    let typed = &given.args.settings;
+    let mut paths = subject.suites.expectations.clone();
+    paths.retain(|list| !given.settings.suites.expectations.contains(list));
+    if typed.builds.shell.is_none() || subject.shell_name.is_some() {
+        // Without an engine, `{build}` is where suites find their programs.
+        paths.push(
+            subject
+                .engine()
+                .unwrap_or_else(|| subject.root.join("build")),
+        );
+    }
+    for path in &paths {
+        let entry = path
+            .ancestors()
+            .find(|part| part.parent() == Some(&subject.root))
+            .unwrap_or(path);
+        if is_planted(entry) {
+            return Err(ResolveError::Planted(entry.into()));
+        }
     }
     Ok(())
 }

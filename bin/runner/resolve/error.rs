@@ -36,6 +36,8 @@ pub enum ResolveError {
         path: PathBuf,
         uid: u32,
     },
+    #[error("cannot use {}: another user has put it in a shared directory\nhelp: run from a directory of your own", .0.display())]
+    Planted(PathBuf),
     #[error(transparent)]
     Config(Box<ConfigError>),
     #[error("{0}: the name of a test is empty\nhelp: check for an unset variable")]
@@ -69,7 +71,7 @@ impl ResolveError {
             Self::Config(error) if matches!(**error, ConfigError::OtherOwner { .. }) => {
                 ExitCode::Broken
             }
-            Self::Foreign { .. } => ExitCode::Broken,
+            Self::Foreign { .. } | Self::Planted(_) => ExitCode::Broken,
             Self::Root(..)
             | Self::NoRoot
             | Self::NotGoogleTest(_)

@@ -5,13 +5,12 @@ use std::ffi::OsString;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::System;
 use flotilla_options::Values;
 use flotilla_os::PathExt;
 use flotilla_report::{GithubStep, ProgressStyle};
 use flotilla_run::request::{
-    BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines,
-    Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
+    BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines, Order,
+    Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
 use flotilla_suites::expectations::{KNOWN_FAILURES, may_be_plain_list};
 use flotilla_suites::{
@@ -23,6 +22,7 @@ use super::locate::Located;
 use super::mode::Mode;
 use crate::runner::args::settings::Settings;
 use crate::runner::args::{Args, SUBCOMMANDS};
+use crate::runner::config::is_looked_up_in_path;
 
 /// Everything that a request is built from.
 #[derive(Clone, Copy)]
@@ -79,7 +79,7 @@ impl ResolveInputs<'_> {
                 .builds
                 .shell
                 .clone()
-                .filter(|typed| is_looked_up_in_path(typed)),
+                .filter(|typed| is_looked_up_in_path(typed, Path::new("."))),
             suites: self.suites(),
         }
     }
@@ -488,13 +488,6 @@ pub fn github_step(
         summary: None,
         workspace: Some(root.into()),
     })
-}
-
-/// Whether a `--shell` value is looked up in PATH.
-fn is_looked_up_in_path(typed: &str) -> bool {
-    typed != BUILTIN
-        && !typed.contains(std::path::is_separator)
-        && !System::HOST.program(Path::new(typed)).exists()
 }
 
 /// Converts test names lossily. A request with a name that is not UTF-8 is rejected later.

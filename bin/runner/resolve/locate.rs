@@ -12,7 +12,9 @@ use flotilla_messages::System;
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_run::tree::engines::{NotGoogleTest, is_loose_program};
-use flotilla_suites::{Layout, SETTINGS_FILE, find_root, is_google_test, is_test262};
+use flotilla_suites::{
+    Layout, SETTINGS_FILE, default_test_root, enclosing_roots, is_google_test, is_test262,
+};
 
 use super::error::ResolveError;
 use crate::runner::args::Args;
@@ -42,7 +44,7 @@ pub struct Located {
 pub fn locate(args: &Args) -> Result<Located, ResolveError> {
     let mut root = match &args.tree.root {
         Some(given) => Some(given.clone()),
-        None => find_root(&here()?).map(project_around),
+        None => find_root(&here()?),
     };
     let mut tests = Vec::new();
     let mut gtest = Vec::new();
@@ -101,16 +103,24 @@ fn here() -> Result<PathBuf, ResolveError> {
     std::env::current_dir().map_err(|source| ResolveError::Root(".".into(), source))
 }
 
-/// If `root` is a test262 checkout that an enclosing project's `runner.toml` refers to, returns
-/// that project. Otherwise returns `root`.
-fn project_around(root: PathBuf) -> PathBuf {
-    if !is_test262(&root) || root.join(SETTINGS_FILE).exists() {
-        return root;
+/// Returns the root for a command that starts in `start`, as docs/reference/layouts.md describes it:
+/// the nearest marker, unless that is only a suite of an enclosing project.
+pub fn find_root(start: &Path) -> Option<PathBuf> {
+    let mut roots = enclosing_roots(start);
+    let nearest = roots.next()?;
+    let is_project = nearest.join(SETTINGS_FILE).exists()
+        || nearest.join("tools/testrunner").is_dir()
+        || Layout::at(nearest, None) == Layout::Node;
+    if is_project {
+        return Some(nearest.into());
     }
-    let project = root.parent().and_then(find_root);
-    project
-        .filter(|project| config::test262_of(project).as_ref() == Some(&root))
-        .unwrap_or(root)
+    let markers = [nearest.into(), nearest.join(default_test_root(nearest))];
+    let project = roots.find(|root| {
+        config::suite_dirs_of(root)
+            .iter()
+            .any(|dir| markers.contains(dir))
+    });
+    Some(project.unwrap_or(nearest).into())
 }
 
 /// Returns the test262 checkout that a path or pattern points into. An argument whose first

@@ -23,6 +23,7 @@ pub use self::checks::names_as_text;
 pub use self::error::ResolveError;
 use self::groups::ResolveInputs;
 pub use self::groups::github_step;
+pub use self::locate::find_root;
 use self::locate::{Located, locate};
 pub use self::mode::{Listing, Mode};
 use super::args::Args;

@@ -83,6 +83,15 @@ fn resolve(path: &Path, follows: impl Fn(&Path, bool) -> bool) -> PathBuf {
     reached.components().collect()
 }
 
+/// Whether a file's content must reach the disk before the file gets its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Durability {
+    /// A power cut may leave a new file empty.
+    Cached,
+    /// A power cut leaves either the old content or the new. This is too slow for thousands of files.
+    Synced,
+}
+
 impl Destination {
     /// Returns the absolute path.
     pub fn path(&self) -> &Path {
@@ -152,10 +161,13 @@ impl Destination {
     ///
     /// # Errors
     /// As for [`Self::open_parent`].
-    pub fn replace(&self, bytes: &[u8], access: Access) -> io::Result<()> {
+    pub fn replace(&self, bytes: &[u8], access: Access, durability: Durability) -> io::Result<()> {
         let (dir, name) = self.open_parent()?;
         let mut draft = dir.draft_with(name, access)?;
         draft.file.write_all(bytes)?;
+        if durability == Durability::Synced {
+            draft.file.sync_all()?;
+        }
         draft.replace()
     }
 
@@ -222,7 +234,7 @@ mod tests {
         assert!(!matches!(destination.read(), Ok(Some(_))));
         assert!(destination.open_log(&Access::Usual).is_err());
         assert!(destination.create_directory().is_err());
-        let _ = destination.replace(b"theirs", Access::Usual);
+        let _ = destination.replace(b"theirs", Access::Usual, Durability::Cached);
         let _ = destination.remove();
         assert_eq!(fs::read(top.join("outside/file")).unwrap(), b"mine");
         assert_eq!(fs::read_dir(top.join("outside")).unwrap().count(), 1);

@@ -36,7 +36,7 @@ pub mod terminal;
 mod write_root;
 
 pub use clock::{date, nanoseconds, unix_nanos, unix_seconds};
-pub use destination::Destination;
+pub use destination::{Destination, Durability};
 pub use errors::{
     THREAD_LIMIT_HINT, explain_thread_panics, is_about_thread_limit, is_absent, is_damage,
     is_shortage, starting_threads,
@@ -46,5 +46,5 @@ pub use locking::lock;
 pub use machine::host_name;
 pub use paths::PathExt;
 pub use read_root::{OutsideError, ReadRoot, open, read};
-pub use repository::{is_repository, repository_of};
+pub use repository::{head_commit, is_linked_worktree, is_repository, repository_of};
 pub use write_root::{Access, Draft, WriteRoot, create_dirs, replace};

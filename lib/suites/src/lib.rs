@@ -46,6 +46,7 @@ mod wpt;
 
 pub use custom::is_google_test;
 pub use files::select::Unmatched;
+pub use files::submodules::{Submodule, UPDATE_SUBMODULE, submodules};
 pub use kind::UpstreamTest;
 pub use kind::{
     Conventions, DEFAULT as DEFAULT_VARIANT, Fact, Layout, LocalOnly, Missing, Scoring,
@@ -68,7 +69,8 @@ pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED, SuiteInputs};
 pub use plan::instance::Listed;
 pub use plan::layout::{
-    SETTINGS_FILE, default_test_root, find_root, guide_topic, has_suite, is_root, suite_of_file,
+    SETTINGS_FILE, default_test_root, enclosing_roots, guide_topic, has_suite, is_root,
+    suite_of_file,
 };
 pub use plan::narrow::IneffectiveExclusions;
 pub use plan::products::{EnvironmentRules, Products, ProductsError};

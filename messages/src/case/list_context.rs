@@ -21,6 +21,8 @@ pub struct ListContext {
     pub has_subtests: bool,
     /// The outcomes that would be expected without any plain list. Empty means PASS.
     pub inherited: Vec<Outcome>,
+    /// The file that `inherited` comes from, if it expects a failure. Updates cannot write it.
+    pub inherited_from: Option<String>,
     /// The number of plain lists that come before the source of `inherited`, which overrides them.
     pub overridden_lists: usize,
     /// Whether that source also records the failure's message.

@@ -5,6 +5,17 @@ use support::says;
 use super::project::{Project, names, range};
 
 #[test]
+fn archived_engines_behind_a_link_that_the_build_moves_are_kept() {
+    let project = Project::new(
+        r#"archive() { commit $1; install -D src/engine.sh ../archive/$1/engine; touch -d @$2 ../archive/$1/engine; }
+           echo /out >>.git/info/exclude; archive good 1; archive c2 2; engine SUM=5; archive bug 3; archive c4 4; rm -rf out"#,
+    );
+    let build = "--build=ln -sfn ../archive/$(git describe --tags) out";
+    says(&project.bisect(&["s/sum", build]), 0, &["    bug\n"]);
+    assert_eq!(project.script("ls ../archive/*/engine").lines().count(), 4);
+}
+
+#[test]
 fn settings_and_suite_toml_are_those_of_the_starting_commit() {
     Project::new(
         r#"put test/s/sum.sh '[ "$SUM" = 4 ] || echo MISMATCH'; suite test/s '{shell} {file}'

@@ -66,7 +66,7 @@ fn a_retry_excuses_a_failure_but_not_a_crash() {
         &[("crashes", crashes), ("fails", "[ $FLOTILLA_ATTEMPT = 2 ]")],
     );
     says(&tree.run(&["--retries=1", "s/fails"]), 0, &["flaky"]);
-    says(&tree.run(&["--retries=1"]), 1, &["does not excuse a crash"]);
+    says(&tree.run(&["--retries=1"]), 1, &["even if a retry passes"]);
     says(&tree.run(&["--retries=1", "--flaky=pass"]), 0, &["flaky"]);
     says(
         &Fixture::with(&[("a", crashes)]).run(&["--retries=1"]),

@@ -403,9 +403,11 @@ impl OomKills {
             && !output.timed_out
             && judgement.outcome != Outcome::Pass;
         if is_killed && oom_kills().is_some_and(|kills| self.claim(kills)) {
-            judgement.why = Some(output.exit.reason_with(
+            let mut reason = output.exit.reason_with(
                 ": out of memory (the OOM killer was triggered; try fewer tests at a time with -j)",
-            ));
+            );
+            reason.kind = flotilla_messages::ReasonKind::OutOfMemory;
+            judgement.why = Some(reason);
         }
     }
 

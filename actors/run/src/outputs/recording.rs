@@ -21,7 +21,6 @@ use super::console::novelty;
 use super::page::Page;
 use crate::request::{Outputs, Request};
 use crate::tree::omitted::test_root;
-use crate::tree::repository::head_commit;
 
 /// The `--events` file, once it has been opened. It stays open across all runs of a command;
 /// otherwise the reader of a pipe would see EOF after the first run.
@@ -305,7 +304,7 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
         root: text_of(&request.subject.root),
         cwd: environment.here.as_ref().map(text_of).unwrap_or_default(),
         env_names,
-        commit: head_commit(&request.subject.root),
+        commit: flotilla_os::head_commit(&request.subject.root),
         ..RunInfo::default()
     }
 }

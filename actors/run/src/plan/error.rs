@@ -9,6 +9,7 @@ use flotilla_suites::{EngineError, FilterError, OpenError, ProductsError};
 
 use super::baseline::BaselineError;
 use super::change::ChangeError;
+use super::submodules::StaleSubmodule;
 use crate::request::TestListError;
 use crate::tree::builds::BuildsError;
 use crate::tree::engines::NotGoogleTest;
@@ -38,6 +39,9 @@ pub enum PlanError {
     /// A suite's tests are missing. The message explains how to fetch them.
     #[error("{0}")]
     NoData(String),
+    /// A list would be updated for other tests than the repository's.
+    #[error("cannot update the list: {0}\nhelp: {remedy}", remedy = .0.remedy)]
+    StaleSubmodule(#[from] StaleSubmodule),
     /// An engine cannot be started.
     #[error("{0}")]
     Engine(#[from] EngineError),
@@ -201,9 +205,11 @@ impl PlanError {
             Self::Open(error) => error.exit_code(),
             Self::Product(_, error) => error.exit_code(),
             Self::InList { source, .. } | Self::WithHelp { source, .. } => source.exit_code(),
-            Self::Unreadable(_) | Self::NoData(_) | Self::Engine(_) | Self::History(_) => {
-                ExitCode::Broken
-            }
+            Self::Unreadable(_)
+            | Self::StaleSubmodule(_)
+            | Self::NoData(_)
+            | Self::Engine(_)
+            | Self::History(_) => ExitCode::Broken,
             Self::ListNamesTests(_)
             | Self::ListOfSeveralBuilds
             | Self::HiddenValgrindErrors

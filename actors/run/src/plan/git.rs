@@ -1,12 +1,13 @@
 //! Queries git for changed files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::ListCommand;
-use flotilla_os::{PathExt, ReadRoot, is_repository};
+use flotilla_os::{PathExt, ReadRoot, is_repository, repository_of};
+use flotilla_suites::submodules;
 
 use super::commands::command_runner;
 use crate::request::{Environment, Request};
@@ -127,13 +128,17 @@ impl<'a> Git<'a> {
     /// Returns the absolute paths of the files in the tree's repository that differ from a
     /// revision. Deleted and untracked files are included, and ignored files are not.
     ///
-    /// Under `tests`, nested repositories are checked too. A submodule is compared with the commit
-    /// that the revision pins. An ignored repository, such as V8's test262 data, contributes its
+    /// Nested repositories are checked too if they overlap one of `suites`. A submodule is compared
+    /// with the commit that the revision pins. An ignored repository, such as V8's test262 data, contributes its
     /// uncommitted changes. An untracked repository contributes all its files.
     ///
     /// # Errors
     /// Fails if git fails, with git's message if it printed one.
-    pub fn changed_files(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
+    pub fn changed_files(
+        &self,
+        suites: &[PathBuf],
+        revision: &str,
+    ) -> Result<Vec<PathBuf>, GitError> {
         if revision.starts_with('-') {
             return Err(GitError::Option);
         }
@@ -143,14 +148,33 @@ impl<'a> Git<'a> {
             return Err(GitError::Range(revision.into()));
         }
         let mut changed = self.differing(&top, revision)?;
-        // Only under `tests`, not in the whole tree: V8 has dozens of submodules, some of them
-        // large.
-        if let Some(tests) = tests
-            .real_path()
-            .ok()
-            .filter(|tests| tests.starts_with(&top))
-        {
-            changed.extend(self.differing_in_nested(&tests, revision)?);
+        // V8 has dozens of other submodules, some of them large.
+        let suites = Vec::from_iter(suites.iter().flat_map(|dir| dir.real_path()));
+        let mut nested = BTreeSet::new();
+        for dir in &suites {
+            match repository_of(dir) {
+                Some(repository) if repository == top => nested.extend(self.ignored(dir, &[])?),
+                repository => nested.extend(repository.map(PathBuf::from)),
+            }
+        }
+        for path in self.pinned_repositories(&top, revision)? {
+            if is_repository(&path)
+                && suites
+                    .iter()
+                    .any(|dir| path.starts_with(dir) || dir.starts_with(&path))
+            {
+                nested.remove(&path);
+                changed.extend(self.differing_in_submodule(&top, &path, revision)?);
+            }
+        }
+        for path in nested.iter().filter(|path| is_repository(path)) {
+            match self.differing(path, "HEAD") {
+                Ok(files) => changed.extend(files),
+                Err(error) => notice!(
+                    "runner: warning: no changes are detected in {}: {error}",
+                    path.display()
+                ),
+            }
         }
         Ok(changed)
     }
@@ -170,8 +194,7 @@ impl<'a> Git<'a> {
         let mut files: Vec<PathBuf> = paths(top, &tracked).collect();
         for path in paths(top, &self.run(top, &UNTRACKED)?) {
             if is_repository(&path) {
-                let all = self.run(&path, &[&UNTRACKED[..], &["--cached"]].concat())?;
-                files.extend(paths(&path, &all));
+                files.extend(self.all_files(&path)?);
             } else {
                 files.push(path);
             }
@@ -179,42 +202,49 @@ impl<'a> Git<'a> {
         Ok(files)
     }
 
-    /// Returns the changed files in the submodules and ignored repositories under `tests`.
-    fn differing_in_nested(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
-        let mut changed = Vec::new();
-        for entry in self
-            .run(tests, &["ls-tree", "-r", "-d", "-z", revision])?
-            .split(|byte| *byte == 0)
-        {
-            // `160000 commit ID<tab>PATH`
-            let Some(entry) = entry.strip_prefix(b"160000 commit ") else {
-                continue;
-            };
-            let mut parts = entry.splitn(2, |byte| *byte == b'\t');
-            let Some((commit, name)) = parts.next().zip(parts.next()) else {
-                continue;
-            };
-            let path = tests.join(flotilla_os::os_string(name));
-            if !is_repository(&path) {
-                continue;
-            }
-            let files = self
-                .differing(&path, &String::from_utf8_lossy(commit))
-                .or_else(|reason| {
-                    let shown = path.display();
-                    notice!(
-                        "runner: warning: only uncommitted changes are detected in {shown}: {reason}"
-                    );
-                    self.differing(&path, "HEAD")
-                });
-            changed.extend(files?);
+    /// Returns the submodules, and the repositories that a revision pins without a `.gitmodules` entry.
+    fn pinned_repositories(
+        &self,
+        top: &Path,
+        revision: &str,
+    ) -> Result<BTreeSet<PathBuf>, GitError> {
+        let mut found =
+            BTreeSet::from_iter(submodules(top).into_iter().map(|submodule| submodule.path));
+        let entries = self.run(top, &["ls-tree", "-r", "-d", "-z", revision])?;
+        for entry in String::from_utf8_lossy(&entries).split('\0') {
+            found.extend(parse_gitlink(entry).map(|(_, name)| top.join(name)));
         }
-        for path in self.ignored(tests, &[])? {
-            if is_repository(&path) {
-                changed.extend(self.differing(&path, "HEAD")?);
-            }
+        Ok(found)
+    }
+
+    /// Returns the files of a repository that git does not ignore.
+    fn all_files(&self, top: &Path) -> Result<Vec<PathBuf>, GitError> {
+        let all = self.run(top, &[&UNTRACKED[..], &["--cached"]].concat())?;
+        Ok(paths(top, &all).collect())
+    }
+
+    /// Returns the files of a submodule that differ from the commit which a revision of `top` pins.
+    fn differing_in_submodule(
+        &self,
+        top: &Path,
+        path: &Path,
+        revision: &str,
+    ) -> Result<Vec<PathBuf>, GitError> {
+        // The revision says nothing about the submodules of a submodule.
+        if path.parent().and_then(repository_of) != Some(top) {
+            return self.differing(path, "HEAD");
         }
-        Ok(changed)
+        let name = path.strip_prefix(top).unwrap_or(path).to_string_lossy();
+        let entry = self.run(top, &["ls-tree", revision, "--", &name])?;
+        let entry = String::from_utf8_lossy(&entry);
+        let Some((commit, _)) = parse_gitlink(&entry) else {
+            return self.all_files(path);
+        };
+        self.differing(path, commit).or_else(|reason| {
+            let shown = path.display();
+            notice!("runner: warning: only uncommitted changes are detected in {shown}: {reason}");
+            self.differing(path, "HEAD")
+        })
     }
 
     /// Returns the absolute paths of what git ignores in these entries of `dir`, or without entries,
@@ -239,6 +269,24 @@ impl<'a> Git<'a> {
             .filter_map(|line| line.strip_prefix(b"S "));
         let files = skipped.map(|name| dir.join(flotilla_os::os_string(name)));
         Ok(files.filter(|file| !file.exists()).collect())
+    }
+
+    /// Returns the commit that the index has for the submodule at an absolute path, if it is one.
+    ///
+    /// # Errors
+    /// Fails if git fails.
+    pub fn pinned_commit(&self, submodule: &Path) -> Result<Option<String>, GitError> {
+        let name = submodule.file_name().unwrap_or_default().to_string_lossy();
+        let entry = self.run(
+            &submodule.with_file_name(""),
+            &["ls-files", "--stage", "--", &name],
+        )?;
+        // `160000 ID STAGE<tab>PATH`
+        let entry = String::from_utf8_lossy(&entry);
+        let fields = entry
+            .strip_prefix("160000 ")
+            .and_then(|rest| rest.split_once(' '));
+        Ok(fields.map(|(commit, _)| commit.to_owned()))
     }
 
     /// Returns the top directory of the working tree that contains `dir`.
@@ -333,4 +381,9 @@ fn paths<'a>(dir: &'a Path, names: &'a [u8]) -> impl Iterator<Item = PathBuf> + 
             name.strip_suffix(b"/").unwrap_or(name),
         ))
     })
+}
+
+/// Returns the commit and the path of an `ls-tree` entry, if it is a repository.
+fn parse_gitlink(entry: &str) -> Option<(&str, &str)> {
+    entry.strip_prefix("160000 commit ")?.split_once('\t')
 }

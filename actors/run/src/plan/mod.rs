@@ -16,6 +16,7 @@ mod score;
 mod setup;
 mod snapshot;
 mod sparse;
+mod submodules;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use self::rerun::SelectedCases;
 pub use self::setup::{Intent, TreeSetup};
 pub use self::snapshot::take_snapshot;
 pub(crate) use self::sparse::SparseFiles;
+pub use self::submodules::{StaleSubmodule, stale_submodules};
 use crate::history::History;
 use crate::request::{LastRun, Order, Outputs, Request, Selection, SelectionSnapshot};
 use crate::slots::wanted_slots;
@@ -182,6 +184,9 @@ impl Plan {
             snapshot,
             for_run,
         };
+        if intent == Intent::Run {
+            plan.check_submodules(request)?;
+        }
         plan.resolve_selection(request, intent)?;
         if matches!(intent, Intent::Run | Intent::Check) {
             plan.cases = plan.runnable_cases(request)?;
@@ -237,6 +242,19 @@ impl Plan {
             is_time_critical: true,
         };
         Arc::new(OrderedCases::new(Arc::clone(&self.products), cases, inputs))
+    }
+
+    /// Warns about the stale submodules of the selected suites, or fails if a list would be updated.
+    fn check_submodules(&self, request: &Request) -> Result<(), PlanError> {
+        for stale in stale_submodules(request, |dir| self.products.has_tests_in(dir)) {
+            if request.outputs.reports.write_expectations.is_some() {
+                return Err(stale.into());
+            }
+            if request.outputs.prints_header() {
+                notice!("runner: warning: {stale}; {}", stale.remedy);
+            }
+        }
+        Ok(())
     }
 
     /// Resolves the TESTS arguments, checks that they match tests, and reports what is skipped.

@@ -9,7 +9,6 @@ use flotilla_suites::{Scoring, is_test262};
 use super::{Git, Plan};
 use crate::engine_version::{query_version, version_args};
 use crate::request::Request;
-use crate::tree::repository::head_commit;
 
 impl Plan {
     /// Returns the versions to report with the score, as far as they are known.
@@ -20,7 +19,7 @@ impl Plan {
         if let Some((checkout, _)) = self.scored_checkout(request)
             && flotilla_os::is_repository(&checkout)
         {
-            versions.suite = head_commit(&checkout);
+            versions.suite = flotilla_os::head_commit(&checkout);
         }
         // Shards are scored once they are merged, so each must record the engine's version.
         let reports = &request.outputs.reports;

@@ -2,12 +2,13 @@
 //! `--test-list`.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::history_key;
 use flotilla_report::record::{RecordStore, RunRef};
 use flotilla_suites::{
-    ChangedFiles, FilterFacts, NameSelection, Options, TestFilter, TestProperty,
+    ChangedFiles, FilterFacts, Layout, NameSelection, Options, TestFilter, TestProperty,
 };
 
 use super::error::PlanError;
@@ -15,7 +16,7 @@ use super::git::Git;
 use super::rerun;
 use super::setup::{Intent, TreeSetup};
 use crate::history;
-use crate::request::{LastRun, Request, Selection, SelectionSnapshot, TestList};
+use crate::request::{LastRun, Request, Selection, SelectionSnapshot, Subject, TestList};
 use crate::tree::omitted;
 
 /// Reads the history, git and `--test-list`, unless the request already contains a snapshot.
@@ -82,7 +83,7 @@ fn facts(
         for (predicate, _) in filter.expr.predicates() {
             match &predicate.property {
                 TestProperty::Changed(revision) if !changed.contains_key(revision) => {
-                    let files = git.changed_files(&omitted::test_root(&request.subject), revision);
+                    let files = git.changed_files(&suite_dirs(&request.subject), revision);
                     let files = files.map_err(|error| {
                         filter.error(predicate.at, error.to_string(), Vec::new())
                     })?;
@@ -102,6 +103,16 @@ fn facts(
         facts.failed = last.failed.iter().map(|id| history_key(id)).collect();
     }
     Ok(facts)
+}
+
+/// Returns the directories that may contain tests.
+fn suite_dirs(subject: &Subject) -> Vec<PathBuf> {
+    let mut dirs = Vec::from_iter(subject.suites.checkouts().cloned());
+    dirs.push(match subject.layout {
+        Layout::Plain => subject.root.clone(),
+        Layout::V8 | Layout::Node => omitted::test_root(subject),
+    });
+    dirs
 }
 
 /// Returns the tests that failed, were flaky or did not run last time in the request's

@@ -7,4 +7,3 @@ pub mod environment;
 pub mod mentions;
 pub mod omitted;
 pub mod preparation;
-pub mod repository;

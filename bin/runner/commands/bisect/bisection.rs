@@ -32,8 +32,8 @@ pub enum FirstBad {
     /// The first bad commit is one of these, oldest first.
     Range {
         commits: Vec<String>,
-        /// Whether one of the commits was skipped because a test fails differently there.
-        has_other_failure: bool,
+        /// The first of them at which a test was seen to fail in another way.
+        other_failure: Option<String>,
     },
 }
 
@@ -255,7 +255,7 @@ impl Bisection<'_> {
         commits.retain(|commit| suspects.contains(commit));
         Ok(FirstBad::Range {
             commits,
-            has_other_failure: false,
+            other_failure: None,
         })
     }
 
@@ -353,10 +353,13 @@ impl Bisection<'_> {
                 Step::Judge(commit) => commit,
                 Step::Found(commit) => return Ok(FirstBad::Commit(commit)),
                 Step::Range(commits) => {
-                    let has_other_failure = commits.iter().any(|id| failing_otherwise.contains(id));
+                    let other_failure = commits
+                        .iter()
+                        .find(|id| failing_otherwise.contains(*id))
+                        .cloned();
                     return Ok(FirstBad::Range {
                         commits,
-                        has_other_failure,
+                        other_failure,
                     });
                 }
             };
@@ -364,8 +367,13 @@ impl Bisection<'_> {
                 Finding::Passes => Mark::Good,
                 Finding::SameFailure(_) => Mark::Bad,
                 Finding::OtherFailure { .. } => {
+                    if failing_otherwise.is_empty() {
+                        print_progress(
+                            "  If this may be the same bug, --any-failure treats such a commit as bad.",
+                        );
+                    }
                     failing_otherwise.push(commit.clone());
-                    Mark::Skip
+                    Mark::OtherFailure
                 }
                 Finding::NotRun { .. } | Finding::Untestable(_) => Mark::Skip,
             };

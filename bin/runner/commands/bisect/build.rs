@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_messages::{Output, StopReason, System};
+use flotilla_os::PathExt;
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{RunId, StopStage, StopSwitch};
 use flotilla_os::terminal::TypedKeys;
@@ -30,7 +31,7 @@ pub struct Build {
     run: RunId,
     /// Kills the build if this process is killed.
     reaper: ReaperGuard,
-    /// The engine files that a build is known to write.
+    /// The [locations](location) of the engine files that a build is known to write.
     written_engines: BTreeSet<PathBuf>,
 }
 
@@ -52,7 +53,7 @@ impl Build {
     ///
     /// A build may exit with code 0 without producing the engine, in which case the tests would run
     /// another commit's engine. To prevent that, each of `engines` that an earlier call wrote is
-    /// deleted first.
+    /// deleted first. A build that only points a link at an existing engine has not written it.
     ///
     /// # Errors
     /// Fails if the shell cannot be spawned or `signal` reports a signal.
@@ -62,17 +63,18 @@ impl Build {
         engines: &BTreeSet<PathBuf>,
         signal: &dyn Fn() -> Option<StopReason>,
     ) -> Result<Option<String>, BisectError> {
-        let mut times = Vec::new();
+        let mut before = Vec::new();
         for engine in engines {
-            if self.written_engines.contains(engine) && modified(engine).is_some() {
-                std::fs::remove_file(engine).map_err(BisectError::at("delete", engine))?;
+            let file = location(engine);
+            if self.written_engines.contains(&file) && modified(&file).is_some() {
+                std::fs::remove_file(&file).map_err(BisectError::at("delete", engine))?;
             }
-            times.push(modified(engine));
+            before.push((modified(&file), file));
         }
         let output = self.output(dir, signal)?;
-        for (engine, before) in engines.iter().zip(times) {
-            if modified(engine) != before {
-                self.written_engines.insert(engine.clone());
+        for (engine, (time, file)) in engines.iter().zip(before) {
+            if location(engine) == file && modified(&file) != time {
+                self.written_engines.insert(file);
             }
         }
 
@@ -137,6 +139,14 @@ impl Build {
     /// Dismisses the reaper, so that servers started by the build keep running.
     pub fn finish(self) {
         self.reaper.dismiss();
+    }
+}
+
+/// Returns the path of a file without the links among those of its directories that exist.
+fn location(file: &Path) -> PathBuf {
+    match (file.parent(), file.file_name()) {
+        (Some(dir), Some(name)) => dir.real_path().unwrap_or_else(|_| location(dir)).join(name),
+        _ => file.into(),
     }
 }
 

@@ -239,7 +239,7 @@ fn print(first_bad: &FirstBad, history: &History) -> Result<ExitCode, BisectErro
         }
         FirstBad::Range {
             commits,
-            has_other_failure,
+            other_failure,
         } => {
             print_progress(
                 "\nSome commits could not be judged. The first bad commit could be any of these, oldest first:",
@@ -247,7 +247,12 @@ fn print(first_bad: &FirstBad, history: &History) -> Result<ExitCode, BisectErro
             for commit in commits {
                 print_progress(&format!("  {}", history.title(commit)?));
             }
-            if *has_other_failure {
+            if let Some((first, last)) = other_failure.as_ref().zip(commits.last()) {
+                print_progress(&format!(
+                    "The tests first fail, in another way, at {}\nThey first fail as they do now at {}",
+                    history.title(first)?,
+                    history.title(last)?
+                ));
                 print_progress(
                     "With --any-failure, a commit at which the tests fail in another way is treated as bad.",
                 );

@@ -3,7 +3,7 @@
 //! `git bisect` assumes that the ancestors of a good commit are good, so it blames a branch that
 //! forked from one of them and merely lacks a fix that the good commit has. This search judges
 //! every parent of the commit that it reports. It only reports a range if no remaining commit could
-//! narrow it.
+//! narrow it, or if a test fails in another way at both ends of the range.
 
 use std::collections::HashMap;
 
@@ -14,8 +14,10 @@ pub enum Mark {
     Good,
     /// A test fails as it does at the starting commit.
     Bad,
-    /// The commit cannot be built or tested, or a test fails in another way.
+    /// The commit cannot be built or tested.
     Skip,
+    /// A test fails in another way, so the commit is skipped too.
+    OtherFailure,
 }
 
 /// What the search needs next.
@@ -26,7 +28,7 @@ pub enum Step {
     /// This commit is bad, and its parents are good.
     Found(String),
     /// The first bad commit is one of these, oldest first. The last one is bad, and the others
-    /// could not be judged.
+    /// were not judged good or bad.
     Range(Vec<String>),
 }
 
@@ -203,6 +205,15 @@ impl Search {
         let outer = [*gaps.first()?, *gaps.last()?];
         let mut gap = outer.into_iter().max_by_key(|gap| gap.len())?;
         if gap.is_empty() {
+            // The symptom of a memory bug changes over time. The commits between two that fail in
+            // another way almost certainly do so too.
+            let ends = [ranked.first()?, ranked.last()?];
+            if ends
+                .iter()
+                .all(|(_, index)| self.commits[*index].mark == Some(Mark::OtherFailure))
+            {
+                return None;
+            }
             gap = gaps.into_iter().max_by_key(|gap| gap.len())?;
         }
         let middle = gap.first()?.0.midpoint(gap.last()?.0);
@@ -276,6 +287,19 @@ mod tests {
             _ => bad_from(901, number),
         });
         assert_eq!(step, Step::Found("901".into()));
+        assert!(judged <= 20, "{judged}");
+    }
+
+    #[test]
+    fn only_the_ends_of_a_stretch_that_fails_in_another_way_are_searched() {
+        let (step, judged) = answer(&line(1000), |number| match number {
+            100..900 => Mark::OtherFailure,
+            _ => bad_from(900, number),
+        });
+        assert_eq!(
+            step,
+            Step::Range((100..=900).map(|number| number.to_string()).collect())
+        );
         assert!(judged <= 20, "{judged}");
     }
 

@@ -9,11 +9,11 @@ use std::path::PathBuf;
 use clap::Command;
 use flotilla_messages::ExitCode;
 use flotilla_messages::nearest::{hint, nearest};
-use flotilla_suites::find_root;
 
 use super::error::CommandError;
 use super::output::print;
 use crate::runner::args::{SUBCOMMANDS, value_among};
+use crate::runner::resolve::find_root;
 
 /// The text of `runner -h`. Together with the prompt, it fits an 80x24 screen.
 const BRIEF: &str = include_str!("brief.txt");

@@ -8,7 +8,7 @@ use flotilla_os::ReadRoot;
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef};
 use flotilla_run::PlanError;
 use flotilla_run::plan::TreeSetup;
-use flotilla_run::request::{Builds, Environment};
+use flotilla_run::request::{Builds, Environment, Request};
 
 use crate::runner::args::Args;
 use crate::runner::args::tree::TreeArgs;
@@ -84,9 +84,14 @@ impl<'a> Records<'a> {
     /// Returns the checkout's root, or else the current directory. Symlinks inside it cannot
     /// redirect the files that the user specifies.
     pub fn root(&self) -> ReadRoot {
+        self.request().root()
+    }
+
+    /// Returns the request of a run in the checkout, as far as it can be resolved.
+    pub fn request(&self) -> Request {
         match resolve(&self.args, &Mode::Inquiry, self.environment, &|_| ()) {
-            Ok(request) => request.root(),
-            Err(refusal) => refusal.request.root(),
+            Ok(request) => request,
+            Err(refusal) => *refusal.request,
         }
     }
 

@@ -137,6 +137,16 @@ pub fn other_owner(file: &Metadata) -> Option<u32> {
     Some(file.uid()).filter(|&uid| uid != 0 && uid != rustix::process::geteuid().as_raw())
 }
 
+/// Whether another user has put this entry into a directory that anyone can write to, such as `/tmp`.
+/// As with Linux's `fs.protected_regular`, the directory's owner is trusted.
+pub fn is_planted(path: &Path) -> bool {
+    let (Ok(entry), Some(Ok(dir))) = (path.symlink_metadata(), path.parent().map(Path::metadata))
+    else {
+        return false;
+    };
+    dir.mode() & 0o002 != 0 && other_owner(&entry).is_some_and(|uid| uid != dir.uid())
+}
+
 /// Whether a file belongs to this user or root, and nobody else may read or write it.
 pub fn is_private(file: &Metadata) -> bool {
     matches!(file.mode() & 0o777, PRIVATE_MODE | 0o400) && other_owner(file).is_none()

@@ -124,6 +124,11 @@ pub fn other_owner(_: &Metadata) -> Option<u32> {
     None
 }
 
+/// Returns false, because owners are not checked on Windows.
+pub fn is_planted(_: &Path) -> bool {
+    false
+}
+
 /// Returns false: access rights are not checked on Windows, so no file is known to be private.
 pub fn is_private(_: &Metadata) -> bool {
     false

@@ -43,6 +43,8 @@ pub struct Footer {
     update_commands: Vec<String>,
     /// The indices of the lists that expected the fixed tests to fail.
     outdated_lists: BTreeSet<usize>,
+    /// The files that did so too, but that an update cannot write.
+    unwritable_lists: BTreeSet<String>,
     /// Whether a test that is not marked SLOW may have failed for lack of time.
     suggests_slow: bool,
     /// Whether a flaky test fails the run, and has crashed.
@@ -88,6 +90,7 @@ impl Footer {
             updates_expected: context.updates_expected,
             update_commands: context.update_commands.clone(),
             outdated_lists: BTreeSet::new(),
+            unwritable_lists: BTreeSet::new(),
             suggests_slow: false,
             has_flaky_crash: false,
             fixed: 0,
@@ -154,6 +157,12 @@ impl Footer {
         }
         lines.extend(self.rerun_hints(end));
         lines.extend(self.update_hints(end));
+        for list in &self.unwritable_lists {
+            lines.push(format!(
+                "Remove the fixed tests from {}, which runner cannot update.",
+                on_one_line(list)
+            ));
+        }
         lines.extend(
             self.subtests
                 .line()
@@ -335,6 +344,8 @@ impl Reporter for Footer {
                 if report.is_fixed() {
                     self.outdated_lists
                         .insert(case.expectation.list_context.deciding_list);
+                    self.unwritable_lists
+                        .extend(case.expectation.list_context.inherited_from.clone());
                 }
             }
             if let Some(comparison) = report.comparison() {
@@ -368,7 +379,10 @@ fn notes(summary: &Summary, has_flaky_crash: bool) -> Vec<String> {
     let counts = &summary.counts;
     let mut notes = Vec::new();
     if has_flaky_crash {
-        notes.push("A retry does not excuse a crash (unless --flaky=pass is given).".to_owned());
+        notes.push(
+            "A crash fails the run even if a retry passes (unless --flaky=pass is given)."
+                .to_owned(),
+        );
     } else if counts.flaky_failures > 0 && counts.unexpected == 0 {
         notes.push("Flaky tests count as failures (unless --flaky=pass is given).".to_owned());
     }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Event, EventKind, Reporter, RunEnd, StopReason};
-use flotilla_os::{Access, PathExt};
+use flotilla_os::{Access, Durability, PathExt};
 use flotilla_suites::expectations::update::{
-    HEADING, Results, UnmatchedLines, UpdatedList, Updater,
+    HEADING, Results, UnmatchedLines, Unreliable, UpdatedList, Updater,
 };
 use flotilla_suites::expectations::{EntryFile, may_be_plain_list};
 
@@ -134,7 +134,8 @@ impl Expectations {
         });
         let updated =
             updated.map_err(|source| ReportError::List(path.to_owned(), Box::new(source)))?;
-        self.file.write_with(updated.text.as_bytes(), access)?;
+        self.file
+            .write_with(updated.text.as_bytes(), access, Durability::Synced)?;
         Ok((text, updated))
     }
 
@@ -178,7 +179,12 @@ impl Expectations {
             lines.push("Kept TIMEOUT for these tests, which passed but are still slow:".into());
             lines.extend(first_few("  ", &updated.slow));
         }
-        match NextRun::after(end, updated.unrecorded.len() as u64) {
+        let mut unrecorded_count = updated.unrecorded.len();
+        for (cause, results) in &self.results.unreliable {
+            unrecorded_count += results.names().len();
+            lines.extend(self.explain_unreliable(*cause, results, &updated.text));
+        }
+        match NextRun::after(end, unrecorded_count as u64) {
             NextRun::Passes => self.file.delivery.accept(),
             next_run => lines.push(format!("A new run {next_run}.")),
         }
@@ -197,6 +203,41 @@ impl Expectations {
             added.len()
         ));
         Ok(lines)
+    }
+
+    /// Says why results were not recorded, and which edit of the list's `text` would accept them.
+    fn explain_unreliable(&self, cause: Unreliable, results: &Results, text: &str) -> Vec<String> {
+        let heading = match cause {
+            Unreliable::OutOfMemory => {
+                "Not recorded, because they ran out of memory; first try a lower -j:"
+            }
+            Unreliable::FlakyCrash => "Not recorded, because they crashed, but not when retried:",
+        };
+        let mut lines = vec![heading.to_owned()];
+        lines.extend(first_few("  ", &results.names()));
+        if let Ok(accepting) = self.updater.update(self.file.path(), text, results, |_| {
+            UnmatchedLines::default()
+        }) {
+            let [old, new] = [text, &accepting.text].map(|text| entry_lines(&self.updater, text));
+            for (heading, edits) in [
+                (
+                    "To accept that, along with any later crash, add by hand:",
+                    &new - &old,
+                ),
+                ("And remove:", &old - &new),
+            ] {
+                if !edits.is_empty() {
+                    lines.push(heading.into());
+                    // These lines are meant to be copied, so they are not shortened.
+                    lines.extend(
+                        edits
+                            .iter()
+                            .map(|line| format!("  {}", untrusted_text(line, LONG))),
+                    );
+                }
+            }
+        }
+        lines
     }
 }
 
@@ -229,6 +270,7 @@ impl Reporter for Expectations {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::RunStarted(header) => {
+                self.results.is_repeated = header.rounds.is_some();
                 let variants = header.builds.iter().flat_map(|build| &build.variants);
                 self.updater.selected_variants = variants.cloned().collect();
             }

@@ -32,7 +32,7 @@ use flotilla_os::files::{
     mark_as_being_written,
 };
 use flotilla_os::stdio::{names_stream, open_pipe_if_has_reader, standard_stream, wait_for_room};
-use flotilla_os::{Access, Destination, PathExt, ReadRoot};
+use flotilla_os::{Access, Destination, Durability, PathExt, ReadRoot};
 use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_file};
 
 pub use self::delivery::Delivery;
@@ -389,7 +389,7 @@ impl ReportFile {
     /// # Errors
     /// Fails on an I/O error.
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
-        self.write_with(bytes, Access::Usual)
+        self.write_with(bytes, Access::Usual, Durability::Cached)
     }
 
     /// Writes the whole file. If that fails, prints the error to standard error.
@@ -404,7 +404,7 @@ impl ReportFile {
     /// # Errors
     /// Fails on an I/O error.
     pub fn write_private(&self, bytes: &[u8]) -> Result<(), ReportError> {
-        self.write_with(bytes, Access::Private)
+        self.write_with(bytes, Access::Private, Durability::Cached)
     }
 
     /// Writes `document` as JSON, and prints a warning if that fails.
@@ -423,7 +423,12 @@ impl ReportFile {
         }
     }
 
-    fn write_with(&self, bytes: &[u8], access: Access) -> Result<(), ReportError> {
+    fn write_with(
+        &self,
+        bytes: &[u8],
+        access: Access,
+        durability: Durability,
+    ) -> Result<(), ReportError> {
         if self.is_lost() {
             return Ok(());
         }
@@ -435,7 +440,7 @@ impl ReportFile {
             }
         };
         let has_earlier_version = self.is_written.swap(true, Ordering::Relaxed);
-        let Err(source) = destination.replace(bytes, access) else {
+        let Err(source) = destination.replace(bytes, access, durability) else {
             self.delivery.note_written(destination.path());
             return Ok(());
         };

@@ -17,7 +17,7 @@ use flotilla_messages::{
     Program, Reporter, RunEnd, Stream, TestCase, TestReport,
 };
 use flotilla_os::files::FileStamp;
-use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
+use flotilla_os::{Access, Destination, Durability, PathExt, ReadRoot, WriteRoot};
 
 use super::delivery::Delivery;
 use super::update_commands::UpdateCommands;
@@ -502,7 +502,7 @@ fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
 
     let (target, permissions) = writable_destination(root, path)?;
     let access = permissions.map_or(Access::Usual, Access::Like);
-    target.replace(bytes, access)
+    target.replace(bytes, access, Durability::Cached)
 }
 
 /// Checks whether a file may be written. Returns its destination and current permissions.

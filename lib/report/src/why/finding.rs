@@ -600,7 +600,9 @@ impl TurningPoint {
             _ if since.verdict == FLAKY && since.is_repeated && !before.is_repeated => {
                 ", which ran it only once".into()
             }
-            (Some(old), Some(new)) if old == new => format!(", both at commit {old:.10}"),
+            (Some(old), Some(new)) if old == new => {
+                format!(", both at commit {old:.10}, not counting uncommitted changes")
+            }
             (Some(old), Some(new)) => format!(": commits {old:.10}..{new:.10}"),
             _ => String::new(),
         };
@@ -662,7 +664,7 @@ mod tests {
         assert_eq!(changes("FLAKY"), "");
         assert_eq!(
             changes("FAIL PASS FAIL FAIL"),
-            "FAIL since run 3, PASS in run 2, both at commit c1"
+            "FAIL since run 3, PASS in run 2, both at commit c1, not counting uncommitted changes"
         );
         assert_eq!(
             changes("PASS FLAKY PASS FLAKY PASS"),

@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::path::Path;
 
-use flotilla_messages::case::env_with_root;
+use flotilla_messages::case::{env_with_root, normalize};
 use flotilla_messages::{Arg, shell_words};
+use flotilla_os::PathExt;
 
 use super::config::{Config, CustomKind};
 use super::loader::{CustomOpening, FILE};
@@ -16,8 +17,9 @@ use crate::expectations::{Entry, EntryFile, Naming, Outcomes};
 use crate::files::binary;
 use crate::files::binary::ListingCommand;
 use crate::files::select::NameFilter;
+use crate::files::submodules::{UPDATE_SUBMODULE, submodules};
 use crate::files::walk::{FoundFile, WalkRules, walk};
-use crate::kind::Source;
+use crate::kind::{Layout, Source};
 use crate::kit::error::{ListError, OpenError};
 use crate::kit::options::ListingContext;
 
@@ -59,6 +61,7 @@ impl CustomOpening<'_> {
     /// # Errors
     /// The listing program fails, two tests have the same name, or there are no tests.
     pub fn find(&self, filter: &NameFilter) -> Result<FoundTests, OpenError> {
+        self.check_submodules(filter)?;
         match &self.config.kind {
             CustomKind::Files {
                 include,
@@ -120,6 +123,50 @@ impl CustomOpening<'_> {
                 self.named(names)
             }
         }
+    }
+
+    /// Fails if selected tests may be in a submodule that is not checked out.
+    fn check_submodules(&self, filter: &NameFilter) -> Result<(), OpenError> {
+        if self.run.rules.layout != Layout::Plain {
+            return Ok(());
+        }
+        let root = self.run.root();
+        for submodule in submodules(root) {
+            if self.may_select_in(&submodule.path, filter)
+                && submodule.is_missing(&self.run.options.listings)
+            {
+                return Err(self.refuse(format!(
+                    "the submodule {} is not checked out\nhelp: run `{}`, or `exclude` its files from the suite",
+                    self.run.relative(&submodule.path).display(),
+                    submodule.command(UPDATE_SUBMODULE, root)
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether `filter` could select a test of this suite in a directory, whose path is absolute.
+    fn may_select_in(&self, dir: &Path, filter: &NameFilter) -> bool {
+        let tests = normalize(self.test_dir.path());
+        if tests.starts_with(dir) {
+            return true;
+        }
+        let Some(inside) = dir.strip_prefix(&tests).ok().and_then(Path::to_slashed) else {
+            return false;
+        };
+        let prefix = format!("{inside}/");
+        let may_have_tests = match &self.config.kind {
+            CustomKind::Files {
+                include, exclude, ..
+            } => {
+                let mut dirs = prefix.match_indices('/').map(|(end, _)| &prefix[..end]);
+                dirs.all(|dir| include.may_match_in(dir) && !exclude.match_all_in(dir))
+            }
+            // Most submodules of a whole project are its dependencies.
+            CustomKind::List { .. } => !self.run.root().starts_with(&tests),
+            CustomKind::GoogleTest { .. } => false,
+        };
+        may_have_tests && filter.may_match_below(&prefix)
     }
 
     /// Runs a command that prints records.

@@ -91,7 +91,7 @@ fn glob(text: &str) -> Result<Glob, globset::Error> {
 /// Returns patterns for every ancestor directory of a file that matches `text`.
 fn directories(text: &str) -> Vec<String> {
     // Within braces or brackets, a slash does not separate parts of the pattern.
-    if text.contains(['{', '[', '\\']) {
+    if text.contains(['{', '[', '\\']) && (text.contains('/') || text.contains(DEEP)) {
         return vec![ANY.to_owned()];
     }
     let mut found = Vec::new();

@@ -123,6 +123,9 @@ impl Expectations {
         let mut context = ListContext::default();
         let mut special_variants = BTreeSet::from_iter(self.base.special_variants(test.name));
         let mut plain_count = 0;
+        if outcomes.has(Outcomes::DECIDING) {
+            context.inherited_from = Some(self.base.path.display().to_string());
+        }
         for layer in &self.layers {
             if layer.file.plain {
                 if layer
@@ -145,6 +148,7 @@ impl Expectations {
             let of_layer = layer_outcomes(layer, test, Some((variant, strict)));
             if of_layer.has(Outcomes::DECIDING) {
                 outcomes = of_layer;
+                context.inherited_from = Some(layer.file.path.display().to_string());
                 context.overridden_lists = plain_count;
                 context.inherits_message = layer
                     .matching(test, Some((variant, strict)))

@@ -5,6 +5,7 @@ pub mod binary;
 pub mod known;
 pub mod python;
 pub mod select;
+pub mod submodules;
 pub mod walk;
 
 use std::fs::DirEntry;

@@ -235,9 +235,9 @@ pub enum OpenError {
     /// A test262 checkout is missing its harness.
     #[error("{} looks like test262, but has no harness/assert.js: tests cannot run without the harness", .0.display())]
     NoHarness(PathBuf),
-    /// The directory is not a checkout of the Web Platform Tests.
-    #[error("there is no checkout of WPT in {dir}, which lacks resources/testharness.js\nhelp: fetch it with:\n  git clone --depth 1 https://github.com/web-platform-tests/wpt {dir}", dir = .0.display())]
-    NoWpt(PathBuf),
+    /// The directory is not a checkout of the Web Platform Tests. The command fetches them.
+    #[error("there is no checkout of WPT in {dir}, which lacks resources/testharness.js\nhelp: fetch it with:\n  {}", .1, dir = .0.display())]
+    NoWpt(PathBuf, String),
     /// The directory is not a test262 checkout.
     #[error("there is no checkout of test262 in {}{}\nhelp: fetch it with:\n  {command}", .dir.display(), if *.is_submodule { ", which is a submodule" } else { "" })]
     NoTest262 {
@@ -339,7 +339,7 @@ impl OpenError {
             | Self::NoNode { .. }
             | Self::Refused(_)
             | Self::NoHarness(_)
-            | Self::NoWpt(_)
+            | Self::NoWpt(..)
             | Self::NoTest262 { .. }
             | Self::Format(_)
             | Self::ListConflict(_)

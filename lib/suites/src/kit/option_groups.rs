@@ -18,16 +18,14 @@ option_group! {
         #[arg(long, value_name = "DIR")]
         pub test_root: Option<PathBuf> [path],
 
-        /// Path to a test262 checkout, which is run as the test262 suite. A project's runner.toml
-        /// may only specify a checkout inside the project. If your user-level runner.toml specifies
-        /// a checkout, it is used for projects that have no other suites.
+        /// Path to a test262 checkout, which is run as the test262 suite. If your user-level
+        /// runner.toml specifies a checkout, it is used for projects that have no other suites.
         #[arg(long, value_name = "DIR")]
-        pub test262: Option<PathBuf> [below_root path],
+        pub test262: Option<PathBuf> [path],
 
-        /// Path to a full or partial Web Platform Tests checkout, which is run as the wpt suite. A
-        /// project's runner.toml may only specify a checkout inside the project.
+        /// Path to a full or partial Web Platform Tests checkout, which is run as the wpt suite.
         #[arg(long, value_name = "DIR")]
-        pub wpt: Option<PathBuf> [below_root path],
+        pub wpt: Option<PathBuf> [path],
 
         /// GoogleTest binary to run as a suite, named after the file. Can be repeated.
         #[arg(long, value_name = "PATH")]

@@ -16,7 +16,8 @@ use super::paths::PathResolver;
 use super::project::Project;
 use crate::files::entries;
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{Candidate, DEFAULT, RunFacts, any_suite};
+use crate::files::submodules::{UPDATE_SUBMODULE, submodules};
+use crate::kind::{Candidate, DEFAULT, Layout, RunFacts, any_suite};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::options::Options;
 use crate::kit::{owned, unique};
@@ -112,6 +113,7 @@ impl<'a> SelectionContext<'a> {
         if is_default_or_all && previous_tests.is_empty() {
             self.check_suite_directories()?;
             notes = self.nested_suite_warnings();
+            notes.extend(self.missing_submodule_warnings());
             let [usual, other] = ["test", "tests"].map(|name| self.run.root().join(name));
             let has_file = |dir: &Path, _: &str| dir.join(SUITE_FILE).exists();
             if self.test_root == usual && (has_file(&other, "") || any_suite(&other, has_file)) {
@@ -393,6 +395,28 @@ impl<'a> SelectionContext<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Returns a message for each submodule that may be a whole suite, but is not checked out.
+    fn missing_submodule_warnings(&self) -> Vec<String> {
+        let root = self.run.root();
+        let mut warnings = Vec::new();
+        // Most submodules in the project's root are dependencies.
+        if self.run.rules.layout != Layout::Plain || root.starts_with(self.test_root) {
+            return warnings;
+        }
+        for submodule in submodules(root) {
+            if submodule.path.parent() == Some(self.test_root)
+                && submodule.is_missing(&self.run.options.listings)
+            {
+                warnings.push(format!(
+                    "the submodule {} is not checked out; if it has tests, run `{}`",
+                    self.run.relative(&submodule.path).display(),
+                    submodule.command(UPDATE_SUBMODULE, root)
+                ));
+            }
+        }
+        warnings
     }
 
     /// Returns a message for each `suite.toml` that is nested too deeply to define a suite.

@@ -2,11 +2,11 @@
 //! modules.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_options::keys;
-use flotilla_os::PathExt;
+use flotilla_os::{PathExt, is_linked_worktree};
 
 use crate::files::select::Selector;
 use crate::kind::{Layout, Loader, RunFacts, RunnerQuery, TestFlags, any_suite};
@@ -169,12 +169,17 @@ pub fn is_root(dir: &Path) -> bool {
     dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || guide_topic(dir).is_some()
 }
 
-/// Returns the nearest [root](is_root), from `start` upwards.
-pub fn find_root(start: &Path) -> Option<PathBuf> {
-    start
-        .ancestors()
-        .find(|dir| is_root(dir))
-        .map(Path::to_path_buf)
+/// Returns the [roots](is_root) at and above `start`, nearest first. The search ends at the top of a
+/// linked worktree, since anything above it belongs to another checkout.
+pub fn enclosing_roots(start: &Path) -> impl Iterator<Item = &Path> {
+    let dirs = std::iter::successors(Some(start), |dir| {
+        if is_linked_worktree(dir) {
+            None
+        } else {
+            dir.parent()
+        }
+    });
+    dirs.filter(|dir| is_root(dir))
 }
 
 /// Returns a tree's test root, relative to its root. This is `test`, unless that contains no suite
@@ -295,11 +300,7 @@ mod tests {
                 any_suite(&root.join("test"), v8::is_suite),
             ];
             assert_eq!(found, expected, "{files:?}");
-            assert_eq!(
-                find_root(root).as_deref() == Some(root),
-                expected != NONE,
-                "{files:?}"
-            );
+            assert_eq!(is_root(root), expected != NONE, "{files:?}");
         }
     }
 

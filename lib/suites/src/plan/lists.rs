@@ -17,6 +17,7 @@ use crate::expectations::entries::mode_name;
 use crate::expectations::update::UnmatchedLines;
 use crate::expectations::{EntryFile, Outcomes};
 use crate::files::select::Pattern;
+use crate::files::submodules::{Submodule, submodules};
 use crate::kind::{Source, Strictness, TestRef};
 use crate::kit::owned;
 
@@ -55,6 +56,14 @@ impl Products {
         if !tree.has_whole_directories() {
             return lines;
         }
+        let mut empty = submodules(tree.run.root());
+        empty.retain(Submodule::is_empty);
+        let may_omit = &mut |path: &Path| {
+            empty
+                .iter()
+                .any(|submodule| path.starts_with(&submodule.path))
+                || may_omit(path)
+        };
         let used = tree.used_entries(list);
         if tree.suites.iter().all(|suite| suite.filter.matches_all()) {
             // This includes the lines of suites that don't exist.
@@ -193,26 +202,7 @@ impl Tree {
             format!("{name}{extension}"),
             format!("{}{extension}", split_variant(name).0),
         ];
-        if files.iter().any(|file| directory.join(file).is_file()) {
-            return false;
-        }
-        // A submodule that is not checked out is an empty directory.
-        let path = directory.join(name);
-        let Some(parent) = path.ancestors().find(|dir| dir.is_dir()) else {
-            return false;
-        };
-        let is_empty = root
-            .list(parent)
-            .is_ok_and(|mut entries| entries.next().is_none());
-        !(is_empty && self.is_submodule(parent))
-    }
-
-    fn is_submodule(&self, dir: &Path) -> bool {
-        let modules = self.run.root().text(".gitmodules").unwrap_or_default();
-        let mut paths = modules
-            .lines()
-            .filter_map(|line| line.trim().strip_prefix("path = "));
-        paths.any(|path| self.run.root().join(path) == dir)
+        !files.iter().any(|file| directory.join(file).is_file())
     }
 }
 
@@ -247,6 +237,9 @@ impl Instance<'_> {
         }
         if context.inherited == [Outcome::Pass] {
             context.inherited.clear();
+        }
+        if context.inherited.is_empty() || context.inherited.contains(&Outcome::Pass) {
+            context.inherited_from = None;
         }
 
         let modes = test.suite.kind.modes(test.key);

@@ -1,7 +1,7 @@
 //! Locates the scripts of the selected suites, as opposed to the engine and its sources.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 
@@ -20,6 +20,20 @@ pub struct TestSources {
 }
 
 impl Products {
+    /// Whether a directory overlaps a selected suite. `dir` is absolute.
+    pub fn has_tests_in(&self, dir: &Path) -> bool {
+        let tree = self.first();
+        tree.suites.iter().any(|suite| {
+            let overlaps = |own: &PathBuf| own.starts_with(dir) || dir.starts_with(own);
+            // A custom suite's tests may be anywhere in the project, unlike those of test262 and WPT.
+            suite.info.directories.iter().any(overlaps)
+                || (suite.info.scoring.is_none()
+                    && tree
+                        .find_test_file(&suite.name, |test| test.starts_with(dir))
+                        .is_some())
+        })
+    }
+
     /// Returns where the scripts of the selected suites are.
     pub fn test_sources(&self) -> TestSources {
         let mut sources = TestSources::default();

@@ -12,14 +12,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use choice::{FeatureFilter, is_test262_path, selector};
+use flotilla_messages::Program;
 use flotilla_messages::case::normalize;
 use flotilla_messages::nearest::nearest;
-use flotilla_messages::{Program, shell_words};
 use flotilla_os::ReadRoot;
 use suite::{TESTS, Test262Suite};
 
 use crate::expectations::StatusFile;
 use crate::files::select::{NameFilter, Pattern, Selector};
+use crate::files::submodules::{self, Submodule, submodules};
 use crate::files::{entries, read_text_if_there};
 use crate::kind::{Candidate, Loader, OpenContext, Opened, RunFacts, TypedPath};
 use crate::kit::error::{HostError, OpenError};
@@ -203,31 +204,18 @@ impl Loader for Test262Loader {
 
 /// Returns the command that fetches test262 into a directory of a project.
 pub fn fetch_command(root: &ReadRoot, dir: &Path) -> String {
-    // Without --checkout, git skips a submodule with `update = none`, such as quickjs-ng's.
-    let start = if submodule(root).is_some_and(|path| path == dir) {
-        "git submodule update --init --checkout".to_owned()
-    } else {
-        format!("git clone --depth 1 {REPOSITORY}")
-    };
-    format!(
-        "{start} {}",
-        String::from_utf8_lossy(&shell_words::word(dir))
-    )
+    submodules::fetch_command(root, dir, REPOSITORY)
 }
 
-/// Returns the path of a repository's test262 submodule, if any.
+/// Returns the path of a project's test262 submodule, if any, relative to the root.
 pub fn submodule(root: &ReadRoot) -> Option<PathBuf> {
-    let modules = root.text(".gitmodules")?;
-    modules.split("[submodule").find_map(|module| {
-        let value = |wanted: &str| {
-            let mut pairs = module.lines().filter_map(|line| line.split_once('='));
-            pairs
-                .find(|(key, _)| key.trim() == wanted)
-                .map(|(_, value)| value.trim())
-        };
-        let url = value("url")?.trim_end_matches('/').trim_end_matches(".git");
-        url.ends_with(SUITE).then_some(value("path")?.into())
-    })
+    submodules(root)
+        .into_iter()
+        .find_map(|Submodule { path, url }| {
+            let url = url.trim_end_matches('/').trim_end_matches(".git");
+            url.ends_with(SUITE)
+                .then_some(path.strip_prefix(root).ok()?.into())
+        })
 }
 
 /// A harness file that exists in every checkout.

@@ -17,6 +17,7 @@ use self::server::Server;
 use self::suite::WptSuite;
 use crate::expectations::StatusFile;
 use crate::files::select::{Origin, Pattern, Selector};
+use crate::files::submodules::fetch_command;
 use crate::kind::{Candidate, Loader, OpenContext, Opened, RunFacts, TypedPath};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
@@ -92,7 +93,12 @@ impl WptLoader {
             return Ok(());
         }
         let checkout = self.run.relative(&self.checkout);
-        Err(OpenError::NoWpt(checkout.to_owned()))
+        let command = fetch_command(
+            self.run.root(),
+            checkout,
+            "https://github.com/web-platform-tests/wpt",
+        );
+        Err(OpenError::NoWpt(checkout.to_owned(), command))
     }
 
     fn suite(&self) -> Result<WptSuite, OpenError> {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use flotilla_messages::{Cases, Outcome};
-use flotilla_suites::{Filter, Listed, OpenError, Options, SelectOptions, Tree, find_root};
+use flotilla_suites::{Filter, Listed, OpenError, Options, SelectOptions, Tree, enclosing_roots};
 
 use crate::trees::*;
 
@@ -268,11 +268,11 @@ fn the_root_is_found_from_below() {
         ("test/mjsunit/a/b/c.js", ""),
     ]);
     assert_eq!(
-        find_root(&root.path().join("test/mjsunit/a/b")).as_deref(),
+        enclosing_roots(&root.path().join("test/mjsunit/a/b")).next(),
         Some(root.path())
     );
-    assert_eq!(find_root(root.path()).as_deref(), Some(root.path()));
-    assert_eq!(find_root(Path::new("/nonexistent")), None);
+    assert_eq!(enclosing_roots(root.path()).next(), Some(root.path()));
+    assert_eq!(enclosing_roots(Path::new("/nonexistent")).next(), None);
 }
 
 #[test]

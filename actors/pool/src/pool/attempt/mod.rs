@@ -7,6 +7,7 @@ mod warm;
 use std::time::Duration;
 
 use flotilla_judge::{RegexCache, prefix_error};
+use flotilla_messages::subtests::is_fix;
 use flotilla_messages::{Outcome, Service, SetupCommand, TestCase};
 use flotilla_os::process::{Ended, Launch, Limits, SerialLock, StopSwitch, Worker};
 
@@ -189,7 +190,9 @@ impl<'a> Attempt<'a> {
         if let Some(reason) = prefix_error(&case, &output) {
             return self.executor_error(reason);
         }
-        if judgement.outcome != Outcome::Pass && !case.expectation.allows(judgement.outcome) {
+        if !is_fix(judgement.outcome, output.subtests.as_deref())
+            && !case.expectation.allows(judgement.outcome)
+        {
             self.explain_failure(
                 &evidence,
                 &mut output,

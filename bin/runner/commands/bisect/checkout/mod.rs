@@ -66,7 +66,11 @@ impl Checkout {
         for member in &all {
             let prefix = shown(&repository, &member.top);
             for path in member.changes(true)? {
-                changes.push(prefix.join(path).display().to_string());
+                let mut change = prefix.join(&path).display().to_string();
+                if flotilla_os::is_repository(&member.top.join(path)) {
+                    change += " (a submodule, which git does not stash: run `git submodule update --checkout --recursive`)";
+                }
+                changes.push(change);
             }
             for path in member.unwatched()? {
                 // git hides changes to such a file, but would still discard them.

@@ -796,6 +796,8 @@ forms! {
         special_variants: Vec<String>,
         /// The index of the last plain list with outcomes for the test.
         deciding_list: usize,
+        /// The file that `inherited` comes from, if it expects a failure.
+        inherited_from: Option<String>,
     }
 }
 
@@ -813,6 +815,7 @@ impl From<ListContext> for ListContextForm {
             inherits_message: context.inherits_message,
             special_variants: context.special_variants,
             deciding_list: context.deciding_list,
+            inherited_from: context.inherited_from,
         }
     }
 }
@@ -831,6 +834,7 @@ impl From<ListContextForm> for ListContext {
             inherits_message: form.inherits_message,
             special_variants: form.special_variants,
             deciding_list: form.deciding_list,
+            inherited_from: form.inherited_from,
         }
     }
 }

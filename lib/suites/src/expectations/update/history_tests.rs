@@ -16,6 +16,7 @@ use super::*;
 use crate::expectations::{Outcomes, Subject};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+const FLAKY_PATTERN: &str = "s/* PASS TIMEOUT\n";
 
 /// How a test reports its results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,14 +149,14 @@ fn annotate(list: &str, index: usize, note: &str) -> String {
     lines.join("\n") + "\n"
 }
 
-/// Returns all ways in which one step that passes can break.
+/// Returns all ways in which one step that passes can break, and in which a failure can become a crash.
 fn regressions(behavior: Behavior, style: Style) -> Vec<Behavior> {
     let mut all = Vec::new();
     for (index, step) in behavior.reached(style).iter().enumerate() {
-        if *step != Pass {
-            continue;
-        }
         for (outcome, is_slow) in [(Fail, false), (Fail, true), (Crash, false), (Crash, true)] {
+            if *step != Pass && (*step, outcome, style) != (Fail, Crash, Style::ExitCode) {
+                continue;
+            }
             let mut broken = Behavior {
                 is_slow,
                 ..behavior
@@ -224,8 +225,11 @@ proptest! {
     fn an_updated_list_accepts_its_run_and_no_regression(
         style in prop::sample::select(&[Style::ExitCode, Style::DeclaredSubtests, Style::FinishedSubtests]),
         history in prop::collection::vec((any_behaviors(), 0..8_usize, " SLOW| # bug"), 1..7),
+        pattern in prop::sample::select(&["", "", "s/* FAIL\n", "s/* TIMEOUT\n", FLAKY_PATTERN]),
     ) {
-        let mut list = String::new();
+        // `FAIL` has no effect on a file with subtests.
+        let is_ignored = pattern.contains("FAIL") && style != Style::ExitCode;
+        let mut list = if is_ignored { "" } else { pattern }.to_owned();
         for (behaviors, line, note) in history {
             list = update(&list, style, &behaviors);
             prop_assert_eq!(&update(&list, style, &behaviors), &list);
@@ -235,7 +239,10 @@ proptest! {
                     prop_assert!(!run(&list, style, variant, broken).as_expected, "{broken:?}\n{list}");
                 }
             }
-            list = annotate(&list, line, &note);
+            // A line that stays for its comment takes on a flaky pattern's outcomes, and only grows.
+            if pattern != FLAKY_PATTERN {
+                list = annotate(&list, line, &note);
+            }
         }
     }
 }

@@ -504,9 +504,8 @@ fn goal<'a>(
         return None;
     }
     let has_passed = keywords.iter().any(Keyword::is_pass);
-    // Only a pass refutes a line such as `FAIL TIMEOUT`.
     if !has_passed && outcomes(listed).count() > 1 {
-        keywords.extend(outcomes(listed));
+        keep_other_outcomes(&mut keywords, listed, &below);
     }
     // A slower machine reaches fewer subtests. But allowing for that would let a known crash hide
     // an earlier one, and would make a harness error flaky.
@@ -533,6 +532,11 @@ fn goal<'a>(
                 .iter()
                 .filter(|keyword| ![SKIP, Keyword::Missing].contains(keyword)),
         );
+        // With the pattern's PASS, a new line would be flaky, and so outlive the failure's fix.
+        let is_new = outcomes(&keywords).any(|keyword| !below.contains(keyword));
+        if is_new && !has_passed && !own.is_some_and(is_flaky) {
+            keywords.retain(|keyword| !keyword.is_pass());
+        }
     }
     // Without a line that shows how far the file gets, a known error would hide an earlier one.
     let was_last_reached = result.is_still_slow && own == Some(&keywords);
@@ -547,6 +551,19 @@ fn goal<'a>(
         || marks_progress
         || has_new_message;
     goal(keywords, needs_line)
+}
+
+/// Adds the `listed` outcomes that a failure or a timeout does not refute. A failure replaces the
+/// only one of a line such as `CRASH TIMEOUT`, but is added to a line that is known to vary.
+fn keep_other_outcomes(keywords: &mut Keywords, listed: &Keywords, below: &Keywords) {
+    let is_own_failure =
+        |keyword: &&Keyword| keyword.is_failure() && !(is_flaky(below) && below.contains(keyword));
+    let varies = is_flaky(listed) || listed.iter().filter(is_own_failure).count() > 1;
+    if varies || !keywords.iter().any(Keyword::is_failure) {
+        keywords.extend(outcomes(listed));
+    } else {
+        keywords.extend(listed.iter().filter(|keyword| keyword.is_timeout()));
+    }
 }
 
 /// Adds the `listed` results that a slower machine would still have.

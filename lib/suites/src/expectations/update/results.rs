@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flotilla_messages::case::ListContext;
-use flotilla_messages::{Outcome, TestCase, TestReport};
+use flotilla_messages::{Finding, Outcome, ReasonKind, TestCase, TestReport};
 
 use super::keywords::{Keyword, Keywords, Topic};
 
@@ -18,6 +18,37 @@ pub struct Results {
     pub(super) unrecordable: BTreeSet<TestId>,
     /// The tests that passed, but keep their TIMEOUT because they are still slow.
     pub(super) slow_passes: BTreeSet<TestId>,
+    /// The results that a line could describe, but that only the user can decide to accept.
+    pub unreliable: BTreeMap<Unreliable, Self>,
+    /// Whether tests are repeated in order to find their flaky results (`--stress`).
+    pub is_repeated: bool,
+}
+
+/// Why a result may not be what the engine reliably does. Its line would hide a real crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unreliable {
+    /// The OOM killer chose the test, perhaps because of the tests beside it.
+    OutOfMemory,
+    /// The test crashed in one attempt, but not in another.
+    FlakyCrash,
+}
+
+impl Unreliable {
+    fn of(report: &TestReport, is_repeated: bool) -> Option<Self> {
+        if !report.counts_as_failure() {
+            return None;
+        }
+        let mut unexpected = report.attempts().filter(|attempt| !attempt.as_expected);
+        if unexpected.any(|attempt| attempt.reason_kind() == Some(ReasonKind::OutOfMemory)) {
+            return Some(Self::OutOfMemory);
+        }
+        let has_crashed = report
+            .attempts()
+            .any(|attempt| attempt.outcome == Outcome::Crash && !attempt.as_expected);
+        let has_recovered =
+            report.as_expected || report.is_fixed() || report.finding() == Some(Finding::Flaky);
+        (has_crashed && has_recovered && !is_repeated).then_some(Self::FlakyCrash)
+    }
 }
 
 /// A test, regardless of its variant and mode.
@@ -69,6 +100,22 @@ pub struct Observed {
 impl Results {
     /// Adds a test's verdict.
     pub fn add(&mut self, report: &TestReport) {
+        match Unreliable::of(report, self.is_repeated) {
+            Some(cause) => self.unreliable.entry(cause).or_default().record(report),
+            None => self.record(report),
+        }
+    }
+
+    /// Returns the full names of the tests, apart from the unreliable ones.
+    pub fn names(&self) -> Vec<String> {
+        self.tests
+            .keys()
+            .chain(&self.unrecordable)
+            .map(TestId::full_name)
+            .collect()
+    }
+
+    fn record(&mut self, report: &TestReport) {
         let context = report
             .case
             .as_ref()

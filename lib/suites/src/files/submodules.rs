@@ -1,0 +1,117 @@
+//! Reads the submodules of the repository around a project.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::case::normalize;
+use flotilla_messages::shell_words;
+use flotilla_os::{PathExt, is_repository, repository_of};
+
+use super::binary::ListingCommand;
+use crate::kit::options::ListingContext;
+
+/// The command that checks out a submodule's pinned commit. Without `--checkout`, git skips a
+/// submodule with `update = none`, such as quickjs-ng's.
+pub const UPDATE_SUBMODULE: &str = "submodule update --init --checkout";
+
+/// An entry of a `.gitmodules` file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Submodule {
+    /// The absolute path of its directory.
+    pub path: PathBuf,
+    /// The address of its repository.
+    pub url: String,
+}
+
+impl Submodule {
+    /// Whether its directory is empty or absent.
+    pub fn is_empty(&self) -> bool {
+        !self
+            .path
+            .read_dir()
+            .is_ok_and(|mut entries| entries.next().is_some())
+    }
+
+    /// Whether the repository has this submodule, but has not checked it out. Git must confirm that,
+    /// because `.gitmodules` may be outdated, or part of an archive.
+    pub(crate) fn is_missing(&self, listings: &ListingContext) -> bool {
+        if !self.is_empty() {
+            return false;
+        }
+        let command = ListingCommand {
+            argv: vec![
+                "git".into(),
+                "-C".into(),
+                self.path.clone().into(),
+                "ls-files".into(),
+                "--stage".into(),
+            ],
+            env: BTreeMap::new(),
+            unset: Vec::new(),
+        };
+        let output = command.output(listings, 1 << 16);
+        output.is_ok_and(|output| output.stdout.starts_with(b"160000 "))
+    }
+
+    /// Returns the git command that applies `action` to the submodule, for a shell in `dir`.
+    pub fn command(&self, action: &str, dir: &Path) -> String {
+        match self.path.parent().and_then(repository_of) {
+            Some(top) if repository_of(dir) != Some(top) => {
+                format!(
+                    "git -C {} {action} {}",
+                    word(top, dir),
+                    word(&self.path, top)
+                )
+            }
+            _ => format!("git {action} {}", word(&self.path, dir)),
+        }
+    }
+}
+
+/// Quotes a path for a shell in `dir`.
+fn word(path: &Path, dir: &Path) -> String {
+    String::from_utf8_lossy(&shell_words::word(path.strip_prefix(dir).unwrap_or(path))).into_owned()
+}
+
+/// Returns the submodules of the repository that contains `root`, and of those submodules. Outside a
+/// repository, `root` may still have the file.
+pub fn submodules(root: &Path) -> Vec<Submodule> {
+    let top = repository_of(root).unwrap_or(root);
+    let text = flotilla_os::read(&top.join(".gitmodules")).unwrap_or_default();
+    let mut found = Vec::new();
+    for section in String::from_utf8_lossy(&text).split("[submodule") {
+        let Some(name) = value(section, "path") else {
+            continue;
+        };
+        let path = normalize(&top.join(name));
+        // Only descend, or a path with `..` or a link could lead back here.
+        let is_below =
+            path != top && path.starts_with(top) && path.real_path().is_ok_and(|real| real == path);
+        if is_below && is_repository(&path) {
+            found.extend(submodules(&path));
+        }
+        found.push(Submodule {
+            path,
+            url: value(section, "url").unwrap_or_default().into(),
+        });
+    }
+    found
+}
+
+fn value<'a>(section: &'a str, key: &str) -> Option<&'a str> {
+    let mut pairs = section.lines().filter_map(|line| line.split_once('='));
+    let (_, value) = pairs.find(|(name, _)| name.trim() == key)?;
+    Some(value.trim().trim_matches('"'))
+}
+
+/// Returns the command that fetches the repository at `url` into `dir`, for a shell in `root`.
+pub fn fetch_command(root: &Path, dir: &Path, url: &str) -> String {
+    let dir = root.join(dir);
+    match submodules(root)
+        .iter()
+        .find(|submodule| submodule.path == dir)
+    {
+        Some(submodule) => submodule.command(UPDATE_SUBMODULE, root),
+        None => format!("git clone --depth 1 {url} {}", word(&dir, root)),
+    }
+}

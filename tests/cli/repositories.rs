@@ -1,0 +1,211 @@
+//! Worktrees, submodules and monorepos: the right project is tested, whole, and no line is lost.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, chown, symlink};
+
+use support::runs::text;
+use support::{Fixture, Ran, runner_path, says};
+
+const SUITE: &str = "files = '**/*.sh'\ncommand = 'sh {file}'\n";
+const PASSES: &str = "/*---\ndescription: a test\n---*/\n";
+
+fn run_in(tree: &Fixture, dir: &str, words: &str) -> Ran {
+    let mut command = tree.in_environment(runner_path());
+    command
+        .args(words.split_whitespace())
+        .current_dir(tree.path(dir));
+    Ran(command.output().unwrap())
+}
+
+#[track_caller]
+fn passes_without_warning(ran: &Ran) {
+    says(ran, 0, &[]);
+    assert!(!ran.all().contains("submodule"), "{}", ran.all());
+}
+
+fn add_submodule(tree: &Fixture, upstream: &Fixture, path: &str) {
+    let url = upstream.root().display().to_string();
+    tree.git(&[
+        "-c",
+        "protocol.file.allow=always",
+        "submodule",
+        "add",
+        &url,
+        path,
+    ]);
+    tree.commit("add a submodule");
+}
+
+/// Returns a monorepo with a project in `engine`, and a test262 submodule at `path`. The last commit of
+/// test262 adds the failing test `new`.
+fn with_test262(path: &str) -> Fixture {
+    let upstream = Fixture::empty();
+    support::copy(
+        &support::test262::checkout().path("harness"),
+        &upstream.path("harness"),
+    );
+    upstream.file("test/a/old.js", PASSES);
+    upstream.init_repository();
+    upstream.file("test/a/new.js", format!("{PASSES}throw 1"));
+    upstream.commit("new");
+    let tree = Fixture::empty();
+    tree.file("engine/runner.toml", format!("test262 = '../{path}'"));
+    tree.file("engine/test/own/suite.toml", SUITE);
+    tree.file("engine/test/own/a.sh", "");
+    tree.init_repository();
+    add_submodule(&tree, &upstream, path);
+    tree
+}
+
+#[test]
+fn a_stale_submodule_is_a_warning_and_refuses_updates() {
+    for path in ["engine/test262", "shared/test262"] {
+        let tree = with_test262(path);
+        passes_without_warning(&run_in(&tree, "engine", "--write-expectations"));
+        let list = text(&tree, "engine/known-failures.txt");
+        assert!(list.contains("a/new FAIL"));
+
+        tree.git_in(&tree.path(path), &["checkout", "HEAD~"]);
+        passes_without_warning(&run_in(&tree, "engine", "own --write-expectations"));
+        let messages = [
+            "not at its pinned commit",
+            "update --init --checkout",
+            "git add",
+        ];
+        says(&run_in(&tree, "engine", ""), 0, &messages);
+        for words in ["runs replay --write-expectations", "--write-expectations"] {
+            says(&run_in(&tree, "engine", words), 5, &messages);
+            assert_eq!(text(&tree, "engine/known-failures.txt"), list);
+        }
+        tree.git(&["add", path]);
+        says(
+            &run_in(&tree, "engine", "--write-expectations"),
+            0,
+            &["1 removed"],
+        );
+    }
+}
+
+#[test]
+fn changed_sees_an_edit_a_roll_and_a_new_submodule() {
+    for path in ["engine/test262", "shared/test262"] {
+        let tree = with_test262(path);
+        let changed = |revision: &str| {
+            let listing = run_in(&tree, "engine", &format!("list -E changed({revision})")).stdout();
+            ["a/old", "a/new"].map(|test| listing.contains(test))
+        };
+        assert_eq!(changed("HEAD~"), [true, true]);
+        for commit in ["HEAD~", "-"] {
+            tree.git_in(&tree.path(path), &["checkout", commit]);
+            tree.commit("roll");
+        }
+        assert_eq!(changed("HEAD~"), [false, true]);
+        tree.file(&format!("{path}/test/a/old.js"), format!("{PASSES}1"));
+        assert_eq!(changed("HEAD"), [true, false]);
+    }
+}
+
+#[test]
+fn an_empty_submodule_never_makes_a_run_silently_smaller() {
+    let upstream = Fixture::empty();
+    upstream.file("bad.sh", "false");
+    upstream.init_repository();
+    let tree = Fixture::empty();
+    tree.file("engine/test/s/suite.toml", SUITE);
+    tree.file("engine/test/s/a.sh", "");
+    tree.file("engine/known-failures.txt", "s/spec/bad FAIL\n");
+    tree.init_repository();
+    for path in ["engine/test/s/spec", "engine/test/whole", "engine/zlib"] {
+        add_submodule(&tree, &upstream, path);
+    }
+    passes_without_warning(&run_in(&tree, "engine", ""));
+
+    tree.git(&["submodule", "deinit", "--all"]);
+    for words in ["", "s", "s/spec/bad", "--write-expectations"] {
+        says(
+            &run_in(&tree, "engine", words),
+            5,
+            &["update --init --checkout test/s/spec"],
+        );
+    }
+    passes_without_warning(&run_in(&tree, "engine", "s/a"));
+    tree.file(
+        "engine/test/s/suite.toml",
+        format!("{SUITE}exclude = 'spec/**'"),
+    );
+    let updated = run_in(&tree, "engine", "--write-expectations");
+    says(
+        &updated,
+        0,
+        &["warning: the submodule test/whole", "0 removed"],
+    );
+    assert!(!updated.all().contains("zlib"));
+}
+
+#[test]
+fn the_search_for_the_root_leaves_a_submodule_but_not_a_worktree() {
+    let tree = with_test262("engine/test262");
+    says(
+        &run_in(&tree, "engine/test262/test", "own"),
+        0,
+        &["1 passed"],
+    );
+    tree.git(&["worktree", "add", "engine/.worktrees/other"]);
+    says(
+        &run_in(&tree, "engine/.worktrees/other", "own"),
+        2,
+        &["no checkout"],
+    );
+}
+
+#[test]
+fn a_test_root_belongs_to_the_project_that_names_it() {
+    let tree = Fixture::empty();
+    tree.file(
+        "runner.toml",
+        "shell = '/bin/false'\ntest-root = 'engine/tests'",
+    );
+    for dir in ["engine", "other"] {
+        tree.file(&format!("{dir}/tests/s/suite.toml"), "files = '*.js'");
+        tree.file(&format!("{dir}/tests/s/a.js"), "");
+    }
+    says(&run_in(&tree, "engine/tests/s", ""), 1, &["/bin/false"]);
+    says(&run_in(&tree, "other", ""), 0, &["built-in shell"]);
+}
+
+#[test]
+fn test262_may_be_a_link_to_a_shared_checkout() {
+    let shared = with_test262("test262");
+    let tree = Fixture::empty();
+    tree.file("runner.toml", "test262 = 'test262'");
+    symlink(shared.path("test262"), tree.path("test262")).unwrap();
+    passes_without_warning(&run_in(&tree, "", "test262/test/a/old.js"));
+    says(&run_in(&tree, "", ""), 1, &["a/new"]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn another_users_files_in_a_shared_directory_are_not_used() {
+    let tree = Fixture::empty();
+    tree.file("mine/s/suite.toml", "files = '*.sh'");
+    tree.file("mine/s/a.sh", "false");
+    for (file, content, shell, code) in [
+        ("sh", "#!/bin/true", "sh", 1),
+        ("myjs", "#!/bin/true", "myjs", 5),
+        ("known-failures.txt", "s/a FAIL", "sh", 5),
+    ] {
+        let file = format!("shared/{file}");
+        tree.program(&file, content);
+        fs::set_permissions(tree.path("shared"), fs::Permissions::from_mode(0o1777)).unwrap();
+        chown(tree.path(&file), Some(61_003), None).unwrap();
+        says(
+            &run_in(
+                &tree,
+                "shared",
+                &format!("--test-root ../mine --shell {shell}"),
+            ),
+            code,
+            &[],
+        );
+    }
+}
