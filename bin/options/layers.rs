@@ -62,6 +62,7 @@ fn apply_rules(options: &[Item], section: &str, upper: &mut Table, lower: &mut [
                     .last();
                 values.splice(..0, before.unwrap_or_default());
             }
+            Some(Value::Array(values)) if values.is_empty() => {}
             Some(_) => {
                 for layer in below {
                     layer.retain(|key, _| !clears.contains(&key));

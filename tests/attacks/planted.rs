@@ -134,12 +134,11 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
     symlink(&victim, tree.path("link.xml")).unwrap();
     let upwards = format!("../{}/.bashrc", home.path().file_name().unwrap().display());
     let absolute = victim.to_str().unwrap();
-    // V8's names for the keys are no way around the rule. The error has the usual name.
-    for (key, path, named) in [
-        ("junit", absolute, "junit"),
-        ("junit", &upwards, "junit"),
-        ("json-test-results", "dir/.bashrc", "json-report"),
-        ("junitout", "link.xml", "junit"),
+    for (key, path) in [
+        ("junit", absolute),
+        ("junit", &upwards),
+        ("json-report", "dir/.bashrc"),
+        ("junit", "link.xml"),
     ] {
         for file in [
             format!("{key} = '{path}'\n[profile.ci]"),
@@ -149,11 +148,11 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
             says(
                 &inside(&tree, &["--profile=ci"]),
                 2,
-                &[&format!("{named} must stay below the root")],
+                &[&format!("{key} must stay below the root")],
             );
         }
     }
-    tree.file("runner.toml", "json-test-results = 'results.json'");
+    tree.file("runner.toml", "json-report = 'results.json'");
     says(&inside(&tree, &[]), 0, &[]);
     assert!(tree.path("results.json").is_file());
     assert_eq!(fs::read_to_string(victim).unwrap(), "mine");

@@ -479,7 +479,7 @@ fn the_report_of_a_sanitizer_is_shown_although_the_expected_file_is_missing() {
 #[test]
 fn no_report_of_an_earlier_run_survives_a_wrong_option_or_a_kill_while_tests_are_listed() {
     let tree = scripts("", &[("a", "")]);
-    tree.file("runner.toml", "junitout = 'junit.xml'\n");
+    tree.file("runner.toml", "junit = 'junit.xml'\n");
     let is_green =
         || fs::read_to_string(tree.path("junit.xml")).is_ok_and(|it| it.contains(r#"errors="0""#));
     let run = |args: &[&str]| {

@@ -45,7 +45,7 @@ fn files_that_only_define_tests_get_pytest() {
     says(
         &tree.subcommand(&["init"]),
         0,
-        &["python3 -m pytest {file}"],
+        &["python3 -m pytest {flags} {file}"],
     );
 }
 

@@ -15,7 +15,7 @@ fn project(tests: &[(&str, &str)]) -> Fixture {
     let tree = Fixture::empty();
     tree.file(
         "runner.toml",
-        "expectations = ['known.txt']\nno-network = true",
+        "expectations = ['known.txt']\nnetwork = false",
     );
     tree.file("known.txt", "");
     tree.file("test/s/suite.toml", "kind = 'files'\nfiles = '*.js'");
@@ -318,7 +318,7 @@ fn shell_project(settings: &str) -> Fixture {
     let tree = Fixture::empty();
     tree.file(
         "runner.toml",
-        "no-network = true\nvariant-flags.jit = ['--jit']",
+        "network = false\nvariant-flags.jit = ['--jit']",
     );
     let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file} {flags}'\nvariants = true\n";
     tree.file("test/s/suite.toml", [suite, settings].concat());
@@ -346,7 +346,7 @@ fn with_several_lists_the_hints_name_the_one_to_update() {
     let tree = shell_project("");
     tree.file(
         "runner.toml",
-        "no-network = true\nexpectations = ['debug.txt', 'arm.txt']",
+        "network = false\nexpectations = ['debug.txt', 'arm.txt']",
     );
     tree.file("known-failures.txt", "s/b FAIL\n");
     tree.file("debug.txt", "s/a FAIL\n");

@@ -46,6 +46,7 @@ mod runs;
 mod sabotage;
 mod selection;
 mod services;
+mod settings_take_effect;
 mod shell;
 mod stacks;
 mod stop;

@@ -1,7 +1,5 @@
 //! A suite behaves the same regardless of the tree's layout and of which other suites run with it.
 
-use flotilla_options::keys;
-use flotilla_suites::{NodeOptions, Test262Options, V8Options};
 use serde_json::Value;
 use support::{Fixture, says};
 
@@ -23,7 +21,7 @@ const OPTION_SETS: [&str; 10] = [
 
 /// Adds the files of all three suites to a tree. Options, or the name of a directory, then make
 /// each of them count.
-fn add_suites(tree: &Fixture) {
+pub fn add_suites(tree: &Fixture) {
     let suite = "kind = 'files'\nfiles = '*.js'\ncommand = '{shell} {flags} {file}'\n\
         [[expect]]\ntests = 'slow'\noutcomes = 'SLOW'\n\
         [[expect]]\ntests = 'odd'\nwhen = 'mode == debug or arch == arm64'\noutcomes = 'SKIP'";
@@ -185,93 +183,6 @@ fn a_condition_of_v8_is_an_error_in_a_plain_project() {
         5,
         &["test/own/suite.toml:5", "is_clang", names],
     );
-}
-
-/// Returns an option with a value that is not its default.
-fn typed(key: &str) -> Vec<String> {
-    let value = match key {
-        "sancov-dir" => "=/",
-        "flaky-tests" => "=skip",
-        "skip-tests" => "=test-a",
-        "node-args" | "build-type" => "=fips",
-        "special-command" => "=nice@",
-        "features" => "=+Temporal",
-        _ => "",
-    };
-    vec![format!("--{key}{value}")]
-}
-
-/// The options whose effect does not show in every listing. Each has tests of its own.
-const NOT_IN_LISTINGS: &[&str] = &[
-    // These change how tests run.
-    "abort-on-timeout",
-    "isolate-network",
-    "no-warm",
-    "warm",
-    // These need a history, or marks and conditions in the suite's expectations.
-    "flaky-tests",
-    "build-type",
-    "dont-skip-slow-simulator-tests",
-];
-
-#[test]
-fn each_option_of_one_kind_of_suite_has_an_effect_or_is_rejected_or_reported() {
-    let v8 = Fixture::with(&[("a", "// Files: test/mjsunit/a.js")]);
-    let node = Fixture::node(&[
-        ("parallel/test-a.js", ""),
-        ("parallel/test-b.js", ""),
-        (
-            "parallel/parallel.status",
-            "prefix parallel\ntest-b: PASS,FLAKY\n[$type==fips]\ntest-a: SKIP\n",
-        ),
-    ]);
-    let plain = Fixture::empty();
-    let groups = [
-        keys::<V8Options>(),
-        keys::<NodeOptions>(),
-        keys::<Test262Options>(),
-    ];
-    let mut silent = Vec::new();
-    for (layout, tree, selection) in [
-        ("V8", &v8, "mjsunit"),
-        ("V8", &v8, "test262 --test262=262"),
-        ("Node", &node, "parallel"),
-        ("Node", &node, "test262 --test262=262"),
-        ("plain", &plain, "test262 --test262=262"),
-        ("plain", &plain, "wpt --wpt=web"),
-    ] {
-        add_suites(tree);
-        tree.file("262/features.txt", "Temporal\n");
-        let list = |further: Vec<String>| {
-            let mut words = vec!["list", "--json", "--random-seed=1"];
-            words.extend(selection.split(' '));
-            words.extend(further.iter().map(String::as_str));
-            tree.subcommand(&words)
-        };
-        let usual = list(Vec::new());
-        assert_eq!(usual.code(), Some(0), "{}", usual.all());
-        for key in groups.concat() {
-            let ran = list(typed(&key));
-            let has_effect = ran.code() != Some(0) || ran.stdout() != usual.stdout();
-            let warnings = [
-                format!("--{key} has no effect"),
-                format!("has a v8_build_config.json: {}", key.replace('-', "_")),
-            ];
-            let is_reported = warnings.iter().any(|text| ran.stderr().contains(text));
-            let is_foreign = groups[0].contains(&key) && layout != "V8"
-                || groups[1].contains(&key) && layout != "Node";
-            assert!(is_reported || !is_foreign, "{layout} {selection} --{key}");
-            assert!(
-                !(has_effect && is_reported),
-                "{layout} {selection} --{key}: {}",
-                ran.all()
-            );
-            if !has_effect && !is_reported && !NOT_IN_LISTINGS.contains(&key.as_str()) {
-                silent.push(format!("{layout} {selection} --{key}"));
-            }
-        }
-    }
-    assert_eq!(silent, [""; 0]);
 }
 
 #[test]

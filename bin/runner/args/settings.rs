@@ -79,14 +79,8 @@ options! {
     }
 }
 
-/// V8's names for settings, paired with ours. Keys are renamed before anything else inspects a
-/// layer.
-pub const ALIASES: [(&str, &str); 4] = [
-    ("exit-after-n-failures", "max-fail"),
-    ("rerun-failures-count", "retries"),
-    ("json-test-results", "json-report"),
-    ("junitout", "junit"),
-];
+/// The keys for which `false` means the option `--no-KEY`.
+pub const NEGATABLE: [&str; 3] = ["network", "quiet", "warm"];
 
 /// A file's profiles: settings that only apply when selected with `--profile`.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]

@@ -71,7 +71,7 @@ impl TestFolder {
             name, extension, ..
         } = self;
         let program = match INTERPRETERS.iter().find(|(known, _)| known == extension) {
-            _ if has_shell => "{shell} {flags}",
+            _ if has_shell => "{shell}",
             Some((_, program)) => program,
             None => "YOUR-PROGRAM",
         };
@@ -83,7 +83,7 @@ impl TestFolder {
             };
         format!(
             "\nTo run the files in {name}, save this as {name}/suite.toml:\n\n  \
-             files = \"**/{files}.{extension}\"\n  command = \"{program}{option} {{file}}\"\n\n\
+             files = \"**/{files}.{extension}\"\n  command = \"{program}{option} {{flags}} {{file}}\"\n\n\
              Only the files that match are run; 'runner --list' shows them.\n\
              Each file must exit with an error when it fails. Files for pytest, mocha and the\n\
              like need that framework's command, or they may pass without testing anything.\n"

@@ -15,7 +15,7 @@ use toml::{Table, Value};
 
 use super::keys::ValidKeys;
 use crate::options::{ConfigError, parse};
-use crate::runner::args::settings::{ALIASES, Settings};
+use crate::runner::args::settings::Settings;
 
 /// The maximum size of the file in bytes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -96,11 +96,6 @@ impl ConfigFile {
             for key in ["expectations", "skip-list", "gtest", "inputs"] {
                 if let Some(path @ Value::String(_)) = layer.get_mut(key) {
                     *path = Value::Array(vec![path.clone()]);
-                }
-            }
-            for (alias, key) in ALIASES {
-                if let Some(value) = layer.remove(alias) {
-                    layer.insert(key.into(), value);
                 }
             }
         }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use clap::CommandFactory;
 use flotilla_options::{Declared, Declares, in_files, keys};
 use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -13,7 +14,7 @@ use toml::{Table, Value};
 
 use crate::options::hint_for;
 use crate::runner::args::Args;
-use crate::runner::args::settings::{ALIASES, Settings};
+use crate::runner::args::settings::{NEGATABLE, Settings};
 
 /// A file or profile in which every key is known and has a valid value.
 pub struct ValidKeys;
@@ -59,10 +60,12 @@ impl TryFrom<String> for Key {
 
     fn try_from(key: String) -> Result<Self, String> {
         let mut known = Vec::from_iter(in_files(Settings::OPTIONS).iter().map(Declared::key));
-        known.extend(ALIASES.map(|(alias, _)| alias.to_owned()));
         known.push("profile".into());
         if known.contains(&key) {
             return Ok(Self(key));
+        }
+        if let Some((name, value)) = setting_for_option(&key) {
+            return Err(format!("`{key}` is not a key; write `{name} = {value}`"));
         }
         if keys::<Args>().contains(&key) {
             return Err(format!(
@@ -72,6 +75,23 @@ impl TryFrom<String> for Key {
         let meant = if key == "engine" { "shell" } else { &key };
         Err(format!("unknown field `{key}`{}", hint_for(meant, &known)))
     }
+}
+
+/// Returns the key and the value to write for an option that is a negation or an alias.
+pub fn setting_for_option(option: &str) -> Option<(String, &'static str)> {
+    if let Some(key) = option
+        .strip_prefix("no-")
+        .filter(|key| NEGATABLE.contains(key))
+    {
+        return Some((key.into(), "false"));
+    }
+    let command = Args::command();
+    let has_alias = |arg: &&clap::Arg| arg.get_all_aliases().unwrap_or_default().contains(&option);
+    let name = command.get_arguments().find(has_alias)?.get_long()?;
+    let is_key = in_files(Settings::OPTIONS)
+        .iter()
+        .any(|known| known.key() == name);
+    is_key.then(|| (name.into(), "..."))
 }
 
 impl<'de> DeserializeSeed<'de> for Key {

@@ -20,7 +20,7 @@ use toml::{Table, Value};
 
 pub use self::file::{ConfigFile, other_owner_of_path};
 use self::file::{TreePermissions, without_values};
-use super::args::settings::{ALIASES, Settings};
+use super::args::settings::{NEGATABLE, Settings};
 use crate::options::{
     ConfigError, EntrySpelling, Section, environment, hint_for, merge_layers, upper,
 };
@@ -65,6 +65,10 @@ pub struct RunnerConfig {
     pub settings: Settings,
     /// The settings without the command line applied.
     pub configured: Settings,
+    /// The keys that the selected profile or the environment sets.
+    pub profile_keys: Vec<String>,
+    /// Whether `network = false` disables the `[launch]` or `[remote]` of a higher layer.
+    pub disables_executors: bool,
     /// One warning per ignored environment variable.
     pub warnings: Vec<String>,
 }
@@ -96,16 +100,30 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let (variables, warnings) = variable_layers(sources.variables)?;
     // Settings are text, and many of them are relative to the root.
     text("root", sources.root.into())?;
-    let mut layers = if sources.reads_files {
+    let [general, mut specific] = if sources.reads_files {
         file_layers(sources, profile.as_deref())?
     } else {
-        Vec::new()
+        Default::default()
     };
-    layers.extend(layers_above(&variables, &sources.options)?);
+    specific.push(environment_layer(variables)?);
+    let mut layers = [general, specific.clone()].concat();
+    let configured = merged(layers.clone(), sources.root)?;
+    let disables_executors = configured.machines.no_network && has_executors_above_network(&layers);
+    layers.push(layer_of(
+        &resolve_from_cwd(sources.options.clone())?,
+        is_given,
+    )?);
+
+    let mut profile_keys = flotilla_options::keys::<Settings>();
+    profile_keys.retain(|key| {
+        let value = specific.iter().rev().find_map(|layer| value_in(layer, key));
+        value.is_some_and(|value| is_given(key, value))
+    });
     Ok(RunnerConfig {
-        // The command line is the last layer.
-        configured: merged(layers[..layers.len() - 1].to_vec(), sources.root)?,
         settings: merged(layers, sources.root)?,
+        configured,
+        profile_keys,
+        disables_executors,
         warnings,
     })
 }
@@ -123,33 +141,51 @@ fn variable_layers(
         });
     }
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
-    let variables = variables.iter().cloned().map(without_alias);
-    environment(SECTIONS, foreign, variables, check).map_err(without_values)
+    environment(SECTIONS, foreign, variables.iter().cloned(), check)
+        .map_err(without_values)
+        .map_err(with_setting_hint)
 }
 
-/// Returns the environment layers, followed by the command-line layer.
-fn layers_above(variables: &[Table], options: &Settings) -> Result<Vec<Table>, ConfigError> {
-    let mut above = Vec::new();
-    for layer in variables {
-        // Cannot fail: `check` has already validated the layer.
-        let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else {
-            continue;
-        };
-        let given = |key: &str, _: &Value| {
-            layer
-                .get(SECTION)
-                .is_some_and(|keys| keys.get(key).is_some())
-        };
-        above.push(layer_of(&resolve_from_cwd(runner)?, given)?);
-    }
-    above.push(layer_of(&resolve_from_cwd(options.clone())?, is_given)?);
-    Ok(above)
+/// Combines the variables into one layer, so that none of them clears another.
+fn environment_layer(variables: Vec<Table>) -> Result<Table, ConfigError> {
+    let layer: Table = merge_layers(&[], variables.clone())?;
+    let Sections { runner } = merge_layers(&[], variables)?;
+    layer_of(&resolve_from_cwd(runner)?, |key, _| {
+        value_in(&layer, key).is_some()
+    })
+}
+
+fn value_in<'a>(layer: &'a Table, key: &str) -> Option<&'a Value> {
+    layer.get(SECTION)?.get(key)
+}
+
+/// Whether `[launch]` or `[remote]` is in a layer above the last one that sets `network`.
+fn has_executors_above_network(layers: &[Table]) -> bool {
+    let mut above = layers
+        .iter()
+        .rev()
+        .take_while(|layer| value_in(layer, "network").is_none());
+    above.any(|layer| {
+        value_in(layer, "launch")
+            .or(value_in(layer, "remote"))
+            .is_some()
+    })
 }
 
 /// Merges layers, lowest precedence first, and resolves the programs and files that a `runner.toml`
 /// specifies. Paths from the command line and the environment are already absolute.
 fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> {
     drop_remote_of_other_servers(&mut layers);
+    for settings in layers
+        .iter_mut()
+        .filter_map(|layer| layer.get_mut(SECTION)?.as_table_mut())
+    {
+        for key in NEGATABLE {
+            if settings.get(key) == Some(&Value::Boolean(false)) {
+                settings.insert(format!("no-{key}"), true.into());
+            }
+        }
+    }
     let Sections {
         runner: mut settings,
     } = merge_layers(SECTIONS, layers)?;
@@ -172,14 +208,17 @@ fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> 
     Ok(settings)
 }
 
-/// Renames a variable that uses an alias to its setting's canonical name.
-fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
-    let variable = |key: &str| format!("{VARIABLE_PREFIX}__{}", upper(key));
-    let renaming = ALIASES.iter().find(|(alias, _)| name == *variable(alias));
-    (
-        renaming.map_or(name, |(_, key)| variable(key).into()),
-        value,
-    )
+/// Corrects the hint for a variable that is named after a negation or an alias. The nearest name may
+/// mean the opposite.
+fn with_setting_hint(mut error: ConfigError) -> ConfigError {
+    if let ConfigError::UnknownVariable { name, hint } = &mut error
+        && let Some((_, option)) = name.split_once("__")
+        && let Some((key, value)) =
+            keys::setting_for_option(&option.to_lowercase().replace('_', "-"))
+    {
+        *hint = format!("; set {VARIABLE_PREFIX}__{}={value}", upper(&key));
+    }
+    error
 }
 
 /// Returns the canonical `test-root`, `test262` and `wpt` of a project's `runner.toml`, unless that
@@ -209,9 +248,12 @@ fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
     }
 }
 
-/// Returns the file layers, lowest precedence first: the user's settings, the project's, then their
-/// profiles in the same order.
-fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table>, ConfigError> {
+/// Returns the layers of the files' top-level keys, and those of the profile. In each, the user's
+/// comes before the project's.
+fn file_layers(
+    sources: &Sources<'_>,
+    profile: Option<&str>,
+) -> Result<[Vec<Table>; 2], ConfigError> {
     let mut user = match sources.user_dir {
         Some(dir) => ConfigFile::read(dir.join(SETTINGS_FILE), Some("--no-config ignores it"))?,
         None => None,
@@ -282,8 +324,7 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
             hint,
         });
     }
-    layers.append(&mut of_profile);
-    Ok(layers)
+    Ok([layers, of_profile])
 }
 
 /// Suggests the closest profile name, or else lists all profiles.
@@ -529,18 +570,57 @@ mod tests {
             let settings = settings(file, &[], words);
             (settings.machines.network, settings.machines.no_network)
         };
-        assert_eq!(
-            network("no-network = true\n", &["--network"]),
-            (true, false)
-        );
-        assert_eq!(
-            network("no-network = true\n", &["--peer=a"]),
-            (false, false)
-        );
+        assert_eq!(network("network = false\n", &["--network"]), (true, false));
+        assert_eq!(network("network = false\n", &["--peer=a"]), (false, false));
         assert_eq!(
             network("network = true\n", &["--no-network"]),
             (false, true)
         );
+    }
+
+    #[test]
+    fn only_a_higher_layer_overrides_a_disabled_network() {
+        let peer = ("FLOTILLA_RUNNER__PEER", "a");
+        let off = ("FLOTILLA_RUNNER__NETWORK", "false");
+        for (file, variables, is_off) in [
+            ("network = false\npeer = ['a']\n[profile.p]", &[][..], true),
+            ("network = false\n[profile.p]\npeer = []", &[], true),
+            ("network = true\n[profile.p]\nnetwork = false", &[], true),
+            ("[profile.p]", &[off, peer], true),
+            ("network = false\n[profile.p]\nnetwork = true", &[], false),
+            ("[profile.p]\nnetwork = false", &[peer], false),
+        ] {
+            let machines = settings(file, variables, &["--profile=p"]).machines;
+            assert_eq!(machines.no_network, is_off, "{file}");
+        }
+    }
+
+    #[test]
+    fn variables_keep_the_headers_of_their_own_server() {
+        let variables = [
+            ("FLOTILLA_RUNNER__REMOTE__HEADERS__KEY", "new"),
+            ("FLOTILLA_RUNNER__REMOTE__URL", "grpcs://b"),
+        ];
+        let file = "remote = { url = 'grpcs://a', headers.other = 'old' }";
+        let remote = settings(file, &variables, &[]).remote.unwrap();
+        let remote = Table::try_from(remote).unwrap();
+        assert_eq!(remote["headers"].to_string(), r#"{ key = "new" }"#);
+    }
+
+    #[test]
+    fn a_negation_or_an_alias_is_refused_with_its_key() {
+        for (file, advice) in [
+            ("no-warm = true", "`warm = false`"),
+            ("junitout = 'a'", "`junit = "),
+        ] {
+            let error = loaded(file, &[], &[]).unwrap_err();
+            assert!(
+                error.contains("line 1") && error.contains(advice),
+                "{error}"
+            );
+        }
+        let error = loaded("", &[("FLOTILLA_RUNNER__NO_NETWORK", "true")], &[]).unwrap_err();
+        assert!(error.ends_with("FLOTILLA_RUNNER__NETWORK=false"), "{error}");
     }
 
     #[test]

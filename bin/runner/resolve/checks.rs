@@ -100,6 +100,17 @@ pub fn names_as_text(
 fn conflict(given: &ResolveInputs<'_>, request: &Request) -> Option<&'static str> {
     let ResolveInputs { args, mode, .. } = *given;
     let outputs = &request.outputs;
+    if request
+        .machines
+        .env
+        .iter()
+        .any(|name| name.contains(['=', '*']))
+    {
+        // The value may be a secret.
+        return Some(
+            "--env and the key `env` take only names, without values or patterns\nhelp: to set a variable on all machines: NAME=VALUE runner --env NAME",
+        );
+    }
     if *mode == Mode::Watch
         && let Some(list) = &args.test_list
         && list.metadata().is_ok_and(|found| !found.is_file())

@@ -14,7 +14,7 @@ use flotilla_run::request::{
 };
 use flotilla_suites::expectations::{KNOWN_FAILURES, may_be_plain_list};
 use flotilla_suites::{
-    Filter, Layout, NodeOptions, Repeats, SelectOptions, Shard, SuiteOptions, V8Options,
+    Filter, FlakyTests, Layout, NodeOptions, Repeats, SelectOptions, Shard, SuiteOptions, V8Options,
 };
 
 use super::error::ResolveError;
@@ -47,13 +47,19 @@ impl ResolveInputs<'_> {
             policy: self.policy(),
             machines: self.machines(layout),
             outputs: self.outputs(),
-            typed: Values::of(&self.args.settings)
-                .by_key()
-                .into_keys()
-                .collect(),
+            typed: self.typed_keys(),
+            profile_keys: Vec::new(),
             environment: self.environment.clone(),
             configured: None,
         }
+    }
+
+    fn typed_keys(&self) -> Vec<String> {
+        let mut keys = Vec::from_iter(Values::of(&self.args.settings).by_key().into_keys());
+        if self.args.exhaustive_variants {
+            keys.push("exhaustive-variants".into());
+        }
+        keys
     }
 
     fn subject(&self, layout: Layout) -> Subject {
@@ -260,6 +266,12 @@ impl ResolveInputs<'_> {
             // Without its retries, a flaky test would be recorded as a failure.
             policy.rerun_failures_max.get_or_insert(u64::MAX);
         }
+        let asks_for_retries =
+            args.settings.invocation.node.flaky_tests == Some(FlakyTests::KeepRetrying);
+        if policy.hunts_flaky_tests && !asks_for_retries {
+            // Configured retries would hide the failures that the user is looking for.
+            policy.retries = args.settings.policy.retries.or(Some(0));
+        }
         if args.no_sorting {
             policy.order = Some(Order::Listed);
         }
@@ -331,12 +343,16 @@ impl ResolveInputs<'_> {
             let jobs = self.environment.text("JOBS");
             machines.jobs = jobs.and_then(|jobs| jobs.parse().ok());
         }
+        let typed = &self.args.settings.machines;
+        if let (Some(jobs @ 1..), None) = (typed.jobs, typed.local_jobs) {
+            machines.local_jobs = machines.local_jobs.map(|configured| configured.min(jobs));
+        }
         // Record that the cache is off as an option, so that the printed command for rerunning a
         // rare failure bypasses it too.
         if self.runs_tests_again() && machines.remote.url.is_some() {
             machines.executors.remote_cache = machines.remote.cache;
         }
-        // An option that specifies a machine overrides `no-network` in a file.
+        // An option that specifies a machine overrides `network = false`.
         if self.specifies_machines() {
             machines.no_network = false;
         }

@@ -70,6 +70,7 @@ pub fn resolve(
     };
     let request = Request {
         configured: Some(Arc::new(without_options.request())),
+        profile_keys: config.profile_keys.clone(),
         ..given.request()
     };
 
@@ -83,7 +84,7 @@ pub fn resolve(
         });
     }
     if *mode != Mode::Inquiry {
-        notes::of_options(&given, &request)
+        notes::of_options(&config, &given, &request)
             .into_iter()
             .for_each(print_note);
     }

@@ -33,9 +33,19 @@ pub fn of_settings(config: &RunnerConfig, given: &ResolveInputs<'_>) -> Vec<Stri
 }
 
 /// Returns the notes about the run's options.
-pub fn of_options(given: &ResolveInputs<'_>, request: &Request) -> Vec<String> {
+pub fn of_options(
+    config: &RunnerConfig,
+    given: &ResolveInputs<'_>,
+    request: &Request,
+) -> Vec<String> {
     let args = given.args;
     let mut notes = of_executors(given, request);
+    if config.disables_executors
+        && request.machines.no_network
+        && !args.settings.machines.no_network
+    {
+        notes.push("warning: `network = false` also disables [launch] and [remote]; to use them, pass --network".into());
+    }
     notes.extend(args.inert.notes());
     if let Ok(Some(shard)) = given.shard_of_environment()
         && let (index, count @ 2..) = shard.id_and_count()

@@ -18,12 +18,13 @@ extra-flags = ['--of-file']
 [profile.ci]
 retries = 2
 junit = 'out/junit.xml'
-no-network = true
+network = false
 ";
 
 /// Command lines, with the names of their snapshots. An upper-case `NAME=VALUE` argument sets an
 /// environment variable.
-const COMMAND_LINES: [(&str, &str); 35] = [
+const COMMAND_LINES: [(&str, &str); 36] = [
+    ("jobs_cap_local_jobs", "FLOTILLA_RUNNER__LOCAL_JOBS=8 -j 2"),
     (
         "variants_in_a_variable",
         "FLOTILLA_RUNNER__VARIANTS=default FLOTILLA_RUNNER__ISOLATES=false",

@@ -188,7 +188,7 @@ fn a_commit_whose_engine_does_not_start_is_skipped() {
 #[test]
 fn a_report_that_the_settings_name_is_not_overwritten() {
     let tree = history(FAILS);
-    tree.file("runner.toml", "junitout = 'out/junit.xml'\n");
+    tree.file("runner.toml", "junit = 'out/junit.xml'\n");
     tree.commit("Add settings");
     tree.file("out/junit.xml", "mine");
     says(

@@ -100,7 +100,7 @@ fn a_run_that_cannot_begin_or_breaks_off_has_one_whole_log() {
 #[test]
 fn values_of_variables_are_in_no_event_record_or_log() {
     let tree = Fixture::with(&[("tells", "echo \"it is $TOKEN\"; exit 1")]);
-    let words = "--no-variants -p verbose --events=log --env TOKEN --env TYPED=hush-2 --extra-flags=--key=hush-1";
+    let words = "--no-variants -p verbose --events=log --env TOKEN --extra-flags=--key=hush-1";
     let variables = [
         ("TOKEN", "hush-1"),
         ("OTHER", "hush-3"),
@@ -115,12 +115,12 @@ fn values_of_variables_are_in_no_event_record_or_log() {
         assert!(!String::from_utf8_lossy(&bytes).contains("hush"), "{file}");
     }
     assert!(record(&tree).contains("\"OTHER\""));
-    let hidden = ran
-        .stdout()
-        .replace("hush-1", "${TOKEN}")
-        .replace("hush-2", "${TYPED}");
+    let hidden = ran.stdout().replace("hush-1", "${TOKEN}");
     let replayed = runner(&tree, "runs replay -p verbose", 1).stdout();
     assert_eq!(replayed.replace('\'', ""), hidden.replace('\'', ""));
+
+    let refused = runner(&tree, "--events=log --env TYPED=hush-2", 2);
+    assert!(!(refused.all() + &text(&tree, "log")).contains("hush"));
 }
 
 #[test]

@@ -75,7 +75,8 @@ fn a_report_compares_with_the_last_run_of_the_same_command() {
 #[test]
 fn markup_and_control_characters_stay_text_and_secrets_stay_out() {
     let tree = Fixture::with(&[("<!--<b>\x07", r"printf '</script>\033[2J\000\377'; false")]);
-    tree.run(&["--env", "TOKEN=open-sesame"]);
+    let mut command = tree.command(&["--env=TOKEN", "--extra-flags=--key=open-sesame"]);
+    command.env("TOKEN", "open-sesame").output().unwrap();
     let (data, _) = report(&tree, "");
     assert_eq!(
         data["evidence"]["0"][0]["stdout"],

@@ -489,7 +489,7 @@ fn the_score_page_names_its_date_its_engine_and_its_revision() {
     let tree = project(&[("url/a.any.js", HALF)]);
     tree.file(
         "runner.toml",
-        "wpt = '.'\nno-network = true\nhost = 'builtin'\nshell = './myjs'",
+        "wpt = '.'\nnetwork = false\nhost = 'builtin'\nshell = './myjs'",
     );
     tree.file("resources/testharness.js", support::wpt::HARNESS);
     let version = "[ \"$1\" = --version ] && echo 'myjs <1.2>' && exit";

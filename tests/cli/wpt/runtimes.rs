@@ -12,7 +12,7 @@ use super::build;
 fn runtime(first: &str, functions: &str) -> Fixture {
     let tree = project(&[("url/a.any.js", "test(() => {}, 'good');")]);
     let settings =
-        "wpt = 'wpt'\nshell = './myrt'\nhost = 'host.toml'\nno-network = true\nlist-timeout = 10";
+        "wpt = 'wpt'\nshell = './myrt'\nhost = 'host.toml'\nnetwork = false\nlist-timeout = 10";
     tree.file("runner.toml", settings);
     build(&tree, "myrt", first);
     let host = format!("extends = 'builtin'\n[wpt]\nfunctions = '{functions}'");

@@ -40,7 +40,7 @@ fn with_server(files: &[(&str, &str)]) -> Fixture {
     tree.file("wpt/tools/serve/serve.py", SERVER);
     tree.file(
         "runner.toml",
-        "wpt = 'wpt'\nshell = 'node'\nno-network = true\n",
+        "wpt = 'wpt'\nshell = 'node'\nnetwork = false\n",
     );
     tree
 }

@@ -739,8 +739,9 @@ fn an_engine_that_lacks_a_file_is_not_called_different() {
 
 #[test]
 fn env_takes_only_a_name() {
-    let ran = run(Project::new("", "").command("").arg("--env=MYJS_GC=1"));
-    says(&ran, 0, &["--env takes only names"]);
+    let ran = run(Project::new("", "").command("").arg("--env=MYJS_GC=canary"));
+    says(&ran, 2, &["NAME=VALUE runner --env NAME"]);
+    assert!(!ran.all().contains("canary"));
 }
 
 #[test]

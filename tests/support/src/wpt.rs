@@ -10,7 +10,7 @@ pub fn project(files: &[(&str, &str)]) -> Fixture {
     let tree = Fixture::empty();
     tree.file(
         "runner.toml",
-        "wpt = 'wpt'\nshell = 'builtin'\nno-network = true\n",
+        "wpt = 'wpt'\nshell = 'builtin'\nnetwork = false\n",
     );
     tree.file("wpt/resources/testharness.js", HARNESS);
     for (path, text) in files {

@@ -22,8 +22,6 @@ pub struct PeerEnvironment {
     pub local_only: Vec<String>,
     /// The names of the variables that seem to be for the engine, but are not sent.
     unsent: Vec<String>,
-    /// Whether `--env` was given an assignment or a pattern.
-    has_invalid_name: bool,
 }
 
 impl PeerEnvironment {
@@ -31,10 +29,7 @@ impl PeerEnvironment {
     pub fn new(NetworkNeeds { request, tree, .. }: &NetworkNeeds<'_>) -> Self {
         let prefix = variable_prefix(&tree.main_engine());
         let requested = &request.machines.env;
-        let mut sorted = Self {
-            has_invalid_name: requested.iter().any(|name| name.contains(['=', '*'])),
-            ..Self::default()
-        };
+        let mut sorted = Self::default();
         for (name, value) in environment::for_tests(request, tree.environment_rules()) {
             let (Ok(name), Ok(mut value)) = (name.into_string(), value.into_string()) else {
                 continue;
@@ -93,10 +88,6 @@ impl PeerEnvironment {
             warnings.push(format!(
                 "warning: {name} is not sent to other machines; if tests need it, pass it with --env"
             ));
-        }
-        if self.has_invalid_name {
-            warnings
-                .push("warning: --env takes only names; values and patterns are ignored".into());
         }
         warnings
     }

@@ -404,7 +404,8 @@ fn open(
             .shuffled(seed.unwrap_or_else(|| setup::random_seed().unsigned_abs() % SHUFFLE_SEEDS));
     }
     if request.outputs.prints_header() {
-        omitted::print_tree_notices(&products, selectors, &request.typed);
+        omitted::print_unused_options(&products, request);
+        omitted::print_tree_notices(&products, selectors);
     }
     Ok(Arc::new(products))
 }

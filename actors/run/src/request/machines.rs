@@ -48,9 +48,9 @@ option_group! {
         #[arg(long, overrides_with = "no_network")]
         pub network: bool [clears "no-network"],
 
-        /// Run all tests on this machine.
+        /// Run all tests on this machine, like `network = false` in runner.toml.
         #[arg(long, alias = "nonetwork", conflicts_with = "peer")]
-        pub no_network: bool [clears "network"],
+        pub no_network: bool [clears "network", command_line_only],
 
         /// Use this peer instead of choosing peers automatically: a name from `runner peers`, a host
         /// name or an address. It is used from the start of the run. The two machines must trust each

@@ -63,6 +63,8 @@ pub struct Request {
     /// The keys of the options given on the command line, so that the run can warn about those that
     /// no suite uses.
     pub typed: Vec<String>,
+    /// Likewise, the keys that the selected profile or the environment sets.
+    pub profile_keys: Vec<String>,
     /// The state of the calling process.
     pub environment: Environment,
     /// The request that the settings files and the environment produce without any command-line

@@ -50,7 +50,7 @@ option_group! {
         /// Print the usual output, even if an environment variable enables quiet mode (V8 15.6's
         /// runner has such variables).
         #[arg(long, hide = true)]
-        pub no_quiet: bool [clears "quiet"],
+        pub no_quiet: bool [clears "quiet", command_line_only],
 
         /// When to show a test's full output. By default, only the relevant part is shown, for up
         /// to 10 failures in a terminal or 100 in a log.
@@ -104,12 +104,10 @@ option_group! {
     pub struct ReportOptions {
         /// Write results to this file as JSON, in V8's format.
         #[arg(long, visible_alias = "json-test-results", value_name = "FILE")]
-        #[serde(alias = "json-test-results")]
         pub json_report: Option<PathBuf> [below_root],
 
         /// Write a JUnit XML report to this file.
         #[arg(long, visible_alias = "junitout", value_name = "FILE")]
-        #[serde(alias = "junitout")]
         pub junit: Option<PathBuf> [below_root],
 
         /// Name of the test suite in the JUnit report [default: the project's directory name,

@@ -24,7 +24,6 @@ option_group! {
         /// Stop the run after N failures; 0 means no limit [default: 100, or no limit for
         /// test262, WPT and Node.js].
         #[arg(long, visible_alias = "exit-after-n-failures", value_name = "N", help_heading = heading::EXECUTION)]
-        #[serde(alias = "exit-after-n-failures")]
         pub max_fail: Option<u64>,
 
         /// The order in which to start tests. Also applies to the output of --list [default:
@@ -50,7 +49,6 @@ option_group! {
         /// Rerun tests with unexpected results up to N times. Tests that pass on a retry are
         /// reported as flaky [default: 0].
         #[arg(long, visible_alias = "rerun-failures-count", value_name = "N", help_heading = heading::REPEATS)]
-        #[serde(alias = "rerun-failures-count")]
         pub retries: Option<u32>,
 
         /// Skip reruns if more than N tests fail [default: 100, or no limit with

@@ -44,6 +44,15 @@ pub struct Selection {
 }
 
 impl Selection {
+    /// Whether the user chose tests by name or with a filter.
+    pub fn may_omit_suites(&self) -> bool {
+        !self.tests.is_empty()
+            || self.test_list.is_some()
+            || !self.exclude.is_empty()
+            || !self.filters.is_empty()
+            || self.rerun_failed.is_some()
+    }
+
     /// Converts a TESTS argument to a selector for the tree, with `/` between its components.
     pub fn selector(typed: &str) -> String {
         // A quoted name is taken literally.

@@ -162,7 +162,7 @@ impl Execution<'_> {
             if let Some(seed) = products.shuffle_seed() {
                 Console::monochrome().line(&random_order(seed));
             }
-        } else if products.repeats().varies_seed() && !products.follows(Conventions::PASSES_SEED) {
+        } else if products.repeats().varies_seed() && products.why_unused("random-seed").is_some() {
             notice!("runner: warning: these tests take no seed, so all runs are the same");
         }
         let parts = HeaderParts {

@@ -198,7 +198,7 @@ impl<'a> Reporting<'a> {
             );
         }
         if let Some(warming) = &plan.options.warm
-            && products.unused_option_warnings(&["warm".into()]).is_empty()
+            && products.why_unused("warm").is_none()
         {
             reporters.add(Stage::Live, WarmGuard(warming.clone()));
         }

@@ -12,9 +12,9 @@ use flotilla_messages::{Event, EventKind, ExitCode, Omission, Reporter, SkippedT
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::{clause, counted};
-use flotilla_suites::{OnMissing, Products, Unmatched, default_test_root, guide_topic};
+use flotilla_suites::{OnMissing, Products, Tree, Unmatched, default_test_root, guide_topic};
 
-use crate::request::{Selection, Subject};
+use crate::request::{Request, Selection, Subject};
 
 /// Returns the output of `--download-data`: instructions for fetching the missing data of each
 /// suite.
@@ -62,10 +62,47 @@ pub fn selects_across_suites(products: &Products, selectors: &[String]) -> bool 
     products.name_part().is_some() || !selectors.is_empty() && selectors.iter().all(has_suite_glob)
 }
 
-/// Prints the `typed` options that no suite uses, the tree's warnings, and the programs that are
-/// not built. If the selectors apply across suites, lists the unbuilt suites on a single line.
-pub fn print_tree_notices(products: &Products, selectors: &[String], typed: &[String]) {
-    for warning in [products.unused_option_warnings(typed), products.warnings()].concat() {
+/// Warns about the options that no selected suite uses. Top-level keys are exempt, because they serve
+/// every selection.
+pub fn print_unused_options(products: &Products, request: &Request) {
+    let Request {
+        typed,
+        profile_keys,
+        selection,
+        ..
+    } = request;
+    let warn = |key: &str, name: String, has_shell: bool| {
+        if let Some(reason) = products.why_unused(key) {
+            notice!("runner: warning: {name} has no effect on the selected tests: {reason}");
+        } else if ["outdir", "shell-dir"].contains(&key)
+            && !has_shell
+            && products.trees().any(Tree::uses_shell_outside_build)
+        {
+            notice!(
+                "runner: warning: {name} does not replace the configured `shell`; choose the engine with --shell"
+            );
+        }
+    };
+    let has_shell = |keys: &[String]| keys.iter().any(|key| key == "shell");
+    for key in typed {
+        warn(key, format!("--{key}"), has_shell(typed));
+    }
+    // A profile may be meant for the suites that were left out.
+    if !selection.may_omit_suites() {
+        for key in profile_keys.iter().filter(|key| !typed.contains(key)) {
+            warn(
+                key,
+                format!("the setting `{key}`"),
+                has_shell(typed) || has_shell(profile_keys),
+            );
+        }
+    }
+}
+
+/// Prints the tree's warnings, and the programs that are not built. If the selectors apply across
+/// suites, lists the unbuilt suites on a single line.
+pub fn print_tree_notices(products: &Products, selectors: &[String]) {
+    for warning in products.warnings() {
         notice!("runner: warning: {warning}");
     }
     for reason in &products.gaps().refused {

@@ -105,6 +105,10 @@ impl<'a> Tester<'a> {
             Err(Stop::Signal(reason)) => return Err(BisectError::Interrupted(reason)),
             Err(Stop::Error(error)) => return Err(BisectError::Plan(Box::new(error))),
         };
+        if !request.outputs.prints_header() {
+            omitted::print_unused_options(&plan.products, request);
+            omitted::print_tree_notices(&plan.products, &request.selection.tests);
+        }
 
         let engines = fixed_engines(&plan.products, request);
         let temp_dir = request.invocation.temp_dir.clone();

@@ -121,6 +121,57 @@ fn configured_stdin_file(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> 
     suite.placeholder_values.of_test(test).path(stdin).ok()?
 }
 
+/// Applies the suite's `[[override]]` tables. Returns the command that replaces the suite's, and any
+/// additional output replacements.
+fn overridden<'a>(
+    suite: &'a CustomSuite,
+    test: &CustomTest,
+) -> (Option<&'a TestCommand>, Vec<Replacement>) {
+    let mut command = None;
+    let mut replacements = Vec::new();
+    for (table, override_command) in suite.config.overrides.iter().zip(&suite.override_commands) {
+        if suite.is_overridden(test, table) {
+            command = override_command.as_ref().or(command);
+            replacements.extend_from_slice(&table.replacements);
+        }
+    }
+    (command, replacements)
+}
+
+/// Returns the tests whose `[[override]]` has a command without this placeholder.
+pub fn overridden_without(suite: &CustomSuite, placeholder: Placeholder) -> Vec<(String, TestKey)> {
+    let mut tests = Vec::new();
+    for (number, test) in (0..).zip(&suite.listed) {
+        if let (Some(command), _) = overridden(suite, test)
+            && !command.args.has(placeholder)
+        {
+            tests.push((test.name.clone(), TestKey(number)));
+        }
+    }
+    tests
+}
+
+/// Warns about the first test whose `[[override]]` loses its flags, and likewise its files.
+pub fn override_warnings(suite: &Arc<CustomSuite>, suite_name: &str) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (placeholder, word) in [(Placeholder::Flags, "flags"), (Placeholder::Files, "files")] {
+        for (name, key) in overridden_without(suite, placeholder) {
+            let is_lost = CustomPrepared::read(suite, key).is_ok_and(|test| match placeholder {
+                Placeholder::Files => !test.directives.files.is_empty(),
+                _ => {
+                    suite.run.options.flag_option().is_some()
+                        || !test.kind_flags().from_source.is_empty()
+                }
+            });
+            if is_lost {
+                warnings.push(format!("{suite_name}/{name} runs without its {word}: its [[override]] has no {{{word}}}"));
+                break;
+            }
+        }
+    }
+    warnings
+}
+
 /// A test of a custom suite whose source has been read.
 #[derive(Debug)]
 pub struct CustomPrepared {
@@ -187,20 +238,34 @@ impl CustomPrepared {
         flags
     }
 
-    /// Applies the suite's `[[override]]` tables. Returns the test's command and any additional
-    /// output replacements.
-    fn overridden(&self, test: &CustomTest) -> (&TestCommand, Vec<Replacement>) {
-        let suite = &*self.suite;
-        let mut command = &suite.command;
-        let mut replacements = Vec::new();
-        for (table, override_command) in suite.config.overrides.iter().zip(&suite.override_commands)
-        {
-            if suite.is_overridden(test, table) {
-                command = override_command.as_ref().unwrap_or(command);
-                replacements.extend_from_slice(&table.replacements);
-            }
+    /// Fails if the command has no place for the test's flags or files. An override may omit them on
+    /// purpose, so it only gets [`override_warnings`].
+    fn check_arguments_fit(
+        &self,
+        start: &Start,
+        is_overridden: bool,
+        context: &CaseContext<'_>,
+    ) -> Result<(), TestError> {
+        let mut needed = context.variant_flags.clone();
+        if !is_overridden {
+            needed.extend(self.kind_flags().from_source);
+            needed.extend_from_slice(&context.status_flags);
         }
-        (command, replacements)
+        let (placeholder, lost) = if !start.takes_flags && !needed.is_empty() {
+            ("{flags}", &needed)
+        } else if !is_overridden
+            && !self.directives.files.is_empty()
+            && !self.suite.command.args.has(Placeholder::Files)
+        {
+            ("{files}", &self.directives.files)
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "its command has no {placeholder}; add that to pass {}",
+            lost.join(" ")
+        )
+        .into())
     }
 
     /// Returns the test's expectation. Flags are checked for contradictions only in suites that
@@ -398,13 +463,10 @@ impl PreparedTest for CustomPrepared {
         let config = &suite.config;
         let test = suite.test(self.key).ok_or(FileError::NoSuchTest)?;
         let values = self.values(test, &context);
-        let (command, replacements) = self.overridden(test);
+        let (override_command, replacements) = overridden(suite, test);
+        let command = override_command.unwrap_or(&suite.command);
         let start = self.start(test, command, &values)?;
-        if !start.takes_flags && !context.variant_flags.is_empty() {
-            return Err(
-                "its command has no {flags}, so the variant's flags cannot be passed".into(),
-            );
-        }
+        self.check_arguments_fit(&start, override_command.is_some(), &context)?;
         let (judge, expectation) = self.judging(test, &start, replacements, &context)?;
         let judge_config = &self.judges(test)[0];
 

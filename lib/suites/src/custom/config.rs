@@ -359,6 +359,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     // A record's judge may supply keys that the defaults lack, so records are checked after
     // merging.
     if !raw.has_records() {
+        check_compares_something(&raw.judge)?;
         check_contradictions(
             &raw.judge,
             raw.judge.replace.first().or(of_overrides.next()),
@@ -632,7 +633,7 @@ fn check_contradictions(
     replacement: Option<&RawReplacement>,
 ) -> Result<(), Problem> {
     let refuse = |value: &Spanned<String>, message| Err(Problem::in_value(value, message));
-    if judge.stream == RawStream::Both {
+    if judge.stream() == RawStream::Both {
         let patterns = [&judge.stderr, &judge.stderr_not, &judge.skip_stderr];
         let patterns = patterns.into_iter().flat_map(|patterns| &patterns.texts);
         let comments = judge
@@ -646,7 +647,7 @@ fn check_contradictions(
             );
         }
     }
-    let has_same_stream = |comment: &RawComment| match judge.stream {
+    let has_same_stream = |comment: &RawComment| match judge.stream() {
         RawStream::Stderr => comment.stderr.is_some(),
         RawStream::Stdout | RawStream::Both => comment.stdout.is_some(),
     };
@@ -669,6 +670,23 @@ fn check_contradictions(
         );
     }
     Ok(())
+}
+
+/// Rejects keys that configure a comparison if there is none. [`judge`] has advice for FileCheck.
+fn check_compares_something(judge: &RawJudge) -> Result<(), Problem> {
+    if judge.expected.is_some() || !judge.comment.is_empty() {
+        return Ok(());
+    }
+    let message = "nothing is compared: add `expected` or `comment`";
+    match (&judge.compare, &judge.stream) {
+        (Some(by), _) if *by.get_ref() != RawCompare::Filecheck => {
+            Err(Problem::in_value(by, message))
+        }
+        (_, Some(stream)) if *stream.get_ref() == RawStream::Stderr => {
+            Err(Problem::in_value(stream, message))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that an input is a relative path inside the root.
@@ -738,12 +756,12 @@ fn check_keys_apply(raw: &SuiteToml) -> Result<(), Problem> {
 }
 
 fn judge(text: &str, raw: RawJudge, placeholders: Allowed) -> Result<JudgeConfig, Problem> {
-    let (stream, streams) = match raw.stream {
+    let (stream, streams) = match raw.stream() {
         RawStream::Stdout => (Stream::Stdout, Streams::Pipes),
         RawStream::Stderr => (Stream::Stderr, Streams::Pipes),
         RawStream::Both => (Stream::Stdout, Streams::OnePipe),
     };
-    let by = match raw.compare {
+    let by = match raw.compare.map(Spanned::into_inner).unwrap_or_default() {
         RawCompare::Lines => CompareBy::Lines,
         RawCompare::Exact => CompareBy::Bytes,
         RawCompare::Filecheck => CompareBy::FileCheck,

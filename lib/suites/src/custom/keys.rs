@@ -298,10 +298,12 @@ pub struct RawJudge {
     #[cfg_attr(test, schemars(with = "String"))]
     pub expected: Option<Spanned<String>>,
     /// How to compare the output with the `expected` file or with comments [default: lines].
-    pub compare: RawCompare,
+    #[cfg_attr(test, schemars(with = "RawCompare"))]
+    pub compare: Option<Spanned<RawCompare>>,
     /// Which stream to compare with the `expected` file. With `both`, all output is treated as
     /// standard output [default: stdout].
-    pub stream: RawStream,
+    #[cfg_attr(test, schemars(with = "RawStream"))]
+    pub stream: Option<Spanned<RawStream>>,
     /// Replacements to apply to the output, in order, before it is compared.
     pub replace: Vec<RawReplacement>,
     /// Rules for reading the expected output from comments in a test's source. Only applies to
@@ -404,6 +406,16 @@ pub enum RawAbort {
     /// Treat it as an ordinary failure. An abort with a sanitizer or assertion report is still a
     /// crash.
     Fail,
+}
+
+impl RawJudge {
+    /// Returns `stream`, or its default.
+    pub fn stream(&self) -> RawStream {
+        self.stream
+            .clone()
+            .map(Spanned::into_inner)
+            .unwrap_or_default()
+    }
 }
 
 /// How a stream is compared with a file.

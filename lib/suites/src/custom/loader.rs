@@ -9,6 +9,7 @@ use flotilla_messages::{Arg, Program, Service, SetupCommand, with_bytes_shown};
 use flotilla_os::{PathExt, ReadRoot, is_absent};
 
 use super::binary::BinarySuite;
+use super::case::override_warnings;
 use super::config::{Config, CustomKind, SUITE_PLACEHOLDERS, parse_command};
 use super::find::{FoundTests, stem};
 use super::suite::{CustomSuite, TestCommand, TestProgram};
@@ -381,14 +382,10 @@ impl Open for CustomOpening<'_> {
         );
         let mut own_files = vec![tables.map_err(|problem| problem.located(&file, text))?];
         own_files.extend(self.expect_file(naming(), opening.reading, &parse_test_setup)?);
-        let mut own_entries = own_files.iter().flat_map(|file| &file.entries);
+        let own_entries = own_files.iter().flat_map(|file| &file.entries);
         let setup_and_service_commands = setup
             .iter()
-            .chain(
-                own_entries
-                    .clone()
-                    .filter_map(|entry| entry.settings.setup.as_ref()),
-            )
+            .chain(own_entries.filter_map(|entry| entry.settings.setup.as_ref()))
             .chain(service.as_ref().map(|service| &service.command))
             .cloned()
             .collect();
@@ -400,19 +397,11 @@ impl Open for CustomOpening<'_> {
             mut warnings,
         } = self.find(opening.filter)?;
         warnings.extend_from_slice(&config.warnings);
-        if !self.run.options.extra_flags.is_empty()
+        if let Some(option) = self.run.options.flag_option()
             && (!config.command.has(Placeholder::Flags) || records.lacks_flags)
         {
             warnings.push(format!(
-                "--extra-flags is ignored in {}: its command has no {{flags}}",
-                self.name
-            ));
-        }
-        if records.lacks_flags
-            && (!config.flags.is_empty() || own_entries.any(|entry| !entry.flags.is_empty()))
-        {
-            warnings.push(format!(
-                "`flags` is ignored in {} for the records whose command has no {{flags}}",
+                "{option} is ignored in {}: its command has no {{flags}}",
                 self.name
             ));
         }
@@ -471,8 +460,10 @@ impl Open for CustomOpening<'_> {
         suite
             .check_settings(&self.text)
             .map_err(|problem| problem.located(&file, &self.text))?;
+        let suite = Arc::new(suite);
+        warnings.extend(override_warnings(&suite, opening.name));
         Ok(Opened {
-            suite: Some(Box::new(Arc::new(suite))),
+            suite: Some(Box::new(suite)),
             status,
             more,
             warnings,

@@ -8,7 +8,9 @@ use flotilla_messages::case::is_passed_on;
 use flotilla_messages::{Arg, Program, Service, SetupCommand};
 use flotilla_os::PathExt;
 
-use super::case::{CustomPrepared, absent_stdin_files, files_of_record, stdin_file};
+use super::case::{
+    CustomPrepared, absent_stdin_files, files_of_record, overridden_without, stdin_file,
+};
 use super::config::{Config, Override};
 use super::find::CustomTest;
 use super::records::Records;
@@ -242,13 +244,30 @@ impl CustomSuite {
     }
 }
 
-/// Whether a line of a `suite.toml` uses the engine.
-fn mentions_shell(line: &str) -> bool {
-    line.contains("{shell}") && !line.starts_with('#')
+/// Returns the keys of the options whose placeholders a `suite.toml` has in any of its commands.
+fn used_options(text: &str) -> Vec<String> {
+    let mut keys = Vec::new();
+    for line in text.lines().filter(|line| !line.starts_with('#')) {
+        for (placeholder, key) in [
+            ("{shell}", "shell"),
+            ("{build}", "outdir"),
+            ("{seed}", "random-seed"),
+        ] {
+            if line.contains(placeholder) {
+                keys.push(key.into());
+            }
+        }
+    }
+    keys
 }
 
 impl SuiteKind for Arc<CustomSuite> {
     fn info(&self) -> SuiteInfo {
+        let mut options = used_options(&self.text);
+        // GoogleTest's default command is not in the text.
+        if self.config.command.has(Placeholder::Seed) {
+            options.push("random-seed".into());
+        }
         SuiteInfo {
             variants: if self.config.uses_variants {
                 VariantChoice::default()
@@ -265,13 +284,8 @@ impl SuiteKind for Arc<CustomSuite> {
             inputs: [self.config.inputs.clone(), absent_stdin_files(self)].concat(),
             has_setup: !self.setup_and_service_commands.is_empty(),
             keeps_lang: true,
-            // A list or setup command may be the only one that uses the engine.
-            options: Vec::from_iter(
-                self.text
-                    .lines()
-                    .any(mentions_shell)
-                    .then(|| "shell".into()),
-            ),
+            options,
+            overridden_without_flags: overridden_without(self, Placeholder::Flags),
             looks_in_path: true,
             omits_variant: self.run.rules.layout == Layout::Plain
                 && (!self.config.uses_variants || self.run.variants.all.len() == 1),

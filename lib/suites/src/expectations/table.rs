@@ -27,7 +27,8 @@ use crate::syntax::python::{Diagnostic, Problem, parse};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Expect {
-    /// The tests that this table applies to, given as names or globs, as on the command line.
+    /// The tests that this table applies to, given as names or globs. A glob cannot stand for the
+    /// suite's name.
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     tests: Option<OneOrMany>,
     /// Skip tests that use these test262 features. The outcome must be SKIP.

@@ -290,7 +290,7 @@ impl TreeRules {
             has_product: false,
             is_newer: false,
             optional_suite: None,
-            conventions: Conventions::PASSES_SEED,
+            conventions: Conventions::empty(),
         }
     }
 }
@@ -299,15 +299,13 @@ bitflags::bitflags! {
     /// Behaviors of the upstream runner that a run in the same tree also follows.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Conventions: u8 {
-        /// Tests receive a random seed, so repeating them with other seeds is meaningful.
-        const PASSES_SEED = 1;
         /// Each run picks a new seed for its commands, so results from earlier runs cannot be
         /// reused.
-        const NEW_SEED_EACH_RUN = 1 << 1;
+        const NEW_SEED_EACH_RUN = 1;
         /// A test that fails and then passes in a rerun makes the run fail.
-        const FLAKY_FAILS = 1 << 2;
+        const FLAKY_FAILS = 1 << 1;
         /// Reaching the total timeout ends the run normally, and is not a failure.
-        const TOTAL_TIMEOUT_PASSES = 1 << 3;
+        const TOTAL_TIMEOUT_PASSES = 1 << 2;
     }
 }
 

@@ -115,6 +115,8 @@ pub struct SuiteInfo {
     pub inputs: Vec<PathBuf>,
     /// The keys of the suite-specific options that this suite uses.
     pub options: Vec<String>,
+    /// The tests whose `[[override]]` has no place for flags.
+    pub overridden_without_flags: Vec<(String, TestKey)>,
     /// The tests that the engine must pass on each machine before its verdicts are accepted.
     pub smoke_tests: Vec<SmokeTest>,
     /// How the tests' [`Labels`] are aggregated, if they have any.
@@ -338,6 +340,11 @@ pub struct VariantChoice {
 }
 
 impl VariantChoice {
+    /// Whether the suite may run in this variant.
+    pub fn allows(&self, variant: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|only| only == variant)
+    }
+
     /// Returns the choice for a suite whose tests accept no variant flags.
     pub fn only_default() -> Self {
         Self {

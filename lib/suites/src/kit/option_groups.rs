@@ -309,7 +309,7 @@ option_group! {
 
         /// Run each test in a fresh process, even if runner.toml sets `warm`.
         #[arg(long, overrides_with = "warm")]
-        pub no_warm: bool [clears "warm"],
+        pub no_warm: bool [clears "warm", command_line_only],
 
         /// With --warm, the percentage of passes and known failures to rerun in a fresh process. If
         /// a result differs, all remaining tests run in fresh processes [default: 1].

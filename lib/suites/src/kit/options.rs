@@ -95,6 +95,19 @@ pub struct Options {
 }
 
 impl Options {
+    /// Returns an option that adds flags to all tests, if one is set.
+    pub(crate) fn flag_option(&self) -> Option<&'static str> {
+        let options = [
+            ("--extra-flags", !self.extra_flags.is_empty()),
+            ("--gc-stress", self.v8.gc_stress),
+            ("--random-gc-stress", self.v8.random_gc_stress),
+            ("--novfp3", self.v8.novfp3),
+        ];
+        options
+            .into_iter()
+            .find_map(|(name, is_set)| is_set.then_some(name))
+    }
+
     /// Returns the directory that contains the suites.
     pub fn test_root(&self) -> PathBuf {
         self.root.join(

@@ -25,7 +25,7 @@ pub struct Description {
     pub has_product: bool,
     /// Options of the build, as V8's runner prints them.
     pub detected: Vec<String>,
-    /// Selected variants, in the order they run.
+    /// The selected variants that a suite runs in, in order.
     pub variants: Vec<String>,
     /// The programs that run the tests, for display only: a comma-separated list of paths relative
     /// to the root, or `built-in shell`.
@@ -100,9 +100,8 @@ impl Tree {
     pub fn description(&self) -> Description {
         let programs = self.suites.iter().flat_map(|suite| &suite.info.programs);
         let engines: BTreeSet<String> = programs.map(shown).collect();
-        let selected = self.variants.iter().take(self.selected_variant_count);
         Description {
-            variants: selected.map(|variant| variant.name.clone()).collect(),
+            variants: crate::kit::owned(&self.running_variants()),
             // There is no engine only if all suites are custom ones whose tests are themselves
             // programs.
             engine: if engines.is_empty() {

@@ -335,11 +335,7 @@ mod tests {
                 && v8.may_lack_data("mozilla")
                 && !v8.may_lack_data("test262")
         );
-        let ignored = |products: &Products| {
-            !products
-                .unused_option_warnings(&["features".into()])
-                .is_empty()
-        };
+        let ignored = |products: &Products| products.why_unused("features").is_some();
         assert!(ignored(&v8));
 
         let test262 = opened(&[

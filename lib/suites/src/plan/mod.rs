@@ -40,4 +40,5 @@ mod test;
 mod test_table;
 pub mod tree;
 mod unused;
+mod unused_options;
 pub mod upstream_listing;

@@ -12,7 +12,7 @@ use super::narrow::Narrowing;
 use super::project::Project;
 use super::test::{Cache, Skipped};
 use super::tree::{Gaps, Suite, Tree};
-use super::unused::{file_warnings, other_suites_warning};
+use super::unused::{file_warnings, lost_flags_warning, other_suites_warning};
 use super::upstream_suite::{QueryError, UpstreamQuerier};
 use crate::expectations::entries::Layer;
 use crate::expectations::{EntryFile, Expectations, Purpose, Reading, read_user_file};
@@ -134,6 +134,7 @@ impl Tree {
                     "--variants is ignored in {name}, which needs a suite.toml with `variants = true`"
                 ));
             }
+            warnings.extend(lost_flags_warning(suite));
             not_understood.extend_from_slice(&suite.status.base.not_understood);
         }
         gaps.not_understood_count = not_understood.len();

@@ -16,7 +16,7 @@ use super::upstream_suite::{UpstreamInstance, UpstreamSuite};
 use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{
-    Layout, Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, TestRef, Variant,
+    Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, TestRef, Variant,
 };
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::option_groups::FlakyTests;
@@ -84,25 +84,6 @@ impl Tree {
             warnings.extend_from_slice(&found.warnings);
         }
         warnings
-    }
-
-    /// Whether the layout or a selected suite uses the option with this key.
-    pub(super) fn uses_option(&self, key: &String) -> bool {
-        self.run.rules.layout.uses_option(key)
-            || self
-                .suites
-                .iter()
-                .any(|suite| suite.info.options.contains(key))
-    }
-
-    /// Whether a selected suite may use the run's engine. Checkouts also find their build by it.
-    pub(super) fn uses_engine(&self) -> bool {
-        let engine = self.run.engine();
-        let is_used = |info: &SuiteInfo| {
-            info.programs.contains(&engine) || info.options.iter().any(|key| key == "shell")
-        };
-        self.run.rules.layout != Layout::Plain
-            || self.suites.iter().any(|suite| is_used(&suite.info))
     }
 
     /// Whether all tests inherit the caller's LANG, because V8's runner would set it for none of

@@ -81,6 +81,19 @@ pub fn file_warnings(
             break;
         }
     }
+    let has_suite_glob = |entry: &&Entry| {
+        let first = entry.text.split('/').next().unwrap_or_default();
+        first.contains('*')
+            && !directories
+                .iter()
+                .any(|suite| file.within(suite, entry).is_some())
+    };
+    if file.test262_dirs.is_empty()
+        && let Some(entry) = file.entries.iter().find(has_suite_glob)
+    {
+        let message = no_match_message(&file.path, entry.line, &entry.text, "");
+        warnings.push(format!("{message}; start it with the name of a suite"));
+    }
     // Count entries the same way as the unmatched ones, where an entry for several variants is
     // counted once.
     let entry_count = file.unused_warnings(&elsewhere).len();
@@ -97,6 +110,23 @@ pub fn file_warnings(
         ));
     }
     warnings
+}
+
+/// Returns a warning about the first expectation whose flags an `[[override]]` loses.
+pub fn lost_flags_warning(suite: &Suite) -> Option<String> {
+    for (name, key) in &suite.info.overridden_without_flags {
+        for layer in &suite.status.layers {
+            for index in layer.entries_of(suite.subject(name, *key)) {
+                if !layer.file.entries[index].flags.is_empty() {
+                    return Some(format!(
+                        "{}/{name} runs without its flags: its [[override]] has no {{flags}}",
+                        suite.name
+                    ));
+                }
+            }
+        }
+    }
+    None
 }
 
 /// Returns a warning that lists the `known` suites that have expectations in `file` but are not in

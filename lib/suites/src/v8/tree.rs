@@ -228,7 +228,7 @@ fn rules(detected: &Detected, build: &V8Build, has_v8_runner: bool) -> TreeRules
     // A tree without any sign of V8, such as the demo, is read by V8's rules but does not adopt its
     // conventions for seeds, flaky tests and timeouts.
     let is_v8 = has_v8_runner || detected.version.is_some() || build.config.is_some();
-    let mut conventions = Conventions::PASSES_SEED;
+    let mut conventions = Conventions::empty();
     conventions.set(Conventions::FLAKY_FAILS, is_v8 && dialect.flaky_fails);
     conventions.set(
         Conventions::NEW_SEED_EACH_RUN | Conventions::TOTAL_TIMEOUT_PASSES,

@@ -15,7 +15,6 @@ use flotilla_messages::{
     CaseId, Cases, CrashRule, Entry, Labels, Program, SkippedTest, SmokeTest, TestCase, TestName,
     Unrunnable, history_key,
 };
-use flotilla_options::keys;
 
 use super::description::Description;
 use super::instance::{Instance, Listed};
@@ -23,10 +22,9 @@ use super::narrow::IneffectiveExclusions;
 use super::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed, shuffled};
 use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
-use crate::kind::{Conventions, Scoring};
+use crate::kind::{Conventions, Layout, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
-use crate::kit::option_groups::{NodeOptions, Test262Options, V8Options};
-use crate::kit::{owned, unique};
+use crate::kit::unique;
 
 /// How the environment of all tests of a run differs from the caller's.
 #[derive(Clone, Copy, Debug, Default)]
@@ -60,6 +58,9 @@ pub enum ProductsError {
     /// Two products have the same name, so reports could not tell them apart.
     #[error("{0} is specified twice")]
     Twice(String),
+    /// One build would be reported as several.
+    #[error("all builds have the same programs; test each in a run of its own, with --shell")]
+    SamePrograms,
 }
 
 /// One or several opened trees as one source of cases.
@@ -82,7 +83,7 @@ impl Products {
     /// Combines these trees, in this order.
     ///
     /// # Errors
-    /// [`ProductsError`] if there are no trees, too many, or two of the same name.
+    /// [`ProductsError`] if there are no trees, too many, or indistinguishable ones.
     pub fn new(mut trees: Vec<Tree>, repeats: Repeats) -> Result<Self, ProductsError> {
         let count = u32::try_from(trees.len()).unwrap_or(u32::MAX);
         let rounds = repeats.rounds(count);
@@ -102,6 +103,16 @@ impl Products {
                     return Err(ProductsError::Twice(label.clone()));
                 }
                 tree.product = Some(label.clone());
+            }
+            let run = &trees[0].run;
+            if !run.options.list_only && trees.iter().all(|tree| tree.has_programs_of(&trees[0])) {
+                if run.rules.layout == Layout::Plain {
+                    return Err(ProductsError::SamePrograms);
+                }
+                // V8's and Node's runners accept this.
+                trees[0]
+                    .warnings
+                    .push(ProductsError::SamePrograms.to_string());
             }
         }
         // All builds belong to the same checkout, so they all reject the same suites.
@@ -361,35 +372,10 @@ impl Products {
         self.instance(id).map(Instance::stable_id)
     }
 
-    /// Returns a warning for each suite-specific option in `typed` that no selected suite uses.
-    pub fn unused_option_warnings(&self, typed: &[String]) -> Vec<String> {
-        let groups = [
-            (keys::<V8Options>(), "V8's tests"),
-            (keys::<NodeOptions>(), "Node's tests"),
-            (keys::<Test262Options>(), "test262 on any engine"),
-            (
-                owned(&["host"]),
-                "test262 on any engine, WPT and Node's tests",
-            ),
-            (owned(&["wptreport"]), "WPT"),
-        ];
-        let mut warnings = Vec::new();
-        if typed.iter().any(|key| key == "shell") && !self.trees().any(Tree::uses_engine) {
-            warnings.push(
-                "--shell has no effect on the selected tests: their commands have no {shell}"
-                    .into(),
-            );
-        }
-        for (keys, suites) in groups {
-            for key in keys {
-                if typed.contains(&key) && !self.trees().any(|tree| tree.uses_option(&key)) {
-                    warnings.push(format!(
-                        "--{key} has no effect on the selected tests: it is for {suites}"
-                    ));
-                }
-            }
-        }
-        warnings
+    /// Returns why the option with this key has no effect on any selected test, if it has none.
+    pub fn why_unused(&self, key: &str) -> Option<String> {
+        let reasons: Option<Vec<_>> = self.trees().map(|tree| tree.why_unused(key)).collect();
+        reasons?.pop()
     }
 
     /// Returns the non-fatal warnings, without duplicates.

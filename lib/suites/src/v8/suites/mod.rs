@@ -233,6 +233,7 @@ impl SuiteKind for Arc<V8Suite> {
         let places = self.test_dirs.iter().chain([&self.dir]);
         let checks_only_d8 = self.tree.dialect().predictable == Predictable::PositiveOnD8;
         let mut options = owned(&V8Options::FOR_V8_SUITES);
+        options.extend(owned(&["random-seed", "variants"]));
         if self.has_frontmatter() {
             options.push("one-mode".into());
         }

@@ -1,0 +1,111 @@
+//! Finds options that have no effect on the selected suites.
+
+use flotilla_messages::Program;
+use flotilla_options::keys;
+
+use super::open::names;
+use super::tree::Tree;
+use crate::kind::{DEFAULT, Layout};
+use crate::kit::option_groups::{NodeOptions, Test262Options, V8Options};
+use crate::kit::options::Shell;
+
+impl Tree {
+    /// Returns why the option with this key has no effect, if it has none.
+    pub(super) fn why_unused(&self, key: &str) -> Option<String> {
+        if self.uses_option(key) {
+            return None;
+        }
+        let is_in = |group: Vec<String>| group.iter().any(|other| other == key);
+        let reason = match key {
+            "variants" | "exhaustive-variants" => return self.why_variants_are_unused(),
+            "shell" if !self.uses_engine() => "their commands have no {shell}",
+            "outdir" | "shell-dir" | "gn" | "buildbot" if !self.uses_build() => {
+                "their commands have no {build}; choose the engine with --shell"
+            }
+            "random-seed" => "they take no seed",
+            "host" => "it is for test262 on any engine, WPT and Node's tests",
+            "wptreport" => "it is for WPT",
+            _ if is_in(keys::<V8Options>()) => "it is for V8's tests",
+            _ if is_in(keys::<NodeOptions>()) => "it is for Node's tests",
+            _ if is_in(keys::<Test262Options>()) => "it is for test262 on any engine",
+            _ => return None,
+        };
+        Some(reason.into())
+    }
+
+    fn why_variants_are_unused(&self) -> Option<String> {
+        let selected = names(&self.variants[..self.selected_variant_count]);
+        // If `default` is not selected, each suite has its own warning.
+        let is_unused = selected.len() > 1
+            && self.running_variants() == [DEFAULT]
+            && !self.uses_option("variants");
+        is_unused.then(|| "they run only in `default`; a suite.toml needs `variants = true`".into())
+    }
+
+    /// Returns the selected variants in which a selected suite runs.
+    pub(super) fn running_variants(&self) -> Vec<&str> {
+        let mut variants = names(&self.variants[..self.selected_variant_count]);
+        variants.retain(|name| {
+            self.suites
+                .iter()
+                .any(|suite| suite.info.variants.allows(name))
+        });
+        variants
+    }
+
+    /// Whether the layout or a selected suite declares that it uses the option with this key.
+    fn uses_option(&self, key: &str) -> bool {
+        let mut declared = self.suites.iter().flat_map(|suite| &suite.info.options);
+        self.run.rules.layout.uses_option(key) || declared.any(|other| other == key)
+    }
+
+    fn programs(&self) -> impl Iterator<Item = &Program> {
+        self.suites.iter().flat_map(|suite| &suite.info.programs)
+    }
+
+    /// Whether a selected suite may use the run's engine. Checkouts also find their build by it.
+    fn uses_engine(&self) -> bool {
+        let engine = self.run.engine();
+        self.run.rules.layout != Layout::Plain
+            || self.uses_option("shell")
+            || self.programs().any(|program| *program == engine)
+    }
+
+    fn uses_build(&self) -> bool {
+        self.run.rules.layout != Layout::Plain
+            || self.uses_option("outdir")
+            || self.uses_engine() && self.is_engine_in_build()
+    }
+
+    fn is_engine_in_build(&self) -> bool {
+        let run = &self.run;
+        match &run.options.shell {
+            Shell::FromTree => run.program_dir().is_some(),
+            Shell::Builtin => false,
+            Shell::Path(path) => {
+                let dir = run
+                    .options
+                    .suites
+                    .shell_dir
+                    .as_ref()
+                    .unwrap_or(&run.options.outdir);
+                run.root().join(path).starts_with(run.root().join(dir))
+            }
+        }
+    }
+
+    /// Whether the tests run a `shell` from outside `--shell-dir` or `--outdir`.
+    pub fn uses_shell_outside_build(&self) -> bool {
+        self.run.options.shell != Shell::FromTree
+            && self.uses_engine()
+            && !self.is_engine_in_build()
+    }
+
+    /// Whether the tests run the same programs as those of another build.
+    pub(super) fn has_programs_of(&self, other: &Self) -> bool {
+        // A script may get the build as an argument.
+        let has_other_dir = self.uses_option("outdir")
+            && self.run.custom_build_dir() != other.run.custom_build_dir();
+        self.programs().eq(other.programs()) && !has_other_dir
+    }
+}

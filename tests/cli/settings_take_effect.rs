@@ -1,0 +1,268 @@
+//! Every setting takes effect, is refused, or gets a warning.
+
+use flotilla_options::{Declared, Declares, all, keys};
+use flotilla_run::request::{Builds, Invocation};
+use flotilla_suites::{NodeOptions, SelectOptions, SuiteOptions, V8Options};
+use support::{Fixture, Ran, says};
+
+use crate::suite_independence::add_suites;
+
+/// The options that may leave a listing unchanged. Each has tests of its own.
+const EXCEPTIONS: &[&str] = &[
+    // These change how tests run, not their commands.
+    "abort-on-timeout",
+    "isolate-network",
+    "no-warm",
+    "warm",
+    "warm-check",
+    "always-cold",
+    "max-output",
+    "temp-dir",
+    // These need a history, or marks and conditions in the suite's expectations.
+    "flaky-tests",
+    "build-type",
+    "dont-skip-slow-simulator-tests",
+    "arch",
+];
+
+/// Returns the rows of the grid. A new option in these groups is included automatically.
+fn options() -> Vec<Declared> {
+    let mut options = [all(SuiteOptions::OPTIONS), all(SelectOptions::OPTIONS)].concat();
+    options.retain(|option| ["host", "shell_dir", "variants"].contains(&option.field));
+    [options, all(Builds::OPTIONS), all(Invocation::OPTIONS)].concat()
+}
+
+/// Returns a value that is not the default, as TOML.
+fn value(key: &str) -> &'static str {
+    match key {
+        "always-cold" | "extra-flags" | "node-args" => "['--fast']",
+        "arch" => "'arm64'",
+        "arch-and-mode" => "'arm64.debug'",
+        "build-type" => "'fips'",
+        "command-prefix" => "'nice'",
+        "features" => "'+Temporal'",
+        "flaky-tests" => "'skip'",
+        "host" => "'qjs'",
+        "max-output" | "random-seed" | "timeout" | "warm-check" => "77",
+        "mode" => "'debug'",
+        "outdir" | "sancov-dir" | "shell-dir" | "temp-dir" => "'other'",
+        "shell" => "'other/d8'",
+        "skip-tests" => "'test-a'",
+        "special-command" => "'nice@'",
+        "variants" => "'default,jit'",
+        _ => "true",
+    }
+}
+
+fn run(tree: &Fixture, words: &str) -> Ran {
+    let mut command = tree.in_environment(support::runner_path());
+    command
+        .args(words.split_whitespace())
+        .current_dir(tree.path(""));
+    Ran(command.output().unwrap())
+}
+
+/// Checks one column of the grid. With `tests`, a profile gets no warnings, so it is not tried.
+/// `foreign` are the options of other layouts, which must be reported.
+fn check_column(tree: &Fixture, settings: &str, tests: &str, foreign: &[String]) {
+    add_suites(tree);
+    tree.file("262/features.txt", "Temporal\n");
+    tree.program("other/d8", "#!/bin/sh");
+    let list = |profile: &str, option: &str| {
+        let file = format!(
+            "random-seed = 1\nvariant-flags.jit = ['--jit']\n{settings}\n[profile.p]\n{profile}"
+        );
+        tree.file("runner.toml", file);
+        run(tree, &format!("list --json --profile=p {tests} {option}"))
+    };
+    let usual = list("", "");
+    says(&usual, 0, &[]);
+    let mut silent = Vec::new();
+    for option in options() {
+        let key = option.key();
+        let mut cells = Vec::new();
+        if !option.rule.key_only {
+            let typed = format!("--{key}={}", value(&key).trim_matches(['[', '\'', ']']));
+            cells.push(list("", typed.trim_end_matches("=true")));
+        }
+        if !option.rule.command_line_only && tests.is_empty() {
+            cells.push(list(&format!("{key} = {}", value(&key)), ""));
+        }
+        for ran in cells {
+            let stderr = ran.stderr().replace('`', "").replace('_', "-");
+            assert!(
+                !stderr.contains("a value is required") && !stderr.contains("invalid type"),
+                "{key} needs a row in `value`"
+            );
+            let has_effect = ran.code() != Some(0) || ran.stdout() != usual.stdout();
+            let is_unused = stderr.contains(&format!("{key} has no effect"));
+            assert!(is_unused || !foreign.contains(&key), "{key}: {stderr}");
+            assert!(!(is_unused && has_effect), "{key}: {}", ran.all());
+            if !has_effect && !stderr.contains(&key) && !EXCEPTIONS.contains(&key.as_str()) {
+                silent.push(key.clone());
+            }
+        }
+    }
+    assert_eq!(silent, [""; 0], "{settings} {tests}");
+}
+
+#[test]
+fn grid_of_v8() {
+    let tree = Fixture::with(&[("a", "// Files: test/mjsunit/a.js")]);
+    check_column(&tree, "", "", &keys::<NodeOptions>());
+    check_column(&tree, "test262 = '262'", "test262", &keys::<NodeOptions>());
+}
+
+#[test]
+fn grid_of_node() {
+    let tree = Fixture::node(&[("parallel/test-a.js", ""), ("parallel/test-b.js", "")]);
+    check_column(&tree, "", "", &keys::<V8Options>());
+    check_column(&tree, "test262 = '262'", "test262", &keys::<V8Options>());
+}
+
+#[test]
+fn grid_of_plain_projects() {
+    let foreign = [keys::<V8Options>(), keys::<NodeOptions>()].concat();
+    for settings in ["test262 = '262'", "wpt = 'web'"] {
+        check_column(&Fixture::empty(), settings, "", &foreign);
+    }
+    for suite in [
+        "files = '*.js'\nvariants = true\ncommand = '{shell} {flags} {seed} {file}'",
+        "files = '*.js'\ncommand = 'sh {file}'",
+        r#"kind = 'list'
+           records = true
+           list = ['echo', '{{"name": "a", "command": ["true"]}}']"#,
+    ] {
+        let tree = project("", "");
+        tree.file("test/s/suite.toml", suite);
+        check_column(&tree, "", "", &foreign);
+    }
+}
+
+/// Returns a project with one empty test, whose engine is `build/e`.
+fn project(settings: &str, suite: &str) -> Fixture {
+    let tree = Fixture::empty();
+    tree.program("build/e", "#!/bin/sh");
+    tree.program("asan/e", "#!/bin/false");
+    tree.file("runner.toml", format!("shell = 'build/e'\n{settings}"));
+    tree.file("test/s/suite.toml", format!("files = '*.js'\n{suite}"));
+    tree.file("test/s/a.js", "");
+    tree
+}
+
+#[track_caller]
+fn passes_silently(ran: &Ran) {
+    assert_eq!((ran.code(), ran.stderr().as_str()), (Some(0), ""));
+}
+
+#[test]
+fn lost_flags_and_files_are_an_error_or_for_an_override_a_warning() {
+    let command = "command = '{shell} {file}'";
+    let overriding = format!("[[override]]\nfiles = 'a.js'\n{command}");
+    for (keys, source, message) in [
+        ("flags = ['-x']", "", "has no {flags}"),
+        ("directives = '//'", "// Flags: -x", "has no {flags}"),
+        ("directives = '//'", "// Files: a.js", "has no {files}"),
+        (
+            "[[expect]]\ntests = 'a'\nflags = ['-x']",
+            "",
+            "has no {flags}",
+        ),
+    ] {
+        for (suite, code) in [
+            (format!("{command}\n{keys}"), 1),
+            (format!("{keys}\n{overriding}"), 0),
+        ] {
+            let tree = project("", &suite);
+            tree.file("test/s/a.js", source);
+            says(&run(&tree, ""), code, &[message]);
+        }
+    }
+    let tree = project("", &format!("directives = '//'\n{overriding}"));
+    tree.file("test/s/b.js", "// Flags: -x");
+    passes_silently(&run(&tree, ""));
+    says(
+        &run(&tree, "--extra-flags=-x"),
+        0,
+        &["s/a runs without its flags"],
+    );
+}
+
+#[test]
+fn a_build_directory_does_not_silently_lose_to_a_configured_shell() {
+    for suite in ["", "command = '{shell} {build} {file}'"] {
+        let tree = project("profile.asan.outdir = 'asan'", suite);
+        for words in ["--outdir asan", "--shell-dir asan", "--profile asan"] {
+            says(&run(&tree, words), 0, &["warning", "with --shell"]);
+        }
+        passes_silently(&run(&tree, "--outdir build"));
+        passes_silently(&run(&tree, "--profile asan s"));
+        says(
+            &run(&tree, "--mode debug,release"),
+            2,
+            &["the same programs"],
+        );
+        passes_silently(&run(&tree, "--mode debug,release --list"));
+    }
+}
+
+#[test]
+fn only_typed_retries_apply_to_a_search_for_flaky_tests() {
+    for tree in [
+        project("retries = 2", ""),
+        project("", "[[expect]]\ntests = 'a'\nretries = 2"),
+    ] {
+        tree.program("build/e", "#!/bin/sh\n[ $FLOTILLA_ATTEMPT = 2 ]");
+        for (words, code) in [
+            ("", 0),
+            ("--stress 2", 1),
+            ("--until-fail", 1),
+            ("--stress 2 --retries 1", 0),
+        ] {
+            says(&run(&tree, words), code, &[]);
+        }
+    }
+}
+
+#[test]
+fn the_header_names_only_variants_that_run() {
+    let ran = run(
+        &project("variant-flags.jit = ['-x']", ""),
+        "--exhaustive-variants",
+    );
+    says(&ran, 0, &["with build/e\n", "`variants = true`"]);
+}
+
+#[test]
+fn a_comparison_needs_something_to_compare_with() {
+    for key in ["compare = 'lines'", "stream = 'stderr'"] {
+        let tree = project("", &format!("[judge]\n{key}"));
+        says(&run(&tree, ""), 5, &["suite.toml:3", "add `expected`"]);
+    }
+}
+
+#[test]
+fn a_pattern_for_all_suites_gets_a_warning() {
+    let tree = project("", "");
+    tree.file("known-failures.txt", "s/* SLOW\n*/a SLOW\n");
+    says(
+        &run(&tree, ""),
+        0,
+        &["known-failures.txt:2", "name of a suite"],
+    );
+}
+
+#[test]
+fn a_disabled_network_does_not_silently_disable_a_higher_layers_workers() {
+    let tree = project("network = false", "");
+    let mut command = tree.in_environment(support::runner_path());
+    command
+        .current_dir(tree.path(""))
+        .env("FLOTILLA_RUNNER__LAUNCH__COMMANDS", "false");
+    says(
+        &Ran(command.output().unwrap()),
+        0,
+        &["also disables [launch]"],
+    );
+    passes_silently(&Ran(command.arg("--no-network").output().unwrap()));
+}
