@@ -121,6 +121,8 @@ fn an_empty_submodule_never_makes_a_run_silently_smaller() {
     passes_without_warning(&run_in(&tree, "engine", ""));
 
     tree.git(&["submodule", "deinit", "--all"]);
+    tree.file("engine/test/s/spec/.DS_Store", "");
+    fs::remove_dir(tree.path("engine/test/whole")).unwrap();
     for words in ["", "s", "s/spec/bad", "--write-expectations"] {
         says(
             &run_in(&tree, "engine", words),
@@ -171,6 +173,8 @@ fn a_test_root_belongs_to_the_project_that_names_it() {
     }
     says(&run_in(&tree, "engine/tests/s", ""), 1, &["/bin/false"]);
     says(&run_in(&tree, "other", ""), 0, &["built-in shell"]);
+    tree.file("runner.toml", "test-root = 'engine/tests'\njobs =");
+    says(&run_in(&tree, "engine", ""), 2, &["line 2"]);
 }
 
 #[test]

@@ -221,19 +221,26 @@ fn with_setting_hint(mut error: ConfigError) -> ConfigError {
     error
 }
 
-/// Returns the canonical `test-root`, `test262` and `wpt` of a project's `runner.toml`, unless that
-/// belongs to another user. Its other keys may be invalid, which is reported when it is loaded.
-pub fn suite_dirs_of(root: &Path) -> Vec<PathBuf> {
+/// Whether one of these canonical directories is the `test-root`, `test262` or `wpt` of a project's
+/// `runner.toml`, unless that belongs to another user. A file with a syntax error counts, so that the
+/// error is reported when it is loaded.
+pub fn may_name_suite_dir(root: &Path, dirs: &[PathBuf]) -> bool {
     let path = root.join(SETTINGS_FILE);
     if other_owner_of_path(&path).is_some() {
-        return Vec::new();
+        return false;
     }
     let bytes = flotilla_os::read(&path).unwrap_or_default();
-    let settings: Table = toml::from_slice(&bytes).unwrap_or_default();
-    let dirs = ["test-root", "test262", "wpt"]
+    let Ok(settings) = toml::from_slice::<Table>(&bytes) else {
+        return true;
+    };
+    let mut named = ["test-root", "test262", "wpt"]
         .into_iter()
         .filter_map(|key| settings.get(key)?.as_str());
-    dirs.flat_map(|dir| root.join(dir).real_path()).collect()
+    named.any(|dir| {
+        root.join(dir)
+            .real_path()
+            .is_ok_and(|dir| dirs.contains(&dir))
+    })
 }
 
 /// Resolves a `host` value: a host kind is returned unchanged, and a file in `dir` becomes an

@@ -115,11 +115,7 @@ pub fn find_root(start: &Path) -> Option<PathBuf> {
         return Some(nearest.into());
     }
     let markers = [nearest.into(), nearest.join(default_test_root(nearest))];
-    let project = roots.find(|root| {
-        config::suite_dirs_of(root)
-            .iter()
-            .any(|dir| markers.contains(dir))
-    });
+    let project = roots.find(|root| config::may_name_suite_dir(root, &markers));
     Some(project.unwrap_or(nearest).into())
 }
 

@@ -136,7 +136,7 @@ impl CustomOpening<'_> {
                 && submodule.is_missing(&self.run.options.listings)
             {
                 return Err(self.refuse(format!(
-                    "the submodule {} is not checked out\nhelp: run `{}`, or `exclude` its files from the suite",
+                    "the submodule {} is not checked out\nhelp: run `{}`, or add its directory to `exclude`, as DIR/**",
                     self.run.relative(&submodule.path).display(),
                     submodule.command(UPDATE_SUBMODULE, root)
                 )));

@@ -24,12 +24,10 @@ pub struct Submodule {
 }
 
 impl Submodule {
-    /// Whether its directory is empty or absent.
+    /// Whether its directory is absent, or has only hidden files such as `.git` and `.DS_Store`.
     pub fn is_empty(&self) -> bool {
-        !self
-            .path
-            .read_dir()
-            .is_ok_and(|mut entries| entries.next().is_some())
+        let mut entries = self.path.read_dir().into_iter().flatten().flatten();
+        entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
     }
 
     /// Whether the repository has this submodule, but has not checked it out. Git must confirm that,
@@ -38,19 +36,25 @@ impl Submodule {
         if !self.is_empty() {
             return false;
         }
+        let Some(top) = self.path.parent().and_then(repository_of) else {
+            return false;
+        };
         let command = ListingCommand {
             argv: vec![
                 "git".into(),
                 "-C".into(),
-                self.path.clone().into(),
+                top.into(),
                 "ls-files".into(),
                 "--stage".into(),
+                "-t".into(),
+                self.path.clone().into(),
             ],
             env: BTreeMap::new(),
             unset: Vec::new(),
         };
         let output = command.output(listings, 1 << 16);
-        output.is_ok_and(|output| output.stdout.starts_with(b"160000 "))
+        // Outside a sparse checkout, the tag would be `S`.
+        output.is_ok_and(|output| output.stdout.starts_with(b"H 160000 "))
     }
 
     /// Returns the git command that applies `action` to the submodule, for a shell in `dir`.

@@ -59,9 +59,14 @@ impl Products {
         let mut empty = submodules(tree.run.root());
         empty.retain(Submodule::is_empty);
         let may_omit = &mut |path: &Path| {
+            // A suite may reach a submodule through a link.
+            let real = path
+                .ancestors()
+                .find_map(|dir| dir.real_path().ok())
+                .unwrap_or_default();
             empty
                 .iter()
-                .any(|submodule| path.starts_with(&submodule.path))
+                .any(|submodule| path.starts_with(&submodule.path) || real == submodule.path)
                 || may_omit(path)
         };
         let used = tree.used_entries(list);
