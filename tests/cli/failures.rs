@@ -276,9 +276,8 @@ fn github_obeys_nothing_that_a_test_prints() {
     );
 }
 
-/// Regression: the exit code was 0.
 #[test]
-fn a_job_summary_that_cannot_be_written_is_a_lost_report() {
+fn a_job_summary_that_cannot_be_written_is_a_warning() {
     let tree = Fixture::with(&[("a", "exit 0")]);
     let mut command = tree.command(&["--no-network"]);
     command
@@ -286,7 +285,7 @@ fn a_job_summary_that_cannot_be_written_is_a_lost_report() {
         .env("GITHUB_STEP_SUMMARY", tree.path("no/such/directory"));
     let ran = Ran(command.output().unwrap());
     assert!(
-        ran.code() == Some(5) && ran.stderr().contains("runner: cannot write "),
+        ran.code() == Some(0) && ran.stderr().contains("--no-github"),
         "{}",
         ran.all()
     );

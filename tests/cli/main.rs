@@ -14,6 +14,7 @@ mod arguments;
 mod baseline;
 mod bisect;
 mod checkout;
+mod ci_jobs;
 mod classic;
 mod console;
 mod diff;

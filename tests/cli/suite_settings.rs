@@ -62,7 +62,7 @@ fn a_test_that_skips_itself_neither_passes_nor_fails() {
     );
     let junit = fs::read_to_string(junit).unwrap();
     assert!(
-        junit.contains("skipped=\"3\"") && junit.contains("<skipped message=\"no network\"/>"),
+        junit.contains("skipped=\"3\"") && junit.contains("<skipped message=\"no network\">"),
         "{junit}"
     );
     // V8's styles without a line for each test have the reasons at the end.

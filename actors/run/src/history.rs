@@ -182,7 +182,7 @@ pub fn file_path(descriptions: &[Description], request: &Request) -> Option<Path
 
 /// Returns the path in the cache directory for the history of a tree or build, or `None` if there
 /// is no cache.
-fn file_path_in_cache(dir: &Path, request: &Request) -> Option<PathBuf> {
+pub fn file_path_in_cache(dir: &Path, request: &Request) -> Option<PathBuf> {
     let name = request
         .subject
         .root

@@ -50,8 +50,12 @@ pub enum CommandError {
         "a run of several configurations has no single score\nhelp: replay the run of one configuration, or merge only its shards"
     )]
     ScoreOfMatrix,
-    #[error("no recorded runs: this directory is not in a checkout\nhelp: specify one with --root")]
+    #[error(
+        "no recorded runs: this directory is not in a checkout\nhelp: specify one with --root; for a merged run, go to the directory of the merge"
+    )]
     NoTree,
+    #[error("{0}\nhelp: set XDG_CACHE_HOME to a writable directory")]
+    NoCache(#[source] RecordError),
     #[error("cannot read the history: {0}")]
     Database(#[from] DatabaseError),
     #[error("no history: {0} has no runs of this checkout")]
@@ -142,6 +146,7 @@ impl CommandError {
             | Self::Database(_)
             | Self::List(_)
             | Self::Output(_)
+            | Self::NoCache(_)
             | Self::Create(..) => ExitCode::Broken,
             Self::Record(_)
             | Self::Executors(_)

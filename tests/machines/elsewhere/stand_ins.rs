@@ -272,7 +272,11 @@ fn a_job_without_a_clear_id_is_left_to_the_user_and_a_refusal_is_quoted() {
 fn neither_an_empty_answer_nor_the_users_filters_hide_a_job() {
     let desk = with_slurm();
     let env = [
-        ("LAST", "echo 81"),
+        (
+            "LAST",
+            r#"env | grep ^FLOTILLA_RUNNER__ >>"$SITE/leaked"; echo 81"#,
+        ),
+        ("FLOTILLA_RUNNER__REMOTE__HEADERS__KEY", "secret"),
         ("CALLS", "2"),
         ("SQUEUE_USERS", "bob"),
         ("SCANCEL_STATE", "RUNNING"),

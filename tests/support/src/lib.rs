@@ -215,6 +215,7 @@ impl Fixture {
             // twice.
             .env("FLOTILLA_RUNNER__STACKS", "0")
             // These tests may themselves run there.
+            .env_remove("CI")
             .env_remove("GITHUB_ACTIONS")
             // Cargo sets this. It would keep scripts from running on peers, and make every process
             // search dozens of directories for its libraries.

@@ -209,6 +209,7 @@ impl Machine {
             .env("FLOTILLA_HOME", self.path(""))
             .env("XDG_CACHE_HOME", self.path("cache"));
         runner
+            .env_remove("CI")
             .env_remove("GITHUB_ACTIONS")
             .env_remove("LD_LIBRARY_PATH");
         KilledOnDrop(

@@ -54,6 +54,8 @@ impl Terminal {
             .args(["-c", script, "sh"]);
         session.arg(command.get_program()).args(command.get_args());
         session
+            .env_remove("CI")
+            .env_remove("GITHUB_ACTIONS")
             .envs(
                 command
                     .get_envs()

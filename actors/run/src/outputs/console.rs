@@ -1,12 +1,10 @@
 //! Selects the console's progress style and what it shows.
 
-use std::io::{self, IsTerminal};
-
 use flotilla_history::KnownResults;
 use flotilla_messages::hash::history_key;
 use flotilla_messages::{Outcome, Reporter, TestReport};
 use flotilla_os::terminal::TypedKeys;
-use flotilla_report::terminal::{can_read_keys, can_redraw};
+use flotilla_report::terminal::{can_read_keys, can_redraw, is_interactive};
 use flotilla_report::{
     Bar, BlockCount, Blocks, Compact, Console, Context, Dots, Plain, ProgressStyle, Reported,
     ShowOutput, ShownOutput, Stream, Tap, Verbose, format,
@@ -127,7 +125,7 @@ pub fn shown(
 ) -> (ShownOutput, Reported) {
     // Limit failures only on a terminal: programs that parse the V8 and Node styles expect to see
     // all of them.
-    let is_limited = console.show_output.is_none() && io::stdout().is_terminal();
+    let is_limited = console.show_output.is_none() && is_interactive();
     let limit = if is_limited { MAX_IN_FULL } else { usize::MAX };
     let whose = console.show_output.unwrap_or(ShowOutput::Failed);
     let shown = ShownOutput {

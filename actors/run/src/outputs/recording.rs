@@ -9,9 +9,11 @@ use std::path::{Path, PathBuf};
 
 use flotilla_history::KnownResults;
 use flotilla_messages::{Event, EventKind, Reporter, StopReason};
+use flotilla_os::files::private_temp_dir;
 use flotilla_os::stdio::{names_stream, take_stdout};
 use flotilla_report::record::{
-    Encoder, LogTail, LogWriter, RecordStore, RunInfo, RunReader, RunRef, text_of,
+    Encoder, LogTail, LogWriter, RecordError, RecordFile, RecordStore, RunInfo, RunReader, RunRef,
+    text_of,
 };
 use flotilla_report::{ReportError, ReportFiles, page_of};
 use flotilla_suites::has_suite;
@@ -122,15 +124,6 @@ impl Recording {
             Ok(page) => recording.page = page,
             Err(error) => errors.push(error),
         }
-        if recording.page.is_some() && recording.store.is_none() {
-            match tempfile::tempdir() {
-                Ok(dir) => {
-                    recording.store = Some(RecordStore::beside(&dir.path().join("history")));
-                    recording.temp_store_dir = Some(dir);
-                }
-                Err(source) => errors.push(ReportError::new(&std::env::temp_dir(), source)),
-            }
-        }
         if let Some(path) = &paths.events {
             match events_file.open(path, request, files) {
                 Ok(file) => recording.events = Some((path.clone(), Some(file))),
@@ -158,6 +151,12 @@ impl Recording {
             }
             self.replaced = replaced;
         }
+        if record.is_none() && self.page.is_some() {
+            match self.create_temporary_record() {
+                Ok(file) => record = Some(file),
+                Err(error) => self.record_problem = Some(error.to_string()),
+            }
+        }
         self.number = record.as_ref().map(|file| file.number);
         let events = self.events.as_mut().and_then(|(_, file)| file.take());
         if record.is_none() && events.is_none() {
@@ -173,6 +172,15 @@ impl Recording {
                 None
             }
         }
+    }
+
+    /// Creates a record that only serves to render the page.
+    fn create_temporary_record(&mut self) -> Result<RecordFile, RecordError> {
+        let dir = private_temp_dir(".flotilla-record-")
+            .map_err(|error| RecordError::Write(std::env::temp_dir(), error))?;
+        let store = RecordStore::beside(&dir.path().join("history"));
+        self.temp_store_dir = Some(dir);
+        self.store.insert(store).create()
     }
 
     /// Prunes old records, and waits until the record is complete except for its last line, or

@@ -199,7 +199,7 @@ impl<'a> Reporters<'a> {
         if let Some(step) = &outputs.github {
             self.add(
                 Stage::Log,
-                Github::new(self.console(), context.clone(), step.clone(), &self.files),
+                Github::new(self.console(), context.clone(), step.clone()),
             );
         }
         if let Some(file) = self.file(paths.json_report.as_ref()) {

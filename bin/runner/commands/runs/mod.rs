@@ -87,7 +87,12 @@ fn merge(records: &Records, runs: &[RunRef]) -> Result<ExitCode, CommandError> {
         .map(|run| records.open(run))
         .collect::<Result<_, _>>()?;
     let store = records.store()?;
-    let number = record::merge(&store, parts)?;
+    let number = record::merge(&store, parts).map_err(|error| match &error {
+        RecordError::Read(path, _) | RecordError::Write(path, _) if records.is_in_cache(path) => {
+            CommandError::NoCache(error)
+        }
+        _ => error.into(),
+    })?;
     let mut merged = store.open(&RunRef::Number(number))?;
     if let Some(mut matrix) = Matrix::new(&merged.info().matrix) {
         merged.play(&mut |event| matrix.note(event))?;
@@ -116,7 +121,7 @@ pub fn list(records: &Records, json: bool) -> Result<ExitCode, CommandError> {
     let runs: Vec<ListedRun> = store.numbers()?.into_iter().flat_map(read).collect();
     if records.lacks_tree() {
         notice!(
-            "runner: not in a checkout, so only merged runs are listed\nhelp: specify a checkout with --root"
+            "runner: not in a checkout, so only runs merged here are listed\nhelp: specify a checkout with --root"
         );
     }
     if json {

@@ -1,12 +1,13 @@
 //! Locates a checkout's recorded runs.
 
 use std::cell::OnceCell;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use flotilla_options::heading;
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef};
 use flotilla_run::PlanError;
+use flotilla_run::history::file_path_in_cache;
 use flotilla_run::plan::TreeSetup;
 use flotilla_run::request::{Builds, Environment, Request};
 
@@ -53,8 +54,8 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// Returns the checkout's store or, outside any checkout, a store in the user's cache
-    /// directory.
+    /// Returns the checkout's store or, outside any checkout, that of the current directory, so that
+    /// CI jobs on one machine don't see each other's merges.
     ///
     /// # Errors
     /// The tree, its configuration or its build cannot be read.
@@ -67,14 +68,8 @@ impl<'a> Records<'a> {
                 Ok(request) => (TreeSetup::new(&request)?.history_file(&request)?, true),
                 Err(Refusal {
                     error: ResolveError::NoRoot,
-                    ..
-                }) => (
-                    self.environment
-                        .cache_directory
-                        .as_ref()
-                        .map(|dir| dir.join("merged")),
-                    false,
-                ),
+                    request,
+                }) => (file_path_in_cache(&request.subject.root, &request), false),
                 Err(refusal) => return Err(refusal.into()),
             };
         let store = RecordStore::beside(&history_file.ok_or(PlanError::NoRecords)?);
@@ -98,6 +93,12 @@ impl<'a> Records<'a> {
     /// Whether looking up the store found no checkout, so that only merged runs are available.
     pub fn lacks_tree(&self) -> bool {
         matches!(self.found.get(), Some((_, false)))
+    }
+
+    /// Whether a path is in the user's cache directory.
+    pub fn is_in_cache(&self, path: &Path) -> bool {
+        let cache = self.environment.cache_directory.as_ref();
+        cache.is_some_and(|cache| path.starts_with(cache))
     }
 
     /// Opens a run. Opening a file does not require a checkout.

@@ -65,6 +65,17 @@ pub fn create_private_dirs(path: &Path) -> io::Result<()> {
     dir_builder(0o700).recursive(true).create(path)
 }
 
+/// Creates a temporary directory that is accessible only to this user, whatever the umask is.
+///
+/// # Errors
+/// An I/O error.
+pub fn private_temp_dir(prefix: &str) -> io::Result<tempfile::TempDir> {
+    let mut builder = tempfile::Builder::new();
+    #[cfg(unix)]
+    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+    builder.prefix(prefix).tempdir()
+}
+
 /// The name of the history directory inside a build directory.
 pub const BUILD_HISTORY_DIR: &str = ".flotilla";
 

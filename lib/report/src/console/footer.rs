@@ -1,7 +1,7 @@
 //! The footer of a run, printed in every style: failed, flaky and unfinished tests, where tests
 //! ran, and the summary line.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use crate::record::Rerun;
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{FailedTests, Ranking, joined};
 use crate::results::failure::seed_option;
+use crate::results::fixed_tests::FixedTests;
 use crate::results::summary::{SubtestCounts, summary_after_update};
 use crate::text::format::{and_more, clause, counted};
 use crate::text::printable::on_one_line;
@@ -41,16 +42,11 @@ pub struct Footer {
     updates_expected: bool,
     /// See [`Context::update_commands`].
     update_commands: Vec<String>,
-    /// The indices of the lists that expected the fixed tests to fail.
-    outdated_lists: BTreeSet<usize>,
-    /// The files that did so too, but that an update cannot write.
-    unwritable_lists: BTreeSet<String>,
     /// Whether a test that is not marked SLOW may have failed for lack of time.
     suggests_slow: bool,
     /// Whether a flaky test fails the run, and has crashed.
     has_flaky_crash: bool,
-    /// The number of known failures that now pass and have no other unexpected result.
-    fixed: u64,
+    fixed: FixedTests,
     /// How to rerun the failed tests, if known.
     rerun: Option<Rerun>,
     skips: Skips,
@@ -89,11 +85,9 @@ impl Footer {
             writes_list: context.shows.blocks == BlockCount::None,
             updates_expected: context.updates_expected,
             update_commands: context.update_commands.clone(),
-            outdated_lists: BTreeSet::new(),
-            unwritable_lists: BTreeSet::new(),
             suggests_slow: false,
             has_flaky_crash: false,
-            fixed: 0,
+            fixed: FixedTests::default(),
             rerun,
             skips: Skips::default(),
             leaks: Vec::new(),
@@ -156,13 +150,10 @@ impl Footer {
             *line = self.console.fitted(4, line);
         }
         lines.extend(self.rerun_hints(end));
-        lines.extend(self.update_hints(end));
-        for list in &self.unwritable_lists {
-            lines.push(format!(
-                "Remove the fixed tests from {}, which runner cannot update.",
-                on_one_line(list)
-            ));
+        if !self.writes_list {
+            lines.extend(self.fixed.update_hints(&self.update_commands, end));
         }
+        lines.extend(self.fixed.edit_hints());
         lines.extend(
             self.subtests
                 .line()
@@ -195,32 +186,6 @@ impl Footer {
         if end.is_accepted && counts.unexpected > 0 && !self.writes_list && !self.updates_expected {
             self.console
                 .line("That run recorded these results as expected.");
-        }
-    }
-
-    /// Returns hints on updating the lists after known failures were fixed.
-    fn update_hints(&self, end: &RunEnd) -> Vec<String> {
-        if self.fixed == 0 || self.writes_list {
-            return Vec::new();
-        }
-        let fixed = format!("Fixed {}.", counted(self.fixed, "known failure"));
-        match &self.update_commands[..] {
-            // Omit the commands, which would also record the new failures as known.
-            _ if end.summary.counts.unexpected > self.fixed => vec![fixed],
-            [] => vec![fixed],
-            [only] => vec![format!("{fixed} Update the list: {only}")],
-            [general @ .., last] => {
-                let mut lines = vec![format!("{fixed} Update a list:")];
-                for command in self
-                    .outdated_lists
-                    .iter()
-                    .filter_map(|list| general.get(*list))
-                {
-                    lines.push(format!("  For a general change: {command}"));
-                }
-                lines.push(format!("  For this configuration only: {last}"));
-                lines
-            }
         }
     }
 
@@ -273,9 +238,9 @@ impl Footer {
             (0, 0) => return Vec::new(),
             _ if end.summary.is_partial() => "all tests that failed or did not run".to_owned(),
             _ if !rerun.is_exact => "all tests that failed when they last ran".to_owned(),
-            (failed, flaky) if self.fixed > 0 => format!(
+            (failed, flaky) if self.fixed.count > 0 => format!(
                 "the {} unexpected results",
-                (failed + flaky) as u64 + self.fixed
+                (failed + flaky) as u64 + self.fixed.count
             ),
             (1, 0) => "the failure".to_owned(),
             (failed, 0) => format!("the {failed} failures"),
@@ -283,7 +248,7 @@ impl Footer {
             (0, flaky) => format!("the {flaky} flaky tests"),
             (failed, flaky) => format!("the {} failed and flaky tests", failed + flaky),
         };
-        let command = rerun.command_for(failed.count() + self.fixed as usize);
+        let command = rerun.command_for(failed.count() + self.fixed.count as usize);
         let seed = clause(" ", seed_option(command, failed.seed()), "");
         lines.push(format!("Rerun {tests}: {command}{seed}"));
         lines
@@ -331,7 +296,7 @@ impl Reporter for Footer {
             self.shares.note(report);
             self.subtests.note(report);
             self.has_flaky_crash |= report.fails_as_flaky && report.is_flaky_crash();
-            self.fixed += u64::from(report.is_fixed());
+            self.fixed.note(report);
             if let Some(case) = &report.case {
                 // A file that runs out of time gets to another subtest in each run.
                 let has_unsettled_subtests = case.expectation.allows(Outcome::Timeout)
@@ -341,12 +306,6 @@ impl Reporter for Footer {
                     || has_unsettled_subtests)
                     && !report.as_expected
                     && !case.slow;
-                if report.is_fixed() {
-                    self.outdated_lists
-                        .insert(case.expectation.list_context.deciding_list);
-                    self.unwritable_lists
-                        .extend(case.expectation.list_context.inherited_from.clone());
-                }
             }
             if let Some(comparison) = report.comparison() {
                 *self.baseline_counts.entry(comparison).or_default() += 1;

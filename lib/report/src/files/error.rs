@@ -48,6 +48,11 @@ pub enum ReportError {
         "cannot update a list from this log: the run also used {0}, which is outside the project"
     )]
     OutsideList(String),
+    /// A file that only a log names is not a valid list.
+    #[error(
+        "cannot update a list from this log: the run also used {0}, which is invalid or has a conflict"
+    )]
+    InvalidLoggedList(String),
 }
 
 impl ReportError {
@@ -62,7 +67,7 @@ impl ReportError {
     /// Returns the exit code, which distinguishes usage errors from I/O errors.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::System { .. } | Self::List(..) => ExitCode::Broken,
+            Self::System { .. } | Self::List(..) | Self::InvalidLoggedList(_) => ExitCode::Broken,
             Self::Shared { .. }
             | Self::ProtectedFile(..)
             | Self::SuspiciousName(..)

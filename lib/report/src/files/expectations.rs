@@ -66,6 +66,10 @@ impl Expectations {
                 continue;
             }
             // A log may come from anyone, and a syntax error would quote the file.
+            let invalid = |source| match find_unmatched {
+                Some(_) => invalid(source),
+                None => ReportError::InvalidLoggedList(untrusted_text(list, LONG)),
+            };
             let real = files.root.join(list).real_path();
             if find_unmatched.is_none() && real.is_ok_and(|real| !real.starts_with(&*files.root)) {
                 return Err(ReportError::OutsideList(untrusted_text(list, LONG)));

@@ -3,16 +3,17 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use flotilla_judge::test_file_line;
-use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestReport};
+use flotilla_messages::{
+    Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestName, TestReport,
+};
 use flotilla_os::PathExt;
 
-use crate::files::{Delivery, ReportFiles};
 use crate::results::context::Context;
 use crate::results::failed_tests::FailedTests;
 use crate::results::failure;
+use crate::results::fixed_tests::FixedTests;
 use crate::results::summary::summary_line;
 use crate::text::format::sentence;
 use crate::text::printable::printable;
@@ -20,8 +21,8 @@ use crate::text::stream::Console;
 
 /// The number of error annotations that GitHub shows per step.
 const MAX_ANNOTATIONS: usize = 10;
-/// The maximum number of flaky tests listed in the summary.
-const MAX_FLAKY: usize = 20;
+/// The maximum number of flaky tests, and of fixed tests, in the summary.
+const MAX_NAMED: usize = 20;
 /// The maximum size of the summary in bytes. GitHub accepts 1 MiB per step.
 const MAX_SUMMARY: usize = 100_000;
 
@@ -39,21 +40,22 @@ pub struct Github {
     console: Console,
     context: Context,
     step: GithubStep,
-    delivery: Arc<Delivery>,
+    fixed: FixedTests,
+    fixed_names: Vec<TestName>,
     failed: FailedTests,
     /// The annotations of the first failures.
     annotations: Vec<String>,
 }
 
 impl Github {
-    /// Creates a reporter that prints annotations to `console`. The summary is tracked in `files`
-    /// as one of the run's reports.
-    pub fn new(console: Console, context: Context, step: GithubStep, files: &ReportFiles) -> Self {
+    /// Creates a reporter that prints annotations to `console`.
+    pub fn new(console: Console, context: Context, step: GithubStep) -> Self {
         Self {
             console,
             context,
             step,
-            delivery: Arc::clone(&files.delivery),
+            fixed: FixedTests::default(),
+            fixed_names: Vec::new(),
             failed: FailedTests::default(),
             annotations: Vec::new(),
         }
@@ -63,7 +65,7 @@ impl Github {
     fn annotation(&self, report: &TestReport) -> String {
         let mut properties = Vec::new();
         if let Some(SourcePlace { file, line }) = SourcePlace::find(report) {
-            let path = self.relative_to_workspace(self.context.root.join(file));
+            let path = self.relative_to_workspace(file);
             let path = path.to_slashed().unwrap_or_else(|| path.to_string_lossy());
             properties.push(format!("file={}", escape_property(&path)));
             properties.extend(line.map(|line| format!("line={line}")));
@@ -79,20 +81,44 @@ impl Github {
         )
     }
 
-    /// Makes a path relative to the workspace, if it is inside it. The root is canonical, but
-    /// GitHub's variable may contain symlinks.
-    fn relative_to_workspace(&self, path: PathBuf) -> PathBuf {
+    /// Makes a path in the project relative to the workspace. A run from another workspace, such as a
+    /// container's, is assumed to have had its root there.
+    fn relative_to_workspace(&self, file: String) -> PathBuf {
+        let path = self.context.root.join(&file);
         let Some(workspace) = &self.step.workspace else {
-            return path;
+            return file.into();
         };
+        // The root is canonical, but GitHub's variable may contain symlinks.
         let real_workspace = workspace.real_path().unwrap_or_else(|_| workspace.clone());
         match path
             .strip_prefix(real_workspace)
             .or_else(|_| path.strip_prefix(workspace))
         {
             Ok(below) => below.to_owned(),
-            Err(_) => path,
+            Err(_) => file.into(),
         }
+    }
+
+    /// Returns the part of the summary that names the fixed tests, and says how to update their list.
+    fn fixed_markdown(&self, end: &RunEnd) -> String {
+        let mut text = name_list("Fixed", self.fixed_names.iter());
+        if end.is_accepted {
+            return text;
+        }
+        let mut commands = self.context.update_commands.clone();
+        // No command selects the tests of merged shards, but their log has the results.
+        if commands.is_empty() && !self.context.lists.is_empty() {
+            commands.push("runner runs replay EVENT_LOG --write-expectations".into());
+        }
+        for hint in self
+            .fixed
+            .update_hints(&commands, end)
+            .into_iter()
+            .chain(self.fixed.edit_hints())
+        {
+            text.push_str(&format!("{}\n\n", escape_markdown(&hint, false)));
+        }
+        text
     }
 
     fn end(&mut self, end: &RunEnd) {
@@ -127,11 +153,15 @@ impl Github {
         let Some(path) = &self.step.summary else {
             return;
         };
-        let text = markdown(end, &self.failed, self.context.shard);
+        let text = markdown(end, &self.failed, self.context.shard) + &self.fixed_markdown(end);
         // Other commands of the step write to this file too, so the summary is appended.
         let opened = File::options().append(true).create(true).open(path);
         if let Err(error) = opened.and_then(|mut file| file.write_all(text.as_bytes())) {
-            self.delivery.fail(path, error);
+            // Nobody asked for it, and a container may have the variable without the directory.
+            notice!(
+                "runner: warning: cannot write the job summary {}: {error}; --no-github disables it",
+                path.display()
+            );
         }
     }
 }
@@ -139,7 +169,11 @@ impl Github {
 impl Reporter for Github {
     fn event(&mut self, event: &Event) {
         match &event.kind {
-            EventKind::Finished(report) if !report.as_expected && !report.is_fixed() => {
+            EventKind::Finished(report) if report.is_fixed() => {
+                self.fixed.note(report);
+                self.fixed_names.push(report.name.clone());
+            }
+            EventKind::Finished(report) if !report.as_expected => {
                 self.failed.note(report);
                 if self.annotations.len() < MAX_ANNOTATIONS {
                     let annotation = self.annotation(report);
@@ -182,22 +216,7 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
             escape_markdown(&sentence(&conclusion.to_string()), false)
         ));
     }
-    if !end.flaky.is_empty() {
-        let names = end
-            .flaky
-            .iter()
-            .take(MAX_FLAKY)
-            .map(|test| escape_markdown(&test.name.to_string(), true));
-        let more = if end.flaky.len() > MAX_FLAKY {
-            ", ..."
-        } else {
-            ""
-        };
-        text.push_str(&format!(
-            "Flaky: {}{more}\n\n",
-            Vec::from_iter(names).join(", ")
-        ));
-    }
+    text.push_str(&name_list("Flaky", end.flaky.iter().map(|test| &test.name)));
     if failed.count() == 0 {
         return text;
     }
@@ -222,6 +241,17 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
     }
     text.push('\n');
     text
+}
+
+/// Returns a paragraph with the first few names, or nothing if there are none.
+fn name_list<'a>(label: &str, mut names: impl Iterator<Item = &'a TestName>) -> String {
+    let first = names.by_ref().take(MAX_NAMED);
+    let first = Vec::from_iter(first.map(|name| escape_markdown(&name.to_string(), true)));
+    if first.is_empty() {
+        return String::new();
+    }
+    let more = names.next().map_or("", |_| ", ...");
+    format!("{label}: {}{more}\n\n", first.join(", "))
 }
 
 /// Escapes text for Markdown and puts it on one line.

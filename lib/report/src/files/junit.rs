@@ -1,6 +1,7 @@
 //! `--junit`: JUnit XML for every test, including those that did not run.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_messages::{
     Captured, Cases, Diff, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport,
@@ -12,6 +13,9 @@ use crate::results::context::Context;
 use crate::results::failure;
 use crate::text::format::clause;
 use crate::text::printable::printable;
+
+/// The number of bytes kept from each end of a long text. GitLab rejects files over 30 MB.
+const KEPT_BYTES: usize = 32 * 1024;
 
 /// A reporter that collects and writes the results.
 pub struct Junit {
@@ -97,7 +101,7 @@ impl Junit {
         }
         let first = unexpected.next().unwrap_or(report);
         let mut status = TestCaseStatus::non_success(kind(first));
-        let text = failure::expectation(first);
+        let text = element_text(&failure::expectation(first));
         status
             .set_type(first.verdict().as_str())
             .set_message(text.as_str());
@@ -111,7 +115,7 @@ impl Junit {
     fn rerun(&self, attempt: &TestReport) -> TestRerun {
         let mut rerun = TestRerun::new(kind(attempt));
         let place = clause("on ", attempt.place.peer(), ": ");
-        let text = place + &failure::expectation(attempt);
+        let text = place + &element_text(&failure::expectation(attempt));
         rerun
             .set_type(attempt.verdict().as_str())
             .set_message(text.as_str())
@@ -130,12 +134,12 @@ impl Junit {
         let difference = report.difference.as_ref().map(Diff::with_title);
         let difference = clause("\n", difference.as_deref().map(str::trim_end), "");
         let subtests = failure::remaining_subtests(report);
-        Some(format!(
+        Some(element_text(&format!(
             "{text}{difference}{}{}\nCommand: {}",
             String::from_iter(subtests.iter().flat_map(|line| ["\n", line])),
             clause("\n", failure::stacks(report, &self.context), ""),
             String::from_utf8_lossy(&command)
-        ))
+        )))
     }
 
     fn write(&self, end: &RunEnd) {
@@ -176,8 +180,28 @@ impl Junit {
 }
 
 fn named(name: &TestName, status: TestCaseStatus) -> TestCase {
-    let mut case = TestCase::new(name.to_string(), status);
-    case.set_classname(name.suite.as_str());
+    test_case(&name.suite, &name.to_string(), status)
+}
+
+/// Creates a test case with a text and a time. Codecov takes a status without text for a pass, and gives
+/// a case without a time that of the whole suite.
+fn test_case(class: &str, name: &str, mut status: TestCaseStatus) -> TestCase {
+    if let TestCaseStatus::NonSuccess {
+        message,
+        description,
+        ..
+    }
+    | TestCaseStatus::Skipped {
+        message,
+        description,
+        ..
+    } = &mut status
+        && description.is_none()
+    {
+        description.clone_from(message);
+    }
+    let mut case = TestCase::new(name, status);
+    case.set_classname(class).set_time(Duration::ZERO);
     case
 }
 
@@ -186,9 +210,7 @@ fn named(name: &TestName, status: TestCaseStatus) -> TestCase {
 fn incomplete(reason: String) -> TestCase {
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
     status.set_type("incomplete").set_message(reason);
-    let mut case = TestCase::new("every test has a result", status);
-    case.set_classname("runner");
-    case
+    test_case("runner", "every test has a result", status)
 }
 
 fn kind(report: &TestReport) -> NonSuccessKind {
@@ -200,13 +222,28 @@ fn kind(report: &TestReport) -> NonSuccessKind {
 
 /// Returns the captured stdout and stderr.
 fn streams(report: &TestReport) -> Option<(String, String)> {
-    // Escape control sequences, because the JUnit crate would drop everything after an unterminated
-    // one.
-    let text = |captured: &Captured| printable(captured.text().as_bytes(), false).into_owned();
+    let text = |captured: &Captured| element_text(&captured.text());
     report
         .output
         .as_ref()
         .map(|output| (text(&output.stdout), text(&output.stderr)))
+}
+
+/// Shortens a text, and escapes what the JUnit crate would drop: tabs, and everything after an
+/// unterminated control sequence.
+fn element_text(text: &str) -> String {
+    let text = printable(text.as_bytes(), false).replace('\t', r"\t");
+    if text.len() <= 2 * KEPT_BYTES {
+        return text;
+    }
+    let (head, rest) = text.as_bytes().split_at(KEPT_BYTES);
+    let (omitted, tail) = rest.split_at(rest.len() - KEPT_BYTES);
+    format!(
+        "{}\n[{} bytes omitted; they are in the run's record and its --events log]\n{}",
+        String::from_utf8_lossy(head),
+        omitted.len(),
+        String::from_utf8_lossy(tail)
+    )
 }
 
 /// Replaces U+FFFE and U+FFFF, which XML does not allow in any form, with U+FFFD.

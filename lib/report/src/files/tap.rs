@@ -94,8 +94,9 @@ impl Tap {
 impl Reporter for Tap {
     fn event(&mut self, event: &Event) {
         match &event.kind {
+            // After the plan `1..0`, readers report success and ignore a bail-out.
             EventKind::Listed {
-                tests,
+                tests: tests @ 1..,
                 complete: true,
             } => self.release(Some(*tests)),
             EventKind::Finished(report) => {

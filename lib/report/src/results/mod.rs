@@ -5,6 +5,7 @@ pub mod compiled;
 pub mod context;
 pub mod failed_tests;
 pub mod failure;
+pub mod fixed_tests;
 pub mod page;
 pub mod slowest;
 pub mod summary;

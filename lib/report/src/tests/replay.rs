@@ -72,12 +72,7 @@ fn reports(
         )),
         Box::new(Dots::new(console(), context())),
         Box::new(Compact::new(console(), context())),
-        Box::new(Github::new(
-            console(),
-            context(),
-            GithubStep::default(),
-            &files,
-        )),
+        Box::new(Github::new(console(), context(), GithubStep::default())),
         Box::new(Footer::new(console(), cases(), &context(), true, None)),
         Box::new(Junit::new(
             files.reserve_file(&paths[0]).unwrap(),

@@ -281,16 +281,11 @@ fn github() {
             workspace: Some("/root-of-tree".into()),
         };
         screen = shown(
-            |console| Github::new(console, context(), step.clone(), &ReportFiles::default()),
+            |console| Github::new(console, context(), step.clone()),
             StopReason::Interrupted,
         );
         std::fs::write(path, "").unwrap();
-        Github::new(
-            Console::over(io::sink(), false),
-            context(),
-            step,
-            &ReportFiles::default(),
-        )
+        Github::new(Console::over(io::sink(), false), context(), step)
     });
     assert_snapshot!(format!("{screen}\n{summary}"));
 }

@@ -13,7 +13,7 @@ pub fn for_stderr(text: &str) -> Cow<'_, str> {
     let text = printable(text.as_bytes(), false);
     if is_in_github_actions() {
         Cow::Owned(without_commands(&text))
-    } else if io::stderr().is_terminal() {
+    } else if io::stderr().is_terminal() && !terminal::is_ci() {
         // Standard output may be a pipe, so its width cannot be used.
         let console = Console::monochrome().with_columns(|| Some(terminal::size().0));
         Cow::Owned(wrap_prose(&text, &console))

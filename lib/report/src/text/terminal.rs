@@ -55,9 +55,21 @@ pub fn supports_escapes() -> bool {
     io::stdout().is_terminal() && !is_dumb()
 }
 
-/// Returns the width of standard output, if that is a terminal.
+/// Whether a person watches standard output. Some CI services capture their log from a
+/// pseudo-terminal.
+pub fn is_interactive() -> bool {
+    io::stdout().is_terminal() && !is_ci()
+}
+
+/// Whether the process runs in a CI job.
+pub(super) fn is_ci() -> bool {
+    let value = std::env::var("CI").unwrap_or_default().to_lowercase();
+    !matches!(value.as_str(), "" | "0" | "false")
+}
+
+/// Returns the width of standard output, if that is [interactive](is_interactive).
 pub fn columns() -> Option<usize> {
-    io::stdout().is_terminal().then(|| size().0)
+    is_interactive().then(|| size().0)
 }
 
 /// Whether TERM is unset, empty or `dumb`.
@@ -68,7 +80,7 @@ fn is_dumb() -> bool {
 /// Whether standard output can be redrawn. This excludes a terminal that belongs to other processes
 /// (`setsid`).
 pub fn can_redraw() -> bool {
-    supports_escapes() && terminal::owns_output()
+    is_interactive() && !is_dumb() && terminal::owns_output()
 }
 
 /// Whether key presses can be read, which requires standard input and output to be this process's

@@ -206,7 +206,9 @@ pub(super) fn with_plain_environment(command: &[&str]) -> Vec<OsString> {
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         let is_filter = text.starts_with("SQUEUE_") || text.starts_with("SCANCEL_");
-        if is_filter || name == "SBATCH_WAIT" || name == "SBATCH_ERROR" {
+        // Slurm exports the environment to its nodes, and these may hold a token.
+        let is_setting = text.starts_with("FLOTILLA_RUNNER__");
+        if is_filter || is_setting || name == "SBATCH_WAIT" || name == "SBATCH_ERROR" {
             argv.extend(["-u".into(), name]);
         }
     }

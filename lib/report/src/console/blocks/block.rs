@@ -166,6 +166,11 @@ impl Block {
         (self.attempt.name.clone(), self.attempt.attempt)
     }
 
+    /// Renders the verdict and the names.
+    pub(super) fn heading(&self, console: &Console) -> String {
+        heading(self.verdict, &self.names, console)
+    }
+
     /// Renders the block, followed by a blank line.
     pub(super) fn text(&self, context: &Context, console: &Console) -> String {
         let mut lines = self.evidence(context, console);
@@ -191,7 +196,7 @@ impl Block {
         {
             lines.text.push_str(&format!("Command: {command}\n"));
         }
-        let heading = heading(self.verdict, &self.names, console);
+        let heading = self.heading(console);
         format!("{heading}\n{}\n\n", lines.text.trim_end())
     }
 

@@ -282,14 +282,15 @@ impl Blocks {
     /// Returns the text of the remaining blocks that are to be shown.
     pub(super) fn end(&mut self, console: &Console) -> String {
         let mut text = String::new();
-        // Unexpected passes come first, and are omitted if they would scroll failures away.
-        if self.shown.is_empty() || console.columns().is_none() || self.shows_all() {
-            self.fixed.sort_by_cached_key(Block::order);
-            text.extend(
-                self.fixed
-                    .iter()
-                    .map(|block| block.text(&self.context, console)),
-            );
+        // Unexpected passes come first, and are only named if they would scroll failures away.
+        let has_room = self.shown.is_empty() || console.columns().is_none() || self.shows_all();
+        self.fixed.sort_by_cached_key(Block::order);
+        for block in &self.fixed {
+            if has_room {
+                text.push_str(&block.text(&self.context, console));
+            } else {
+                text.push_str(&format!("{}\n\n", block.heading(console)));
+            }
         }
         if self.has_more_fixed {
             text.push_str("More tests passed unexpectedly; --show-output=failed shows them.\n\n");

@@ -181,3 +181,20 @@ fn of_many_failures_only_one_is_printed_before_the_end() {
     }
     assert_eq!(tick(&mut blocks, HOLD_TIME, &[]).matches("FAIL").count(), 1);
 }
+
+#[test]
+fn a_terminal_names_an_unexpected_pass_after_a_failure_was_shown() {
+    let mut blocks = blocks();
+    fail(&mut blocks, failure("broken", "wrong", ""));
+    assert!(tick(&mut blocks, HOLD_TIME, &[]).contains("broken"));
+    fail(
+        &mut blocks,
+        TestReport {
+            as_expected: false,
+            ..TestReport::for_tests("repaired")
+        },
+    );
+    assert_eq!(blocks.fixed.len(), 1);
+    let terminal = console().with_columns(|| Some(80));
+    assert!(blocks.end(&terminal).contains("repaired"));
+}

@@ -798,7 +798,7 @@ impl ShellProbe {
 
 /// Creates the stand-in checkout for the checks.
 fn create_checkout() -> std::io::Result<(TempDir, WriteRoot)> {
-    let dir = TempDir::with_prefix(".flotilla-probe-")?;
+    let dir = flotilla_os::files::private_temp_dir(".flotilla-probe-")?;
     let write_root = WriteRoot::open(dir.path())?;
     write_root.create_dirs("harness".as_ref())?;
     write_root.create_dirs("test".as_ref())?;
