@@ -168,12 +168,7 @@ fn serialized(outputs: fern::Dispatch) -> fern::Dispatch {
 
 /// A dispatch that filters by the configured levels.
 fn dispatch(settings: &config::Log) -> fern::Dispatch {
-    let default = settings.level.filter();
-    let mut all = fern::Dispatch::new().level(default);
-    // Silence actix_http, or any local user could fill the log by sending malformed requests to the
-    // web server.
-    all = all.level_for("actix_http", LevelFilter::Off);
-    all = all.level_for("actix_server", default.min(LevelFilter::Warn));
+    let mut all = fern::Dispatch::new().level(settings.level.filter());
     for (module, level) in &settings.levels {
         all = all.level_for(module.clone(), level.filter());
     }

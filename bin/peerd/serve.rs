@@ -167,9 +167,7 @@ async fn run_daemon(
         })
     };
     let web = web_server.as_ref().map(WebServer::address);
-    let mut web_server = web_server
-        .map(|web_server| web_server.start(daemon.observer()))
-        .transpose()?;
+    let mut web_server = web_server.map(|web_server| web_server.start(daemon.observer()));
     publish(web)?;
     log::info!("fingerprint {}", daemon.fingerprint());
     notify_manager(NotifyState::Ready);
@@ -191,7 +189,7 @@ async fn run_daemon(
             DaemonEvent::PageRequested => {
                 let started = WebServer::bind(home, &settings.web).and_then(|server| {
                     let address = server.address();
-                    web_server = Some(server.start(daemon.observer())?);
+                    web_server = Some(server.start(daemon.observer()));
                     Ok(publish(Some(address))?)
                 });
                 if let Err(error) = started {
@@ -205,7 +203,7 @@ async fn run_daemon(
     let mut stopped = pin!(async {
         daemon.stop(CloseReason::ShuttingDown).await;
         if let Some(web_server) = web_server {
-            web_server.stop(false).await;
+            web_server.stop();
         }
     });
     tokio::select! {

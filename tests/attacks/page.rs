@@ -331,6 +331,21 @@ fn neither_silent_connections_nor_readers_lock_out_metrics() {
 }
 
 #[test]
+fn slow_oversized_and_malformed_requests_are_refused() {
+    let (_machine, http) = serving();
+    let slow = http.send("GET /page.css HTTP/1.1\r\nHost: loc");
+    assert_eq!(code(&whole(http.send("\0 nonsense\r\n\r\n"))), "400");
+    assert_eq!(
+        code(&http.get("/page.css", &[NOTHING; 96].join("\r\n"))),
+        "431"
+    );
+    let oversized = http.get("/page.css", &format!("Accept: {}", "x".repeat(300_000)));
+    assert!(matches!(code(&oversized), "431" | "closed"));
+    assert_eq!(code(&http.get("/page.css", NOTHING)), "200");
+    assert_eq!(code(&whole(slow)), "408");
+}
+
+#[test]
 fn a_connection_cannot_queue_requests() {
     let (_machine, http) = serving();
     let answers = whole(http.send(&"GET /page.css HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(20)));

@@ -1,31 +1,28 @@
 //! The web server for the cluster page and `/metrics`. It is read-only and listens on loopback.
 //!
 //! The page is rendered once for all readers, and each reader is sent the parts that have changed.
-//! The number of connections is limited. Unauthenticated connections are evicted first, so that
-//! they cannot lock a reader out.
 
 mod access;
+mod connections;
 mod metrics;
 mod page;
 
 use std::borrow::Cow;
 use std::convert::Infallible;
-use std::io;
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::os::fd::{AsFd, BorrowedFd};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use access::{Access, is_local_host};
-use actix_web::dev::ServerHandle;
-use actix_web::http::{KeepAlive, Method, StatusCode, header};
-use actix_web::web::{self, Bytes, Data};
-use actix_web::{App, HttpRequest, HttpResponse, HttpResponseBuilder, HttpServer};
+use actix_rt::Arbiter;
+use connections::{Body, Connection, MAX_STREAMS};
 use flotilla_daemon::Observer;
 use flotilla_net::trust::identity::Home;
 use flotilla_os::unix_seconds;
-use futures_util::stream::{self, Stream, StreamExt};
+use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
+use http_body_util::{BodyExt, Full, StreamBody};
+use hyper::body::{Bytes, Frame, Incoming};
+use hyper::{Method, Request, Response, StatusCode, header, http};
 use tokio::sync::{Notify, watch};
 
 use crate::peerd::cluster::Cluster;
@@ -86,80 +83,52 @@ impl WebServer {
         self.address
     }
 
-    /// Starts serving on dedicated threads. Must be called within an actix `System`.
-    pub fn start(self, observer: Observer) -> Result<ServerHandle, ServeError> {
-        let address = self.address;
-        let site = Data::new(Site {
+    /// Starts serving on a dedicated thread, so that no client can delay the daemon. Must be called
+    /// within an actix `System`.
+    pub fn start(self, observer: Observer) -> Arbiter {
+        let site = Arc::new(Site {
             access: self.access,
             feed: Feed::new(observer),
         });
-        let shared = site.clone();
-        let connections = Connections::default();
-        let server = HttpServer::new(move || {
-            App::new()
-                .app_data(shared.clone())
-                .default_service(web::to(route))
-        })
-        .workers(1)
-        .disable_signals()
-        // A new connection must be accepted before another can be evicted for it.
-        .max_connections(MAX_CONNECTIONS + 1)
-        // Don't let idle connections or disconnected readers count against the limit.
-        .keep_alive(KeepAlive::Disabled)
-        .h1_allow_half_closed(false)
-        .on_connect(move |socket, data| {
-            if let Some(Ok(connection)) = socket
-                .downcast_ref::<actix_rt::net::TcpStream>()
-                .map(|socket| connections.register(socket.as_fd()))
-            {
-                data.insert(connection);
-            }
-        })
-        .listen(self.listener)
-        .map_err(|source| ServeError::Listen {
-            section: "web",
-            address,
-            source,
-        })?
-        .run();
-        let handle = server.handle();
-        actix_rt::spawn(async {
-            server
-                .await
-                .inspect_err(|error| log::error!("the web server failed: {error}"))
+        let shared = Arc::clone(&site);
+        let respond = move |request, connection| route(request, connection, Arc::clone(&shared));
+        let thread = Arbiter::new();
+        thread.spawn(async move {
+            let Err(error) = connections::serve(self.listener, respond).await;
+            log::error!("the web server failed: {error}");
         });
         actix_rt::spawn(async move { site.feed.run().await });
-        log::info!("cluster page and metrics: {address}");
-        Ok(handle)
+        log::info!("cluster page and metrics: {}", self.address);
+        thread
     }
 }
 
-async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
-    let Some(connection) = request.conn_data::<Arc<Connection>>() else {
-        return answer(StatusCode::SERVICE_UNAVAILABLE, TEXT)
-            .body("peerd has too many open files.\n");
-    };
-    connection.close_if_second_request();
+async fn route(
+    request: Request<Incoming>,
+    connection: Connection,
+    site: Arc<Site>,
+) -> http::Result<Response<Body>> {
     if !is_local_host(&value(&request, header::HOST)) {
         return answer(StatusCode::MISDIRECTED_REQUEST, TEXT)
-            .body("Host must be 127.0.0.1, localhost or [::1].\n");
+            .body(full("Host must be 127.0.0.1, localhost or [::1].\n"));
     }
     if request.method() != Method::GET {
         return answer(StatusCode::METHOD_NOT_ALLOWED, TEXT)
-            .insert_header((header::ALLOW, "GET"))
-            .body("This server is read-only.\n");
+            .header(header::ALLOW, "GET")
+            .body(full("This server is read-only.\n"));
     }
     let is_reader = |scope| {
         site.access
             .admits_reader(scope, &value(&request, header::COOKIE))
     };
     let ok = |kind| answer(StatusCode::OK, kind);
-    let ending = || answer(StatusCode::SERVICE_UNAVAILABLE, TEXT).body("peerd is shutting down.\n");
-    let login_required = || answer(StatusCode::FORBIDDEN, HTML).body(page::login_required());
-    match request.path().split('/').skip(1).collect::<Vec<_>>()[..] {
-        ["page.css"] => ok("text/css; charset=utf-8").body(STYLE),
-        ["page.js"] => ok("text/javascript; charset=utf-8").body(include_str!("page.js")),
-        ["icon.svg"] => ok("image/svg+xml").body(include_str!("icon.svg")),
+    let ending =
+        || answer(StatusCode::SERVICE_UNAVAILABLE, TEXT).body(full("peerd is shutting down.\n"));
+    let login_required = || answer(StatusCode::FORBIDDEN, HTML).body(full(page::login_required()));
+    match request.uri().path().split('/').skip(1).collect::<Vec<_>>()[..] {
+        ["page.css"] => ok("text/css; charset=utf-8").body(full(STYLE)),
+        ["page.js"] => ok("text/javascript; charset=utf-8").body(full(include_str!("page.js"))),
+        ["icon.svg"] => ok("image/svg+xml").body(full(include_str!("icon.svg"))),
         ["metrics"]
             if site
                 .access
@@ -167,45 +136,45 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
         {
             connection.mark_authenticated();
             site.feed.cluster().await.map_or_else(ending, |cluster| {
-                ok(metrics::CONTENT_TYPE).body(metrics::text(&cluster))
+                ok(metrics::CONTENT_TYPE).body(full(metrics::text(&cluster)))
             })
         }
         ["metrics"] => answer(StatusCode::UNAUTHORIZED, TEXT)
-            .insert_header((header::WWW_AUTHENTICATE, "Bearer"))
-            .body(NO_TOKEN),
+            .header(header::WWW_AUTHENTICATE, "Bearer")
+            .body(full(NO_TOKEN)),
         [scope, "events"] if is_reader(scope) => {
             connection.mark_authenticated();
             let Some(events) = site.feed.events(&site.access.proof(scope)) else {
-                return ok("text/event-stream").body(TOO_MANY_READERS);
+                return ok("text/event-stream").body(full(TOO_MANY_READERS));
             };
             // This header stops nginx from buffering events.
             ok("text/event-stream")
-                .insert_header(("x-accel-buffering", "no"))
-                .streaming(events)
+                .header("x-accel-buffering", "no")
+                .body(StreamBody::new(events.map_ok(Frame::data)).boxed_unsync())
         }
         [scope, ""] if is_reader(scope) => {
             connection.mark_authenticated();
             site.feed.cluster().await.map_or_else(ending, |cluster| {
-                ok(HTML).body(page::whole(&cluster, &site.access.proof(scope)))
+                ok(HTML).body(full(page::whole(&cluster, &site.access.proof(scope))))
             })
         }
         // Don't redirect: browsers withhold a strict cookie after a redirect that started on
         // another site or in a file.
         [scope, ""] => site
             .access
-            .log_in(scope, request.query_string())
+            .log_in(scope, request.uri().query().unwrap_or_default())
             .map_or_else(login_required, |cookie| {
                 ok(HTML)
-                    .insert_header((header::SET_COOKIE, cookie))
-                    .body(page::after_login())
+                    .header(header::SET_COOKIE, cookie)
+                    .body(full(page::after_login()))
             }),
         [""] | [_, "events"] => login_required(),
-        _ => answer(StatusCode::NOT_FOUND, TEXT).body("Page not found.\n"),
+        _ => answer(StatusCode::NOT_FOUND, TEXT).body(full("Page not found.\n")),
     }
 }
 
 /// The value of a header; empty if it is missing.
-fn value(request: &HttpRequest, name: header::HeaderName) -> Cow<'_, str> {
+fn value(request: &Request<Incoming>, name: header::HeaderName) -> Cow<'_, str> {
     request
         .headers()
         .get(name)
@@ -213,19 +182,19 @@ fn value(request: &HttpRequest, name: header::HeaderName) -> Cow<'_, str> {
         .unwrap_or_default()
 }
 
-fn answer(status: StatusCode, content_type: &'static str) -> HttpResponseBuilder {
-    let mut answer = HttpResponse::build(status);
-    for header in [
-        (header::CONTENT_TYPE, content_type),
-        (header::CONTENT_SECURITY_POLICY, POLICY),
-        (header::REFERRER_POLICY, "no-referrer"),
-        (header::CACHE_CONTROL, "no-store"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::CROSS_ORIGIN_RESOURCE_POLICY, "same-origin"),
-    ] {
-        answer.insert_header(header);
-    }
-    answer
+fn answer(status: StatusCode, content_type: &'static str) -> http::response::Builder {
+    Response::builder()
+        .status(status)
+        .header(header::CONTENT_TYPE, content_type)
+        .header(header::CONTENT_SECURITY_POLICY, POLICY)
+        .header(header::REFERRER_POLICY, "no-referrer")
+        .header(header::CACHE_CONTROL, "no-store")
+        .header(header::X_CONTENT_TYPE_OPTIONS, "nosniff")
+        .header("cross-origin-resource-policy", "same-origin")
+}
+
+fn full(content: impl Into<Bytes>) -> Body {
+    Full::new(content.into()).boxed_unsync()
 }
 
 /// The minimum time between updates.
@@ -319,68 +288,4 @@ impl Feed {
 
 fn server_sent_event(data: &str) -> Bytes {
     format!("data: {}\n\n", data.replace(['\r', '\n'], " ")).into()
-}
-
-/// The maximum number of connections.
-const MAX_CONNECTIONS: usize = 32;
-/// How many connections may be event streams. The rest stay free for `/metrics` and logins.
-const MAX_STREAMS: usize = 24;
-
-/// The connections, oldest first.
-#[derive(Default)]
-struct Connections(Mutex<Vec<Weak<Connection>>>);
-
-/// A tracked connection, which counts against the limit until it is dropped.
-pub struct Connection {
-    /// A duplicate descriptor, because the server offers no way to close a connection.
-    socket: TcpStream,
-    is_authenticated: AtomicBool,
-    has_request: AtomicBool,
-}
-
-impl Connections {
-    /// Registers a connection. If that exceeds the limit, closes the oldest unauthenticated
-    /// connection, which may be this one.
-    pub fn register(&self, socket: BorrowedFd<'_>) -> io::Result<Arc<Connection>> {
-        let connection = Arc::new(Connection {
-            socket: socket.try_clone_to_owned()?.into(),
-            is_authenticated: false.into(),
-            has_request: false.into(),
-        });
-        let mut connections = flotilla_os::lock(&self.0);
-        let mut taken: Vec<_> = connections
-            .iter()
-            .filter_map(Weak::upgrade)
-            .chain([Arc::clone(&connection)])
-            .collect();
-        if taken.len() > MAX_CONNECTIONS
-            && let Some(at) = taken
-                .iter()
-                .position(|connection| !connection.is_authenticated.load(Ordering::Relaxed))
-        {
-            taken.remove(at).close();
-        }
-        *connections = taken.iter().map(Arc::downgrade).collect();
-        Ok(connection)
-    }
-}
-
-impl Connection {
-    /// Records a request. A second request closes the connection, because the server would queue
-    /// megabytes of them for a client that does not read.
-    pub fn close_if_second_request(&self) {
-        if self.has_request.swap(true, Ordering::Relaxed) {
-            self.close();
-        }
-    }
-
-    fn close(&self) {
-        // This fails only if the client has already disconnected.
-        let _ = self.socket.shutdown(Shutdown::Both);
-    }
-
-    /// Protects the connection from eviction.
-    pub fn mark_authenticated(&self) {
-        self.is_authenticated.store(true, Ordering::Relaxed);
-    }
 }
