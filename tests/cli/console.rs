@@ -280,6 +280,9 @@ fn the_counts_and_the_notes_of_a_shard_are_its_own() {
         tree.file(&format!("test/intl402/{number}.js"), text);
     }
     let ran = in_pipe(&tree, &["--shard=2/2"]);
+    says(&ran, 0, &["2 skipped"]);
+    assert!(!ran.stderr().contains("skipped"), "a fixed limit needs -v");
+    let ran = in_pipe(&tree, &["--shard=2/2", "-v"]);
     says(
         &ran,
         0,

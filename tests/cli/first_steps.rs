@@ -78,18 +78,15 @@ fn only_an_unquoted_shell_operator_is_an_error() {
 }
 
 #[test]
-fn the_suggested_pipe_is_red_if_the_engine_crashes() {
+fn the_suggestion_for_a_pipe_is_red_if_the_engine_crashes() {
     let tree = with_command("{shell} {file} | grep ok", "");
     let message = tree.subcommand(&[]).stderr();
-    let command = suggested(&message, &["command"]);
-    let command = command
-        .lines()
-        .find(|line| line.contains("pipefail"))
-        .unwrap();
-    tree.file("test/s/suite.toml", format!("files = '*.sh'\n{command}"));
+    let (_, advice) = message.split_once("as in ").unwrap();
+    let judge = advice.lines().next().unwrap();
+    tree.file("test/s/suite.toml", format!("files = '*.sh'\n{judge}"));
     for (test, code) in [
         ("echo ok", 0),
-        ("echo no", 1),
+        ("echo not ok", 1),
         ("echo ok; kill -SEGV $$", 1),
     ] {
         tree.file("test/s/a.sh", test);

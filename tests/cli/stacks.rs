@@ -7,9 +7,10 @@ use std::process::Command;
 use support::runs::text;
 use support::{Fixture, Ran, says};
 
-/// Dereferences a null pointer if it gets an argument. Otherwise its child deadlocks.
+/// Dereferences a null pointer if it gets one argument, and traps with two. Otherwise its child deadlocks.
 const PROGRAM: &str = r#"
 #include <pthread.h>
+#include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
 pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER, two = PTHREAD_MUTEX_INITIALIZER;
@@ -20,8 +21,10 @@ void lock(pthread_mutex_t *first, pthread_mutex_t *second) {
 void *guilty_left(void *unused) { lock(&one, &two); return 0; }
 void guilty_right(void) { lock(&two, &one); }
 void guilty_store(int *pointer) { *pointer = 1; }
+void guilty_trap(void) { raise(SIGTRAP); }
 int main(int count, char **words) {
   pthread_t thread;
+  if (count > 2) guilty_trap();
   if (count > 1) guilty_store(0);
   if (fork()) return wait(0);
   pthread_barrier_init(&both, 0, 2);
@@ -97,7 +100,7 @@ fn shows_the_null_pointer(debugger: &str) {
     let frames = [
         "(SIGSEGV)",
         "at guilty_store ",
-        " program.c:12\n",
+        " program.c:13\n",
         "at main ",
     ];
     says(&run(&tree, &["mjsunit/crash"]), 1, &frames);
@@ -193,6 +196,18 @@ fn a_crash_in_a_later_step_of_a_script_has_its_stack() {
         "/bin/true | /bin/true; ./program crash && true",
     );
     says(&run(&tree, &["own"]), 1, &["guilty_store", "1 crashed"]);
+}
+
+#[test]
+#[ignore = "needs gdb"]
+fn a_trap_has_its_stack() {
+    let tree = with_program("gdb", "-g");
+    tree.test("crash", "exec ./program a trap");
+    says(
+        &run(&tree, &["mjsunit/crash"]),
+        1,
+        &["guilty_trap", "1 crashed"],
+    );
 }
 
 #[test]

@@ -112,6 +112,7 @@ fn every_kind_of_test_has_its_verdict_on_the_built_in_shell() {
     ] {
         assert!(out.contains(part), "{part:?} is not in {}", ran.all());
     }
+    let (ran, _) = outcomes(&tree, &["--write-expectations"]);
     let others = format!("; and {} for other reasons", LEFT_OUT.len() - 1);
     assert!(ran.stderr().contains(&others), "{}", ran.stderr());
 }

@@ -54,7 +54,7 @@ static ASSERTION: LazyLock<Regex> = LazyLock::new(|| {
 pub fn prefix_error(case: &TestCase, output: &Output) -> Option<String> {
     static REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
         constant_regex(
-            r"^(?:qemu-\S+: (?:Could not open|.*Invalid ELF)|valgrind: (?:\w+ option|failed to start)).*",
+            r"^(?:qemu-\S+: (?:Could not open|.*Invalid ELF)|valgrind: (?:\w+ option|failed to start)).*|(?m)^==\d+== FATAL: .*suppressions file.*",
         )
     });
     if case.prefix.is_empty() || output.exit.success() || case.judge.crash_rule() == CrashRule::V8 {
@@ -217,6 +217,13 @@ mod tests {
                 "qemu: uncaught target signal 11",
                 false,
             ),
+            (
+                "valgrind",
+                CrashRule::Strict,
+                1,
+                "==7== Command: e\n==7== FATAL: can't open suppressions file \"a\"",
+                true,
+            ),
             ("qemu", CrashRule::Strict, 0, refusal, false),
             ("qemu", CrashRule::V8, 255, refusal, false),
             ("", CrashRule::Strict, 255, refusal, false),
@@ -230,7 +237,7 @@ mod tests {
             output.stderr = Captured::whole(printed);
             assert_eq!(
                 prefix_error(&case, &output).as_deref(),
-                is_error.then_some(printed)
+                printed.lines().last().filter(|_| is_error)
             );
         }
     }

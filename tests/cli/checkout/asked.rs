@@ -232,7 +232,8 @@ fn the_parts_of_a_query_add_up_to_the_whole() {
             tree.test(&format!("t{number}"), "");
         }
         append(&tree, TEST_SUITE, change);
-        for (jobs, parts) in [("-j2", 2), ("-j20", 16)] {
+        let processors = std::thread::available_parallelism().unwrap().get();
+        for (jobs, parts) in [("-j2", processors.min(2)), ("-j20", processors.min(16))] {
             let ran = tree.subcommand(&["verify", "-v", jobs, "mjsunit"]);
             says(&ran, 0, &["10 tests: the same"]);
             assert_eq!(ran.stderr().matches(" --fast ").count(), parts);

@@ -117,3 +117,14 @@ fn a_cut_log_does_not_look_like_a_success_and_a_foreign_one_is_refused() {
     runner(&tree, "runs replay log --html none", 2);
     assert!(!tree.path("none").exists());
 }
+
+#[test]
+fn the_error_of_a_run_that_could_not_start_keeps_its_lines() {
+    let tree = Fixture::with(&[("a", "true")]);
+    runner(&tree, "--events log --env A=secret", 2);
+    let (data, _) = report(&tree, "log");
+    assert!(
+        data["warning"].as_str().unwrap().contains("\nhelp: "),
+        "{data}"
+    );
+}

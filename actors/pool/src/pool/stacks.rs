@@ -270,6 +270,8 @@ impl fmt::Debug for StackCollector<'_> {
 /// Returns a gdb script that prints a stack each time the program receives the fatal signal, until
 /// it exits. Only the last stack belongs to the crash, because engines handle some faults
 /// themselves, as V8 does for WebAssembly.
+///
+/// SIGTRAP must not be set to `pass`, or gdb would pass on its own traps. `all` excludes it.
 fn gdb_script(exit: Exit) -> String {
     if let Some(signal) = exit.crash_signal_of_child() {
         // gdb returns to the script whenever a child exits. The loop ends with an error once the
@@ -279,7 +281,7 @@ fn gdb_script(exit: Exit) -> String {
             set detach-on-fork off
             set non-stop on
             handle all nostop noprint pass
-            handle {signal} stop print pass
+            handle {signal} stop print
             define hook-stop
               if $_thread
                 echo \\n{STACK_BEGINS}\\n
@@ -297,12 +299,12 @@ fn gdb_script(exit: Exit) -> String {
     format!(
         "set disable-randomization off
          handle all nostop noprint pass
-         handle {signal} stop print pass
+         handle {signal} stop print
          run
          while $_thread
            echo \\n{STACK_BEGINS}\\n
            backtrace 40
-           continue
+           signal {signal}
          end\n"
     )
 }

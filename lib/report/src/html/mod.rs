@@ -388,7 +388,7 @@ fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
     let reason = end.conclusion().incomplete_because()?;
     Some(sentence(&format!(
         "This report is incomplete: {}",
-        shown(&reason)
+        printable(reason.as_bytes(), false)
     )))
 }
 

@@ -850,8 +850,7 @@ pub fn parse_command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<
             // Whatever follows it would silently not run.
             let message = format!(
                 "'{operator}' has no effect, because no shell runs the command; quote it if it is an argument\n\
-                 help: check the output with [judge], or start a shell, for example:\n      \
-                 command = [\"bash\", \"-o\", \"pipefail\", \"-c\", '\"$@\" | grep ok', \"-\", \"{{shell}}\", \"{{file}}\"]"
+                 help: check the output with [judge], as in judge.stdout = '^ok'"
             );
             return Err(Problem::new(
                 offset_in(text, &item.span(), &operator.to_string()),

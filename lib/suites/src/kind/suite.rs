@@ -309,6 +309,8 @@ pub struct SourceSkip {
     /// Whether the test is skipped because the host cannot run it, rather than because of an
     /// option.
     pub by_host: bool,
+    /// Whether nobody can act on the reason, unlike a probed feature, which may go stale.
+    pub is_fixed_limit: bool,
     /// The 1-based line in the host's file that causes the skip.
     pub line: Option<usize>,
 }

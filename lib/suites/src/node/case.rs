@@ -80,6 +80,7 @@ impl NodePrepared {
         let skipped = skipped.map(|(reason, by_host)| SourceSkip {
             reason,
             by_host,
+            is_fixed_limit: false,
             line: None,
         });
         Ok(Self {

@@ -299,7 +299,10 @@ impl<'a> Test<'a> {
         let unsupported = if self.is_fully_skipped() {
             self.suite.info.skipped.map(String::from)
         } else if let Some(skipped) = self.source_skip() {
-            skipped.by_host.then_some(skipped.reason)
+            let options = &self.tree.run.options;
+            let reports_all = options.listings.is_verbose || options.updated_list.is_some();
+            let is_reported = skipped.by_host && (reports_all || !skipped.is_fixed_limit);
+            is_reported.then_some(skipped.reason)
         } else {
             let (runnable, skipped): (Vec<_>, Vec<_>) = self
                 .instances(HistoryUse::Used)

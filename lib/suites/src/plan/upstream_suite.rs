@@ -172,7 +172,7 @@ impl UpstreamQuerier<'_> {
 
     fn query_with_fallback(&self, suites: &[&Suite]) -> Vec<Result<UpstreamSuite, QueryError>> {
         let for_all = |error: QueryError| suites.iter().map(|_| Err(error.clone())).collect();
-        let error = match self.query_together(suites, self.run.options.listings.jobs) {
+        let error = match self.query_together(suites, self.max_processes()) {
             Ok(upstream_suites) => return upstream_suites,
             Err(error @ QueryError::NotQueried(_)) => return for_all(error),
             Err(error) => error,

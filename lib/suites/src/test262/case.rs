@@ -305,21 +305,23 @@ impl Test262Prepared {
             checkout: suite.checkout.clone(),
             ..TestSource::new(host, name, file, matter, source)
         };
-        let by_host = |reason: String, line| SourceSkip {
+        let by_host = |reason: String, line, is_fixed_limit| SourceSkip {
             reason,
             by_host: true,
+            is_fixed_limit,
             line,
         };
         let skipped = if let Some(option) = suite.features.skip_reason(&test.matter) {
             Some(SourceSkip {
                 reason: option,
                 by_host: false,
+                is_fixed_limit: false,
                 line: None,
             })
         } else if let Some((reason, line)) = host.skip_reason(name, &test.matter, source) {
-            Some(by_host(reason.to_owned(), line))
+            Some(by_host(reason.to_owned(), line, Host::is_kind(&host.kind)))
         } else if let Err(unprovable) = test.error_tag(host) {
-            Some(by_host(unprovable.to_string(), None))
+            Some(by_host(unprovable.to_string(), None, true))
         } else {
             None
         };

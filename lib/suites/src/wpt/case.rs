@@ -97,6 +97,7 @@ impl WptPrepared {
         test.skipped = test.skip_reason().map(|reason| SourceSkip {
             reason,
             by_host: true,
+            is_fixed_limit: test.meets_fixed_limit(),
             line: None,
         });
         Ok(test)
@@ -186,6 +187,15 @@ impl WptPrepared {
         } else {
             None
         }
+    }
+
+    /// Whether the test cannot run on this host, whatever the checkout's server supports.
+    fn meets_fixed_limit(&self) -> bool {
+        let is_supported =
+            |scope| scope == Scope::Any || self.suite.host.wpt.scopes.contains(&scope);
+        !self.scope.is_some_and(is_supported)
+            || self.meta.is_for_other_globals
+            || matches!(self.need, Need::Subdomains | Need::Http2)
     }
 
     /// Returns why the test cannot run with this checkout and host, if it cannot.

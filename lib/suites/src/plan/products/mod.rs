@@ -291,7 +291,7 @@ impl Products {
     }
 
     /// Returns each reason why the host or the build cannot run tests, with the number of affected
-    /// tests seen so far.
+    /// tests seen so far. A host's fixed limits are only included with `-v` or an update.
     pub fn unsupported_counts(&self) -> Vec<(String, u64)> {
         self.trees()
             .flat_map(|tree| tree.skipped.unsupported())
