@@ -14,7 +14,7 @@ impl Fixture {
     pub fn git_in(&self, dir: &Path, words: &[&str]) -> String {
         let mut git = self.in_environment("git");
         git.args(["-c", "user.name=A", "-c", "user.email=a@example.org"])
-            .args(["-c", "commit.gpgsign=false"])
+            .args(["-c", "commit.gpgsign=false", "-c", "maintenance.auto=false"])
             .args(words)
             .current_dir(dir)
             .env("GIT_CONFIG_GLOBAL", "/dev/null");

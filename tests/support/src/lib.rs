@@ -220,6 +220,8 @@ impl Fixture {
             // Cargo sets this. It would keep scripts from running on peers, and make every process
             // search dozens of directories for its libraries.
             .env_remove("LD_LIBRARY_PATH")
+            // With this, each node process parses all certificates when it starts.
+            .env_remove("NODE_EXTRA_CA_CERTS")
             .stdin(Stdio::null());
         command
     }
