@@ -27,12 +27,16 @@ def start_https_server(server):
     context.load_cert_chain(files["host_cert_path"], files["host_key_path"])
     server.socket = context.wrap_socket(server.socket, server_side=True)
 def main():
+    servers = []
     for scheme in ["http", "https", "ws", "wss"]:
         for port in config["ports"].get(scheme, []):
             server = http.server.HTTPServer(("127.0.0.1", port), Handler)
             if scheme in ["https", "wss"]:
                 start_https_server(server)
-            threading.Thread(target=server.serve_forever).start()
+            servers.append(server)
+    # If a port was taken meanwhile, no thread may keep the process alive, or it is not started again.
+    for server in servers:
+        threading.Thread(target=server.serve_forever).start()
 "#;
 
 fn with_server(files: &[(&str, &str)]) -> Fixture {
