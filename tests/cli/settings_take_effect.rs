@@ -181,6 +181,7 @@ fn lost_flags_and_files_are_an_error_or_for_an_override_a_warning() {
     let tree = project("", &format!("directives = '//'\n{overriding}"));
     tree.file("test/s/b.js", "// Flags: -x");
     passes_silently(&run(&tree, ""));
+    passes_silently(&run(&tree, "s/b --extra-flags=-x"));
     says(
         &run(&tree, "--extra-flags=-x"),
         0,
@@ -192,7 +193,12 @@ fn lost_flags_and_files_are_an_error_or_for_an_override_a_warning() {
 fn a_build_directory_does_not_silently_lose_to_a_configured_shell() {
     for suite in ["", "command = '{shell} {build} {file}'"] {
         let tree = project("profile.asan.outdir = 'asan'", suite);
-        for words in ["--outdir asan", "--shell-dir asan", "--profile asan"] {
+        for words in [
+            "--outdir asan",
+            "--shell-dir asan",
+            "--shell-dir .",
+            "--profile asan",
+        ] {
             says(&run(&tree, words), 0, &["warning", "with --shell"]);
         }
         passes_silently(&run(&tree, "--outdir build"));
@@ -204,6 +210,13 @@ fn a_build_directory_does_not_silently_lose_to_a_configured_shell() {
         );
         passes_silently(&run(&tree, "--mode debug,release --list"));
     }
+}
+
+#[test]
+fn a_build_directory_does_not_silently_lose_to_a_configured_shell_dir() {
+    let tree = project("shell-dir = 'build'", "command = '{build}/e {file}'");
+    says(&run(&tree, "--outdir asan"), 0, &["pass --shell-dir"]);
+    says(&run(&tree, "--shell-dir asan"), 1, &[]);
 }
 
 #[test]

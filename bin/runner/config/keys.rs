@@ -65,7 +65,9 @@ impl TryFrom<String> for Key {
             return Ok(Self(key));
         }
         if let Some((name, value)) = setting_for_option(&key) {
-            return Err(format!("`{key}` is not a key; write `{name} = {value}`"));
+            return Err(format!(
+                "`{key}` is not a key; for --{key}, write `{name} = {value}`"
+            ));
         }
         if keys::<Args>().contains(&key) {
             return Err(format!(

@@ -40,11 +40,19 @@ pub fn of_options(
 ) -> Vec<String> {
     let args = given.args;
     let mut notes = of_executors(given, request);
-    if config.disables_executors
-        && request.machines.no_network
-        && !args.settings.machines.no_network
-    {
+    let needs_executors = config.disables_executors || request.machines.local_jobs == Some(0);
+    if needs_executors && request.machines.no_network && !args.settings.machines.no_network {
         notes.push("warning: `network = false` also disables [launch] and [remote]; to use them, pass --network".into());
+    }
+    let typed = &args.settings;
+    if typed.builds.outdir.is_some()
+        && typed.suites.shell_dir.is_none()
+        && given.settings.suites.shell_dir.is_some()
+    {
+        notes.push(
+            "warning: --outdir does not replace the configured `shell-dir`; pass --shell-dir"
+                .into(),
+        );
     }
     notes.extend(args.inert.notes());
     if let Ok(Some(shard)) = given.shard_of_environment()

@@ -63,7 +63,7 @@ impl Reliance {
 /// An error that prevents a run from using peers.
 #[derive(Debug, thiserror::Error)]
 pub enum PeersError {
-    #[error("--no-network is set, or implied by another option")]
+    #[error("--no-network or `network = false` is set, or implied by another option")]
     Off,
     #[error("expected files are updated from the output on this machine")]
     WritesExpected,

@@ -83,7 +83,7 @@ pub fn check_output_name(path: &Path) -> Result<(), ReportError> {
     } else if path.is_file()
         && matches!(RunReader::open(path), Ok(_) | Err(RecordError::Running(_)))
     {
-        "it is a run's event log; choose another file, or remove it first"
+        "it is a run's event log; choose another file, or to replay this one, put it before the options"
     } else {
         return Ok(());
     };

@@ -20,7 +20,8 @@ use super::suite::{CustomSuite, TestCommand, TestProgram};
 use super::template::{Placeholder, Template, Values, no_value_message};
 use crate::expectations::Outcomes;
 use crate::kind::{
-    CaseContext, FileError, KindFlags, PreparedTest, Source, TestError, TestFlags, TestKey,
+    CaseContext, FileError, KindFlags, OpenContext, PreparedTest, Source, TestError, TestFlags,
+    TestKey,
 };
 use crate::kit::error::ReadError;
 use crate::syntax::frontmatter;
@@ -151,11 +152,15 @@ pub fn overridden_without(suite: &CustomSuite, placeholder: Placeholder) -> Vec<
     tests
 }
 
-/// Warns about the first test whose `[[override]]` loses its flags, and likewise its files.
-pub fn override_warnings(suite: &Arc<CustomSuite>, suite_name: &str) -> Vec<String> {
+/// Warns about the first selected test whose `[[override]]` loses its flags, and likewise its files.
+pub fn override_warnings(suite: &Arc<CustomSuite>, opening: &OpenContext<'_>) -> Vec<String> {
+    let suite_name = opening.name;
     let mut warnings = Vec::new();
     for (placeholder, word) in [(Placeholder::Flags, "flags"), (Placeholder::Files, "files")] {
         for (name, key) in overridden_without(suite, placeholder) {
+            if !opening.filter.matches(&name, drop) {
+                continue;
+            }
             let is_lost = CustomPrepared::read(suite, key).is_ok_and(|test| match placeholder {
                 Placeholder::Files => !test.directives.files.is_empty(),
                 _ => {

@@ -461,7 +461,7 @@ impl Open for CustomOpening<'_> {
             .check_settings(&self.text)
             .map_err(|problem| problem.located(&file, &self.text))?;
         let suite = Arc::new(suite);
-        warnings.extend(override_warnings(&suite, opening.name));
+        warnings.extend(override_warnings(&suite, opening));
         Ok(Opened {
             suite: Some(Box::new(suite)),
             status,

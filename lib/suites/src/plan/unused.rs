@@ -115,6 +115,9 @@ pub fn file_warnings(
 /// Returns a warning about the first expectation whose flags an `[[override]]` loses.
 pub fn lost_flags_warning(suite: &Suite) -> Option<String> {
     for (name, key) in &suite.info.overridden_without_flags {
+        if !suite.filter.matches(name, drop) {
+            continue;
+        }
         for layer in &suite.status.layers {
             for index in layer.entries_of(suite.subject(name, *key)) {
                 if !layer.file.entries[index].flags.is_empty() {

@@ -20,7 +20,7 @@ impl Tree {
             "variants" | "exhaustive-variants" => return self.why_variants_are_unused(),
             "shell" if !self.uses_engine() => "their commands have no {shell}",
             "outdir" | "shell-dir" | "gn" | "buildbot" if !self.uses_build() => {
-                "their commands have no {build}; choose the engine with --shell"
+                "their commands have no {build}, and the engine is chosen with --shell"
             }
             "random-seed" => "they take no seed",
             "host" => "it is for test262 on any engine, WPT and Node's tests",
@@ -83,13 +83,11 @@ impl Tree {
             Shell::FromTree => run.program_dir().is_some(),
             Shell::Builtin => false,
             Shell::Path(path) => {
-                let dir = run
-                    .options
-                    .suites
-                    .shell_dir
-                    .as_ref()
-                    .unwrap_or(&run.options.outdir);
-                run.root().join(path).starts_with(run.root().join(dir))
+                let path = run.root().join(path);
+                match &run.options.suites.shell_dir {
+                    Some(dir) => path.parent() == Some(&run.root().join(dir)),
+                    None => path.starts_with(run.root().join(&run.options.outdir)),
+                }
             }
         }
     }
