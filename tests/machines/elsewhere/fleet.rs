@@ -79,7 +79,7 @@ fn with_a_worker_that_passes_everything_reports_are_written_but_expectations_are
 /// Runs one test with an engine that is this script, on a worker that has the variable `THERE`.
 fn run_script_engine(script: &str) -> (Ran, Ran) {
     let tree = Fixture::empty();
-    let suite = "kind = 'files'\nfiles = '*.js'\ncommand = './engine {file}'";
+    let suite = "kind = 'files'\nfiles = '*.js'\ncommand = './engine {file} {seed}'";
     tree.file("test/s/suite.toml", suite);
     tree.file("test/s/a.js", "");
     let home = Fixture::new();

@@ -122,7 +122,12 @@ mod tests {
     fn options(command: &Command) -> Vec<String> {
         let own = command
             .get_arguments()
-            .filter_map(|arg| arg.get_long())
+            .flat_map(|arg| {
+                arg.get_all_aliases()
+                    .into_iter()
+                    .flatten()
+                    .chain(arg.get_long())
+            })
             .map(String::from);
         own.chain(command.get_subcommands().flat_map(options))
             .collect()
