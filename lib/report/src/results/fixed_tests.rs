@@ -10,7 +10,7 @@ use crate::text::printable::on_one_line;
 /// The known failures that now pass and have no other unexpected result.
 #[derive(Default)]
 pub struct FixedTests {
-    /// Their number.
+    /// The number of fixed tests.
     pub count: u64,
     /// The indices of the lists that expected them to fail.
     outdated_lists: BTreeSet<usize>,

@@ -405,11 +405,11 @@ pub struct Engine {
 /// What a suite uses a program for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProgramRole {
-    /// It runs most of the suite's tests.
+    /// The program runs most of the suite's tests.
     Main,
-    /// It runs individual tests.
+    /// The program runs individual tests.
     Test,
-    /// It is a setup command or a service.
+    /// The program is a setup command or a service.
     Setup,
 }
 
