@@ -333,7 +333,7 @@ pub enum SendError {
     },
     /// The file has changed since the scan.
     #[error("cannot send {}: it has changed since the run began\n\
-         help: if tests write it, exclude it with --inputs '!PATH', or let them write to {{tmp}}", .0.display())]
+         help: if tests write it, exclude it with --inputs '!PATH'", .0.display())]
     Changed(PathBuf),
     /// The peer requests a blob that it was not offered.
     #[error("cannot send blob {0}: it is not in the tree")]
