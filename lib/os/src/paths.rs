@@ -16,6 +16,10 @@ pub trait PathExt {
     /// The path does not exist or cannot be resolved.
     fn real_path(&self) -> io::Result<PathBuf>;
 
+    /// Resolves the links among those of this absolute path's directories that exist. The last
+    /// component stays as it is, even if it is a link.
+    fn with_real_parent(&self) -> PathBuf;
+
     /// Returns this absolute path relative to the canonical `root`, if it leads into it. Links are
     /// only followed until it does, as in a path that starts with a shell's `$PWD`.
     fn path_in(&self, root: &Path) -> Option<PathBuf>;
@@ -28,6 +32,14 @@ pub trait PathExt {
 impl PathExt for Path {
     fn real_path(&self) -> io::Result<PathBuf> {
         dunce::canonicalize(self)
+    }
+
+    fn with_real_parent(&self) -> PathBuf {
+        let (Some(dir), Some(name)) = (self.parent(), self.file_name()) else {
+            return self.to_owned();
+        };
+        let dir = dir.real_path().unwrap_or_else(|_| dir.with_real_parent());
+        dir.join(name)
     }
 
     fn path_in(&self, root: &Path) -> Option<PathBuf> {

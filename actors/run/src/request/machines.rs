@@ -128,11 +128,7 @@ impl Machines {
         for path in self.inputs.iter().filter_map(|path| exclusion(path)) {
             let path = normalize(&root.join(path));
             // A file that is named through a linked directory would also be sent by its real path.
-            if let (Some(Ok(dir)), Some(name)) =
-                (path.parent().map(Path::real_path), path.file_name())
-            {
-                excluded.insert(dir.join(name));
-            }
+            excluded.insert(path.with_real_parent());
             excluded.insert(path);
         }
         Vec::from_iter(excluded)

@@ -31,7 +31,7 @@ pub struct Build {
     run: RunId,
     /// Kills the build if this process is killed.
     reaper: ReaperGuard,
-    /// The [locations](location) of the engine files that a build is known to write.
+    /// The engine files that a build is known to write, with the real paths of their directories.
     written_engines: BTreeSet<PathBuf>,
 }
 
@@ -65,7 +65,7 @@ impl Build {
     ) -> Result<Option<String>, BisectError> {
         let mut before = Vec::new();
         for engine in engines {
-            let file = location(engine);
+            let file = engine.with_real_parent();
             if self.written_engines.contains(&file) && modified(&file).is_some() {
                 std::fs::remove_file(&file).map_err(BisectError::at("delete", engine))?;
             }
@@ -73,7 +73,7 @@ impl Build {
         }
         let output = self.output(dir, signal)?;
         for (engine, (time, file)) in engines.iter().zip(before) {
-            if location(engine) == file && modified(&file) != time {
+            if engine.with_real_parent() == file && modified(&file) != time {
                 self.written_engines.insert(file);
             }
         }
@@ -139,14 +139,6 @@ impl Build {
     /// Dismisses the reaper, so that servers started by the build keep running.
     pub fn finish(self) {
         self.reaper.dismiss();
-    }
-}
-
-/// Returns the path of a file without the links among those of its directories that exist.
-fn location(file: &Path) -> PathBuf {
-    match (file.parent(), file.file_name()) {
-        (Some(dir), Some(name)) => dir.real_path().unwrap_or_else(|_| location(dir)).join(name),
-        _ => file.into(),
     }
 }
 

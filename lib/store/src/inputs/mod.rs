@@ -178,10 +178,7 @@ pub fn is_excluded(path: &Path, excluded: &[PathBuf]) -> bool {
     if excluded.is_empty() {
         return false;
     }
-    let real = match (path.parent().map(Path::real_path), path.file_name()) {
-        (Some(Ok(dir)), Some(name)) => dir.join(name),
-        _ => path.to_owned(),
-    };
+    let real = path.with_real_parent();
     excluded
         .iter()
         .any(|dir| path.starts_with(dir) || real.starts_with(dir))

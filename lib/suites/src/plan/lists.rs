@@ -60,13 +60,10 @@ impl Products {
         empty.retain(Submodule::is_empty);
         let may_omit = &mut |path: &Path| {
             // A suite may reach a submodule through a link.
-            let real = path
-                .ancestors()
-                .find_map(|dir| dir.real_path().ok())
-                .unwrap_or_default();
+            let real = path.with_real_parent();
             empty
                 .iter()
-                .any(|submodule| path.starts_with(&submodule.path) || real == submodule.path)
+                .any(|submodule| real.starts_with(&submodule.path))
                 || may_omit(path)
         };
         let used = tree.used_entries(list);
