@@ -455,9 +455,7 @@ pub fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
 fn drop_remote_of_other_servers(layers: &mut [Table]) {
     let mut previous_url = None;
     for at in 0..layers.len() {
-        let url = layers[at]
-            .get(SECTION)
-            .and_then(|settings| settings.get("remote")?.get("url")?.as_str());
+        let url = value_in(&layers[at], "remote").and_then(|remote| remote.get("url")?.as_str());
         let Some(url) = url.and_then(|url| url.parse::<RemoteUrl>().ok()) else {
             continue;
         };

@@ -235,10 +235,12 @@ mod tests {
             };
             let mut output = Output::for_tests("", Exit::Code(code));
             output.stderr = Captured::whole(printed);
-            assert_eq!(
-                prefix_error(&case, &output).as_deref(),
-                printed.lines().last().filter(|_| is_error)
-            );
+            let expected = if is_error {
+                printed.lines().last()
+            } else {
+                None
+            };
+            assert_eq!(prefix_error(&case, &output).as_deref(), expected);
         }
     }
 

@@ -157,14 +157,14 @@ impl<'a> Git<'a> {
                 repository => nested.extend(repository.map(PathBuf::from)),
             }
         }
-        for path in self.pinned_repositories(&top, revision)? {
+        for (path, pinned) in self.pinned_repositories(&top, revision)? {
             if is_repository(&path)
                 && suites
                     .iter()
                     .any(|dir| path.starts_with(dir) || dir.starts_with(&path))
             {
                 nested.remove(&path);
-                changed.extend(self.differing_in_submodule(&top, &path, revision)?);
+                changed.extend(self.differing_in_submodule(&top, &path, pinned.as_deref())?);
             }
         }
         for path in nested.iter().filter(|path| is_repository(path)) {
@@ -203,16 +203,23 @@ impl<'a> Git<'a> {
     }
 
     /// Returns the submodules, and the repositories that a revision pins without a `.gitmodules` entry.
+    /// Each has the commit that the revision pins, if any.
     fn pinned_repositories(
         &self,
         top: &Path,
         revision: &str,
-    ) -> Result<BTreeSet<PathBuf>, GitError> {
-        let mut found =
-            BTreeSet::from_iter(submodules(top).into_iter().map(|submodule| submodule.path));
+    ) -> Result<BTreeMap<PathBuf, Option<String>>, GitError> {
+        let mut found = BTreeMap::from_iter(
+            submodules(top)
+                .into_iter()
+                .map(|submodule| (submodule.path, None)),
+        );
         let entries = self.run(top, &["ls-tree", "-r", "-d", "-z", revision])?;
-        for entry in String::from_utf8_lossy(&entries).split('\0') {
-            found.extend(parse_gitlink(entry).map(|(_, name)| top.join(name)));
+        for (commit, name) in String::from_utf8_lossy(&entries)
+            .split('\0')
+            .filter_map(parse_gitlink)
+        {
+            found.insert(top.join(name), Some(commit.to_owned()));
         }
         Ok(found)
     }
@@ -228,16 +235,13 @@ impl<'a> Git<'a> {
         &self,
         top: &Path,
         path: &Path,
-        revision: &str,
+        pinned: Option<&str>,
     ) -> Result<Vec<PathBuf>, GitError> {
         // The revision says nothing about the submodules of a submodule.
         if path.parent().and_then(repository_of) != Some(top) {
             return self.differing(path, "HEAD");
         }
-        let name = path.strip_prefix(top).unwrap_or(path).to_string_lossy();
-        let entry = self.run(top, &["ls-tree", revision, "--", &name])?;
-        let entry = String::from_utf8_lossy(&entry);
-        let Some((commit, _)) = parse_gitlink(&entry) else {
+        let Some(commit) = pinned else {
             return self.all_files(path);
         };
         self.differing(path, commit).or_else(|reason| {

@@ -155,13 +155,13 @@ impl<'a> Test<'a> {
 
     /// Whether the test runs in a variant if that is selected.
     pub fn may_run_in(self, variant: &str) -> bool {
-        let only = &self.suite.info.variants.only;
+        let choice = &self.suite.info.variants;
         if self.outcomes.has(Outcomes::NO_VARIANTS) {
             variant == DEFAULT
         } else if self.outcomes.has(Outcomes::NO_IGNITION) && variant == "ignition" {
             false
-        } else if !only.is_empty() {
-            only.iter().any(|only| only == variant)
+        } else if !choice.only.is_empty() {
+            choice.allows(variant)
         } else {
             !self.only_fast_variants() || [DEFAULT, FAST_VARIANT].contains(&variant)
         }
