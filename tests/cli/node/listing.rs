@@ -252,6 +252,19 @@ fn another_runtime_gets_its_own_words_and_the_tests_of_its_list() {
 }
 
 #[test]
+fn the_limits_of_a_built_in_runtime_are_counted_but_only_named_on_request() {
+    let tree = Fixture::node(&[
+        ("parallel/test-internal.js", "// Flags: --expose-internals"),
+        ("parallel/test-bad.js", "exit 1"),
+    ]);
+    let reason = "Bun has none of Node's internal modules";
+    let ran = tree.run(&["--host=bun"]);
+    says(&ran, 1, &["1 failed, 1 skipped"]);
+    assert!(!ran.all().contains(reason), "{}", ran.all());
+    says(&tree.run(&["--host=bun", "-v"]), 1, &[reason]);
+}
+
+#[test]
 fn a_suite_toml_in_a_checkout_runs_by_default_with_node_as_its_shell() {
     let tree = Fixture::node(&[("parallel/test-a.js", "")]);
     tree.file("test/mine/suite.toml", "kind = 'files'\nfiles = '*.js'\n");

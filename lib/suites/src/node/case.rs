@@ -80,7 +80,7 @@ impl NodePrepared {
         let skipped = skipped.map(|(reason, by_host)| SourceSkip {
             reason,
             by_host,
-            is_fixed_limit: false,
+            is_fixed_limit: by_host && runtime.is_built_in,
             line: None,
         });
         Ok(Self {

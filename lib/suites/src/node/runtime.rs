@@ -52,6 +52,9 @@ pub struct Runtime {
     pub(super) env: BTreeMap<String, String>,
     flags: Vec<FlagRule>,
     skip: Vec<SkipRule>,
+    /// Whether the host file is one of ours, rather than the user's.
+    #[serde(skip)]
+    pub(super) is_built_in: bool,
 }
 
 /// How to translate a set of flags. If none of the other keys is set, the flags are passed through.
@@ -122,7 +125,10 @@ impl Runtime {
             .or_else(|| KINDS.iter().map(|(kind, _)| *kind).find(is_shell))
             .unwrap_or(KINDS[0].0);
         if let Some((_, text)) = KINDS.iter().find(|(kind, _)| *kind == name) {
-            return Self::parse(name, text);
+            return Ok(Self {
+                is_built_in: true,
+                ..Self::parse(name, text)?
+            });
         }
         match flotilla_os::read(name.as_ref()) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes)),
