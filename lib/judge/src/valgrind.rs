@@ -19,6 +19,9 @@ pub(super) static ERROR: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// The end of the process id with which each of Valgrind's lines starts.
+static ANY_LINE: LazyLock<Regex> = LazyLock::new(|| constant_regex("[0-9]== "));
+
 static SUMMARY: LazyLock<Regex> = LazyLock::new(|| constant_regex("[0-9]== ERROR SUMMARY: "));
 
 /// Each kind of leak as `--errors-for-leak-kinds` names it, with the heading of its reports.
@@ -37,7 +40,7 @@ pub(super) fn patterns() -> impl Iterator<Item = &'static Regex> {
     LEAKS
         .iter()
         .map(|(_, heading)| heading)
-        .chain([&*ERROR, &*SUMMARY])
+        .chain([&*ANY_LINE, &*ERROR, &*SUMMARY])
 }
 
 /// Whether a command prefix starts Valgrind.
@@ -57,6 +60,10 @@ pub fn option<'a>(prefix: &'a [String], name: &str) -> Option<&'a str> {
 
 /// Whether Valgrind has reported something that it counts as an error. `shows` searches the output.
 pub(super) fn has_error(prefix: &[String], shows: impl Fn(&Regex) -> bool) -> bool {
+    // Most runs don't use Valgrind, and need not compile the other patterns.
+    if !shows(&ANY_LINE) {
+        return false;
+    }
     let kinds = option(prefix, "--errors-for-leak-kinds").unwrap_or("definite,possible");
     let mut counted = LEAKS
         .iter()

@@ -145,11 +145,12 @@ impl Mover {
         for (path, entry) in kept.chain(overlaid) {
             target.0.insert(path.clone(), entry.clone());
         }
-        let mut overwritten = repository.changes(false)?;
-        overwritten.retain(|path| is_overlaid(path));
 
-        self.prepare(repository, &current, &target)?;
-        stage_and_write(repository, &current, &target, &overwritten)?;
+        let mut changed = repository.changes(false)?;
+        // Only the overlaid files are about to be overwritten.
+        changed.retain(|path| is_overlaid(path));
+        self.prepare(repository, &current, &target, &changed)?;
+        stage_and_write(repository, &current, &target, &changed)?;
         self.finish(repository, &target, Some(pinned))?;
 
         for (path, id) in source.submodules() {
@@ -176,7 +177,8 @@ impl Mover {
         commit: &str,
     ) -> Result<Entries, BisectError> {
         let target = repository.tree(commit)?;
-        self.prepare(repository, &repository.index()?, &target)?;
+        let changed = repository.changes(false)?;
+        self.prepare(repository, &repository.index()?, &target, &changed)?;
         let dir = if repository.top == self.top {
             self.enter_start_dir()?
         } else {
@@ -187,15 +189,17 @@ impl Mover {
         Ok(target)
     }
 
-    /// Saves whatever git would destroy when moving from the index to `target`.
+    /// Saves whatever git would destroy when moving from the index to `target`. The `changed` files
+    /// differ from `HEAD`, so they are not saved as originals.
     fn prepare(
         &mut self,
         repository: &Repository,
         current: &Entries,
         target: &Entries,
+        changed: &[PathBuf],
     ) -> Result<(), BisectError> {
         let shelf = Shelf::of(repository);
-        let changed: HashSet<PathBuf> = repository.changes(false)?.into_iter().collect();
+        let changed: HashSet<&PathBuf> = changed.iter().collect();
         let mut leaving = HashSet::new();
         for (path, entry) in &current.0 {
             if target.get(path) == Some(entry) {

@@ -28,7 +28,8 @@ const MESSAGE_MARK: &str = "(the message above)";
 
 /// Boilerplate that shells print around an error, and stack frames of harnesses and loaders.
 static BOILERPLATE: LazyLock<Regex> = LazyLock::new(|| {
-    let shells = r"^(?:Thrown:|Stack:.*|Node\.js v.*|Bun v.*|Test262:Uncaught:.*|\w*Error)$";
+    let shells =
+        r"^(?:Thrown:|Stack:.*|Node\.js v.*|Bun v.*|Test262:Uncaught:.*|[[:word:]]*Error)$";
     let fatal =
         r"^(?:#\s*|# Fatal error in , line 0|#FailureMessage Object: \S*|==== C stack trace =*)$";
     let loaders =
@@ -39,12 +40,15 @@ static BOILERPLATE: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 /// A source line that a shell quotes above a `^`, optionally preceded by its location.
-static QUOTED_SOURCE: LazyLock<Regex> =
-    LazyLock::new(|| constant_regex(r"(?m)^(?:\S+:\d+\n|(?: *\d+ \| .*\n)*).*\n[ \t]*\^[\^~]*$"));
+static QUOTED_SOURCE: LazyLock<Regex> = LazyLock::new(|| {
+    constant_regex(r"(?m)^(?:\S+:[0-9]+\n|(?: *[0-9]+ \| .*\n)*).*\n[ \t]*\^[\^~]*$")
+});
 /// Redundant output after an error: the properties of Node's AssertionError, and everything from a
 /// sanitizer's summary onwards.
 static REDUNDANT_TRAILER: LazyLock<Regex> = LazyLock::new(|| {
-    constant_regex(r"(?s) \{\n +generatedMessage: .*?\n\}|(?m:^)={20,}\n|\nSUMMARY: \w+Sanitizer.*")
+    constant_regex(
+        r"(?s) \{\n +generatedMessage: .*?\n\}|(?m:^)={20,}\n|\nSUMMARY: [A-Za-z]+Sanitizer.*",
+    )
 });
 /// V8 output that a debugger's stack trace supersedes: V8's own trace, and its response to the
 /// signal that stops a hung test.
@@ -52,7 +56,9 @@ static SUPERSEDED: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?s)(?:==== C stack trace|# d8: Received SIGTERM).*"));
 /// The name of a file that was generated for a test.
 static SCRATCH_NAME: LazyLock<Regex> = LazyLock::new(|| {
-    constant_regex(r"(?:file://)?(?:\$TMPDIR[/\\])?\.flotilla-compiled(?:\.harness)?\.js(?::\d+)*")
+    constant_regex(
+        r"(?:file://)?(?:\$TMPDIR[/\\])?\.flotilla-compiled(?:\.harness)?\.js(?::[0-9]+)*",
+    )
 });
 
 /// The output of a test and a debugger, minus the parts that the block has already shown.
