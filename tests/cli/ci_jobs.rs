@@ -52,6 +52,9 @@ fn reports_need_no_writable_home() {
         .env("TMPDIR", tree.path("tmp"));
     says(&Ran(command.output().unwrap()), 0, &[]);
     assert!(text(&tree, "page.html").contains("1 test passed"));
+    tree.file("test/s/fails.sh", "false");
+    says(&Ran(command.output().unwrap()), 1, &["1 failed"]);
+    assert!(text(&tree, "page.html").contains("1 test failed"));
     says(
         &run_in(&tree, "", &["runs", "merge", "log"]),
         5,
@@ -91,10 +94,16 @@ fn the_job_summary_names_fixed_tests_and_the_update() {
 #[test]
 fn junit_keeps_tabs_and_the_message_from_the_middle_of_long_output() {
     let tree = project(r"printf 'a\tb\n'; seq 9000; echo 'TypeError: middle'; seq 90000; false");
-    run_in(&tree, "", &["--junit=xml"]);
+    says(&run_in(&tree, "", &["--junit=xml"]), 1, &[]);
     let xml = text(&tree, "xml");
     assert!(xml.len() < 70_000);
-    for part in [r"a\tb", "TypeError: middle", "--events log", "90000"] {
+    for part in [
+        "<failure",
+        r"a\tb",
+        "TypeError: middle",
+        "--events log",
+        "90000",
+    ] {
         assert!(xml.contains(part), "{part}");
     }
 }

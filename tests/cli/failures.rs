@@ -289,6 +289,8 @@ fn a_job_summary_that_cannot_be_written_is_a_warning() {
         "{}",
         ran.all()
     );
+    tree.test("a", "exit 1");
+    support::says(&Ran(command.output().unwrap()), 1, &["--no-github"]);
 }
 
 #[test]

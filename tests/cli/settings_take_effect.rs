@@ -187,6 +187,12 @@ fn lost_flags_and_files_are_an_error_or_for_an_override_a_warning() {
         0,
         &["s/a runs without its flags"],
     );
+    tree.program("build/e", "#!/bin/sh\ncase $1 in *a.js) exit 1; esac");
+    says(
+        &run(&tree, "--extra-flags=-x"),
+        1,
+        &["s/a runs without its flags", "1 failed"],
+    );
 }
 
 #[test]

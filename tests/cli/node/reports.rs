@@ -96,6 +96,13 @@ fn the_mark_flaky_counts_only_in_the_modes_that_ask_for_it() {
 }
 
 #[test]
+fn keep_retrying_under_stress_does_not_excuse_an_unmarked_test() {
+    let tree = Fixture::node(&[("parallel/test-a.js", SHAKY)]);
+    let ran = tree.run(&["--flaky-tests=keep_retrying", "--stress=4", "-j1"]);
+    says(&ran, 1, &["parallel/test-a"]);
+}
+
+#[test]
 fn conformance_is_by_module() {
     let tree = Fixture::node(&[
         ("parallel/test-fs-a.js", ""),
