@@ -87,6 +87,74 @@ fn a_stale_submodule_is_a_warning_and_refuses_updates() {
 }
 
 #[test]
+fn a_replay_only_updates_the_list_if_its_run_tested_the_pinned_commit() {
+    let tree = with_test262("shared/test262");
+    let run = |words| run_in(&tree, "engine", words);
+    let check_out = |commit| tree.git_in(&tree.path("shared/test262"), &["checkout", commit]);
+    says(&run("test262"), 1, &["a/new"]);
+    check_out("HEAD~");
+    says(&run("test262"), 0, &[]);
+    check_out("-");
+    says(&run("own"), 0, &[]);
+    says(
+        &run("runs merge 1 2"),
+        2,
+        &["commits of shared/test262 differ"],
+    );
+    says(&run("runs merge 3 2"), 0, &[]);
+    for words in [
+        "runs replay 2 --write-expectations",
+        "runs replay --write-expectations",
+    ] {
+        says(&run(words), 5, &["did not test the pinned commit"]);
+    }
+    assert!(!tree.path("engine/known-failures.txt").exists());
+
+    // A deliberate roll may be staged after its run.
+    check_out("HEAD~");
+    tree.git(&["add", "shared/test262"]);
+    says(&run("runs replay 1 --write-expectations"), 5, &[]);
+    passes_without_warning(&run("runs replay 2 --write-expectations"));
+}
+
+#[test]
+fn a_submodule_behind_a_link_is_checked_too() {
+    let upstream = Fixture::empty();
+    upstream.file("suite.toml", SUITE);
+    upstream.file("d/old.sh", "");
+    upstream.init_repository();
+    upstream.file("d/new.sh", "false");
+    upstream.commit("new");
+    for (link, target, code_if_empty, message_if_empty) in [
+        ("test/s/x", "third/x", 5, "third/x is not checked out"),
+        ("test/s/above", "third", 5, "third/x is not checked out"),
+        ("test/s/below", "third/x/d", 5, "broken link"),
+        ("test/s/file.sh", "third/x/d/new.sh", 1, "cannot read"),
+        ("test/whole", "third/x", 0, "third/x is not checked out"),
+    ] {
+        let tree = Fixture::empty();
+        tree.file("test/s/suite.toml", SUITE);
+        tree.file("test/s/a.sh", "");
+        symlink(tree.path(target), tree.path(link)).unwrap();
+        tree.init_repository();
+        add_submodule(&tree, &upstream, "third/x");
+        let update = || run_in(&tree, "", "--write-expectations");
+        passes_without_warning(&update());
+        let list = text(&tree, "known-failures.txt");
+        assert!(list.contains(" FAIL"), "{link}");
+
+        tree.git_in(&tree.path("third/x"), &["checkout", "HEAD~"]);
+        says(&update(), 5, &["third/x is not at its pinned commit"]);
+        tree.git(&["submodule", "deinit", "--all", "--force"]);
+        says(&update(), code_if_empty, &[message_if_empty]);
+        assert_eq!(text(&tree, "known-failures.txt"), list, "{link}");
+        if target != "third/x/d" {
+            passes_without_warning(&run_in(&tree, "", "s/a"));
+        }
+    }
+}
+
+#[test]
 fn changed_sees_an_edit_a_roll_and_a_new_submodule() {
     for path in ["engine/test262", "shared/test262"] {
         let tree = with_test262(path);

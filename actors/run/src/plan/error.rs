@@ -40,7 +40,7 @@ pub enum PlanError {
     #[error("{0}")]
     NoData(String),
     /// A list would be updated for other tests than the repository's.
-    #[error("cannot update the list: {0}\nhelp: {remedy}; then run the tests again", remedy = .0.remedy)]
+    #[error("cannot update the list: {0}")]
     StaleSubmodule(#[from] StaleSubmodule),
     /// An engine cannot be started.
     #[error("{0}")]

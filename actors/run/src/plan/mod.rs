@@ -42,6 +42,7 @@ pub use self::setup::{Intent, TreeSetup};
 pub use self::snapshot::take_snapshot;
 pub(crate) use self::sparse::SparseFiles;
 pub use self::submodules::{StaleSubmodule, stale_submodules};
+use self::submodules::{TestedCommits, tested_commits};
 use crate::history::History;
 use crate::request::{LastRun, Order, Outputs, Request, Selection, SelectionSnapshot};
 use crate::slots::wanted_slots;
@@ -81,6 +82,8 @@ pub(crate) struct ForRun {
     pub baseline: Option<Baseline>,
     /// The canonical path of the directory for temporary files.
     pub temp_dir: Option<PathBuf>,
+    /// The commits of the selected suites' submodules.
+    pub submodules: TestedCommits,
     /// The change used to order tests. `None` unless likely failures run first.
     change: Option<Change>,
 }
@@ -185,6 +188,7 @@ impl Plan {
             for_run,
         };
         if intent == Intent::Run {
+            plan.for_run.submodules = tested_commits(&plan.products, request);
             plan.check_submodules(request)?;
         }
         plan.resolve_selection(request, intent)?;
@@ -246,12 +250,12 @@ impl Plan {
 
     /// Warns about the stale submodules of the selected suites, or fails if a list would be updated.
     fn check_submodules(&self, request: &Request) -> Result<(), PlanError> {
-        for stale in stale_submodules(request, |dir| self.products.has_tests_in(dir)) {
+        for stale in stale_submodules(&self.for_run.submodules, request) {
             if request.outputs.reports.write_expectations.is_some() {
                 return Err(stale.into());
             }
             if request.outputs.prints_header() {
-                notice!("runner: warning: {stale}; {}", stale.remedy);
+                notice!("runner: warning: {stale}");
             }
         }
         Ok(())

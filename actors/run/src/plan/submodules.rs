@@ -1,58 +1,95 @@
 //! Detects suites in submodules that are not at their pinned commit, as after a `git pull`. An update
 //! of the known failures would then delete the lines of the newer tests.
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::Path;
 
-use flotilla_os::{head_commit, is_repository};
-use flotilla_suites::{Layout, UPDATE_SUBMODULE, submodules};
+use flotilla_os::{PathExt, head_commit, is_repository, repository_of};
+use flotilla_suites::{Layout, Products, Submodule, UPDATE_SUBMODULE, submodules};
 
 use super::Git;
 use crate::request::Request;
 
-/// A submodule at another commit than the one in its repository's index.
+/// The commits of the submodules that a run tests, by their paths in the project's repository.
+pub type TestedCommits = BTreeMap<String, String>;
+
+/// A submodule whose tests are not those of the commit in its repository's index.
 #[derive(Debug, thiserror::Error)]
-#[error("the submodule {name} is not at its pinned commit")]
-pub struct StaleSubmodule {
-    /// The absolute path of its directory.
-    pub path: PathBuf,
-    name: String,
-    /// The commands that resolve this.
-    pub(super) remedy: String,
+pub enum StaleSubmodule {
+    /// Another commit is checked out.
+    #[error(
+        "the submodule {name} is not at its pinned commit; run `{update}` or, only if you moved it yourself, `{add}`"
+    )]
+    CheckedOut {
+        /// The submodule's path in the repository.
+        name: String,
+        /// The command that checks out the pinned commit.
+        update: String,
+        /// The command that pins the checked-out commit.
+        add: String,
+    },
+    /// A recorded run tested another commit of the submodule with this path.
+    #[error("the run did not test the pinned commit of the submodule {0}; run the tests again")]
+    Recorded(String),
 }
 
-/// Returns the stale submodules among those whose paths `is_used` accepts. V8 and Node.js manage their
-/// dependencies with other tools, so they are not checked.
-pub fn stale_submodules(request: &Request, is_used: impl Fn(&Path) -> bool) -> Vec<StaleSubmodule> {
-    let mut stale = Vec::new();
+/// Returns the checked-out commits of the selected suites' submodules. V8 and Node.js manage their
+/// dependencies with other tools, so they have none.
+pub fn tested_commits(products: &Products, request: &Request) -> TestedCommits {
+    let mut commits = TestedCommits::new();
     if request.subject.layout != Layout::Plain {
-        return stale;
+        return commits;
     }
+    for submodule in products.tested_submodules() {
+        if let Some(commit) = checked_out_commit(&submodule) {
+            commits.insert(name_of(&submodule, &request.subject.root), commit);
+        }
+    }
+    commits
+}
+
+/// Returns the stale submodules among the `tested` ones.
+pub fn stale_submodules(tested: &TestedCommits, request: &Request) -> Vec<StaleSubmodule> {
     let root = &request.root();
     let here = request.environment.here.as_deref().unwrap_or(root);
+    let mut stale = Vec::new();
     for submodule in submodules(root) {
-        let path = &submodule.path;
-        if !is_repository(path) || !is_used(path) {
+        let name = name_of(&submodule, root);
+        let Some(tested) = tested.get(&name) else {
             continue;
-        }
-        match Git::new(root, request).pinned_commit(path) {
-            Ok(Some(pinned)) if head_commit(path).is_some_and(|head| head != pinned) => {
-                stale.push(StaleSubmodule {
-                    path: path.clone(),
-                    name: path
-                        .strip_prefix(root)
-                        .unwrap_or(path)
-                        .display()
-                        .to_string(),
-                    remedy: format!(
-                        "run `{}` or, only if you moved it yourself, `{}`",
-                        submodule.command(UPDATE_SUBMODULE, here),
-                        submodule.command("add", here)
-                    ),
-                });
+        };
+        let pinned = match Git::new(root, request).pinned_commit(&submodule.path) {
+            Ok(Some(commit)) => commit,
+            Ok(None) => continue,
+            Err(error) => {
+                log::debug!("cannot check {name}: {error}");
+                continue;
             }
-            Ok(_) => {}
-            Err(error) => log::debug!("cannot check {}: {error}", path.display()),
+        };
+        if checked_out_commit(&submodule).is_some_and(|commit| commit != pinned) {
+            stale.push(StaleSubmodule::CheckedOut {
+                name,
+                update: submodule.command(UPDATE_SUBMODULE, here),
+                add: submodule.command("add", here),
+            });
+        } else if *tested != pinned {
+            stale.push(StaleSubmodule::Recorded(name));
         }
     }
     stale
+}
+
+fn checked_out_commit(submodule: &Submodule) -> Option<String> {
+    // An empty submodule would give the commit of the enclosing repository.
+    if !is_repository(&submodule.path) {
+        return None;
+    }
+    head_commit(&submodule.path)
+}
+
+/// Returns a submodule's path in the repository of `root`, which is the same on every machine.
+fn name_of(submodule: &Submodule, root: &Path) -> String {
+    let top = repository_of(root).unwrap_or(root);
+    let path = submodule.path.strip_prefix(top).unwrap_or(&submodule.path);
+    path.to_slashed().unwrap_or_default().into_owned()
 }

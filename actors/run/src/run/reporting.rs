@@ -287,6 +287,7 @@ impl<'a> Reporting<'a> {
         let descriptions = products.descriptions();
         let mut info = RunInfo {
             configuration: history::configuration(&descriptions, request),
+            submodules: plan.for_run.submodules.clone(),
             jobs: self.slots,
             rerun: self.rerun_command(),
             by_module: products.scoring() == Some(Scoring::ByModule),

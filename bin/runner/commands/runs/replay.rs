@@ -127,8 +127,10 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     if args.write_expectations == Some(None) && !has_default_list {
         return Err(CommandError::ListNotNamed);
     }
-    if args.write_expectations.is_some() {
-        check_submodules(records, &run)?;
+    if args.write_expectations.is_some()
+        && let Some(stale) = stale_submodules(&reader.info().submodules, &records.request()).pop()
+    {
+        return Err(PlanError::from(stale).into());
     }
     let outputs = args.outputs(&context, records);
     let mut files = ReportFiles::for_tree(&records.root());
@@ -191,22 +193,6 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
         notice!("runner: {}", on_one_line(cause));
     }
     Ok(code)
-}
-
-/// Fails if a run has tests in a submodule that is stale in this checkout.
-fn check_submodules(records: &Records, run: &RunRef) -> Result<(), CommandError> {
-    let request = records.request();
-    for stale in stale_submodules(&request, |_| true) {
-        for event in records.open(run)? {
-            if let EventKind::Finished(report) = event?.kind
-                && let Some(file) = report.case.as_ref().and_then(|case| case.source_file())
-                && request.subject.root.join(file).starts_with(&stale.path)
-            {
-                return Err(PlanError::from(stale).into());
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Whether a path from a log is that of a list in this project which `runner` has created.

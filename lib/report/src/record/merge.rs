@@ -38,6 +38,12 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     }
     let all = Vec::from_iter(&parts);
     check_same(&all, "commits", &|part| part.info().commit.clone())?;
+    for name in parts.iter().flat_map(|part| part.info().submodules.keys()) {
+        let what = format!("commits of {}", untrusted_text(name, SHORT));
+        check_same(&all, &what, &|part| {
+            part.info().submodules.get(name).cloned()
+        })?;
+    }
     if matrix.len() > 1 {
         // Test names include the build and the round, so the rows of the matrix only line up if
         // these match.
@@ -212,6 +218,7 @@ impl Merger {
         all.run.merged = self.counts.len();
         all.run.selects_part |= start.run.selects_part;
         all.run.is_sparse |= start.run.is_sparse;
+        all.run.submodules.extend(start.run.submodules);
         if start.run.shard.is_none() && all.run.selection != start.run.selection {
             all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
         }

@@ -61,13 +61,13 @@ impl CustomOpening<'_> {
     /// # Errors
     /// The listing program fails, two tests have the same name, or there are no tests.
     pub fn find(&self, filter: &NameFilter) -> Result<FoundTests, OpenError> {
-        self.check_submodules(filter)?;
+        self.check_submodules(&[String::new()], filter)?;
         match &self.config.kind {
             CustomKind::Files {
                 include,
                 exclude,
                 keep_extensions,
-            } => self.files(include, exclude, *keep_extensions),
+            } => self.files(include, exclude, *keep_extensions, filter),
             CustomKind::GoogleTest { program } => {
                 // The binary is the program under test, so if `--command-prefix` runs it elsewhere,
                 // it must be listed there too. A `list` command only provides names, so it runs
@@ -125,14 +125,17 @@ impl CustomOpening<'_> {
         }
     }
 
-    /// Fails if selected tests may be in a submodule that is not checked out.
-    fn check_submodules(&self, filter: &NameFilter) -> Result<(), OpenError> {
+    /// Fails if selected tests may be in a submodule that is not checked out. `prefixes` are the
+    /// directories to check, as prefixes of names (`a/b/`). Links below them are not followed.
+    fn check_submodules(&self, prefixes: &[String], filter: &NameFilter) -> Result<(), OpenError> {
         if self.run.rules.layout != Layout::Plain {
             return Ok(());
         }
         let root = self.run.root();
         for submodule in submodules(root) {
-            if self.may_select_in(&submodule.path, filter)
+            if prefixes
+                .iter()
+                .any(|prefix| self.may_select_in(&submodule.path, prefix, filter))
                 && submodule.is_missing(&self.run.options.listings)
             {
                 return Err(self.refuse(format!(
@@ -145,16 +148,20 @@ impl CustomOpening<'_> {
         Ok(())
     }
 
-    /// Whether `filter` could select a test of this suite in a directory, whose path is absolute.
-    fn may_select_in(&self, dir: &Path, filter: &NameFilter) -> bool {
-        let tests = normalize(self.test_dir.path());
+    /// Whether `filter` could select a test whose name starts with `prefix`, and whose file is in
+    /// `dir`, which is canonical.
+    fn may_select_in(&self, dir: &Path, prefix: &str, filter: &NameFilter) -> bool {
+        let tests = normalize(&self.test_dir.join(prefix));
+        let tests = tests
+            .real_path()
+            .unwrap_or_else(|_| tests.with_real_parent());
         if tests.starts_with(dir) {
-            return true;
+            return prefix.is_empty() || filter.may_match_below(prefix);
         }
         let Some(inside) = dir.strip_prefix(&tests).ok().and_then(Path::to_slashed) else {
             return false;
         };
-        let prefix = format!("{inside}/");
+        let prefix = format!("{prefix}{inside}/");
         let may_have_tests = match &self.config.kind {
             CustomKind::Files {
                 include, exclude, ..
@@ -241,6 +248,7 @@ impl CustomOpening<'_> {
         include: &FilePatterns,
         exclude: &FilePatterns,
         keep_extensions: bool,
+        filter: &NameFilter,
     ) -> Result<FoundTests, OpenError> {
         let mut found = FoundTests::default();
         let config_files = [
@@ -295,13 +303,14 @@ impl CustomOpening<'_> {
             walked_hidden_dirs: include.hidden_names().to_vec(),
             ..WalkRules::all_files()
         };
-        walk(
+        let links = walk(
             &self.run.root().at(self.test_dir.path()),
             &rules,
             enter,
             visit,
             &mut found.warnings,
         )?;
+        self.check_submodules(&links, filter)?;
         if let Some(link) = dangling {
             return Err(self.refuse(format!("broken link {link}\nhelp: exclude or repair it")));
         }

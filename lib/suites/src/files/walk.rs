@@ -96,6 +96,8 @@ impl FileKey {
 /// tests. Messages for the user are added to `warnings`. A root that does not exist contains no
 /// tests.
 ///
+/// Returns the prefixes of the linked directories that were walked.
+///
 /// # Errors
 /// A directory cannot be read or is a broken link, so its tests would be missing.
 pub fn walk(
@@ -104,7 +106,8 @@ pub fn walk(
     enter: impl Fn(&str) -> bool,
     mut visit: impl FnMut(FoundFile<'_>),
     warnings: &mut Vec<String>,
-) -> Result<(), ReadError> {
+) -> Result<Vec<String>, ReadError> {
+    let mut links = Vec::new();
     let mut pending = vec![Directory {
         path: root.to_path_buf(),
         prefix: String::new(),
@@ -191,7 +194,10 @@ pub fn walk(
             // if its target contains the parent directory of any of those links.
             let link_parents = if is_link {
                 match directory.follow(&path) {
-                    Ok(Some(link_parents)) => link_parents,
+                    Ok(Some(link_parents)) => {
+                        links.push(prefix.clone());
+                        link_parents
+                    }
                     Ok(None) => {
                         let path = path.display();
                         warnings.push(format!(
@@ -213,7 +219,7 @@ pub fn walk(
             });
         }
     }
-    Ok(())
+    Ok(links)
 }
 
 /// Whether a name looks like that of a file: `notes.txt`, but not `v1.2`.

@@ -405,10 +405,13 @@ impl<'a> SelectionContext<'a> {
         if self.run.rules.layout != Layout::Plain || root.starts_with(self.test_root) {
             return warnings;
         }
+        // A suite's directory may be a link to a submodule.
+        let entries = self.test_root.read_dir().into_iter().flatten().flatten();
+        let targets = BTreeSet::from_iter(entries.flat_map(|entry| entry.path().real_path()));
         for submodule in submodules(root) {
-            if submodule.path.parent() == Some(self.test_root)
-                && submodule.is_missing(&self.run.options.listings)
-            {
+            let may_be_suite = submodule.path.parent() == Some(self.test_root)
+                || targets.contains(&submodule.path);
+            if may_be_suite && submodule.is_missing(&self.run.options.listings) {
                 warnings.push(format!(
                     "the submodule {} is not checked out; if it has tests, run `{}`",
                     self.run.relative(&submodule.path).display(),

@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
+use flotilla_os::PathExt;
 
 use super::products::Products;
+use crate::files::submodules::{Submodule, submodules};
+use crate::kind::Source;
 
 /// The locations of the selected suites' tests and of the files that they load. All paths are
 /// absolute.
@@ -20,18 +23,37 @@ pub struct TestSources {
 }
 
 impl Products {
-    /// Whether a directory overlaps a selected suite. `dir` is absolute.
-    pub fn has_tests_in(&self, dir: &Path) -> bool {
+    /// Returns the submodules that overlap a selected suite or contain a selected test, also through
+    /// links.
+    pub fn tested_submodules(&self) -> Vec<Submodule> {
         let tree = self.first();
-        tree.suites.iter().any(|suite| {
-            let overlaps = |own: &PathBuf| own.starts_with(dir) || dir.starts_with(own);
-            // A custom suite's tests may be anywhere in the project, unlike those of test262 and WPT.
-            suite.info.directories.iter().any(overlaps)
-                || (suite.info.scoring.is_none()
-                    && tree
-                        .find_test_file(&suite.name, |test| test.starts_with(dir))
-                        .is_some())
-        })
+        let mut tested = submodules(tree.run.root());
+        if tested.is_empty() {
+            return tested;
+        }
+        let suites = tree.suites.iter().flat_map(|suite| &suite.info.directories);
+        let suites = Vec::from_iter(suites.flat_map(|dir| dir.real_path()));
+        let tests = self.test_locations();
+        tested.retain(|Submodule { path, .. }| {
+            suites.iter().any(|dir| path.starts_with(dir))
+                || suites.iter().chain(&tests).any(|dir| dir.starts_with(path))
+        });
+        tested
+    }
+
+    /// Returns the real paths of the directories that contain the selected tests' files.
+    fn test_locations(&self) -> Vec<PathBuf> {
+        let mut locations = BTreeSet::new();
+        for test in self.first().tests() {
+            // The many tests of test262 and WPT are all in their suite's directory.
+            if test.suite.info.scoring.is_none()
+                && let Source::File(file) = test.source()
+            {
+                let target = file.read_link().map(|target| file.with_file_name(target));
+                locations.extend(target.unwrap_or(file).parent().map(Path::to_owned));
+            }
+        }
+        locations.iter().flat_map(|dir| dir.real_path()).collect()
     }
 
     /// Returns where the scripts of the selected suites are.

@@ -128,7 +128,8 @@ impl SuiteKind for Arc<Test262Suite> {
             enter,
             visit,
             warnings,
-        )
+        )?;
+        Ok(())
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

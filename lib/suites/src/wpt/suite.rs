@@ -100,7 +100,8 @@ impl SuiteKind for Arc<WptSuite> {
             excluded_dirs: HELPER_DIRS.map(String::from).into(),
             ..WalkRules::all_files()
         };
-        walk(&self.checkout, &rules, enter, visit_file, warnings)
+        walk(&self.checkout, &rules, enter, visit_file, warnings)?;
+        Ok(())
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

@@ -73,6 +73,8 @@ forms! {
         cwd: String,
         /// The checked-out commit, if the project is in a git checkout.
         commit: Option<String>,
+        /// The checked-out commits of the selected suites' submodules, by their paths in the repository.
+        submodules: BTreeMap<String, String>,
         /// The names of the runner's environment variables.
         env_names: Vec<String>,
         /// The configuration under which the results are stored in the history.
