@@ -346,6 +346,20 @@ fn slow_oversized_and_malformed_requests_are_refused() {
 }
 
 #[test]
+fn ambiguous_and_slightly_oversized_headers_are_refused() {
+    let (_machine, http) = serving();
+    for headers in [
+        "Host: evil",
+        "Content-Length: 0\r\nTransfer-Encoding: chunked",
+    ] {
+        let request = format!("GET /page.css HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n\r\n");
+        assert_eq!(code(&whole(http.send(&request))), "400", "{headers}");
+    }
+    let oversized = http.get("/page.css", &format!("Accept: {}", "x".repeat(140_000)));
+    assert!(matches!(code(&oversized), "431" | "closed"));
+}
+
+#[test]
 fn a_connection_cannot_queue_requests() {
     let (_machine, http) = serving();
     let answers = whole(http.send(&"GET /page.css HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(20)));

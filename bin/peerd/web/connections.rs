@@ -22,7 +22,8 @@ const MAX_CONNECTIONS: usize = 32;
 /// How many connections may be event streams. The rest stay free for `/metrics` and logins.
 pub const MAX_STREAMS: usize = 24;
 const MAX_HEADERS: usize = 96;
-const MAX_BUFFER_BYTES: usize = 128 * 1024;
+/// The maximum size of a request's headers.
+pub const MAX_HEADER_BYTES: usize = 128 * 1024;
 /// The time in which a client must send all of its headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after `accept` has failed, usually for lack of file descriptors.
@@ -109,7 +110,7 @@ async fn serve_connection(
         .timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
         .max_headers(MAX_HEADERS)
-        .max_buf_size(MAX_BUFFER_BYTES)
+        .max_buf_size(MAX_HEADER_BYTES)
         .serve_connection(TokioIo::new(&mut socket), service)
         .await;
     // hyper answers the other bad requests itself. None is logged, or any local user could fill the log.

@@ -15,14 +15,14 @@ use std::time::{Duration, Instant};
 
 use access::{Access, is_local_host};
 use actix_rt::Arbiter;
-use connections::{Body, Connection, MAX_STREAMS};
+use connections::{Body, Connection, MAX_HEADER_BYTES, MAX_STREAMS};
 use flotilla_daemon::Observer;
 use flotilla_net::trust::identity::Home;
 use flotilla_os::unix_seconds;
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::{Bytes, Frame, Incoming};
-use hyper::{Method, Request, Response, StatusCode, header, http};
+use hyper::{HeaderMap, Method, Request, Response, StatusCode, header, http};
 use tokio::sync::{Notify, watch};
 
 use crate::peerd::cluster::Cluster;
@@ -108,6 +108,9 @@ async fn route(
     connection: Connection,
     site: Arc<Site>,
 ) -> http::Result<Response<Body>> {
+    if let Some(status) = refusal(request.headers()) {
+        return answer(status, TEXT).body(full(""));
+    }
     if !is_local_host(&value(&request, header::HOST)) {
         return answer(StatusCode::MISDIRECTED_REQUEST, TEXT)
             .body(full("Host must be 127.0.0.1, localhost or [::1].\n"));
@@ -171,6 +174,24 @@ async fn route(
         [""] | [_, "events"] => login_required(),
         _ => answer(StatusCode::NOT_FOUND, TEXT).body(full("Page not found.\n")),
     }
+}
+
+/// Returns the status for headers that hyper tolerates, but this server does not.
+fn refusal(headers: &HeaderMap) -> Option<StatusCode> {
+    // A proxy might disagree about the host of such a request, or about where its body ends.
+    if headers.get_all(header::HOST).iter().count() != 1
+        || headers.contains_key(header::TRANSFER_ENCODING)
+    {
+        return Some(StatusCode::BAD_REQUEST);
+    }
+    // The last read may fill hyper's buffer beyond its limit.
+    let sizes = headers
+        .iter()
+        .map(|(name, value)| name.as_str().len() + value.len());
+    if sizes.sum::<usize>() > MAX_HEADER_BYTES {
+        return Some(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE);
+    }
+    None
 }
 
 /// The value of a header; empty if it is missing.
