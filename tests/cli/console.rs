@@ -273,6 +273,24 @@ fn hostile_sources_and_messages_leave_a_block_small_and_true() {
 }
 
 #[test]
+fn a_host_file_only_warns_about_its_own_limits() {
+    let tree = checkout(&[("a", "")]);
+    for dir in ["intl402", "annexB"] {
+        tree.file(
+            &format!("test/{dir}/a.js"),
+            "/*---\nflags: [noStrict]\n---*/\n",
+        );
+    }
+    tree.file(
+        "mine.toml",
+        "extends = 'builtin'\n[[skip]]\nbelow = ['annexB']\nreason = 'not yet'",
+    );
+    let ran = in_pipe(&tree, &["--host", tree.path("mine.toml").to_str().unwrap()]);
+    says(&ran, 0, &["2 skipped", "skipped 1 test: not yet"]);
+    assert!(!ran.all().contains("other reasons"), "{}", ran.all());
+}
+
+#[test]
 fn the_counts_and_the_notes_of_a_shard_are_its_own() {
     let tree = checkout(&[("a", "")]);
     for number in 0..4 {

@@ -11,7 +11,7 @@ use super::TIMEOUT;
 use super::choice::importable_files;
 use super::error_tag::{ErrorTag, ErrorType, UnprovableError};
 use super::frontmatter::Frontmatter;
-use super::host::{Goal, Host};
+use super::host::{Goal, Host, LimitOrigin};
 use super::marks::Marks;
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
@@ -305,11 +305,14 @@ impl Test262Prepared {
             checkout: suite.checkout.clone(),
             ..TestSource::new(host, name, file, matter, source)
         };
-        let by_host = |reason: String, line, is_fixed_limit| SourceSkip {
+        let by_host = |reason: String, origin| SourceSkip {
             reason,
             by_host: true,
-            is_fixed_limit,
-            line,
+            is_fixed_limit: origin == LimitOrigin::BuiltIn,
+            line: match origin {
+                LimitOrigin::Line(line) => Some(line),
+                LimitOrigin::BuiltIn | LimitOrigin::Custom => None,
+            },
         };
         let skipped = if let Some(option) = suite.features.skip_reason(&test.matter) {
             Some(SourceSkip {
@@ -318,10 +321,10 @@ impl Test262Prepared {
                 is_fixed_limit: false,
                 line: None,
             })
-        } else if let Some((reason, line)) = host.skip_reason(name, &test.matter, source) {
-            Some(by_host(reason.to_owned(), line, Host::is_kind(&host.kind)))
+        } else if let Some((reason, origin)) = host.skip_reason(name, &test.matter, source) {
+            Some(by_host(reason.to_owned(), origin))
         } else if let Err(unprovable) = test.error_tag(host) {
-            Some(by_host(unprovable.to_string(), None, true))
+            Some(by_host(unprovable.to_string(), LimitOrigin::BuiltIn))
         } else {
             None
         };

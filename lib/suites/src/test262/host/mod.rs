@@ -107,8 +107,31 @@ pub struct Host {
     can_block: bool,
     /// The shell flags for each feature or frontmatter flag.
     flags: BTreeMap<String, Vec<String>>,
-    /// The rules for skipping tests, each with its line number if it is from a user's file.
-    skip: Vec<(Option<usize>, HostSkipRule)>,
+    /// The rules for skipping tests.
+    skip: Vec<(LimitOrigin, HostSkipRule)>,
+    /// Where `can_block` and the lack of a `module` come from.
+    origin: LimitOrigin,
+}
+
+/// Where the reason why a host cannot run a test comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LimitOrigin {
+    /// A built-in host, even if a user's file extends it.
+    BuiltIn,
+    /// A probe, or a user's file as a whole.
+    Custom,
+    /// The rule on this 1-based line of a user's file.
+    Line(usize),
+}
+
+impl LimitOrigin {
+    fn of_file(name: &str) -> Self {
+        if Host::is_kind(name) {
+            Self::BuiltIn
+        } else {
+            Self::Custom
+        }
+    }
 }
 
 /// How tests with one goal (script, raw or module) are run.
@@ -316,14 +339,21 @@ impl Host {
         if let Some(abort) = file.abort {
             host.uncaught.aborts = abort == RawAbort::Fail;
         }
-        host.can_block = file.can_block.unwrap_or(host.can_block);
+        if let Some(can_block) = file.can_block {
+            host.can_block = can_block;
+            host.origin = LimitOrigin::of_file(name);
+        }
         host.reason_patterns.extend(file.reasons);
         host.flags.extend(file.flags);
         let line_of = line_finder(text);
         let is_users = !Self::is_kind(name) && name != PROBED;
         for rule in file.skip {
-            let line = is_users.then(|| line_of(rule.span().start));
-            host.skip.push((line, rule.into_inner()));
+            let origin = if is_users {
+                LimitOrigin::Line(line_of(rule.span().start))
+            } else {
+                LimitOrigin::of_file(name)
+            };
+            host.skip.push((origin, rule.into_inner()));
         }
 
         flotilla_judge::check_error_patterns(&host.uncaught)
@@ -366,6 +396,7 @@ impl Host {
             can_block: file.can_block.ok_or_else(|| missing("can-block"))?,
             flags: BTreeMap::new(),
             skip: Vec::new(),
+            origin: LimitOrigin::of_file(name),
         })
     }
 
@@ -441,28 +472,27 @@ impl Host {
         goal.is_some_and(|goal| has_piece(&goal.file, Piece::Mark))
     }
 
-    /// Returns why this host cannot run a test, regardless of its engine. If the reason is a rule
-    /// in a user's host file, also returns the rule's line number.
+    /// Returns why this host cannot run a test, regardless of its engine.
     pub fn skip_reason(
         &self,
         name: &str,
         matter: &Frontmatter,
         source: &[u8],
-    ) -> Option<(&str, Option<usize>)> {
+    ) -> Option<(&str, LimitOrigin)> {
         if matter.has_flag("module") && self.module.is_none() {
-            return Some(("the host does not support modules", None));
+            return Some(("the host does not support modules", self.origin));
         }
         let has_unmapped_flag = |flag| matter.has_flag(flag) && !self.flags.contains_key(flag);
         if has_unmapped_flag("CanBlockIsFalse") && self.can_block {
             return Some((
                 "it allows Atomics.wait in its main thread (CanBlockIsFalse)",
-                None,
+                self.origin,
             ));
         }
         if has_unmapped_flag("CanBlockIsTrue") && !self.can_block {
             return Some((
                 "it does not allow Atomics.wait in its main thread (CanBlockIsTrue)",
-                None,
+                self.origin,
             ));
         }
         let any =
@@ -483,7 +513,7 @@ impl Host {
                     .as_ref()
                     .is_some_and(|negative| rule.negative.contains(&negative.phase.to_string()))
         });
-        rule.map(|(line, rule)| (rule.reason.as_str(), *line))
+        rule.map(|(origin, rule)| (rule.reason.as_str(), *origin))
     }
 
     /// Returns the strings that [`Self::skip_reason`] searches for in a source.
