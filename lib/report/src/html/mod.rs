@@ -386,10 +386,15 @@ fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
         return Some("This report shows only the recorded part of the run.".into());
     }
     let reason = end.conclusion().incomplete_because()?;
-    Some(sentence(&format!(
+    let text = format!(
         "This report is incomplete: {}",
         printable(reason.as_bytes(), false)
-    )))
+    );
+    // The advice after an error may end with a command, which a full stop would break.
+    if text.contains('\n') {
+        return Some(text);
+    }
+    Some(sentence(&text))
 }
 
 fn builds(header: &RunHeader) -> impl Iterator<Item = (&'static str, String)> {

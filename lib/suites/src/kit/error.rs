@@ -356,9 +356,9 @@ impl OpenError {
 pub enum EngineError {
     /// The tree has an upstream runner, but no build.
     #[error(
-        "there is no build in {}: d8 is missing there, in its directory build, and in out/*/ and \
-         out.gn/*/ (a GN build also needs its v8_build_config.json)\n    choose a build with --outdir, or run the tests on another engine\n    with --shell (--shell builtin: the \
-         built-in one)",
+        "there is no build in {}: d8 is missing, or its v8_build_config.json (also searched its \
+         directory build, out/*/ and out.gn/*/)\n    build d8, choose a build with --outdir, or run \
+         the tests on another engine\n    with --shell (--shell builtin: the built-in one)",
         .outdir.display()
     )]
     NoBuild {
