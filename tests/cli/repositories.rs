@@ -124,13 +124,15 @@ fn a_submodule_behind_a_link_is_checked_too() {
     upstream.file("d/old.sh", "");
     upstream.init_repository();
     upstream.file("d/new.sh", "false");
+    upstream.file("only-new/a.sh", "false");
     upstream.commit("new");
-    for (link, target, code_if_empty, message_if_empty) in [
-        ("test/s/x", "third/x", 5, "third/x is not checked out"),
-        ("test/s/above", "third", 5, "third/x is not checked out"),
-        ("test/s/below", "third/x/d", 5, "broken link"),
-        ("test/s/file.sh", "third/x/d/new.sh", 1, "cannot read"),
-        ("test/whole", "third/x", 0, "third/x is not checked out"),
+    for (link, target, code_if_empty) in [
+        ("test/s/x", "third/x", 5),
+        ("test/s/above", "third", 5),
+        ("test/s/below", "third/x/d", 5),
+        ("test/s/es.next", "third/x/only-new", 5),
+        ("test/s/file.sh", "third/x/d/new.sh", 5),
+        ("test/whole", "third/x", 0),
     ] {
         let tree = Fixture::empty();
         tree.file("test/s/suite.toml", SUITE);
@@ -146,8 +148,9 @@ fn a_submodule_behind_a_link_is_checked_too() {
         tree.git_in(&tree.path("third/x"), &["checkout", "HEAD~"]);
         says(&update(), 5, &["third/x is not at its pinned commit"]);
         tree.git(&["submodule", "deinit", "--all", "--force"]);
-        says(&update(), code_if_empty, &[message_if_empty]);
+        says(&update(), code_if_empty, &["third/x is not checked out"]);
         assert_eq!(text(&tree, "known-failures.txt"), list, "{link}");
+        // A broken link that looks like a directory is an error for any selection.
         if target != "third/x/d" {
             passes_without_warning(&run_in(&tree, "", "s/a"));
         }
@@ -171,6 +174,48 @@ fn changed_sees_an_edit_a_roll_and_a_new_submodule() {
         tree.file(&format!("{path}/test/a/old.js"), format!("{PASSES}1"));
         assert_eq!(changed("HEAD"), [true, false]);
     }
+}
+
+#[test]
+fn changed_sees_a_roll_of_a_nested_submodule() {
+    let shared = with_test262("test262");
+    let tree = Fixture::empty();
+    tree.file("runner.toml", "test262 = 'shared/test262'");
+    tree.init_repository();
+    add_submodule(&tree, &shared, "shared");
+    tree.git(&[
+        "clone",
+        shared.path("test262").to_str().unwrap(),
+        "shared/test262",
+    ]);
+    for commit in ["HEAD~", "-"] {
+        tree.git_in(&tree.path("shared/test262"), &["checkout", commit]);
+        tree.git_in(&tree.path("shared"), &["commit", "--all", "--message=roll"]);
+        tree.commit("roll");
+    }
+    let listing = run_in(&tree, "", "list -E changed(HEAD~)").stdout();
+    assert!(
+        listing.contains("a/new") && !listing.contains("a/old"),
+        "{listing}"
+    );
+}
+
+#[test]
+fn a_commit_that_only_git_can_resolve_is_checked_too() {
+    let tree = with_test262("test262");
+    // This has the same effect as a reftable, which older versions of git cannot create.
+    for words in [
+        ["checkout", "-bstale", "HEAD~"],
+        ["symbolic-ref", "refs/heads/alias", "refs/heads/stale"],
+        ["symbolic-ref", "HEAD", "refs/heads/alias"],
+    ] {
+        tree.git_in(&tree.path("test262"), &words);
+    }
+    says(
+        &run_in(&tree, "engine", "--write-expectations"),
+        5,
+        &["not at its pinned commit"],
+    );
 }
 
 #[test]

@@ -21,6 +21,7 @@ use tempfile::TempDir;
 
 use super::console::novelty;
 use super::page::Page;
+use crate::plan::Git;
 use crate::request::{Outputs, Request};
 use crate::tree::omitted::test_root;
 
@@ -312,7 +313,7 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
         root: text_of(&request.subject.root),
         cwd: environment.here.as_ref().map(text_of).unwrap_or_default(),
         env_names,
-        commit: flotilla_os::head_commit(&request.subject.root),
+        commit: Git::new(&request.root(), request).head_commit(&request.subject.root),
         ..RunInfo::default()
     }
 }

@@ -157,15 +157,21 @@ impl<'a> Git<'a> {
                 repository => nested.extend(repository.map(PathBuf::from)),
             }
         }
-        for (path, pinned) in self.pinned_repositories(&top, revision)? {
-            if is_repository(&path)
-                && suites
-                    .iter()
-                    .any(|dir| path.starts_with(dir) || dir.starts_with(&path))
-            {
-                nested.remove(&path);
-                changed.extend(self.differing_in_submodule(&top, &path, pinned.as_deref())?);
+        // A submodule sorts before its own submodules, whose pinned commits it then provides.
+        let mut pending = self.pinned_repositories(&top, revision)?;
+        while let Some((path, pinned)) = pending.pop_first() {
+            let overlaps = |dir: &PathBuf| path.starts_with(dir) || dir.starts_with(&path);
+            if !is_repository(&path) || !suites.iter().any(overlaps) {
+                continue;
             }
+            nested.remove(&path);
+            let Some(pinned) = pinned else {
+                changed.extend(self.all_files(&path)?);
+                continue;
+            };
+            let (base, files) = self.differing_in_submodule(&path, &pinned)?;
+            changed.extend(files);
+            pending.extend(self.pinned_repositories(&path, base)?);
         }
         for path in nested.iter().filter(|path| is_repository(path)) {
             match self.differing(path, "HEAD") {
@@ -230,25 +236,23 @@ impl<'a> Git<'a> {
         Ok(paths(top, &all).collect())
     }
 
-    /// Returns the files of a submodule that differ from the commit which a revision of `top` pins.
-    fn differing_in_submodule(
+    /// Compares a submodule with its `pinned` commit, or with `HEAD` if a shallow clone lacks that.
+    /// Returns the revision that was used, and the files that differ.
+    fn differing_in_submodule<'r>(
         &self,
-        top: &Path,
         path: &Path,
-        pinned: Option<&str>,
-    ) -> Result<Vec<PathBuf>, GitError> {
-        // The revision says nothing about the submodules of a submodule.
-        if path.parent().and_then(repository_of) != Some(top) {
-            return self.differing(path, "HEAD");
+        pinned: &'r str,
+    ) -> Result<(&'r str, Vec<PathBuf>), GitError> {
+        match self.differing(path, pinned) {
+            Ok(files) => Ok((pinned, files)),
+            Err(reason) => {
+                let shown = path.display();
+                notice!(
+                    "runner: warning: only uncommitted changes are detected in {shown}: {reason}"
+                );
+                Ok(("HEAD", self.differing(path, "HEAD")?))
+            }
         }
-        let Some(commit) = pinned else {
-            return self.all_files(path);
-        };
-        self.differing(path, commit).or_else(|reason| {
-            let shown = path.display();
-            notice!("runner: warning: only uncommitted changes are detected in {shown}: {reason}");
-            self.differing(path, "HEAD")
-        })
     }
 
     /// Returns the absolute paths of what git ignores in these entries of `dir`, or without entries,
@@ -291,6 +295,17 @@ impl<'a> Git<'a> {
             .strip_prefix("160000 ")
             .and_then(|rest| rest.split_once(' '));
         Ok(fields.map(|(commit, _)| commit.to_owned()))
+    }
+
+    /// Returns the commit that is checked out in the repository that contains `dir`, if any.
+    pub fn head_commit(&self, dir: &Path) -> Option<String> {
+        let top = repository_of(dir)?;
+        if let Some(commit) = flotilla_os::head_commit(top) {
+            return Some(commit);
+        }
+        // Only git can read references that are stored in a reftable.
+        let line = self.run(top, &["rev-parse", "--verify", "HEAD"]).ok()?;
+        Some(String::from_utf8_lossy(line.trim_ascii_end()).into_owned())
     }
 
     /// Returns the top directory of the working tree that contains `dir`.

@@ -19,7 +19,7 @@ impl Plan {
         if let Some((checkout, _)) = self.scored_checkout(request)
             && flotilla_os::is_repository(&checkout)
         {
-            versions.suite = flotilla_os::head_commit(&checkout);
+            versions.suite = Git::new(&self.root, request).head_commit(&checkout);
         }
         // Shards are scored once they are merged, so each must record the engine's version.
         let reports = &request.outputs.reports;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use flotilla_os::{PathExt, head_commit, is_repository, repository_of};
+use flotilla_os::{PathExt, is_repository, repository_of};
 use flotilla_suites::{Layout, Products, Submodule, UPDATE_SUBMODULE, submodules};
 
 use super::Git;
@@ -41,7 +41,7 @@ pub fn tested_commits(products: &Products, request: &Request) -> TestedCommits {
         return commits;
     }
     for submodule in products.tested_submodules() {
-        if let Some(commit) = checked_out_commit(&submodule) {
+        if let Some(commit) = checked_out_commit(&submodule, request) {
             commits.insert(name_of(&submodule, &request.subject.root), commit);
         }
     }
@@ -66,7 +66,7 @@ pub fn stale_submodules(tested: &TestedCommits, request: &Request) -> Vec<StaleS
                 continue;
             }
         };
-        if checked_out_commit(&submodule).is_some_and(|commit| commit != pinned) {
+        if checked_out_commit(&submodule, request).is_some_and(|commit| commit != pinned) {
             stale.push(StaleSubmodule::CheckedOut {
                 name,
                 update: submodule.command(UPDATE_SUBMODULE, here),
@@ -79,12 +79,12 @@ pub fn stale_submodules(tested: &TestedCommits, request: &Request) -> Vec<StaleS
     stale
 }
 
-fn checked_out_commit(submodule: &Submodule) -> Option<String> {
+fn checked_out_commit(submodule: &Submodule, request: &Request) -> Option<String> {
     // An empty submodule would give the commit of the enclosing repository.
     if !is_repository(&submodule.path) {
         return None;
     }
-    head_commit(&submodule.path)
+    Git::new(&request.root(), request).head_commit(&submodule.path)
 }
 
 /// Returns a submodule's path in the repository of `root`, which is the same on every machine.

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use flotilla_messages::case::{env_with_root, normalize};
+use flotilla_messages::case::env_with_root;
 use flotilla_messages::{Arg, shell_words};
 use flotilla_os::PathExt;
 
@@ -17,7 +17,7 @@ use crate::expectations::{Entry, EntryFile, Naming, Outcomes};
 use crate::files::binary;
 use crate::files::binary::ListingCommand;
 use crate::files::select::NameFilter;
-use crate::files::submodules::{UPDATE_SUBMODULE, submodules};
+use crate::files::submodules::{UPDATE_SUBMODULE, destination, submodules};
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::{Layout, Source};
 use crate::kit::error::{ListError, OpenError};
@@ -42,6 +42,8 @@ pub struct FoundTests {
     pub records: Records,
     /// Whether the listing may omit tests that the user did not select.
     pub is_partial: bool,
+    /// The absolute paths of the links below which selected tests may be.
+    pub links: Vec<PathBuf>,
     /// Warnings for the user.
     pub warnings: Vec<String>,
 }
@@ -139,7 +141,7 @@ impl CustomOpening<'_> {
                 && submodule.is_missing(&self.run.options.listings)
             {
                 return Err(self.refuse(format!(
-                    "the submodule {} is not checked out\nhelp: run `{}`, or add its directory to `exclude`, as DIR/**",
+                    "the submodule {} is not checked out\nhelp: run `{}`, or add DIR/** to `exclude`, with its path in the suite",
                     self.run.relative(&submodule.path).display(),
                     submodule.command(UPDATE_SUBMODULE, root)
                 )));
@@ -151,12 +153,9 @@ impl CustomOpening<'_> {
     /// Whether `filter` could select a test whose name starts with `prefix`, and whose file is in
     /// `dir`, which is canonical.
     fn may_select_in(&self, dir: &Path, prefix: &str, filter: &NameFilter) -> bool {
-        let tests = normalize(&self.test_dir.join(prefix));
-        let tests = tests
-            .real_path()
-            .unwrap_or_else(|_| tests.with_real_parent());
+        let tests = destination(&self.test_dir.join(prefix));
         if tests.starts_with(dir) {
-            return prefix.is_empty() || filter.may_match_below(prefix);
+            return true;
         }
         let Some(inside) = dir.strip_prefix(&tests).ok().and_then(Path::to_slashed) else {
             return false;
@@ -303,16 +302,21 @@ impl CustomOpening<'_> {
             walked_hidden_dirs: include.hidden_names().to_vec(),
             ..WalkRules::all_files()
         };
-        let links = walk(
+        let mut links = walk(
             &self.run.root().at(self.test_dir.path()),
             &rules,
             enter,
             visit,
             &mut found.warnings,
         )?;
+        links.retain(|prefix| filter.may_match_below(prefix));
         self.check_submodules(&links, filter)?;
+        found.links = links
+            .iter()
+            .map(|prefix| self.test_dir.join(prefix))
+            .collect();
         if let Some(link) = dangling {
-            return Err(self.refuse(format!("broken link {link}\nhelp: exclude or repair it")));
+            return Err(self.refuse(format!("broken link {link}\nhelp: exclude or repair it; if it leads into a submodule, update that")));
         }
         if let Some((name, one, other)) = duplicate {
             return Err(self.refuse(format!(

@@ -394,6 +394,7 @@ impl Open for CustomOpening<'_> {
             disabled,
             mut records,
             is_partial,
+            links,
             mut warnings,
         } = self.find(opening.filter)?;
         warnings.extend_from_slice(&config.warnings);
@@ -438,6 +439,7 @@ impl Open for CustomOpening<'_> {
             .inputs
             .extend(std::mem::take(&mut records.inputs));
         let suite = CustomSuite {
+            links,
             update,
             command,
             override_commands,

@@ -39,6 +39,8 @@ pub struct CustomSuite {
     pub test_dir: ArgDir,
     /// The tests; a [`TestKey`] is an index into them.
     pub listed: Vec<CustomTest>,
+    /// See [`SuiteInfo::links`].
+    pub links: Vec<PathBuf>,
     /// The tests' records, if the suite uses records.
     pub records: Records,
     /// Whether the listing may omit tests that the user did not select.
@@ -279,6 +281,7 @@ impl SuiteKind for Arc<CustomSuite> {
             },
             programs: self.programs().into_iter().cloned().collect(),
             directories: self.directories(),
+            links: self.links.clone(),
             // Include the missing stdin files: no test refers to them, but creating one could
             // change a test's outcome.
             inputs: [self.config.inputs.clone(), absent_stdin_files(self)].concat(),

@@ -72,6 +72,18 @@ impl Submodule {
     }
 }
 
+/// Returns where an absolute path leads, even if that is missing, as in an empty or stale submodule.
+pub(crate) fn destination(path: &Path) -> PathBuf {
+    let path = normalize(path);
+    if let Ok(real) = path.real_path() {
+        return real;
+    }
+    match path.read_link() {
+        Ok(target) => path.with_file_name(target).with_real_parent(),
+        Err(_) => path.with_real_parent(),
+    }
+}
+
 /// Quotes a path for a shell in `dir`.
 fn word(path: &Path, dir: &Path) -> String {
     String::from_utf8_lossy(&shell_words::word(path.strip_prefix(dir).unwrap_or(path))).into_owned()

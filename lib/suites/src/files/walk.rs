@@ -96,7 +96,8 @@ impl FileKey {
 /// tests. Messages for the user are added to `warnings`. A root that does not exist contains no
 /// tests.
 ///
-/// Returns the prefixes of the linked directories that were walked.
+/// Returns the prefixes of the linked directories that were walked, and of the broken links that
+/// would have been if they were directories.
 ///
 /// # Errors
 /// A directory cannot be read or is a broken link, so its tests would be missing.
@@ -146,6 +147,12 @@ pub fn walk(
         // would otherwise silently omit all of them.
         for (file, dangles) in &files {
             let text = text_of(file);
+            if *dangles && rules.walks(file) {
+                let prefix = format!("{}{text}/", directory.prefix);
+                if enter(&prefix) {
+                    links.push(prefix);
+                }
+            }
             let is_broken_dir_link = *dangles && !has_extension(&text) && rules.walks(file);
             let Some((stem, extension)) = test_name(&text, rules) else {
                 if is_broken_dir_link && enter(&format!("{}{text}/", directory.prefix)) {

@@ -111,6 +111,8 @@ pub struct SuiteInfo {
     /// The absolute paths of the directories that contain only tests and their harness, and no part
     /// of the engine.
     pub directories: Vec<PathBuf>,
+    /// The absolute paths of the links below which selected tests may be, if the suite knows them.
+    pub links: Vec<PathBuf>,
     /// Additional files and directories that the suite declares as inputs, relative to the root.
     pub inputs: Vec<PathBuf>,
     /// The keys of the suite-specific options that this suite uses.

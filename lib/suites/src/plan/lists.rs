@@ -17,7 +17,7 @@ use crate::expectations::entries::mode_name;
 use crate::expectations::update::UnmatchedLines;
 use crate::expectations::{EntryFile, Outcomes};
 use crate::files::select::Pattern;
-use crate::files::submodules::{Submodule, submodules};
+use crate::files::submodules::{Submodule, destination, submodules};
 use crate::kind::{Source, Strictness, TestRef};
 use crate::kit::owned;
 
@@ -60,7 +60,7 @@ impl Products {
         empty.retain(Submodule::is_empty);
         let may_omit = &mut |path: &Path| {
             // A suite may reach a submodule through a link.
-            let real = path.with_real_parent();
+            let real = destination(path);
             empty
                 .iter()
                 .any(|submodule| real.starts_with(&submodule.path))

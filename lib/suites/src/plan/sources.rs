@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
-use flotilla_os::PathExt;
 
 use super::products::Products;
-use crate::files::submodules::{Submodule, submodules};
+use crate::files::submodules::{Submodule, destination, submodules};
 use crate::kind::Source;
 
 /// The locations of the selected suites' tests and of the files that they load. All paths are
@@ -31,8 +30,11 @@ impl Products {
         if tested.is_empty() {
             return tested;
         }
-        let suites = tree.suites.iter().flat_map(|suite| &suite.info.directories);
-        let suites = Vec::from_iter(suites.flat_map(|dir| dir.real_path()));
+        let mut suites = Vec::new();
+        for suite in &tree.suites {
+            let dirs = suite.info.directories.iter().chain(&suite.info.links);
+            suites.extend(dirs.map(|dir| destination(dir)));
+        }
         let tests = self.test_locations();
         tested.retain(|Submodule { path, .. }| {
             suites.iter().any(|dir| path.starts_with(dir))
@@ -49,11 +51,15 @@ impl Products {
             if test.suite.info.scoring.is_none()
                 && let Source::File(file) = test.source()
             {
-                let target = file.read_link().map(|target| file.with_file_name(target));
-                locations.extend(target.unwrap_or(file).parent().map(Path::to_owned));
+                let file = if file.is_symlink() {
+                    destination(&file)
+                } else {
+                    file
+                };
+                locations.extend(file.parent().map(Path::to_owned));
             }
         }
-        locations.iter().flat_map(|dir| dir.real_path()).collect()
+        locations.iter().map(|dir| destination(dir)).collect()
     }
 
     /// Returns where the scripts of the selected suites are.
