@@ -50,6 +50,9 @@ pub fn tested_commits(products: &Products, request: &Request) -> TestedCommits {
 
 /// Returns the stale submodules among the `tested` ones.
 pub fn stale_submodules(tested: &TestedCommits, request: &Request) -> Vec<StaleSubmodule> {
+    if tested.is_empty() {
+        return Vec::new();
+    }
     let root = &request.root();
     let here = request.environment.here.as_deref().unwrap_or(root);
     let mut stale = Vec::new();

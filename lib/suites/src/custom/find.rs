@@ -130,7 +130,7 @@ impl CustomOpening<'_> {
     /// Fails if selected tests may be in a submodule that is not checked out. `prefixes` are the
     /// directories to check, as prefixes of names (`a/b/`). Links below them are not followed.
     fn check_submodules(&self, prefixes: &[String], filter: &NameFilter) -> Result<(), OpenError> {
-        if self.run.rules.layout != Layout::Plain {
+        if prefixes.is_empty() || self.run.rules.layout != Layout::Plain {
             return Ok(());
         }
         let root = self.run.root();
