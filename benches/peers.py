@@ -85,8 +85,8 @@ class Cluster:
             status = self.start(home, f"work.jobs={slots}", *discovery)
             self.addresses += [port["address"] for port in status["ports"] if port["name"] == "Work"]
 
-    def command(self, root, *words):
-        return [self.runner, "--home", self.client, "--root", root, "--no-config", "--variants=default", *words]
+    def command(self, root, *words, home=None):
+        return [self.runner, "--home", home or self.client, "--root", root, "--no-config", "--variants=default", *words]
 
     def on_peers(self, root, *words, addresses=None):
         return self.command(root, "--local-jobs=0", *(f"--peer={address}" for address in addresses or self.addresses), *words)
@@ -219,19 +219,11 @@ def idle(options, work):
     """an idle daemon among 100 others"""
     peers = 2 if options.quick else 100
     duration = 1 if options.quick else 20
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as free:
-        free.bind(("", 0))
-        discovery = [f"discovery.port={free.getsockname()[1]}", 'discovery.interfaces=["lo"]']
+    discovery = loopback_discovery()
     with Cluster(options, work) as cluster:
         cluster.add_peers(peers, discovery=discovery)
         process = Path("/proc") / str(cluster.start(cluster.client, *discovery)["pid"])
-        # All daemons share this machine, so their 5,000 handshakes take a while.
-        deadline = time.monotonic() + 300
-        for home in cluster.running:
-            while usable_peers(cluster, home) < peers:
-                if time.monotonic() > deadline:
-                    raise Failed(cluster.peerd(home, "status"))
-                time.sleep(1)
+        wait_for_peers(cluster, peers)
         # Statements and addresses are still propagating.
         time.sleep(duration)
         before = cpu_seconds(process)
@@ -240,6 +232,24 @@ def idle(options, work):
         kibibytes = int(re.search(r"VmRSS:\s*(\d+)", (process / "status").read_text())[1])
     yield Row(f"an idle daemon among {peers} others: share of a core", 100 * share, "%", target=1)
     yield Row(f"an idle daemon among {peers} others: memory", kibibytes / 1024, "MiB", target=60)
+
+
+def loopback_discovery():
+    """Returns the settings with which daemons find each other, and no others."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as free:
+        free.bind(("", 0))
+        return [f"discovery.port={free.getsockname()[1]}", 'discovery.interfaces=["lo"]']
+
+
+def wait_for_peers(cluster, count):
+    """Waits until every daemon can use this many peers."""
+    # All daemons share this machine, so thousands of handshakes take a while.
+    deadline = time.monotonic() + 300
+    for home in cluster.running:
+        while usable_peers(cluster, home) < count:
+            if time.monotonic() > deadline:
+                raise Failed(cluster.peerd(home, "status"))
+            time.sleep(1)
 
 
 def usable_peers(cluster, home):

@@ -17,6 +17,7 @@ import against
 import engines
 import fleet
 import local
+import owners
 import peers
 from everyday import everyday
 from measuring import Failed, Lacking, run
@@ -24,7 +25,7 @@ from measuring import Failed, Lacking, run
 HERE = Path(__file__).resolve().parent
 BEGIN = "<!-- The table begins: benches/run.py --write -->"
 END = "<!-- The table ends. -->"
-CURRENT = local.BENCHMARKS + [everyday] + engines.BENCHMARKS + peers.BENCHMARKS + fleet.BENCHMARKS
+CURRENT = local.BENCHMARKS + [everyday] + engines.BENCHMARKS + peers.BENCHMARKS + owners.BENCHMARKS + fleet.BENCHMARKS
 
 
 def path(text):

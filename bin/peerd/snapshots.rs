@@ -69,6 +69,16 @@ pub fn overview() -> Overview {
         statement: Some((12, NOW + 86_400)),
         trusted: 3,
         warnings: vec!["the clock was set back by 3 s".into()],
+        expiring_trust: Vec::new(),
+        guests: vec![JobActivity {
+            client: key(2),
+            subject: Subject::new("/src/v8", "mjsunit"),
+            stage: JobStage::Working,
+            tests: TestTally {
+                running: 3,
+                ..TestTally::default()
+            },
+        }],
         confinement: Some(flotilla_messages::Extent::Full),
         name: Some("alpha".into()),
     }
@@ -196,6 +206,7 @@ fn strangers_do_not_hide_trusted_peers() {
 #[test]
 fn status_of_a_daemon_without_peers() {
     let quiet = Overview {
+        guests: Vec::new(),
         discovery: None,
         statement: None,
         warnings: Vec::new(),

@@ -8,6 +8,7 @@ use flotilla_report::format::{clause, counted, date, span};
 use flotilla_report::terminal::supports_escapes;
 use serde::Serialize;
 
+use crate::peerd::cluster::display::subject;
 use crate::peerd::peers::{self, LoadJson, PeerJson};
 
 /// The interval of `--watch`.
@@ -39,8 +40,20 @@ struct StatusJson<'a> {
     /// Where the cluster page and `/metrics` are served.
     web: Option<SocketAddr>,
     confinement: Option<flotilla_messages::Extent>,
-    warnings: &'a [String],
+    warnings: Vec<String>,
+    guests: Vec<Guest<'a>>,
     peers: Vec<PeerJson<'a>>,
+}
+
+/// Another machine's run on this one.
+#[derive(Serialize)]
+struct Guest<'a> {
+    fingerprint: String,
+    name: Option<&'a str>,
+    /// The number of its tests that are running.
+    slots: u32,
+    /// Its checkout and its latest suite.
+    subject: String,
 }
 
 #[derive(Serialize)]
@@ -118,6 +131,25 @@ impl From<DiscoveryStats> for DiscoveryJson {
     }
 }
 
+fn guests<'a>(overview: &Overview, peers: &'a [PeerView]) -> Vec<Guest<'a>> {
+    let mut guests = Vec::new();
+    for job in &overview.guests {
+        let peer = peers.iter().find(|peer| peer.fingerprint == job.client);
+        guests.push(Guest {
+            fingerprint: job.client.to_string(),
+            name: peer.and_then(|peer| peer.name.as_deref()),
+            slots: job.tests.running,
+            subject: subject(&job.subject),
+        });
+    }
+    guests
+}
+
+/// Returns all of the daemon's warnings.
+pub fn warnings(overview: &Overview) -> Vec<String> {
+    [&overview.warnings[..], &overview.expiring_trust].concat()
+}
+
 /// The status as one line of JSON.
 pub fn json(overview: &Overview, web: Option<SocketAddr>, peers: &[PeerView]) -> String {
     let status = StatusJson {
@@ -137,7 +169,8 @@ pub fn json(overview: &Overview, web: Option<SocketAddr>, peers: &[PeerView]) ->
         discovery: overview.discovery.map(DiscoveryJson::from),
         web,
         confinement: overview.confinement,
-        warnings: &overview.warnings,
+        warnings: warnings(overview),
+        guests: guests(overview, peers),
         peers: peers.iter().map(PeerJson::from).collect(),
     };
     // Serialization cannot fail for these types.
@@ -168,6 +201,17 @@ pub fn text(
         "jobs",
         &format!("{}: {}", overview.jobs, peers::describe_load(overview.load)),
     );
+    for guest in guests(overview, peers) {
+        let name = guest.name.unwrap_or(&guest.fingerprint);
+        line(
+            "guest",
+            &format!(
+                "{name}: {} for {}",
+                counted(guest.slots, "slot"),
+                guest.subject
+            ),
+        );
+    }
     if let Some(extent) = overview.confinement {
         line("confine", &extent.to_string());
     }
@@ -206,7 +250,7 @@ pub fn text(
             ),
         );
     }
-    for warning in &overview.warnings {
+    for warning in &warnings(overview) {
         line("warning", warning);
     }
     let mut listed = peers.to_vec();

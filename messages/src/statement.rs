@@ -40,9 +40,9 @@ pub const MAX_REVOCATIONS: usize = 32;
 /// A day, in seconds.
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
-/// The lifetime of a statement in seconds: 7 days. Longer lifetimes are rejected, which bounds how
+/// The lifetime of a statement in seconds: 90 days. Longer lifetimes are rejected, which bounds how
 /// long a withdrawn approval stays valid on a machine that the withdrawal cannot reach.
-pub const LIFETIME: u64 = 7 * DAY_SECONDS;
+pub const LIFETIME: u64 = 90 * DAY_SECONDS;
 
 /// How far in the future a statement's issue time may be, in seconds, allowing for up to a day of
 /// clock skew. Expiry needs no such allowance, because daily renewal leaves a larger margin.
@@ -115,7 +115,7 @@ pub enum StatementError {
     },
     /// The statement expires before it was issued, or its lifetime exceeds [`LIFETIME`].
     #[error(
-        "the statement is issued at {issued} and expires at {expires}: its lifetime must be positive and at most 7 days"
+        "the statement is issued at {issued} and expires at {expires}: its lifetime must be positive and at most 90 days"
     )]
     Lifetime {
         /// When it was issued, in seconds since 1970.

@@ -306,3 +306,32 @@ async fn verify_finds_damage_beside_a_daemon_before_a_test_does() {
     verify(0);
     used.cluster.end().await;
 }
+
+#[actix_rt::test]
+async fn a_deleted_cache_is_filled_again() {
+    let used = Used::new().await;
+    for dir in ["blobs", "work"] {
+        fs::remove_dir_all(used.path(dir)).unwrap();
+    }
+    let (outcome, sent) = used.run().await;
+    assert_eq!(outcome, Outcome::Pass);
+    assert!(sent > 0);
+    assert_eq!(used.run().await, (Outcome::Pass, 0));
+    used.cluster.end().await;
+}
+
+#[actix_rt::test]
+async fn a_small_run_leaves_the_workspace_of_a_large_one_alone() {
+    let used = Used::new().await;
+    let many = used.files.root().join("many");
+    fs::create_dir(&many).unwrap();
+    for number in 0..100 {
+        fs::write(many.join(number.to_string()), "").unwrap();
+    }
+    assert_eq!(used.run().await.0, Outcome::Pass);
+    fs::remove_dir_all(many).unwrap();
+    assert_eq!(used.run().await.0, Outcome::Pass);
+    let mut workspaces = fs::read_dir(used.path("work")).unwrap();
+    assert!(workspaces.any(|entry| entry.unwrap().path().join("root/many/99").exists()));
+    used.cluster.end().await;
+}

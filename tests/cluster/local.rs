@@ -198,14 +198,8 @@ async fn claimed_slots_come_back_when_their_runner_goes() {
     let mut first = cluster.client(0).await;
     let mut second = cluster.client(0).await;
     let claim = |slots| Question::ClaimSlots { slots };
-    assert_eq!(
-        first.ask(claim(1)).await.unwrap(),
-        Answer::Slots { granted: 1, of: 2 }
-    );
-    assert_eq!(
-        second.ask(claim(5)).await.unwrap(),
-        Answer::Slots { granted: 1, of: 2 }
-    );
+    assert_eq!(first.ask(claim(1)).await.unwrap(), Answer::Done);
+    assert_eq!(second.ask(claim(5)).await.unwrap(), Answer::Done);
     assert_eq!(second.overview().await.unwrap().load.claimed, 2);
     let claimed = |slots| {
         move |load: Option<flotilla_messages::port::status::Load>| {
@@ -215,18 +209,12 @@ async fn claimed_slots_come_back_when_their_runner_goes() {
     cluster
         .until("told to others", 1, 0, |view| claimed(2)(view.load))
         .await;
-    drop(first);
+    drop(second);
     cluster
         .until("given back", 1, 0, |view| claimed(1)(view.load))
         .await;
-    assert_eq!(
-        second.ask(claim(5)).await.unwrap(),
-        Answer::Slots { granted: 2, of: 2 }
-    );
-    assert_eq!(
-        second.ask(claim(0)).await.unwrap(),
-        Answer::Slots { granted: 0, of: 2 }
-    );
+    assert_eq!(first.ask(claim(0)).await.unwrap(), Answer::Done);
+    assert_eq!(first.overview().await.unwrap().load.claimed, 0);
     cluster.end().await;
 }
 

@@ -474,8 +474,8 @@ async fn claimed_slots_are_taken_from_the_guests_and_given_back() {
         .await
         .unwrap();
     assert_eq!(
-        own.ask(Question::ClaimSlots { slots: 9 }).await.unwrap(),
-        Answer::Slots { granted: 2, of: 2 }
+        own.ask(Question::ClaimSlots { slots: 1 }).await.unwrap(),
+        Answer::Done
     );
     assert_eq!(
         client.message().await,
@@ -505,5 +505,63 @@ async fn claimed_slots_are_taken_from_the_guests_and_given_back() {
         }
     }
     client.started(2).await;
+    cluster.end().await;
+}
+
+#[actix_rt::test]
+async fn a_test_is_returned_while_its_setup_goes_on() {
+    let cluster = peer_of(1).await;
+    let script = "echo >> setups; until [ -e go ]; do sleep 0.01; done";
+    let files = Files::new(&[("setup", script), ("once", "[ $(wc -l < setups) = 1 ]")]);
+    let mut client = connect(&cluster, 1).await;
+    client.ready(&files).await;
+    let with_setup = |number| {
+        let setup = support::client::case("setup");
+        let mut lease = lease(number, "once");
+        let command = flotilla_messages::SetupCommand {
+            program: setup.program,
+            args: setup.args,
+            env: setup.env,
+            unset_env: setup.unset_env,
+            timeout: setup.timeout,
+        };
+        lease.case.setup = Some(Box::new(command));
+        WorkMessage::Assign(vec![lease])
+    };
+    client.say(with_setup(1));
+    let root = workspace(&cluster, 1);
+    let mut polls = Polls::new();
+    while !root.join("setups").exists() {
+        assert!(polls.next().await, "the setup does not start");
+    }
+    client.say(WorkMessage::Withdraw(vec![1]));
+    assert_eq!(client.endings(1).await[&1], RemoteEnding::Withdrawn);
+
+    std::fs::write(root.join("go"), "").unwrap();
+    client.say(with_setup(2));
+    let endings = client.endings(1).await;
+    assert!(
+        matches!(&endings[&2], RemoteEnding::Judged(run) if run.output.exit.success()),
+        "{endings:?}"
+    );
+    cluster.end().await;
+}
+
+#[actix_rt::test]
+#[ignore = "needs autogroups"]
+async fn the_session_of_a_job_has_a_lower_priority() {
+    let cluster = peer_of(1).await;
+    let files = Files::new(&[(
+        "look",
+        "until grep 'nice 5$' /proc/self/autogroup; do sleep 0.01; done",
+    )]);
+    let mut client = connect(&cluster, 1).await;
+    client.ready(&files).await;
+    client.say(WorkMessage::Assign(vec![lease(1, "look")]));
+    let endings = client.endings(1).await;
+    assert!(
+        matches!(&endings[&1], RemoteEnding::Judged(run) if run.output.exit.success()),
+        "{endings:?}"
+    );
     cluster.end().await;
 }

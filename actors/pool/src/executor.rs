@@ -35,6 +35,8 @@ pub struct Lease {
     /// Whether this is a serial test being retried with nothing else running. If so, it runs
     /// without a private network namespace.
     pub alone: bool,
+    /// See [`TestCase::is_repeat`].
+    pub is_repeat: bool,
     /// See [`TestCase::retires_engines`].
     pub retires_engines: bool,
 }
@@ -48,6 +50,7 @@ impl Lease {
         match catch_unwind(AssertUnwindSafe(|| cases.case(self.test))) {
             Ok(Ok(case)) => Ok(Box::new(TestCase {
                 earlier_attempts: self.attempt.saturating_sub(1),
+                is_repeat: self.is_repeat,
                 retires_engines: self.retires_engines,
                 ..case
             })),
@@ -97,11 +100,14 @@ pub enum ExecutorEventKind {
         /// The number of slots plus the length of the queue that feeds them.
         credit: usize,
     },
+    /// Sets how many slots a peer's owner leaves to clients. With none, the peer only runs repeats.
+    Slots(usize),
     /// The executor gives each serial test a private network namespace, so it can run serial tests
     /// concurrently.
     IsolatesSerial,
     /// A test holds a slot, and waits for its setup command or service. From now on it is not
     /// moved, although its timeout and duration only count from [`ExecutorEventKind::Started`].
+    /// Peers do not pass this on, so their tests can still move.
     Preparing(LeaseId),
     /// A test's process is about to be started.
     Started {

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::num::{NonZeroU64, NonZeroUsize};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::SuiteId;
+use flotilla_pool::pool::Permits;
 
 /// How a run schedules its tests. By default, there are no reruns, no failure limit and no known
 /// durations.
@@ -26,6 +28,8 @@ pub struct SchedulerOptions {
     /// The local suites that this machine cannot run either. Their tests are reported as not run,
     /// which fails the run once the others have finished.
     pub unrunnable_suites: BTreeSet<SuiteId>,
+    /// Tells this machine's daemon how many slots the run is using.
+    pub permits: Option<Arc<Permits>>,
     /// Returns how long the test with this [`history_key`](flotilla_messages::Entry::history_key)
     /// took in previous runs. The scheduler calls this once for every listed test, so it must not
     /// block on disk I/O.
@@ -43,6 +47,7 @@ impl Default for SchedulerOptions {
             by_build: false,
             local_suites: BTreeSet::new(),
             unrunnable_suites: BTreeSet::new(),
+            permits: None,
             expected_duration: Box::new(|_| None),
         }
     }

@@ -9,6 +9,7 @@ use maud::{DOCTYPE, Markup, html};
 
 use crate::peerd::cluster::display::{self, Chart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
+use crate::peerd::status;
 
 /// The full page, which also works without JavaScript. The script only accepts streams that start
 /// with `proof`.
@@ -40,7 +41,7 @@ pub fn parts(cluster: &Cluster) -> [Markup; 7] {
     let now = time(SystemTime::UNIX_EPOCH + Duration::from_secs(cluster.now));
     [
         html! { p #clock .muted { (display::daemon(cluster)) " · " time { (now) } " UTC" } },
-        html! { div #warnings { @for text in &cluster.overview.warnings { p.note.warn { (with_code(text)) } } } },
+        html! { div #warnings { @for text in &status::warnings(&cluster.overview) { p.note.warn { (with_code(text)) } } } },
         html! {
             section #hour {
                 h2.unseen { "Now and in the last hour" }

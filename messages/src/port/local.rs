@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::activity::RunProgress;
+use super::activity::{JobActivity, RunProgress};
 use super::status::Load;
 use crate::pairing::PairingCode;
 use crate::{Fingerprint, TestCase};
@@ -218,13 +218,6 @@ pub enum Answer {
         /// The consequences for other keys; at most [`MAX_ANSWER_ITEMS`].
         follows: Vec<Consequence>,
     },
-    /// To [`Question::ClaimSlots`].
-    Slots {
-        /// Number of slots now reserved for the sender of the claim.
-        granted: u16,
-        /// Number of slots in total.
-        of: u16,
-    },
     /// To [`Question::ClaimPermits`]: the tests that may run. Poll again for the others.
     Permits(Vec<u64>),
     /// To [`Question::PairingEvents`]: the next events, at most [`MAX_ANSWER_ITEMS`].
@@ -281,6 +274,10 @@ pub struct Overview {
     pub trusted: u32,
     /// Warnings for the user, each a sentence.
     pub warnings: Vec<String>,
+    /// Further warnings, about peers that will soon no longer be trusted.
+    pub expiring_trust: Vec<String>,
+    /// The jobs of the clients that it is serving.
+    pub guests: Vec<JobActivity>,
     /// How strictly it confines clients' tests, or `None` if it does not run any.
     pub confinement: Option<crate::Extent>,
     /// The name under which other machines see it.

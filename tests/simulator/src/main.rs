@@ -9,7 +9,7 @@ mod histories;
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-usage: flotilla-simulator histories [--count N] [--first SEED] [--mode safety|liveness] [--replay SEED]";
+usage: flotilla-simulator histories [--count N] [--first SEED] [--mode safety|liveness|office] [--replay SEED]";
 
 fn main() -> ExitCode {
     simulate(std::env::args().skip(1)).unwrap_or_else(|| {

@@ -261,7 +261,7 @@ impl Client {
         let news = self.news(ends).await;
         let endings = news.into_iter().filter_map(|news| match news {
             LeaseUpdate::Finished { lease, ending, .. } => Some((lease, ending)),
-            LeaseUpdate::Preparing(_) | LeaseUpdate::Started { .. } => None,
+            LeaseUpdate::Started { .. } => None,
         });
         let endings: BTreeMap<_, _> = endings.collect();
         assert_eq!(endings.len(), ends, "one for each");

@@ -12,6 +12,7 @@ use actix::{
     Message, ResponseActFuture,
 };
 use flotilla_messages::Fingerprint;
+use flotilla_messages::port::activity::JobActivity;
 use flotilla_messages::port::local::{
     Answer, LocalMessage, MAX_ANSWER_ITEMS, MAX_TEXT_LENGTH, Overview, PeerView, PortView, Question,
 };
@@ -190,12 +191,9 @@ impl LocalHandler {
             }
 
             Question::ClaimSlots { slots } => {
-                let granted = self.claims.claim(link, slots);
+                self.claims.claim(link, slots);
                 self.publish_load();
-                immediate(Answer::Slots {
-                    granted,
-                    of: self.info.slots,
-                })
+                immediate(Answer::Done)
             }
             Question::ClaimPermits { tests } => {
                 map_reply(work.send(ClaimPermits(link, tests)), Answer::Permits)
@@ -321,7 +319,7 @@ impl LocalHandler {
         &self,
         snapshot: PeerSnapshot,
         [work, status]: [Option<PortView>; 2],
-        clients: ClientLoad,
+        (clients, guests): (ClientLoad, Vec<JobActivity>),
     ) -> Overview {
         let local = self
             .listening
@@ -344,6 +342,8 @@ impl LocalHandler {
             statement: snapshot.trust_snapshot.statement,
             trusted: u32::try_from(snapshot.trust_snapshot.trusted_count).unwrap_or(u32::MAX),
             warnings,
+            expiring_trust: snapshot.expiring_trust,
+            guests,
             confinement: self.info.confinement,
             name: self.info.name.clone(),
         }

@@ -98,6 +98,8 @@ pub struct PeerSnapshot {
     pub trust_snapshot: TrustSnapshot,
     /// The warning about a copy of this machine's key.
     pub warning: Option<String>,
+    /// A warning for each statement that expires soon.
+    pub expiring_trust: Vec<String>,
 }
 
 /// Requests the public key with this fingerprint, if discovery has seen it.
@@ -399,8 +401,14 @@ impl PeerRegistry {
             .map(|(key, trust_status)| view(key, table.get(&key), trust_status, here))
             .collect();
         let replayed = self.core.replayed();
+        let expiring_trust = trust_snapshot
+            .expiring
+            .iter()
+            .map(|(issuer, statement)| view::expiry_warning(*issuer, statement, here))
+            .collect();
         PeerSnapshot {
             peers,
+            expiring_trust,
             discovery: stats.map(|stats| DiscoveryStats { replayed, ..stats }),
             trust_snapshot,
             warning: self.core.warning(),

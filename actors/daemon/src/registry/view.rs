@@ -6,7 +6,9 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Versions;
-use flotilla_net::trust::{DistrustReason, Revoked, TOO_MANY_ADVICE, TrustStatus};
+use flotilla_net::trust::{
+    DistrustReason, ExpiringStatement, Revoked, TOO_MANY_ADVICE, TrustStatus,
+};
 use flotilla_os::date;
 
 use super::sighting::GoneReason;
@@ -91,12 +93,29 @@ fn revocation(trust_status: &TrustStatus, from: Viewpoint<'_>) -> Option<String>
     if by == from.own {
         return Some(format!("revoked here on {}", date(time)));
     }
-    // Always show the fingerprint, because a machine can claim another machine's name.
-    Some(
-        match from.others.and_then(|others| others.get(&by)?.name()) {
-            Some(name) => format!("revoked by {name} ({}) on {}", by.short(), date(time)),
-            None => format!("revoked by {} on {}", by.short(), date(time)),
-        },
+    Some(format!("revoked by {} on {}", label(by, from), date(time)))
+}
+
+/// Returns a machine's name and short fingerprint. The name alone could be another machine's.
+fn label(key: Fingerprint, from: Viewpoint<'_>) -> String {
+    match from.others.and_then(|others| others.get(&key)?.name()) {
+        Some(name) => format!("{name} ({})", key.short()),
+        None => key.short(),
+    }
+}
+
+/// Returns the warning that this issuer's statement is about to expire.
+pub(super) fn expiry_warning(
+    issuer: Fingerprint,
+    statement: &ExpiringStatement,
+    from: Viewpoint<'_>,
+) -> String {
+    let dependents = Vec::from_iter(statement.dependents.iter().map(|key| label(*key, from)));
+    format!(
+        "trust through {} expires on {}: bring that machine back online, or use `peerd pair` with {}",
+        label(issuer, from),
+        date(statement.expires),
+        dependents.join(", ")
     )
 }
 

@@ -262,8 +262,6 @@ pub struct InputStore {
 struct StoreJob {
     owner: Owner,
     client: Fingerprint,
-    /// The name of the job's workspace.
-    name: String,
     pin: Option<PinId>,
     /// Blobs that have not arrived yet.
     wanted: HashMap<Digest, Wanted>,
@@ -294,11 +292,23 @@ impl StoreJob {
 
 impl InputStore {
     /// Returns the blob store. The first call opens it, and removes temporary files that an earlier
-    /// process left behind.
+    /// process left behind. It is opened again if its owner has deleted it to free space.
     fn get_or_open_store(&mut self) -> Result<&mut BlobStore, StoreError> {
+        if self.store.as_ref().is_some_and(BlobStore::is_deleted) {
+            log::warn!(
+                "{} was deleted, so inputs must be sent again",
+                self.settings.blobs.display()
+            );
+            self.store = None;
+            for job in self.jobs.values_mut() {
+                job.pin = None;
+            }
+        }
         if self.store.is_none() {
             let store = BlobStore::open(&self.settings.blobs, self.settings.limit)?;
-            remove(&self.settings.work.join("tmp"));
+            if self.jobs.is_empty() {
+                remove(&self.settings.work.join("tmp"));
+            }
             self.store = Some(store);
         }
         self.store.as_mut().ok_or(StoreError::NoJob)
@@ -360,19 +370,10 @@ impl InputStore {
     }
 
     fn begin_job(&mut self, id: LinkId, client: Fingerprint, root: Digest) {
-        // Tests write to their workspace, so concurrent runs with the same key use KEY, KEY.2 and
-        // so on.
-        let mut name = client.to_string();
-        let mut number = 1;
-        while self.jobs.values().any(|job| job.name == name) {
-            number += 1;
-            name = format!("{client}.{number}");
-        }
         self.jobs_begun += 1;
         let job = StoreJob {
             owner: Owner(self.jobs_begun),
             client,
-            name,
             pin: None,
             wanted: HashMap::new(),
             pushed: None,
@@ -456,9 +457,7 @@ impl InputStore {
         job.wanted = files_wanted(&files, &found);
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
-            none => none.insert(
-                Workspace::open(real_work_dir(settings)?.join(&job.name))?.owned_by(settings.user),
-            ),
+            none => none.insert(open_workspace(settings, job.client, &found)?),
         };
         let bytes = job.update.insert(workspace.begin(found)?).bytes_left();
         if !settings.retention.could_hold(&settings.work, store, bytes) {
@@ -688,6 +687,30 @@ impl InputStore {
             }
             store.flush();
         }
+    }
+}
+
+/// Opens a workspace for a client's tree.
+fn open_workspace(
+    settings: &StoreSettings,
+    client: Fingerprint,
+    tree: &Tree,
+) -> Result<Workspace, StoreError> {
+    // A small run would delete the files that the next full run needs again, so each order of
+    // magnitude from 100 entries up has its own workspace.
+    let name = match tree.entries {
+        ..100 => client.to_string(),
+        entries => format!("{client}-{}", entries.ilog10()),
+    };
+    let mut dir = real_work_dir(settings)?.join(name);
+    let mut number = 1;
+    loop {
+        match Workspace::open(&dir) {
+            // Tests write to their workspace, so concurrent runs use NAME, NAME.2 and so on.
+            Err(WorkspaceError::Locked(_)) => number += 1,
+            opened => return Ok(opened?.owned_by(settings.user)),
+        }
+        dir.set_extension(number.to_string());
     }
 }
 

@@ -500,7 +500,6 @@ impl Handler<ExecutorEvent> for WorkSession {
     ) {
         self.failures.note(self.client.key, &what);
         let input = match what {
-            ExecutorEventKind::Preparing(lease) => Input::Preparing(lease.0),
             ExecutorEventKind::Started { lease, name, .. } => {
                 self.suite.clone_from(&name.suite);
                 Input::Started {
@@ -510,6 +509,8 @@ impl Handler<ExecutorEvent> for WorkSession {
             }
             // Only runs and their proxies emit these events.
             ExecutorEventKind::Queued { .. }
+            | ExecutorEventKind::Preparing(_)
+            | ExecutorEventKind::Slots(_)
             | ExecutorEventKind::IsolatesSerial
             | ExecutorEventKind::Drained
             | ExecutorEventKind::BaselineTried(_) => return,

@@ -169,9 +169,9 @@ pub struct ClientLoad {
     pub draining: bool,
 }
 
-/// Requests the current load from clients.
+/// Requests the current load from clients, and their jobs.
 #[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "ClientLoad")]
+#[rtype(result = "(ClientLoad, Vec<JobActivity>)")]
 pub struct GetClientLoad;
 
 /// The progress of the local runner with this link; `None` if the link has ended.
@@ -525,19 +525,20 @@ impl Handler<Decision> for WorkHandler {
 }
 
 impl Handler<GetClientLoad> for WorkHandler {
-    type Result = ResponseActFuture<Self, ClientLoad>;
+    type Result = ResponseActFuture<Self, (ClientLoad, Vec<JobActivity>)>;
 
     fn handle(&mut self, _: GetClientLoad, _: &mut Self::Context) -> Self::Result {
         Box::pin(
             wrap_future::<_, Self>(self.ask_sessions()).map(|jobs, this, _| {
-                let running = jobs
-                    .iter()
-                    .map(|(_, job)| running(job))
-                    .fold(0, u16::saturating_add);
-                ClientLoad {
-                    running,
-                    ..this.queue.load()
-                }
+                let jobs = Vec::from_iter(jobs.into_iter().map(|(_, job)| job));
+                let running = jobs.iter().map(running).fold(0, u16::saturating_add);
+                (
+                    ClientLoad {
+                        running,
+                        ..this.queue.load()
+                    },
+                    jobs,
+                )
             }),
         )
     }

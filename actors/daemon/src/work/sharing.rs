@@ -1,6 +1,9 @@
 //! The slot scheduler: decides which lease of which job starts next. A pure state machine (no
 //! clock, links or actors).
 //!
+//! Jobs share the slots that local runs have not claimed, which may be none. One extra slot is for
+//! leases that no other machine can run.
+//!
 //! A free slot goes to the job that holds the fewest. Ties are broken round-robin, in turns
 //! measured by the slot time that each job has consumed, so that long tests gain no advantage.
 //! Within a turn, the job with the least remaining time goes first. A running test is never
@@ -9,10 +12,11 @@
 //! A job that has the machine to itself may queue leases in its job process, because short tests
 //! must cross the pipes in batches. That queue is reclaimed as soon as anyone else needs a slot.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
 
+use flotilla_messages::TestCase;
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::Share;
 use flotilla_net::link::LinkId;
@@ -31,11 +35,35 @@ pub enum Demand {
     /// The job is ready for tests; its run has about this many.
     Ready(u64),
     /// A lease has arrived.
-    Waits(u64, Option<Exclusion>),
+    Waits(u64, Needs),
     /// A lease was reclaimed from the job process, and is waiting again.
     Reclaimed(u64),
     /// A lease has ended, whether it ran or not.
     Ended(u64),
+}
+
+/// What a lease needs in order to start. By default, that is just a slot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Needs {
+    /// The tests that it must not overlap with.
+    exclusion: Option<Exclusion>,
+    /// Whether no other machine can run it, so that it may use the extra slot.
+    this_machine: bool,
+}
+
+impl Needs {
+    /// Returns the needs of a case, in a run that allows `max_heavy` HEAVY tests at a time.
+    pub fn of(case: &TestCase, max_heavy: u16) -> Self {
+        let exclusion = if case.retires_engines {
+            None
+        } else {
+            Exclusion::from_case(case, max_heavy, false)
+        };
+        Self {
+            exclusion,
+            this_machine: case.is_repeat || case.retires_engines,
+        }
+    }
 }
 
 /// A scheduling decision for a session.
@@ -72,6 +100,8 @@ pub struct Sharing {
     isolated: bool,
     jobs: BTreeMap<LinkId, JobState>,
     permit_queue: PermitQueue,
+    /// The lease that occupies the extra slot.
+    extra: Option<(LinkId, u64)>,
     /// The number of the current turn.
     turn: u32,
     /// The time up to which running tests have been accounted for.
@@ -81,12 +111,10 @@ pub struct Sharing {
 /// A job that is ready for tests.
 #[derive(Debug, Default)]
 struct JobState {
-    /// Leases that need a permit, and are not queued for it yet.
-    needing_permit: VecDeque<(u64, Exclusion)>,
-    /// Leases that need only a slot.
-    waiting: VecDeque<u64>,
+    /// Leases that have not been passed to the job process, in the order in which they should start.
+    waiting: VecDeque<(u64, Needs)>,
     /// Leases that were passed to the job process.
-    held: BTreeSet<u64>,
+    held: BTreeMap<u64, Needs>,
     /// Whether leases were queued in the job process since the last reclaim.
     has_queue: bool,
     /// The job's virtual time, which determines its turn.
@@ -100,6 +128,22 @@ struct JobState {
 }
 
 impl JobState {
+    /// Queues a lease. Those with special needs go first, because other tests wait for them.
+    fn enqueue(&mut self, lease: u64, needs: Needs) {
+        let position = if needs == Needs::default() {
+            self.waiting.len()
+        } else {
+            self.special().count()
+        };
+        self.waiting.insert(position, (lease, needs));
+    }
+
+    /// Returns the needs of the waiting leases that have any.
+    fn special(&self) -> impl Iterator<Item = &Needs> {
+        let all = self.waiting.iter().map(|(_, needs)| needs);
+        all.take_while(|needs| **needs != Needs::default())
+    }
+
     fn has_work(&self) -> bool {
         !self.waiting.is_empty() || !self.held.is_empty()
     }
@@ -135,22 +179,18 @@ impl Sharing {
         }
     }
 
-    /// Returns how the machine is shared. Clients always keep one slot, since they would otherwise
-    /// wait for a whole local run.
+    /// Returns how the machine is shared.
     pub fn share(&self) -> Share {
         Share {
             clients: u16::try_from(self.jobs.len()).unwrap_or(u16::MAX),
-            slots: self.slots.saturating_sub(self.claimed).max(1),
+            slots: self.slots.saturating_sub(self.claimed),
             local_run: self.claimed > 0,
         }
     }
 
     /// Returns the tests of a local runner that may run.
     pub fn permits(&self, link: LinkId) -> Vec<u64> {
-        self.permit_queue
-            .tests_of(Party::Local(link))
-            .filter_map(|(test, permitted)| permitted.then_some(test))
-            .collect()
+        self.permit_queue.granted(Party::Local(link))
     }
 
     /// Handles one input and appends the resulting decisions to `effects`, in order.
@@ -182,14 +222,6 @@ impl Sharing {
                     .keys()
                     .map(|link| (*link, Allotment::Share(share))),
             );
-        }
-        for (party, lease) in self.permit_queue.grant_available().into_iter().rev() {
-            if let Party::Client(link) = party
-                && let Some(job) = self.jobs.get_mut(&link)
-            {
-                // Run it first, because other tests are waiting for its permit.
-                job.waiting.push_front(lease);
-            }
         }
         self.allot(effects);
     }
@@ -232,34 +264,29 @@ impl Sharing {
         let party = Party::Client(link);
         match demand {
             Demand::Ready(_) => {}
-            Demand::Waits(lease, None) => job.waiting.push_back(lease),
-            Demand::Waits(lease, Some(mut exclusion)) => {
-                if self.isolated {
+            Demand::Waits(lease, mut needs) => {
+                if self.isolated
+                    && let Some(exclusion) = &mut needs.exclusion
+                {
                     exclusion.group = None;
                     exclusion.serial = false;
                 }
-                job.needing_permit.push_back((lease, exclusion));
+                job.enqueue(lease, needs);
             }
             Demand::Reclaimed(lease) => {
-                if job.held.remove(&lease) {
-                    job.waiting.push_front(lease);
+                self.permit_queue.leave(party, |test| test == lease);
+                if let Some(needs) = job.held.remove(&lease) {
+                    job.waiting.insert(job.special().count(), (lease, needs));
                 }
             }
             Demand::Ended(lease) => {
                 self.permit_queue.leave(party, |test| test == lease);
-                if job.held.remove(&lease) {
+                if job.held.remove(&lease).is_some() {
                     job.finished_count += 1;
                 } else {
-                    job.waiting.retain(|other| *other != lease);
-                    job.needing_permit.retain(|(other, _)| *other != lease);
+                    job.waiting.retain(|(other, _)| *other != lease);
                 }
             }
-        }
-        // Enqueue no more tests than could run, so that one client cannot fill the permit queue.
-        while self.permit_queue.tests_of(party).count() < self.slots.into()
-            && let Some((lease, exclusion)) = job.needing_permit.pop_front()
-        {
-            self.permit_queue.enter(party, lease, exclusion);
         }
     }
 
@@ -280,32 +307,86 @@ impl Sharing {
             }
         }
 
-        // Leases that are being reclaimed stay in `held` until they are back, so no slot is
-        // allocated twice. Each free slot goes to the job with the fewest slots, then the earliest
-        // turn, then the least time left.
-        let held: usize = self.jobs.values().map(|job| job.held.len()).sum();
-        for _ in held..max_held {
-            let wanting = self
+        if let Some((link, lease)) = self.extra
+            && !self
                 .jobs
-                .iter_mut()
-                .filter(|(_, job)| !job.waiting.is_empty());
-            let next =
-                wanting.min_by_key(|(_, job)| (job.held.len(), job.turn(), job.remaining_micros()));
-            let Some((link, job)) = next else { return };
-            let Some(lease) = job.waiting.pop_front() else {
+                .get(&link)
+                .is_some_and(|job| job.held.contains_key(&lease))
+        {
+            self.extra = None;
+        }
+        // Leases that are being reclaimed stay in `held` until they are back, so no slot is
+        // allocated twice.
+        let held: usize = self.jobs.values().map(|job| job.held.len()).sum();
+        for _ in held..max_held + usize::from(self.extra.is_some()) {
+            if self.start_next(Slot::Shared, effects).is_none() {
                 return;
-            };
-            job.held.insert(lease);
-            job.has_queue |= job.held.len() > self.slots.into();
-            effects.push((*link, Allotment::Start(lease)));
-            self.turn = job.turn();
-            // Turns cannot be saved up: a job that was idle must not shut the others out when it
-            // returns.
-            for job in self.jobs.values_mut() {
-                job.virtual_time = job.virtual_time.max(TURN * self.turn);
             }
         }
+        if self.extra.is_none() {
+            self.extra = self.start_next(Slot::Extra, effects);
+        }
     }
+
+    /// Returns the position of a job's first lease that could start in this slot now.
+    fn first_startable(&self, job: &JobState, slot: Slot) -> Option<usize> {
+        let is_permitted = |needs: &Needs| {
+            needs
+                .exclusion
+                .as_ref()
+                .is_none_or(|exclusion| self.permit_queue.admits_guest(exclusion))
+        };
+        match slot {
+            Slot::Shared => job
+                .waiting
+                .iter()
+                .position(|(_, needs)| is_permitted(needs)),
+            // The job process has no thread left.
+            Slot::Extra if job.held.len() >= self.slots.into() => None,
+            Slot::Extra => job
+                .special()
+                .position(|needs| needs.this_machine && is_permitted(needs)),
+        }
+    }
+
+    /// Gives a slot to the job with the fewest slots, then the earliest turn, then the least time
+    /// left. Returns the lease that starts, if any can.
+    fn start_next(
+        &mut self,
+        slot: Slot,
+        effects: &mut Vec<(LinkId, Allotment)>,
+    ) -> Option<(LinkId, u64)> {
+        let (link, _, position) = self
+            .jobs
+            .iter()
+            .filter_map(|(link, job)| Some((*link, job, self.first_startable(job, slot)?)))
+            .min_by_key(|(_, job, _)| (job.held.len(), job.turn(), job.remaining_micros()))?;
+        let job = self.jobs.get_mut(&link)?;
+        let (lease, needs) = job.waiting.remove(position)?;
+        if let Some(exclusion) = needs.exclusion.clone() {
+            self.permit_queue
+                .enter(Party::Client(link), lease, exclusion);
+        }
+        job.held.insert(lease, needs);
+        job.has_queue |= job.held.len() > self.slots.into();
+        effects.push((link, Allotment::Start(lease)));
+        self.turn = job.turn();
+        // Turns cannot be saved up: a job that was idle must not shut the others out when it
+        // returns.
+        for job in self.jobs.values_mut() {
+            job.virtual_time = job.virtual_time.max(TURN * self.turn);
+        }
+        Some((link, lease))
+    }
+}
+
+/// The kinds of slot that a job can get.
+#[derive(Clone, Copy)]
+enum Slot {
+    /// One that local runs have not claimed.
+    Shared,
+    /// The one for leases that [need this machine](Needs::this_machine).
+    Extra,
 }
 
 /// A run that uses this machine.
@@ -322,26 +403,29 @@ struct PermitRequest {
     party: Party,
     test: u64,
     exclusion: Exclusion,
-    permitted: bool,
 }
 
 /// Keeps HEAVY tests, serial tests and the tests of a group apart, across all runs that use this
 /// machine.
 ///
-/// Such tests stay in a single FIFO queue until they finish. A test is granted its permit once it
-/// conflicts with none of the tests ahead of it, so that no test starves.
+/// Such tests stay in a single FIFO queue until they finish, and have their permit once they conflict
+/// with none of the tests ahead. A guest's test only enters as it starts: if it waited here for a
+/// slot, it could block the very run that has claimed the slots.
 #[derive(Debug, Default)]
 struct PermitQueue(Vec<PermitRequest>);
 
 impl PermitQueue {
     /// Adds a test, unless it is already queued.
     fn enter(&mut self, party: Party, test: u64, exclusion: Exclusion) {
-        if self.tests_of(party).all(|(other, _)| other != test) {
+        if !self
+            .0
+            .iter()
+            .any(|entry| entry.party == party && entry.test == test)
+        {
             self.0.push(PermitRequest {
                 party,
                 test,
                 exclusion,
-                permitted: false,
             });
         }
     }
@@ -352,55 +436,62 @@ impl PermitQueue {
             .retain(|entry| entry.party != party || !has_ended(entry.test));
     }
 
-    /// Returns the tests of a party, and whether each has its permit.
-    fn tests_of(&self, party: Party) -> impl Iterator<Item = (u64, bool)> {
-        self.0
-            .iter()
-            .filter(move |entry| entry.party == party)
-            .map(|entry| (entry.test, entry.permitted))
+    /// Whether a guest's test would have its permit at once.
+    fn admits_guest(&self, exclusion: &Exclusion) -> bool {
+        !shares_resource(exclusion, &self.0) && is_within_heavy_limit(exclusion, &self.0)
     }
 
-    /// Grants all permits that have become available, and returns the tests that received one.
-    fn grant_available(&mut self) -> Vec<(Party, u64)> {
-        let mut heavy = 0;
-        let mut max_allowed = u16::MAX;
-        let mut groups = BTreeSet::new();
-        let mut new = Vec::new();
-        let mut has_serial = false;
-        for PermitRequest {
-            party,
-            test,
-            exclusion,
-            permitted,
-        } in &mut self.0
-        {
-            // A test blocks those behind it whether or not it has a permit yet. Otherwise a stream
-            // of later tests could starve it.
-            let mut is_free = true;
-            if let Some(group) = exclusion.group.as_deref() {
-                is_free &= groups.insert(group);
-            }
-            if exclusion.serial {
-                is_free &= !has_serial;
-                has_serial = true;
-            }
-            if let Some(allowed) = exclusion.max_heavy {
-                // The strictest run's limit applies.
-                max_allowed = max_allowed.min(allowed.max(1));
-                heavy += 1;
-                is_free &= heavy <= usize::from(max_allowed);
-            }
-            if is_free && !*permitted {
-                *permitted = true;
-                new.push((*party, *test));
+    /// Returns the tests of a local run that have their permits.
+    fn granted(&self, party: Party) -> Vec<u64> {
+        let mut granted = Vec::new();
+        for (position, entry) in self.0.iter().enumerate() {
+            let ahead = &self.0[..position];
+            // The owner does not wait for guests' HEAVY tests, which the kernel kills first if memory
+            // runs out.
+            let local = ahead
+                .iter()
+                .filter(|other| matches!(other.party, Party::Local(_)));
+            if entry.party == party
+                && !shares_resource(&entry.exclusion, ahead)
+                && is_within_heavy_limit(&entry.exclusion, local)
+            {
+                granted.push(entry.test);
             }
         }
-        new
+        granted
     }
+}
+
+/// Whether one of the other tests is in this test's group, or both are serial.
+fn shares_resource(test: &Exclusion, others: &[PermitRequest]) -> bool {
+    others.iter().any(|PermitRequest { exclusion, .. }| {
+        (test.serial && exclusion.serial) || (test.group.is_some() && test.group == exclusion.group)
+    })
+}
+
+/// Whether a test may run beside the HEAVY ones among `others`. The strictest run's limit applies.
+fn is_within_heavy_limit<'a>(
+    test: &Exclusion,
+    others: impl IntoIterator<Item = &'a PermitRequest>,
+) -> bool {
+    let Some(mut limit) = test.max_heavy else {
+        return true;
+    };
+    let mut count = 1;
+    for other_limit in others
+        .into_iter()
+        .filter_map(|other| other.exclusion.max_heavy)
+    {
+        limit = limit.min(other_limit);
+        count += 1;
+    }
+    count <= usize::from(limit.max(1))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -428,6 +519,13 @@ mod tests {
         }
     }
 
+    fn needs(exclusion: Option<Exclusion>) -> Needs {
+        Needs {
+            exclusion,
+            this_machine: false,
+        }
+    }
+
     fn link(number: usize) -> LinkId {
         LinkId::Accepted(number as u64)
     }
@@ -452,8 +550,9 @@ mod tests {
                 if run.begins == now {
                     demands.push_back((number, Demand::Ready(run.tests)));
                     demands.extend(
-                        (0..run.tests)
-                            .map(|lease| (number, Demand::Waits(lease, run.exclusion.clone()))),
+                        (0..run.tests).map(|lease| {
+                            (number, Demand::Waits(lease, needs(run.exclusion.clone())))
+                        }),
                     );
                 }
                 for (lease, _) in run.running.extract_if(.., |(_, end)| *end == now) {
@@ -568,7 +667,7 @@ mod tests {
     fn a_lone_job_has_a_queue_until_somebody_else_needs_a_slot() {
         for other in [
             Input::Claimed(1),
-            Input::Job(link(1), Demand::Waits(0, None)),
+            Input::Job(link(1), Demand::Waits(0, needs(None))),
         ] {
             let mut sharing = Sharing::new(2, true);
             (0..2)
@@ -577,7 +676,7 @@ mod tests {
                 assert_eq!(
                     take(
                         &mut sharing,
-                        Input::Job(link(0), Demand::Waits(lease, None))
+                        Input::Job(link(0), Demand::Waits(lease, needs(None)))
                     ),
                     [Allotment::Start(lease)]
                 );
@@ -613,14 +712,123 @@ mod tests {
                 &mut sharing,
                 Input::Local(link(0), vec![(1, exclusion.clone())]),
             );
-            let lease = Input::Job(link(0), Demand::Waits(7, Some(exclusion.clone())));
+            let lease = Input::Job(link(0), Demand::Waits(7, needs(Some(exclusion.clone()))));
             assert_eq!(take(&mut sharing, lease).is_empty(), waits);
-            let next = Input::Local(link(0), vec![(2, exclusion.clone())]);
-            assert_eq!(take(&mut sharing, next) == [Allotment::Start(7)], waits);
-            assert_eq!(sharing.permits(link(0)).is_empty(), waits);
+            let ended = Input::Local(link(0), Vec::new());
+            assert_eq!(take(&mut sharing, ended) == [Allotment::Start(7)], waits);
+            take(
+                &mut sharing,
+                Input::Local(link(0), vec![(2, exclusion.clone())]),
+            );
+            let owner_waits = waits && *exclusion != heavy;
+            assert_eq!(sharing.permits(link(0)).is_empty(), owner_waits);
             take(&mut sharing, Input::JobEnded(link(0)));
             assert_eq!(sharing.permits(link(0)), [2]);
         }
+    }
+
+    /// Returns a machine with two jobs, whose owner has claimed all slots.
+    fn full_machine() -> Sharing {
+        let mut sharing = Sharing::new(4, false);
+        take(&mut sharing, Input::Claimed(4));
+        for job in 0..2 {
+            take(&mut sharing, Input::Job(link(job), Demand::Ready(0)));
+        }
+        sharing
+    }
+
+    fn repeat(job: usize, lease: u64, exclusion: Option<Exclusion>) -> Input {
+        Input::Job(
+            link(job),
+            Demand::Waits(
+                lease,
+                Needs {
+                    exclusion,
+                    this_machine: true,
+                },
+            ),
+        )
+    }
+
+    fn serial() -> Exclusion {
+        Exclusion {
+            serial: true,
+            ..Exclusion::default()
+        }
+    }
+
+    #[test]
+    fn a_guests_test_without_a_slot_holds_no_permit() {
+        let mut sharing = full_machine();
+        let waits = Demand::Waits(7, needs(Some(serial())));
+        assert_eq!(take(&mut sharing, Input::Job(link(0), waits)), []);
+        take(&mut sharing, Input::Local(link(9), vec![(1, serial())]));
+        assert_eq!(sharing.permits(link(9)), [1]);
+
+        take(&mut sharing, Input::Local(link(9), Vec::new()));
+        assert!(take(&mut sharing, Input::Claimed(3)).contains(&Allotment::Start(7)));
+        take(&mut sharing, Input::Claimed(4));
+        take(&mut sharing, Input::Local(link(9), vec![(2, serial())]));
+        assert!(sharing.permits(link(9)).is_empty());
+        take(&mut sharing, Input::Job(link(0), Demand::Reclaimed(7)));
+        assert_eq!(sharing.permits(link(9)), [2]);
+    }
+
+    #[test]
+    fn the_repeats_of_all_jobs_share_one_extra_slot() {
+        let mut sharing = full_machine();
+        assert_eq!(
+            take(&mut sharing, repeat(0, 1, None)),
+            [Allotment::Start(1)]
+        );
+        assert_eq!(take(&mut sharing, repeat(0, 2, None)), []);
+        assert_eq!(take(&mut sharing, repeat(1, 3, None)), []);
+        assert_eq!(
+            take(&mut sharing, Input::JobEnded(link(0))).last(),
+            Some(&Allotment::Start(3))
+        );
+        assert_eq!(take(&mut sharing, repeat(1, 4, None)), []);
+        assert_eq!(
+            take(&mut sharing, Input::Job(link(1), Demand::Ended(3))),
+            [Allotment::Start(4)]
+        );
+    }
+
+    #[test]
+    fn repeats_and_other_local_runs_wait_for_the_owners_permits() {
+        let heavy = Exclusion {
+            max_heavy: Some(1),
+            ..Exclusion::default()
+        };
+        for exclusion in [heavy, serial()] {
+            let mut sharing = full_machine();
+            for run in [8, 9] {
+                take(
+                    &mut sharing,
+                    Input::Local(link(run), vec![(1, exclusion.clone())]),
+                );
+            }
+            assert!(sharing.permits(link(9)).is_empty());
+            assert_eq!(take(&mut sharing, repeat(0, 7, Some(exclusion))), []);
+            assert_eq!(take(&mut sharing, Input::Local(link(8), Vec::new())), []);
+            assert_eq!(
+                take(&mut sharing, Input::Local(link(9), Vec::new())),
+                [Allotment::Start(7)]
+            );
+        }
+    }
+
+    #[test]
+    fn warm_engines_are_retired_on_a_full_machine() {
+        let case = TestCase {
+            retires_engines: true,
+            ..TestCase::for_tests("a")
+        };
+        let waits = Demand::Waits(7, Needs::of(&case, 1));
+        assert_eq!(
+            take(&mut full_machine(), Input::Job(link(0), waits)),
+            [Allotment::Start(7)]
+        );
     }
 
     fn any_run() -> impl Strategy<Value = Run> {

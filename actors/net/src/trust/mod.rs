@@ -41,7 +41,7 @@ pub use effect::TrustOrder;
 pub use effect::{Effect, TrustRecord};
 pub use persistent::{Handled, PersistentTrust};
 pub use status::TrustStatus;
-pub use status::{DistrustReason, Revoked, TOO_MANY_ADVICE};
+pub use status::{DistrustReason, ExpiringStatement, Revoked, TOO_MANY_ADVICE};
 pub use store::{
     Command, CommandError, CommandOutcome, Decision, GetStatements, GetTrustSnapshot,
     StopTrustStore, TrustInput, TrustSnapshot, TrustStore, consequences,

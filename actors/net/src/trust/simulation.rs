@@ -297,6 +297,24 @@ fn a_key_that_lost_trust_cannot_come_back_by_an_old_statement() {
 }
 
 #[test]
+fn the_last_two_weeks_of_a_statement_are_announced_if_keys_depend_on_it() {
+    let day = |number: u64| NOW + number * 24 * HOUR;
+    let mut host = Host::with_chain();
+    host.statement(day(70), says(1, 2, day(70), &[2]));
+    assert!(host.core.expiring_statements(day(75)).is_empty());
+    let expected = super::ExpiringStatement {
+        expires: day(90),
+        dependents: vec![name(3)],
+    };
+    assert_eq!(
+        host.core.expiring_statements(day(76)),
+        [(name(2), expected)].into()
+    );
+    host.statement(day(77), says(1, 3, day(77), &[2, 3]));
+    assert!(host.core.expiring_statements(day(77)).is_empty());
+}
+
+#[test]
 fn trust_ends_with_the_statement_it_rests_on() {
     let mut host = Host::with_chain();
     host.hear(NOW, Input::LinkUp(name(3)));

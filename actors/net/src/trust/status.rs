@@ -8,6 +8,18 @@ use flotilla_messages::Fingerprint;
 use super::closure::Closure;
 use super::core::{MAX_TRUSTED, TrustCore};
 
+/// How long before a statement expires the user is warned, in seconds.
+const EXPIRY_NOTICE: u64 = 14 * 24 * 60 * 60;
+
+/// A statement that expires soon, because its issuer has been away.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExpiringStatement {
+    /// When it expires, in seconds since 1970.
+    pub expires: u64,
+    /// The keys that are no longer trusted then.
+    pub dependents: Vec<Fingerprint>,
+}
+
 /// The trust status between this machine and one peer, according to the known statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrustStatus {
@@ -62,6 +74,26 @@ impl TrustCore {
                 revoked: self.revoked.get(&key).copied(),
             })
             .collect()
+    }
+
+    /// Returns the statements whose expiry will soon end the trust in other keys, by issuer.
+    pub fn expiring_statements(&self, now: u64) -> BTreeMap<Fingerprint, ExpiringStatement> {
+        let lasting = self.closure(now + EXPIRY_NOTICE, self.policy.limit(), MAX_TRUSTED);
+        let mut expiring = BTreeMap::<_, ExpiringStatement>::new();
+        for key in self.trusted.keys().filter(|key| !lasting.contains(key)) {
+            let chain = self.trusted.chain(key).unwrap_or_default();
+            let first_to_expire = chain
+                .iter()
+                .filter(|issuer| *issuer != key)
+                .filter_map(|issuer| Some((self.held(issuer)?.content().expires, *issuer)))
+                .min();
+            if let Some((expires, issuer)) = first_to_expire {
+                let statement = expiring.entry(issuer).or_default();
+                statement.expires = expires;
+                statement.dependents.push(*key);
+            }
+        }
+        expiring
     }
 
     /// Computes the keys that are reachable without a depth limit, and the trusted keys whose

@@ -20,7 +20,7 @@ use super::core::{Input, MAX_TRUSTED};
 use super::effect::{Effect, Refusal, TrustOrder};
 use super::identity::HomeError;
 use super::persistent::{Handled, PersistentTrust};
-use super::status::{DistrustReason, TrustStatus};
+use super::status::{DistrustReason, ExpiringStatement, TrustStatus};
 use crate::trust::TrustedKeys;
 
 /// Maximum time between two checks of the system clock, which may have been adjusted.
@@ -151,6 +151,8 @@ pub struct GetTrustSnapshot;
 pub struct TrustSnapshot {
     /// The status of each known key, in order of fingerprint.
     pub keys: Vec<TrustStatus>,
+    /// The statements that expire soon, by issuer.
+    pub expiring: BTreeMap<Fingerprint, ExpiringStatement>,
     /// The number of trusted keys.
     pub trusted_count: usize,
     /// The serial of this machine's statement, and when it expires in seconds since 1970.
@@ -492,6 +494,7 @@ impl Handler<GetTrustSnapshot> for TrustStore {
         let core = self.trust.core();
         MessageResult(TrustSnapshot {
             keys: core.trust_statuses(unix_seconds()),
+            expiring: core.expiring_statements(unix_seconds()),
             trusted_count: core.trusted().count(),
             statement: self
                 .trust

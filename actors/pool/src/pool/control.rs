@@ -154,14 +154,19 @@ impl Control {
         }
     }
 
-    /// Withdraws leases: queued ones never start, and running ones are stopped.
-    pub fn withdraw(&self, leases: &[LeaseId]) {
+    /// Withdraws leases: queued ones never start, and running ones are stopped. Returns those whose
+    /// tests will never start. The pool still answers them, but only once a thread is free to.
+    pub fn withdraw(&self, leases: &[LeaseId]) -> Vec<LeaseId> {
+        let mut unstarted = Vec::new();
         for &lease in leases {
             let was_queued = self.state().queued.remove(&lease);
-            if !was_queued {
+            if was_queued {
+                unstarted.push(lease);
+            } else {
                 self.switches.iter().any(|switch| switch.withdraw(lease));
             }
         }
+        unstarted
     }
 
     /// Runs a step of a lease that only a pool-wide stop may interrupt. Returns `None` if the lease

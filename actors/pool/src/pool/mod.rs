@@ -107,7 +107,9 @@ impl Handler<Order> for LocalPool {
                 };
                 self.threads.run(leases.into_iter().map(queued).collect());
             }
-            Order::Withdraw(leases) => self.control().withdraw(&leases),
+            Order::Withdraw(leases) => {
+                self.control().withdraw(&leases);
+            }
             Order::Stop { kill } => self.control().stop(kill),
         }
     }

@@ -1,5 +1,5 @@
-//! Makes HEAVY tests and grouped tests wait for those of other runs on this machine. The machine's
-//! daemon arbitrates.
+//! What a run claims from this machine's daemon: the slots that it uses, and permits that make HEAVY
+//! tests and grouped tests wait for those of other runs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -22,6 +22,8 @@ pub struct Permits {
 #[derive(Debug, Default)]
 struct PermitsState {
     last_number: u64,
+    /// The number of slots to reserve, once the scheduler knows it.
+    slots: Option<u16>,
     claimed: BTreeMap<u64, Exclusion>,
     granted: Vec<u64>,
     /// Whether permits are waived because no daemon is available, in which case every test may run.
@@ -66,6 +68,19 @@ impl Permits {
             permits: Arc::clone(self),
             number,
         })
+    }
+
+    /// Sets how many slots the daemon keeps free of guests for this run.
+    pub fn reserve_slots(&self, slots: usize) {
+        let slots = slots.try_into().unwrap_or(u16::MAX);
+        if self.state().slots.replace(slots) != Some(slots) {
+            self.changed.notify_one();
+        }
+    }
+
+    /// Returns the number that was last passed to [`Self::reserve_slots`].
+    pub fn reserved_slots(&self) -> Option<u16> {
+        self.state().slots
     }
 
     /// Whether any test is waiting for a permit.

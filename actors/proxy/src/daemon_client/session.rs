@@ -58,6 +58,8 @@ struct PermitSource {
     permits: Arc<Permits>,
     /// Whether the user has been warned that tests are waiting for permits.
     reported: bool,
+    /// The number of slots that was last claimed through this source.
+    slots: Option<u16>,
 }
 
 impl PermitSource {
@@ -66,6 +68,12 @@ impl PermitSource {
         client: &mut Client,
         tests: Vec<(u64, Exclusion)>,
     ) -> Result<(), AskError> {
+        if let Some(slots) = self.permits.reserved_slots()
+            && self.slots != Some(slots)
+        {
+            self.slots = Some(slots);
+            client.ask(Question::ClaimSlots { slots }).await?;
+        }
         let requested = tests.len();
         let Answer::Permits(granted) = client.ask(Question::ClaimPermits { tests }).await? else {
             return Err(AskError::UnexpectedAnswer);
@@ -131,6 +139,7 @@ impl DaemonSession {
         self.request(Request::Permits(PermitSource {
             permits: Arc::clone(&permits),
             reported: false,
+            slots: None,
         }));
         permits
     }

@@ -299,7 +299,7 @@ impl PeerProxy {
             executor: self.executor,
             place: Place::Peer(self.target.name.clone()),
             credit,
-            slots: self.slots,
+            slots: self.core.offered_slots(self.slots),
             lacks: self.inputs.platform.lacks.clone(),
             max_heavy: self.job.packet.exec.max_heavy.into(),
             orders: context.address().recipient(),

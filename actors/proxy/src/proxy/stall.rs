@@ -20,6 +20,8 @@ const SLOWEST_TRANSFER: u64 = 10_000;
 pub(super) enum Awaited {
     /// Other clients' jobs to finish.
     Turn,
+    /// The peer's owner to leave a slot free.
+    Owner,
     /// The peer to stop draining.
     Drain,
     /// The peer to accept tests.
@@ -92,9 +94,10 @@ impl StallWatch {
             });
         }
         self.waited += TICK;
-        self.shared |= awaited == Awaited::Slot;
+        self.shared |= matches!(awaited, Awaited::Slot | Awaited::Owner);
         let (factor, what) = match awaited {
             Awaited::Turn => (QUEUE_FACTOR, "was still busy with other clients after"),
+            Awaited::Owner => (QUEUE_FACTOR, "was still busy with a local run after"),
             Awaited::Drain => (QUEUE_FACTOR, "was still draining after"),
             Awaited::Ready => (1, "was not ready for tests after"),
             Awaited::Result | Awaited::Slot => (

@@ -230,6 +230,7 @@ fn start_actors(
             local_slots: NonZeroUsize::new(options.jobs),
         },
         unsorted: options.unsorted,
+        permits: options.permits.clone(),
         by_build: !options.lacks.is_empty(),
         unrunnable_suites: options.local_suites.clone(),
         ..SchedulerOptions::default()

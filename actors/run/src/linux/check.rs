@@ -13,7 +13,7 @@ use flotilla_proxy::proxy::{Reach, Target, check_port};
 use flotilla_report::format::counted;
 use flotilla_store::inputs::{StatCache, scan};
 
-use super::daemons::Found;
+use super::daemons::{Found, expiring_trust};
 use super::executors::ExecutorsError;
 use super::local_suites::explain;
 use super::network::{Network, NetworkSetup};
@@ -89,6 +89,11 @@ async fn check_network(setup: NetworkSetup, needs: &NetworkNeeds<'_>) -> Machine
         if report.rows.iter().all(|row| row.details != note) {
             report.notes.push(note);
         }
+    }
+    if network.daemon.is_some()
+        && let Some(warnings) = expiring_trust(needs.request.machines.home.clone()).await
+    {
+        report.notes.extend(warnings);
     }
     network.close().await;
     report

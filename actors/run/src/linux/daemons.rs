@@ -236,7 +236,8 @@ fn in_dialing_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
     peers.sort_by_key(|peer| {
         let load = peer.load.unwrap_or_default();
         // We would have to share the peer with its waiting clients, so they weigh the most.
-        let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
+        let busy =
+            u32::from(load.running) + u32::from(load.claimed) + 1000 * u32::from(load.waiting);
         (busy, Reverse(peer.jobs))
     });
     peers.into_iter()
@@ -320,6 +321,17 @@ async fn named_peer(name: &str, known: &[PeerView]) -> Result<Target, PeersError
 fn trusted_keys(peers: &[PeerView]) -> Vec<Fingerprint> {
     let trusted = peers.iter().filter(|peer| !peer.chain.is_empty());
     trusted.map(|peer| peer.fingerprint).collect()
+}
+
+/// Returns the local daemon's warnings about trust that expires soon, if it answers.
+pub async fn expiring_trust(home: Option<PathBuf>) -> Option<Vec<String>> {
+    let home = Home::find(home)?;
+    let mut client = Client::connect(home.local_endpoint(), &home.identity().ok()?)
+        .await
+        .ok()?;
+    let overview = client.overview().await;
+    client.close().await;
+    Some(overview.ok()?.expiring_trust)
 }
 
 /// Whether this machine has approved another one.

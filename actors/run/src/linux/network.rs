@@ -338,7 +338,7 @@ pub struct Network {
     pub(super) why_no_daemons: Option<NoPeers>,
     /// Machines that were discovered or specified but that the run cannot use, with the reasons.
     pub unusable: Vec<PeerUpdate>,
-    daemon: Option<LocalDaemon>,
+    pub(super) daemon: Option<LocalDaemon>,
     /// What peers get. It is only determined if there may be any.
     pub(super) distribution: Option<Distribution>,
     /// Whether the user asked for other machines, or some are usable.

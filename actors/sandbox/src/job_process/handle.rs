@@ -94,7 +94,6 @@ struct JobChannel {
 #[derive(PartialEq)]
 enum LeaseStage {
     Queued,
-    Preparing,
     Started,
 }
 
@@ -277,14 +276,6 @@ impl JobChannel {
             JobEvent::Ready => {
                 if let Some(ready) = ready.take() {
                     events(ready);
-                }
-            }
-            JobEvent::Preparing(lease) => {
-                if let Some((_, stage @ LeaseStage::Queued)) =
-                    self.open.borrow_mut().get_mut(&lease)
-                {
-                    *stage = LeaseStage::Preparing;
-                    events(ExecutorEventKind::Preparing(LeaseId(lease)));
                 }
             }
             JobEvent::Started(lease) => {

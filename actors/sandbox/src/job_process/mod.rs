@@ -134,7 +134,6 @@ enum JobOrder {
 enum JobEvent {
     /// The job process is confined, and the probes have succeeded.
     Ready,
-    Preparing(u64),
     Started(u64),
     Finished {
         lease: u64,

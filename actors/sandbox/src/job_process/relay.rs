@@ -125,7 +125,14 @@ fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                 }
             }
             JobOrder::Withdraw(leases) => {
-                control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId)));
+                // The pool would only answer after a setup or another test has finished, and the client
+                // may be waiting to run the test elsewhere.
+                for lease in control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId))) {
+                    outbox.report(ExecutorEventKind::Finished {
+                        lease,
+                        ending: LeaseResult::Withdrawn,
+                    });
+                }
             }
             JobOrder::Reclaim => {
                 let leases: Vec<_> = control.reclaim().into_iter().map(|lease| lease.0).collect();
@@ -188,10 +195,7 @@ impl Outbox {
         let mut state = self.state();
         let is_first = state.frames.is_empty();
         match event {
-            // These two cannot fail: only a result can be too large for a frame.
-            ExecutorEventKind::Preparing(lease) => {
-                let _ = state.push(&JobEvent::Preparing(lease.0));
-            }
+            // This cannot fail: only a result can be too large for a frame.
             ExecutorEventKind::Started { lease, .. } => {
                 let _ = state.push(&JobEvent::Started(lease.0));
             }
@@ -229,7 +233,11 @@ impl OutboxState {
     }
 
     fn push_result(&mut self, lease: u64, result: LeaseResult) {
-        let ending = result.into_ending(self.open.remove(&lease).unwrap_or(true));
+        // A withdrawn lease may have been answered already.
+        let Some(keep_output) = self.open.remove(&lease) else {
+            return;
+        };
+        let ending = result.into_ending(keep_output);
         if let Err(error) = self.push(&JobEvent::Finished {
             lease,
             ending: Box::new(ending),

@@ -22,7 +22,7 @@ use rustix::process::{
 use super::probes::{self, ProbeError};
 use super::{EXIT_UNFIT, JobSetup, read_frame, relay};
 use crate::confine::{ConfineError, Doing};
-use crate::limits::{JobLimits, LimitExceeded, LimitWatch};
+use crate::limits::{Autogroup, JobLimits, LimitExceeded, LimitWatch};
 
 /// The last argument of the job process's command line.
 const JOB_PROCESS_ARG: &str = "inside";
@@ -156,6 +156,7 @@ fn start_and_watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
             .create(limits.memory, limits.processes)
             .doing("create the job's cgroup")?;
     }
+    let mut autogroup = setup.limits.as_ref().and_then(|_| Autogroup::open());
     setup.confinement.prepare_child()?;
     // The job process is this same program, with the same arguments plus one.
     let mut args = std::env::args_os();
@@ -171,6 +172,12 @@ fn start_and_watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let pidfd = pidfd_open(pid, PidfdFlags::empty()).ok();
     let interval = Timespec::try_from(LimitWatch::INTERVAL).ok();
     loop {
+        if autogroup
+            .as_mut()
+            .is_some_and(Autogroup::try_lower_priority)
+        {
+            autogroup = None;
+        }
         // The orders are for the job process to read. `poll` reports a closed pipe even if no
         // events are requested.
         let mut waited = vec![PollFd::new(orders, PollFlags::empty())];

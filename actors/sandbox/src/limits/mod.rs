@@ -9,7 +9,8 @@ mod cgroup;
 mod watch;
 
 use std::ffi::OsString;
-use std::fs;
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
@@ -133,6 +134,25 @@ impl JobLimits {
             }
         }
         Ok(())
+    }
+}
+
+/// The scheduling group of this process's session. A kernel with autogroups shares the processors
+/// between sessions, and the niceness of a process only ranks it within its own. See sched(7).
+pub(crate) struct Autogroup(File);
+
+impl Autogroup {
+    /// Returns `None` if the kernel has no autogroups.
+    pub(crate) fn open() -> Option<Self> {
+        let file = File::options().write(true).open("/proc/self/autogroup");
+        file.ok().map(Self)
+    }
+
+    /// Lowers the session's priority below that of local work. Returns false if this must be tried
+    /// again later: ordinary users together may only make ten such changes a second.
+    pub(crate) fn try_lower_priority(&mut self) -> bool {
+        let written = self.0.write_all(NICE.to_string().as_bytes());
+        !written.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 }
 

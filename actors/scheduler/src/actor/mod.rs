@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient};
 use flotilla_messages::{Cases, EventKind, Place, StopReason};
 use flotilla_pool::executor::{ExecutorEvent, ExecutorId, Order};
+use flotilla_pool::pool::Permits;
 use flotilla_runtime::{CoreActor, DeathWatch};
 
 use crate::RunEvent;
@@ -67,6 +68,7 @@ pub struct Scheduler {
     executors: BTreeMap<ExecutorId, Recipient<Order>>,
     aggregator: Recipient<AggregatorMsg>,
     demand: Arc<ListingDemand>,
+    permits: Option<Arc<Permits>>,
     /// Empty between inputs; kept to reuse its memory.
     effects: Vec<Effect>,
     watch: DeathWatch<RunEvent>,
@@ -91,6 +93,7 @@ impl Scheduler {
         demand.wants_more.store(true, Ordering::Relaxed);
         lister::start(cases, Arc::clone(&demand), context.address().recipient())?;
         Ok(context.run(Self {
+            permits: options.permits.clone(),
             core: SchedulerCore::new(options),
             executors: BTreeMap::new(),
             aggregator,
@@ -176,6 +179,11 @@ impl CoreActor for Scheduler {
         self.demand
             .wants_more
             .store(self.core.wants_more(), Ordering::Relaxed);
+        if let Some(permits) = &self.permits
+            && let Some(slots) = self.core.local_slots_wanted()
+        {
+            permits.reserve_slots(slots);
+        }
         if self.core.is_ending() {
             self.demand.stop.store(true, Ordering::Relaxed);
         }

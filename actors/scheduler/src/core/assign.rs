@@ -19,7 +19,7 @@ use super::{Effect, SchedulerCore};
 /// Maximum time in seconds that a test of known length should wait in an executor's queue. A longer
 /// test is only leased to a free slot, so that it starts on whichever machine has one first. The
 /// extra round trip is negligible for such a test.
-const MAX_QUEUE_SECONDS: f64 = 2.0;
+pub(super) const MAX_QUEUE_SECONDS: f64 = 2.0;
 
 /// Whether there are enough tests to fill every queue.
 #[derive(Clone, Copy)]
@@ -141,7 +141,7 @@ impl SchedulerCore {
         while let Some(executor) = self.executors.get(id)
             && executor.has_room()
         {
-            let is_full = executor.leased >= limit;
+            let is_full = executor.leased >= limit || executor.is_full();
             let is_throttled = self.is_throttled(id, executor);
             if executor.has_room_for_cross_check()
                 && self.lease_further(now, id, Section::CrossChecks)
@@ -226,6 +226,7 @@ impl SchedulerCore {
             attempt,
             urgent,
             alone,
+            is_repeat: self.further.is_repeat(index),
             retires_engines: false,
         };
         self.outbox.assignments.entry(id).or_default().push(order);

@@ -1,4 +1,4 @@
-//! Decides how many more peers the remaining tests can use.
+//! Decides how many local slots and how many more peers the remaining tests can use.
 
 use super::SchedulerCore;
 use super::further::Section;
@@ -9,6 +9,13 @@ const PEERS_AT_A_TIME: usize = 4;
 pub const ASSUMED_SLOTS: usize = 16;
 
 impl SchedulerCore {
+    /// Returns how many of this machine's slots the run can use now, or `None` if it is too early to
+    /// tell. Guests may use the others.
+    pub fn local_slots_wanted(&self) -> Option<usize> {
+        let here = self.executors.local()?;
+        self.all_found.then(|| here.live().min(here.slots()))
+    }
+
     /// Returns how many additional peers should be joining now, or `None` if the run is ending.
     pub fn peers_wanted(&self) -> Option<usize> {
         if self.is_ending() {

@@ -125,8 +125,9 @@ impl SchedulerCore {
             return;
         }
         // An executor with credit and no leases has already been offered every queued test.
-        let has_no_runnable_test =
-            |executor: &Executor| executor.has_room() && !executor.lacks.is_empty();
+        let has_no_runnable_test = |executor: &Executor| {
+            executor.has_room() && !executor.is_full() && !executor.lacks.is_empty()
+        };
         if !self.executors.working().all(has_no_runnable_test) {
             return;
         }

@@ -61,6 +61,11 @@ impl Executors {
         self.get(self.local?)
     }
 
+    /// Returns the id of this machine's executor.
+    pub(super) fn local_id(&self) -> Option<ExecutorId> {
+        self.local
+    }
+
     /// Whether this is this machine's executor.
     pub(super) fn is_local(&self, id: ExecutorId) -> bool {
         self.local == Some(id)
@@ -107,11 +112,17 @@ impl Executors {
         if !executor.may_have(constraint, leases) {
             return false;
         }
+        if constraint.group.is_none() {
+            return true;
+        }
+        // The whole group waits for this test, and only this machine's slots are certain. So a peer
+        // only gets it if it can be expected to start it sooner.
+        if !executor.is_local() && self.runs_locally(constraint) {
+            return executor.has_free_slot() && !self.local().is_some_and(Executor::has_free_slot);
+        }
         // A group's test cannot simply be stolen once it is queued on this executor, so leave it to
         // an idle executor if there is one.
-        constraint.group.is_none()
-            || executor.has_free_slot()
-            || !self.iter().any(|(_, other)| other.has_free_slot())
+        executor.has_free_slot() || !self.iter().any(|(_, other)| other.has_free_slot())
     }
 
     /// Returns the executors of a peer: more than one if it left and joined again before its loss
@@ -165,23 +176,14 @@ pub(super) struct Executor {
     pub(super) withdrawn: usize,
     /// Number of outstanding leases whose tests have started.
     running: usize,
-    /// Peak number of concurrent tests in the current window of responses. `last_peak` is that of
-    /// the previous window.
-    peak_running: usize,
-    last_peak: usize,
-    /// Number of responses in the current window that arrived while more leases were queued on the
-    /// executor.
-    answers_in_window: usize,
-    /// Total number of responses.
-    total_answers: usize,
     /// Number of consecutive leases that ended in an executor error.
     pub(super) executor_errors: u32,
     /// The work that it has done, in typical tests, and the seconds that it was busy.
     work: f64,
     busy_seconds: f64,
     busy_since: Option<Instant>,
-    /// The number of slots that it reported when it joined, and at least 1.
-    reported_slots: usize,
+    /// The number of slots that its owner leaves to clients, which may have to share them.
+    pub(super) offered_slots: usize,
 }
 
 impl Executor {
@@ -208,15 +210,11 @@ impl Executor {
             total_starts: 0,
             withdrawn: 0,
             running: 0,
-            peak_running: 0,
-            last_peak: 0,
-            answers_in_window: 0,
-            total_answers: 0,
             executor_errors: 0,
             work: 0.0,
             busy_seconds: 0.0,
             busy_since: None,
-            reported_slots: slots.max(1),
+            offered_slots: slots,
         }
     }
 
@@ -229,9 +227,15 @@ impl Executor {
         self.place.peer() == Some(name)
     }
 
-    /// Whether the run can use the executor at the moment: it has credit, and is not suspected.
+    /// Whether the executor can run tests at the moment.
     pub(super) fn is_usable(&self) -> bool {
-        !self.suspected && self.credit > 0
+        !self.suspected && self.credit > 0 && !self.is_full()
+    }
+
+    /// Whether the machine's owner is using all of its slots. It then only gets repeats, but other
+    /// attempts may wait for it.
+    pub(super) fn is_full(&self) -> bool {
+        self.offered_slots == 0
     }
 
     /// Whether the executor can accept a lease now.
@@ -267,16 +271,15 @@ impl Executor {
             .is_none_or(|build| !self.lacks.contains(&build))
     }
 
-    /// Whether the executor could start a test immediately.
+    /// Whether the executor could start a test immediately, unless another client is using the slot.
     pub(super) fn has_free_slot(&self) -> bool {
-        self.has_room() && self.live() < self.slots()
+        self.has_room() && self.live() < self.offered_slots
     }
 
     /// Returns how many tests must finish per slot before a new lease would start; 0 if a slot is
-    /// free. This assumes the largest possible number of slots, since slots that never receive
-    /// tests are never observed.
+    /// free.
     pub(super) fn rounds_ahead(&self) -> usize {
-        self.live() / self.reported_slots.max(self.slots())
+        self.live() / self.slots()
     }
 
     /// Returns the number of live leases.
@@ -284,20 +287,10 @@ impl Executor {
         self.leased.saturating_sub(self.withdrawn)
     }
 
-    /// Estimates how many tests the executor runs concurrently: the recent peak, with the initial
-    /// guess as a lower bound until enough results have arrived. The reported slot count is not
-    /// reliable, because the machine's owner and other clients may take slots away and return them.
+    /// Returns the maximum number of tests that the executor runs concurrently. Even a full machine
+    /// has one slot for repeats.
     pub(super) fn slots(&self) -> usize {
-        // Credit grows when tests are short, but the number of slots does not, so the current
-        // credit may only lower the guess.
-        let initial_slots = self.reported_slots.min((self.credit / 3).max(1));
-        let seen = self.peak_running.max(self.last_peak);
-        let slots = if self.total_answers < 2 * initial_slots {
-            initial_slots.max(seen)
-        } else {
-            seen
-        };
-        slots.clamp(1, self.credit.max(1))
+        self.offered_slots.min(self.credit).max(1)
     }
 
     /// Counts a new lease.
@@ -313,7 +306,6 @@ impl Executor {
     pub(super) fn count_start(&mut self) -> Overlap {
         self.running += 1;
         self.total_starts += 1;
-        self.peak_running = self.peak_running.max(self.running);
         if self.running > 1 {
             Overlap::Others
         } else {
@@ -334,24 +326,12 @@ impl Executor {
             withdrawn,
             work,
         } = answered;
-        let more_waited = self.live() > self.running;
         self.leased -= 1;
         self.heavy -= usize::from(constraint.heavy);
         self.serial -= usize::from(constraint.serial);
         self.running -= usize::from(started);
         self.withdrawn -= usize::from(withdrawn);
         self.isolated &= self.leased > 0;
-        self.total_answers += 1;
-        // The slot count is inferred from the peak number of running tests. A peak expires after
-        // two windows of responses, so that lost slots are noticed. Only responses that arrive
-        // while more leases are queued count towards a window, since the executor is not saturated
-        // otherwise.
-        self.answers_in_window += usize::from(more_waited);
-        if self.answers_in_window >= 2 * self.peak_running.max(4) {
-            self.last_peak = self.peak_running;
-            self.peak_running = self.running;
-            self.answers_in_window = 0;
-        }
         // The speed is the work done per busy second. Halving both keeps their ratio, and gives new
         // answers more weight.
         self.work += work.unwrap_or_default();
@@ -411,47 +391,6 @@ mod tests {
         withdrawn: false,
         work: Some(1.0),
     };
-
-    #[test]
-    fn slots_are_guessed_and_then_seen() {
-        let now = Instant::now();
-        let mut executor = Executor::new(now, Place::Local, 9, 3, 1);
-        assert_eq!(executor.slots(), 3);
-        for _ in 0..6 {
-            executor.count_lease(now, FREE);
-            executor.count_start();
-            executor.count_answer(now, RAN);
-        }
-        assert_eq!(executor.slots(), 1);
-    }
-
-    #[test]
-    fn slots_that_the_owner_takes_and_gives_back_are_seen() {
-        let now = Instant::now();
-        let mut executor = Executor::new(now, Place::Local, 12, 4, 1);
-        for _ in 0..12 {
-            executor.count_lease(now, FREE);
-        }
-        for slots in [4, 1, 6] {
-            for _ in 0..30 {
-                while executor.running < slots {
-                    executor.count_start();
-                }
-                executor.count_answer(now, RAN);
-                executor.count_lease(now, FREE);
-            }
-            assert_eq!(executor.slots(), slots);
-        }
-    }
-
-    #[test]
-    fn a_longer_queue_does_not_mean_more_slots() {
-        let mut executor = Executor::new(Instant::now(), Place::Local, 10, 3, 1);
-        executor.credit = 400;
-        assert_eq!(executor.slots(), 3);
-        executor.credit = 3;
-        assert_eq!(executor.slots(), 1);
-    }
 
     #[test]
     fn the_rate_approaches_what_is_done() {

@@ -176,6 +176,12 @@ impl FurtherAttempts {
         Some(self.get(index)?.reason.section())
     }
 
+    /// Whether a test's next attempt is a repeat on the peer that reported its failure.
+    pub(super) fn is_repeat(&self, index: Index) -> bool {
+        let reason = self.get(index).map(|test| &test.reason);
+        matches!(reason, Some(Reason::CrossCheck(held)) if held.stage == Stage::Repeat)
+    }
+
     /// Whether a test is being cross-checked or rerun.
     pub(super) fn has_result(&self, index: Index) -> bool {
         matches!(
@@ -255,6 +261,9 @@ impl SchedulerCore {
             return false;
         };
         if !self.is_eligible(id, executor, index) {
+            return false;
+        }
+        if executor.is_full() && !self.further.is_repeat(index) {
             return false;
         }
         let constraint = self.table.constraint(index);

@@ -19,7 +19,7 @@ pub(super) struct Leased {
     /// The number of the attempt, from 1.
     pub(super) attempt: u32,
     pub(super) since: Instant,
-    /// Whether the executor has begun the test's setup command or service.
+    /// Whether this machine has begun the test's setup command or service.
     pub(super) setup_began: bool,
     pub(super) started: Option<Instant>,
     pub(super) overlap: Overlap,
@@ -38,7 +38,7 @@ pub(super) struct Leased {
 }
 
 impl Leased {
-    /// Whether the lease is live, and neither its test nor its setup has started.
+    /// Whether the lease is live, and neither its test nor a local setup has started.
     pub(super) fn is_waiting(&self) -> bool {
         self.live && !self.setup_began && self.started.is_none()
     }
@@ -124,10 +124,6 @@ impl Leases {
             let Some(leased) = self.out.get_mut(lease).filter(|leased| !leased.live) else {
                 continue;
             };
-            // An executor finishes a setup before it answers. Its proxy limits that time.
-            if leased.setup_began {
-                continue;
-            }
             let (seen, waited) = leased.hand_back_wait.get_or_insert((now, Duration::ZERO));
             *waited += now.saturating_duration_since(*seen).min(MAX_TICK);
             *seen = now;

@@ -144,11 +144,21 @@ impl SchedulerCore {
             Input::Tick | Input::AllFound => (None, usize::MAX),
             Input::Candidates(_) | Input::Stop { .. } => (None, 1),
         };
+        let is_local_result = matches!(
+            &input,
+            Input::Executor(ExecutorEvent { executor, kind: ExecutorEventKind::Finished { .. } })
+                if self.executors.is_local(*executor)
+        );
         self.apply(now, input, effects);
         // Check the failure limit before leasing anything, so that no test starts after the limit
         // is reached.
         self.stop_at_limit(now, effects);
         if !self.ending.has_begun() {
+            if is_local_result {
+                self.take_back_critical_test(now);
+                // A sweep may withdraw any earlier lease, which must have been sent by then.
+                self.outbox.flush(effects);
+            }
             if self.sweeps.count_input(weight, self.executors.len()) {
                 self.sweep(now, is_tick, effects);
             } else if let Some(executor) = sender {
@@ -172,10 +182,9 @@ impl SchedulerCore {
         !self.ending.has_begun()
             && !self.all_found
             && self.table.ready(|group| self.leases.is_free(group)) == 0
-            && self
-                .executors
-                .iter()
-                .any(|(id, executor)| executor.has_room() && !self.is_throttled(id, executor))
+            && self.executors.iter().any(|(id, executor)| {
+                executor.has_room() && !executor.is_full() && !self.is_throttled(id, executor)
+            })
     }
 
     /// Whether [`Input::Tick`] is needed: there are several executors, a further attempt is
@@ -288,6 +297,12 @@ impl SchedulerCore {
                 executor.credit = credit;
                 let excess = executor.live().saturating_sub(credit);
                 self.take_back(id, excess);
+            }
+            ExecutorEventKind::Slots(slots) => {
+                executor.offered_slots = slots;
+                if executor.is_full() {
+                    self.take_back(id, usize::MAX);
+                }
             }
             ExecutorEventKind::IsolatesSerial => executor.isolates_serial = true,
             ExecutorEventKind::Preparing(lease) => {

@@ -2,8 +2,11 @@
 //! tests that other executors have not started.
 //!
 //! A test that has started is never moved or copied: a second copy would always beat one that
-//! hangs, and so hide the hang. Nor is a test whose setup or service is starting, since the other
-//! executor would have to start that from the beginning.
+//! hangs, and so hide the hang. Nor is a test whose setup is running on this machine: the run could
+//! end first, and leave half-written files in the checkout.
+//!
+//! A peer may take any time to start a test, because of other clients, a permit or a setup. So this
+//! machine relies on no estimate, and takes back any test that a peer has not started in time.
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::{Duration, Instant};
@@ -12,10 +15,15 @@ use flotilla_messages::Place;
 use flotilla_pool::executor::{ExecutorId, LeaseId};
 
 use super::SchedulerCore;
+use super::assign::MAX_QUEUE_SECONDS;
 use super::effect::Effect;
 use super::executors::Executor;
 use super::leases::Leased;
+use super::table::Index;
 
+/// The time for a lease to reach a peer, and for the report of its start to come back. A lease that
+/// has not started by then is overdue.
+const ROUND_TRIP: Duration = Duration::from_millis(300);
 /// A test that would start within this many seconds is not stolen: moving it costs a round trip,
 /// and its start event may already be in flight.
 const MIN_WAIT_TO_MOVE: f64 = 0.1;
@@ -45,6 +53,7 @@ impl SchedulerCore {
         if self.executors.len() < 2 || self.leases.live() == 0 {
             return;
         }
+        self.fill_local_slots(now);
         let typical = self.typical.seconds();
         let mut idle: Vec<Idle> = self
             .executors
@@ -62,6 +71,62 @@ impl SchedulerCore {
         }
     }
 
+    /// Returns the leases that have been waiting on peers for more than a round trip, oldest first.
+    fn overdue(&self, now: Instant) -> impl Iterator<Item = (LeaseId, &Leased)> {
+        self.leases
+            .live_until(self.leases.last())
+            .take_while(move |(_, leased)| now >= leased.since + ROUND_TRIP)
+            .filter(|(_, leased)| leased.is_waiting() && !self.executors.is_local(leased.executor))
+            .take(MAX_PER_SWEEP as usize)
+    }
+
+    /// Moves overdue tests to this machine's idle slots.
+    fn fill_local_slots(&mut self, now: Instant) {
+        if let Some(here) = self.executors.local_id()
+            && self.has_free_slot(here)
+        {
+            let overdue = Vec::from_iter(self.overdue(now).map(|(lease, _)| lease));
+            for lease in overdue {
+                if self.has_free_slot(here) {
+                    self.move_to(now, here, lease);
+                }
+            }
+        }
+    }
+
+    /// Moves one overdue [critical](Self::is_critical) test to this machine, in place of a test that
+    /// has just finished here. It would be too late once this machine runs out of other tests.
+    pub(super) fn take_back_critical_test(&mut self, now: Instant) {
+        let (Some(here), Some(executor)) = (self.executors.local_id(), self.executors.local())
+        else {
+            return;
+        };
+        let limit = self.failures.max_local_leases().unwrap_or(usize::MAX);
+        if !executor.has_room() || executor.leased >= limit || self.is_held_for_solo_rerun(here) {
+            return;
+        }
+        let critical = self
+            .overdue(now)
+            .filter(|(_, leased)| self.is_critical(leased.index));
+        for lease in Vec::from_iter(critical.map(|(lease, _)| lease)) {
+            if self.move_to(now, here, lease) {
+                return;
+            }
+        }
+    }
+
+    /// Whether starting this test late would prolong the run: it is long, or others cannot run beside
+    /// it.
+    fn is_critical(&self, index: Index) -> bool {
+        let seconds = self.table.length(index).known_seconds();
+        self.table.constraint(index).excludes_others()
+            || seconds.is_some_and(|seconds| seconds > MAX_QUEUE_SECONDS)
+    }
+
+    fn has_free_slot(&self, id: ExecutorId) -> bool {
+        self.executors.get(id).is_some_and(Executor::has_free_slot)
+    }
+
     /// Lets idle executors steal tests that others would start much later, newest first.
     fn take_over(&mut self, now: Instant, last_sent: LeaseId, idle: &[Idle]) {
         let typical = self.typical.seconds();
@@ -77,11 +142,7 @@ impl SchedulerCore {
         let before = self.leases.last().0;
         // The fastest thieves choose first, and each takes tests until it is no longer idle.
         for &(thief_seconds, thief) in idle {
-            while self
-                .executors
-                .get(thief)
-                .is_some_and(Executor::has_free_slot)
-            {
+            while self.has_free_slot(thief) {
                 let Some((wait, victim)) = victims.pop() else {
                     return;
                 };
@@ -109,19 +170,23 @@ impl SchedulerCore {
         }
     }
 
-    /// Returns the leases that can be stolen from an executor, oldest first.
+    /// Returns the leases that can be stolen from an executor. The last is the one that it would
+    /// start last.
     fn movable(&self, executor: ExecutorId, last_sent: LeaseId) -> Vec<LeaseId> {
         let mut movable = Vec::new();
         for (lease, leased) in self.leases.held_by(executor) {
             // Checks and reruns jump a peer's queue, so they are about to start.
             if lease <= last_sent && leased.is_waiting() && !self.further.has_result(leased.index) {
-                movable.push(lease);
+                let is_urgent = self.table.constraint(leased.index).excludes_others();
+                let position = if is_urgent { 0 } else { movable.len() };
+                movable.insert(position, lease);
             }
         }
         movable
     }
 
-    /// Moves the test of a lease to `thief`, if that executor may run it. Returns whether it did.
+    /// Moves the test of a lease to `thief`, which must have room, if that executor may run it.
+    /// Returns whether it did.
     fn move_to(&mut self, now: Instant, thief: ExecutorId, lease: LeaseId) -> bool {
         let (Some(leased), Some(executor)) = (self.leases.get(lease), self.executors.get(thief))
         else {
@@ -129,7 +194,7 @@ impl SchedulerCore {
         };
         let index = leased.index;
         let constraint = self.table.constraint(index);
-        if leased.executor == thief || !executor.has_free_slot() || !executor.fits(constraint) {
+        if leased.executor == thief || !executor.fits(constraint) {
             return false;
         }
         if constraint.group.is_some() && self.is_eligible(thief, executor, index) {
@@ -157,7 +222,7 @@ impl SchedulerCore {
         }
         for lease in late.into_iter().take(MAX_PER_SWEEP as usize) {
             for &(_, thief) in idle {
-                if self.move_to(now, thief, lease) {
+                if self.has_free_slot(thief) && self.move_to(now, thief, lease) {
                     break;
                 }
             }

@@ -364,7 +364,7 @@ impl Length {
     }
 
     /// Returns the length in seconds, if it is known.
-    fn known_seconds(self) -> Option<f64> {
+    pub(super) fn known_seconds(self) -> Option<f64> {
         (!matches!(self.0, UNKNOWN | SLOW)).then(|| self.seconds(0.0))
     }
 

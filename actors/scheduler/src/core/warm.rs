@@ -42,6 +42,7 @@ impl SchedulerCore {
                     attempt: 1,
                     urgent: true,
                     alone: false,
+                    is_repeat: false,
                     retires_engines: true,
                 }];
                 effects.push(Effect::Assign { executor, leases });

@@ -289,6 +289,11 @@ impl BlobStore {
         Ok(store)
     }
 
+    /// Whether the store's directories have been removed since it was opened. It is then unusable.
+    pub fn is_deleted(&self) -> bool {
+        !self.dir.join(INCOMING).exists() || !self.dir.join(PACKS).exists()
+    }
+
     /// Returns the digests that are not in the store, in the given order. The others are marked as
     /// recently used.
     pub fn missing(&mut self, digests: impl IntoIterator<Item = Digest>) -> Vec<Digest> {

@@ -19,7 +19,8 @@
 //! may then answer `Want` for a large blob with `Difference`. If that does not reproduce the blob,
 //! the peer sends `Want` again and receives it in full.
 //!
-//! A peer serves several clients concurrently, and sends `Share` when their number changes.
+//! A peer serves several clients concurrently, and sends `Share` when their number or their slots
+//! change. A peer without slots keeps its credit, but only starts repeats.
 //!
 //! **A draining peer** sends `Draining` and a credit of 0, reports unstarted leases as withdrawn,
 //! and sends Bye after the last result. Queued clients also receive `Draining`, and keep waiting.
@@ -106,7 +107,7 @@ pub enum WorkMessage {
     /// Peer to client: the peer is not starting any more tests for now. Running tests finish
     /// normally.
     Draining,
-    /// Peer to client, after `Ready` and on every change: who is using the peer. Until then, the
+    /// Peer to client, before `Ready` and on every change: who is using the peer. Until then, the
     /// client is the only user.
     Share(Share),
 }
@@ -117,7 +118,7 @@ pub struct Share {
     /// Number of clients that are ready for tests, including this one. Each has an equal share of
     /// `slots`.
     pub clients: u16,
-    /// Number of slots for all of them.
+    /// Number of slots for all of them; 0 while the peer's own user needs every one.
     pub slots: u16,
     /// Whether the peer's own user runs tests too.
     pub local_run: bool,
@@ -138,8 +139,6 @@ pub struct RemoteLease {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "half of all updates are results")]
 pub enum LeaseUpdate {
-    /// The test of this lease holds a slot, and waits for its setup command or service.
-    Preparing(u64),
     /// The test's process is about to start.
     Started {
         /// The client's number for the lease.

@@ -8,13 +8,14 @@ use flotilla_net::trust::TrustedKeys;
 use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
 use flotilla_scheduler::{CheckPolicy, Effect, Input};
 
-use super::plan::{ANCHOR, FaultKind, MILLI, Micros, Nature, key};
+use super::office::Timing;
+use super::plan::{ANCHOR, FaultKind, MILLI, Micros, Mode, Nature, SECOND, key};
 use super::pool::{NO_SPACE, stamp};
 use super::room::Room;
 
 pub const ENDINGS: &str = "runs, by their ending";
 const LEASES: &str = "leases, by their ending";
-const VERDICTS: &str = "verdicts";
+pub const VERDICTS: &str = "verdicts";
 
 /// The time in which the loss of a key's trust reaches all actors of a process.
 pub const GRACE: Micros = 100 * MILLI;
@@ -45,6 +46,12 @@ pub struct Audit {
     slandered: Option<CaseId>,
     anchor_joined: bool,
     interrupted: bool,
+    /// The tests that have started anywhere.
+    started: BTreeSet<CaseId>,
+    /// The total length of a test's attempts, from the first that started on a peer.
+    spent_after_peer: BTreeMap<CaseId, Micros>,
+    /// Since when a local slot has been idle although a test could have used it.
+    idle_since: Option<Micros>,
 }
 
 impl Audit {
@@ -85,6 +92,17 @@ impl Audit {
         };
         match kind {
             ExecutorEventKind::Ready { credit } => account.credit = *credit,
+            ExecutorEventKind::Started { lease, .. } if !self.withdrawn.contains(lease) => {
+                let test = account.leases[lease];
+                self.started.insert(test);
+                let is_local = self.machines[executor.0 as usize] == room.here;
+                if is_local {
+                    self.idle_since = None;
+                }
+                if !is_local || self.spent_after_peer.contains_key(&test) {
+                    *self.spent_after_peer.entry(test).or_default() += room.plan.test(test).length;
+                }
+            }
             ExecutorEventKind::Finished { lease, ending } => {
                 let test = account
                     .leases
@@ -197,6 +215,23 @@ impl Audit {
         }
     }
 
+    /// Checks that no local slot stays idle while a test that could run in any slot has not started.
+    pub fn check_idleness(&mut self, room: &Room, run: usize, running: usize) {
+        let plan = &room.plan.runs[run];
+        let mut tests = plan.tests.clone().map(|id| room.plan.test(CaseId(id)));
+        let has_work =
+            tests.any(|test| !test.heavy && !test.grouped && !self.started.contains(&test.id));
+        if has_work && running < plan.local_jobs.into() {
+            let since = *self.idle_since.get_or_insert(room.time);
+            assert!(
+                room.time < since + SECOND,
+                "office: a slot of run{run} is idle while a test waits"
+            );
+        } else {
+            self.idle_since = None;
+        }
+    }
+
     pub fn verdict(&mut self, room: &mut Room, verdict: &TestReport) {
         let test = room.plan.test(verdict.test);
         assert!(
@@ -213,6 +248,11 @@ impl Audit {
                 test.id.0
             );
         }
+        assert!(
+            room.plan.mode != Mode::Office || !verdict.is_unconfirmed(),
+            "office: the failure of test {} is unconfirmed",
+            test.id.0
+        );
         let as_expected = verdict.outcome == test.expected();
         self.unexpected += u64::from(!as_expected);
         self.flaky += u64::from(as_expected && !verdict.earlier.is_empty());
@@ -246,6 +286,11 @@ impl Audit {
 
     pub fn end(&self, room: &mut Room, run: usize, end: &RunEnd) {
         let plan = &room.plan.runs[run];
+        let timing = Timing {
+            took: room.time - plan.start,
+            longest_on_peer: self.spent_after_peer.values().copied().max().unwrap_or(0),
+        };
+        room.timings.insert(run, timing);
         let summary = end.summary;
         let missing: Vec<CaseId> = plan
             .tests

@@ -16,6 +16,7 @@ mod audit;
 mod daemon;
 mod ledger;
 mod network;
+mod office;
 mod plan;
 mod pool;
 mod room;
@@ -44,7 +45,7 @@ const MAX_SHOWN: usize = 20;
 pub struct Options {
     first: u64,
     count: u64,
-    /// `None`: by the seed.
+    /// `None`: one of those with faults, by the seed.
     mode: Option<Mode>,
     replay: Option<u64>,
 }
@@ -73,6 +74,15 @@ impl Options {
     }
 }
 
+/// Plays one history. Panics at the first violation.
+fn play(seed: u64, mode: Mode, trace: bool) -> Tally {
+    let (tally, timings) = World::new(Plan::new(seed, mode), trace).run();
+    if mode == Mode::Office {
+        office::check_promise(seed, &timings);
+    }
+    tally
+}
+
 /// What some histories have shown.
 #[derive(Debug, Default, PartialEq)]
 struct Findings {
@@ -83,8 +93,8 @@ struct Findings {
 
 impl Findings {
     fn from_seed(seed: u64, mode: Option<Mode>, trace: bool) -> Self {
-        let mode = mode.unwrap_or(Mode::ALL[(seed % 2) as usize]);
-        match catch_unwind(|| World::new(Plan::new(seed, mode), trace).run()) {
+        let mode = mode.unwrap_or(Mode::WITH_FAULTS[(seed % 2) as usize]);
+        match catch_unwind(|| play(seed, mode, trace)) {
             Ok(tally) => Self {
                 tally,
                 ..Self::default()
@@ -184,6 +194,14 @@ fn histories_with_every_fault_and_every_ending_violate_no_invariant() {
         (kinds(world::FAULTS), kinds(audit::ENDINGS)),
         (FaultKind::ALL.len(), 9)
     );
+}
+
+#[test]
+fn other_owners_hardly_slow_a_run_down() {
+    let findings = Findings::from_seeds(0..40, Some(Mode::Office));
+    findings.print();
+    assert_eq!(findings.violations.len(), 0);
+    assert!(findings.tally[&(audit::VERDICTS, "from a peer")] > 100);
 }
 
 #[test]

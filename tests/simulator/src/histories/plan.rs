@@ -56,15 +56,19 @@ pub enum Mode {
     Safety,
     /// All faults end. Runs must end by themselves, and the daemons must settle.
     Liveness,
+    /// There are no faults, and each machine's owner starts a run. The runs are timed.
+    Office,
 }
 
 impl Mode {
-    pub const ALL: [Self; 2] = [Self::Safety, Self::Liveness];
+    pub const ALL: [Self; 3] = [Self::Safety, Self::Liveness, Self::Office];
+    pub const WITH_FAULTS: [Self; 2] = [Self::Safety, Self::Liveness];
 
     pub fn name(self) -> &'static str {
         match self {
             Self::Safety => "safety",
             Self::Liveness => "liveness",
+            Self::Office => "office",
         }
     }
 }
@@ -251,6 +255,8 @@ impl Test {
 
 pub struct Plan {
     pub mode: Mode,
+    /// Whether runs use their daemons and peers.
+    pub has_network: bool,
     /// For what is decided on the way.
     pub seed: u64,
     /// The longest usual time between two machines.
@@ -272,6 +278,7 @@ impl Plan {
         let (runs, tests, faults) = Default::default();
         let mut plan = Self {
             mode,
+            has_network: true,
             seed: dice.u64(..),
             latency,
             jitter,
@@ -280,6 +287,10 @@ impl Plan {
             tests,
             faults,
         };
+        if mode == Mode::Office {
+            plan.add_owners(dice);
+            return plan;
+        }
         (0..pick(dice, &[1, 1, 2, 3])).for_each(|_| plan.add_run(dice));
         // A few kinds in each history meet more often than all of them would.
         let kinds = [(); 3].map(|()| pick(dice, &FaultKind::ALL).0);
@@ -320,6 +331,36 @@ impl Plan {
             .iter()
             .any(|(_, it)| it.kind == FaultKind::Revoke);
         self.share_lan(who, whom) || (self.machines[whom].site != Site::BehindNat && !revokes)
+    }
+
+    /// Connects all machines, and gives each a run that can use all of its slots.
+    fn add_owners(&mut self, dice: &mut Rng) {
+        let count = self.machines.len();
+        for own in 0..count {
+            self.add_run(dice);
+            let machine = &mut self.machines[own];
+            machine.site = Site::Lan;
+            machine.approves = (0..count).filter(|other| *other != own).collect();
+            self.runs[own] = RunPlan {
+                machine: own,
+                tests: self.runs[own].tests.clone(),
+                local_jobs: machine.slots,
+                names_peers: false,
+                listens: false,
+                confirm: CheckPolicy::On,
+                // Otherwise flaky tests would change the work from one play to the next.
+                reruns: 0,
+                failure_limit: None,
+                ..self.runs[own]
+            };
+        }
+        for test in &mut self.tests {
+            test.nature = if one_in(dice, 20) {
+                Nature::Flaky
+            } else {
+                Nature::Passes
+            };
+        }
     }
 
     fn add_run(&mut self, dice: &mut Rng) {

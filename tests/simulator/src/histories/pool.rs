@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output, TestCase};
 use flotilla_pool::executor::{ExecutorEventKind, Judged, LeaseId, LeaseResult};
 
@@ -24,12 +25,20 @@ pub struct Execution {
     withdrawn: bool,
 }
 
+impl Execution {
+    fn exclusion(&self) -> Option<Exclusion> {
+        Exclusion::from_case(&self.case, 1, false)
+    }
+}
+
 #[derive(Default)]
 pub struct Pool {
     job: Option<Socket>,
     slots: usize,
     pub waiting: VecDeque<Execution>,
     pub running: Vec<Execution>,
+    /// The leases that have a permit from the daemon; `None` if they need none.
+    pub permits: Option<Vec<u64>>,
 }
 
 impl Pool {
@@ -138,10 +147,27 @@ impl Pool {
         self.fill(room);
     }
 
-    fn fill(&mut self, room: &mut Room) {
-        while self.running.len() < self.slots
-            && let Some(execution) = self.waiting.pop_front()
-        {
+    /// Returns the tests that have a thread, and hold a permit or wait for one.
+    pub fn permit_claims(&self) -> Vec<(u64, Exclusion)> {
+        let all = self.running.iter().chain(&self.waiting).take(self.slots);
+        all.filter_map(|execution| Some((execution.lease.0, execution.exclusion()?)))
+            .collect()
+    }
+
+    /// Takes the next test that can start. One that waits for its permit occupies a thread.
+    fn next_startable(&mut self) -> Option<Execution> {
+        let mut with_thread = self.waiting.iter().take(self.slots - self.running.len());
+        let position = with_thread.position(|execution| match &self.permits {
+            Some(permits) if execution.exclusion().is_some() => {
+                permits.contains(&execution.lease.0)
+            }
+            _ => true,
+        })?;
+        self.waiting.remove(position)
+    }
+
+    pub fn fill(&mut self, room: &mut Room) {
+        while let Some(execution) = self.next_startable() {
             let Execution {
                 lease,
                 test,

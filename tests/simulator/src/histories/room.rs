@@ -9,6 +9,7 @@ use flotilla_net::trust::identity::AddressBook;
 
 use super::ledger::Ledger;
 use super::network::{Endpoint, Listener};
+use super::office::Timing;
 use super::plan::{Lie, Micros, Plan, SECOND};
 use super::step::Step;
 
@@ -95,6 +96,8 @@ pub struct Room {
     /// All that were signed, so that only forged ones have to be verified.
     pub statements: Vec<SignedStatement>,
     pub tally: Tally,
+    /// The runs that have ended, by their numbers.
+    pub timings: BTreeMap<usize, Timing>,
     /// The number of steps that were planned.
     pub steps: u64,
     /// Sorted by time and number, the next one last: most steps are planned for very soon.
@@ -123,6 +126,7 @@ impl Room {
             processes: vec![Process::default()],
             endpoints: Vec::new(),
             statements: Vec::new(),
+            timings: BTreeMap::new(),
             tally: Tally::new(),
             steps: 0,
             agenda: Vec::new(),

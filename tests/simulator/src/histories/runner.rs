@@ -5,11 +5,13 @@ use std::num::NonZeroUsize;
 use std::time::{Duration, SystemTime};
 
 use flotilla_daemon::status;
+use flotilla_daemon::work::sharing;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::{Engine, WorkPacket};
+use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerUpdate, Place};
+use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerUpdate, Place, TestCase};
 use flotilla_net::link::{Admission, LinkId};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
@@ -24,7 +26,7 @@ use flotilla_scheduler::{self as scheduler, FailureLimit, Reruns, SchedulerOptio
 use super::audit::Audit;
 use super::daemon::{Daemon, stored_trust};
 use super::network::{exporter, reset};
-use super::plan::{KEYS, MILLI, SECOND, address, key, machine_at, pick};
+use super::plan::{KEYS, MILLI, Mode, SECOND, address, key, machine_at, pick};
 use super::pool::Pool;
 use super::room::{Pid, Room, effects};
 use super::step::{Socket, SocketEvent, Step};
@@ -61,6 +63,9 @@ pub struct Runner {
     /// The daemon that ran when the run began.
     daemon: Option<Pid>,
     known: KnownPeers,
+    /// The slots and permits that were last claimed from it.
+    claimed_slots: i16,
+    claimed_permits: Vec<(u64, Exclusion)>,
     /// The keys that peers of `--peer` may have.
     trusted: TrustedKeys,
     ticks: u64,
@@ -81,7 +86,10 @@ fn list(room: &mut Room, run: usize) {
         .clone()
         .map(|id| room.plan.test(CaseId(id)).entry())
         .collect();
-    let pause = pick(&mut room.dice, &[MILLI, MILLI, 400 * MILLI]);
+    let pause = match room.plan.mode {
+        Mode::Office => MILLI,
+        _ => pick(&mut room.dice, &[MILLI, MILLI, 400 * MILLI]),
+    };
     let found = entries
         .chunks(12)
         .map(|batch| scheduler::Input::Found(batch.to_vec()));
@@ -168,11 +176,16 @@ impl Runner {
             known: KnownPeers::new(&views),
             trusted,
             ticks: 0,
+            claimed_slots: 0,
+            claimed_permits: Vec::new(),
             audit: Audit::default(),
         };
         runner.audit.machines.push(room.here);
         runner.audit.trust_is(room, &runner.trusted);
-        runner.tell_daemon(room, Step::Claim(slots as i16));
+        runner.claim_slots(room, slots.into());
+        if room.plan.mode == Mode::Office && daemon.is_some() {
+            runner.pool.permits = Some(Vec::new());
+        }
         let credit = local_jobs.map_or(0, LocalPool::credit);
         room.post(Step::Scheduler(scheduler::Input::Joined {
             executor: LOCAL,
@@ -196,6 +209,38 @@ impl Runner {
         if let Some(pid) = self.daemon {
             room.at(room.time, pid, step);
         }
+    }
+
+    fn claim_slots(&mut self, room: &mut Room, slots: usize) {
+        let change = slots as i16 - self.claimed_slots;
+        if change != 0 {
+            self.claimed_slots += change;
+            self.tell_daemon(room, Step::Claim(change));
+        }
+    }
+
+    fn claim_permits(&mut self, room: &mut Room, tests: Vec<(u64, Exclusion)>) {
+        if self.pool.permits.is_some() && self.claimed_permits != tests {
+            self.claimed_permits.clone_from(&tests);
+            self.tell_daemon(
+                room,
+                Step::Sharing(sharing::Input::Local(self.local_link(), tests)),
+            );
+            room.after(MILLI, Step::AskPermits);
+        }
+    }
+
+    fn local_link(&self) -> LinkId {
+        LinkId::Accepted(self.run as u64)
+    }
+
+    fn ask_permits(&mut self, room: &mut Room, daemon: &Daemon) {
+        let granted = daemon.work.sharing.permits(self.local_link());
+        if granted.len() < self.claimed_permits.len() {
+            room.after(20 * MILLI, Step::AskPermits);
+        }
+        self.pool.permits = Some(granted);
+        self.pool.fill(room);
     }
 
     /// Takes a step. `daemon` is the one that runs on this machine now.
@@ -239,14 +284,23 @@ impl Runner {
                     self.ask(room, daemon);
                 }
             }
+            Step::AskPermits => self.ask_permits(room, daemon.expect("an office has no faults")),
             other => unreachable!("{other:?} in a runner"),
         }
+        if let Some(slots) = self.scheduler.local_slots_wanted() {
+            self.claim_slots(room, slots);
+        }
+        self.claim_permits(room, self.pool.permit_claims());
     }
 
     /// Stands for all regular timers. The scheduler's is slower than the real one, which keeps
     /// histories short.
     fn tick(&mut self, room: &mut Room) {
         self.ticks += 1;
+        if room.plan.mode == Mode::Office {
+            self.audit
+                .check_idleness(room, self.run, self.pool.running.len());
+        }
         if self.scheduler.wants_ticks() {
             self.scheduler(room, scheduler::Input::Tick);
         }
@@ -337,10 +391,9 @@ impl Runner {
                     self.audit.end(room, self.run, &end);
                     self.peers(room, peers::Input::End);
                     self.all_proxies(room, || proxy::Input::Stop);
-                    self.tell_daemon(
-                        room,
-                        Step::Claim(-(room.plan.runs[self.run].local_jobs as i16)),
-                    );
+                    self.claim_slots(room, 0);
+                    self.claim_permits(room, Vec::new());
+                    self.daemon = None;
                     room.post(Step::Exit);
                 }
                 _ => {}
@@ -466,8 +519,14 @@ impl Proxy {
                 }
                 Effect::Bases(_) => unreachable!("no packet has bases"),
                 Effect::Make(leases) => {
-                    let make =
-                        |lease: &Lease| (lease.id, Ok(Box::new(room.plan.test(lease.test).case())));
+                    let make = |lease: &Lease| {
+                        let case = TestCase {
+                            is_repeat: lease.is_repeat,
+                            earlier_attempts: lease.attempt - 1,
+                            ..room.plan.test(lease.test).case()
+                        };
+                        (lease.id, Ok(Box::new(case)))
+                    };
                     let made = leases.iter().map(make).collect();
                     room.post(Step::Proxy(executor, proxy::Input::Made(made)));
                 }
@@ -480,7 +539,7 @@ impl Proxy {
                         lacks: Vec::new(),
                         place,
                         credit,
-                        slots,
+                        slots: self.core.offered_slots(slots),
                         max_heavy: 1,
                     }));
                     tell(

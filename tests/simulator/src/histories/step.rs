@@ -69,6 +69,8 @@ pub enum Step {
     Claim(i16),
     Shutdown,
     // Of a runner.
+    /// Asks the daemon which tests have their permits.
+    AskPermits,
     Scheduler(scheduler::Input),
     Aggregator(AggregatorMsg),
     Peers(peers::Input),
@@ -198,7 +200,6 @@ fn executor_event(event: &ExecutorEventKind) -> Option<String> {
 
 fn work_message(message: &WorkMessage) -> String {
     let entry = |news: &LeaseUpdate| match news {
-        LeaseUpdate::Preparing(lease) => format!("{lease} prepares"),
         LeaseUpdate::Started { lease, .. } => format!("{lease} starts"),
         LeaseUpdate::Finished {
             lease,

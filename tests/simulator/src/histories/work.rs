@@ -18,7 +18,7 @@ use flotilla_pool::executor::{ExecutorEventKind, LeaseId};
 
 use super::audit::GRACE;
 use super::network::exporter;
-use super::plan::{Lie, MILLI, Micros, key};
+use super::plan::{Lie, MILLI, Micros, Mode, key};
 use super::pool::{Execution, NO_SPACE, Pool};
 use super::room::{Room, Timer, effects};
 use super::step::{Socket, SocketEvent, Step};
@@ -34,7 +34,7 @@ struct Job {
 
 pub struct WorkPort {
     pub queue: ClientQueue,
-    sharing: Sharing,
+    pub sharing: Sharing,
     jobs: BTreeMap<Socket, Job>,
     trusted: TrustedKeys,
     /// When a key last lost its trust.
@@ -45,6 +45,11 @@ pub struct WorkPort {
 fn socket(link: LinkId) -> Socket {
     let (LinkId::Accepted(number) | LinkId::Dialed(number)) = link;
     number as Socket
+}
+
+/// Whether jobs are confined so that their groups cannot conflict, as they are by default.
+fn has_network_namespaces(room: &Room) -> bool {
+    room.plan.mode == Mode::Office
 }
 
 fn lie(room: &Room) -> Option<Lie> {
@@ -72,10 +77,7 @@ fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
         (Some(Lie::Babbles), WorkMessage::Ready { credit }) => *credit = u32::MAX,
         (Some(Lie::Babbles), WorkMessage::Updates(all)) => {
             room.send(socket, SocketEvent::Work(WorkMessage::Updates(all.clone())));
-            for LeaseUpdate::Preparing(lease)
-            | LeaseUpdate::Started { lease, .. }
-            | LeaseUpdate::Finished { lease, .. } in all
-            {
+            for LeaseUpdate::Started { lease, .. } | LeaseUpdate::Finished { lease, .. } in all {
                 *lease += room.dice.u64(..2) << 32;
             }
         }
@@ -88,7 +90,7 @@ impl WorkPort {
     pub fn new(room: &Room, trusted: TrustedKeys) -> Self {
         let plan = &room.plan.machines[room.here];
         let queue = ClientQueue::new(plan.places);
-        let sharing = Sharing::new(plan.slots, false);
+        let sharing = Sharing::new(plan.slots, has_network_namespaces(room));
         Self {
             queue,
             sharing,
@@ -276,8 +278,9 @@ impl WorkPort {
                 .map(|running| &running.case)
         };
         let slots = room.plan.machines[here].slots;
+        let extra = usize::from(cases().any(|case| case.is_repeat));
         assert!(
-            cases().count() <= slots.into(),
+            cases().count() <= usize::from(slots) + extra,
             "capacity: m{here} runs more than {slots} tests"
         );
         assert!(
@@ -285,7 +288,8 @@ impl WorkPort {
             "capacity: m{here} runs two HEAVY tests"
         );
         assert!(
-            cases().filter(|case| case.group.is_some()).count() <= 1,
+            has_network_namespaces(room)
+                || cases().filter(|case| case.group.is_some()).count() <= 1,
             "capacity: m{here} runs two of a group"
         );
     }

@@ -12,6 +12,7 @@ use flotilla_scheduler as scheduler;
 use super::audit::ENDINGS;
 use super::daemon::Daemon;
 use super::network::reset;
+use super::office::Timing;
 use super::plan::{Fault, FaultKind, KEYS, Micros, Mode, Plan, SECOND, key};
 use super::room::{Pid, Process, Room, Tally, WORLD};
 use super::runner::Runner;
@@ -104,7 +105,7 @@ impl World {
     }
 
     /// Runs the history to its end. Panics at the first violation.
-    pub fn run(mut self) -> Tally {
+    pub fn run(mut self) -> (Tally, BTreeMap<usize, Timing>) {
         loop {
             let step = self.room.next_step();
             assert!(
@@ -122,6 +123,7 @@ impl World {
         }
         let Room {
             mut tally,
+            timings,
             plan,
             steps,
             time,
@@ -134,7 +136,7 @@ impl World {
         );
         tally.insert(("totals", "steps"), steps);
         tally.insert(("totals", "simulated seconds"), time / SECOND);
-        tally
+        (tally, timings)
     }
 
     fn show(&mut self, step: &Step) {
@@ -180,8 +182,8 @@ impl World {
                     room.enter(daemon.pid);
                     daemon.step(room, Step::Trust(trust::Input::Tick));
                 }
-                self.runners
-                    .insert(run, Runner::start(room, run, daemon.as_ref()));
+                let daemon = daemon.as_ref().filter(|_| room.plan.has_network);
+                self.runners.insert(run, Runner::start(room, run, daemon));
                 if room.plan.mode == Mode::Safety {
                     room.at(PATIENCE, room.pid, interrupt());
                 }

@@ -17,7 +17,6 @@ use actix::Message;
 use flotilla_messages::inputs::{DifferencePiece, Digest, Pack};
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobStage, TestTally};
-use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
     LeaseUpdate, MAX_UPDATE_BYTES, MAX_UPDATE_DELAY, MAX_UPDATES_PER_BATCH, MAX_WANTED,
     RemoteEnding, RemoteLease, Share, WorkMessage,
@@ -29,7 +28,7 @@ use flotilla_pool::executor::LeaseResult;
 use super::admission::{AdmissionPolicy, admit, check_case};
 use super::credit::CreditEstimator;
 use super::settings::ClientTimeouts;
-use super::sharing::{Allotment, Demand};
+use super::sharing::{Allotment, Demand, Needs};
 
 /// The maximum number of rounds of scanning for missing blobs and receiving them. A tree has at
 /// most 64 levels, and damaged blobs are requested again.
@@ -61,8 +60,6 @@ pub enum Input {
     Broken(String),
     /// The job process died while it had tests, for this reason.
     JobDied(String),
-    /// The test of this lease waits for its setup command or service.
-    Preparing(u64),
     /// A test's process is about to start.
     Started {
         /// The lease's number, as assigned by the client.
@@ -314,8 +311,9 @@ impl Session {
             }
             (Input::Prepared, SessionState::Preparing) => {
                 self.state = SessionState::Working;
+                // The first credit waits for the share that answers this. Otherwise the client would
+                // send tests to a full machine.
                 effects.push(Effect::Demand(Demand::Ready(self.test_count)));
-                self.send_credit(0, effects);
             }
             (Input::Lacking, SessionState::Preparing) => self.scan(effects),
             (Input::Broken(reason), _) => {
@@ -341,9 +339,6 @@ impl Session {
             (Input::Drain(on), _) => self.drain(on, effects),
             (Input::Reclaimed { lease, case }, _) => self.reclaimed(now, lease, *case, effects),
             (Input::Time, _) => self.time(now, effects),
-            (Input::Preparing(lease), SessionState::Working) => {
-                self.enqueue_update(now, LeaseUpdate::Preparing(lease), 0, effects);
-            }
             (Input::Started { lease, name }, SessionState::Working) => {
                 self.started(now, lease, name, effects);
             }
@@ -507,7 +502,7 @@ impl Session {
                 Ok(()) => {
                     effects.push(Effect::Demand(Demand::Waits(
                         number,
-                        Exclusion::from_case(&lease.case, self.max_heavy, false),
+                        Needs::of(&lease.case, self.max_heavy),
                     )));
                     self.queue.push_back(lease);
                 }
@@ -563,9 +558,11 @@ impl Session {
             Allotment::Reclaim => effects.push(Effect::Reclaim),
             Allotment::Share(share) => {
                 if mem::replace(&mut self.share, share) != share {
-                    self.send_credit(0, effects);
+                    // The client may take back the tests that it believes to be waiting.
+                    self.flush(effects);
                     effects.push(Effect::Send(WorkMessage::Share(share)));
                 }
+                self.send_credit(0, effects);
             }
         }
     }
@@ -724,7 +721,9 @@ impl Session {
     /// Limits how long an idle client may keep other clients or a drain waiting.
     fn watch_idleness(&mut self, now: Instant) {
         if self.state == SessionState::Working {
-            let idle = self.out.is_empty() && (self.others_waiting || self.draining);
+            // Without slots, a client is not idle by choice, and the next one would fare no better.
+            let is_in_the_way = self.others_waiting && self.slots() > 0;
+            let idle = self.out.is_empty() && (is_in_the_way || self.draining);
             self.until = if idle {
                 self.until.or(Some(now + self.timeouts.idle))
             } else {

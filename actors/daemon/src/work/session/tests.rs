@@ -131,7 +131,7 @@ fn news(effects: &[Effect]) -> Vec<LeaseUpdate> {
 fn ended(effects: &[Effect]) -> Vec<(u64, RemoteEnding)> {
     let ends = news(effects).into_iter().filter_map(|news| match news {
         LeaseUpdate::Finished { lease, ending, .. } => Some((lease, ending)),
-        LeaseUpdate::Preparing(_) | LeaseUpdate::Started { .. } => None,
+        LeaseUpdate::Started { .. } => None,
     });
     ends.collect()
 }
@@ -411,13 +411,14 @@ fn a_large_output_goes_by_itself_and_an_expected_one_stays_behind() {
 fn claimed_slots_hold_leases_back() {
     let mut bench = Bench::working();
     let ready = |credit| Effect::Send(WorkMessage::Ready { credit });
-    assert_eq!(bench.claim(1)[0], ready(9));
+    assert_eq!(bench.claim(1)[1], ready(9));
     // The client assigned these before it received the lower credit.
     assert_eq!(run(&bench.input(assign(0..10))), [0]);
     assert_eq!(run(&bench.input(passed(0))), [1]);
-    assert_eq!(bench.claim(2), [], "one slot is left in any case");
+    bench.claim(2);
+    assert!(run(&bench.input(passed(1))).is_empty());
     let effects = bench.claim(0);
-    assert_eq!(effects[0], ready(10));
+    assert!(effects.contains(&ready(10)));
     assert_eq!(run(&effects), Vec::from_iter(2..10));
 }
 
@@ -649,7 +650,7 @@ impl Witness {
                     prop_assert!((1..=MAX_UPDATES_PER_BATCH).contains(&news.len()));
                     for news in news {
                         match news {
-                            LeaseUpdate::Preparing(lease) | LeaseUpdate::Started { lease, .. } => {
+                            LeaseUpdate::Started { lease, .. } => {
                                 prop_assert!(self.out.contains(lease));
                             }
                             LeaseUpdate::Finished { lease, .. } => {
@@ -757,7 +758,8 @@ proptest! {
             prop_assert_eq!(bench.core.is_over(), witness.over);
         }
         if !witness.over {
-            // Once the pool has finished its leases, everything is answered.
+            // Once the owner has left and the pool has finished its leases, everything is answered.
+            witness.see(&bench.claim(0))?;
             while let Some((&lease, _)) = witness.pool.first_key_value() {
                 witness.pool.remove(&lease);
                 let effects = bench.input(passed(lease));

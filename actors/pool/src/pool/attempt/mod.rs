@@ -78,8 +78,8 @@ impl<'a> Attempt<'a> {
         }
         if let Some(command) = &case.setup {
             let commands = &self.control.setup_commands;
-            // A withdrawal may have been sent before the event above arrived. It must not kill the
-            // command, whose next run could mistake half-written files for finished ones.
+            // A withdrawal must not kill the command, whose next run could mistake half-written
+            // files for finished ones.
             let result = self.control.defer_withdrawal(self.lease, || {
                 commands.get_or_run(command, || self.run_setup_command(command))
             });
@@ -108,7 +108,11 @@ impl<'a> Attempt<'a> {
     /// afterwards.
     fn run_with_service(&mut self, case: TestCase, service: &Service) -> LeaseResult {
         let services = &self.control.services;
-        let access = match services.ensure_started(service, self.setup(), self.switch) {
+        // Later tests need the service, even if this one moves to another machine meanwhile.
+        let started = self.control.defer_withdrawal(self.lease, || {
+            services.ensure_started(service, self.setup(), self.switch)
+        });
+        let access = match started {
             Some(Ok(access)) => access,
             Some(Err(error)) => return self.executor_error(error.to_string()),
             None => return LeaseResult::Withdrawn,

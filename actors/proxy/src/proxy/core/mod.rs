@@ -319,6 +319,13 @@ impl ProxyCore {
         }
     }
 
+    /// Returns how many of the peer's `total` slots its owner leaves to clients.
+    pub fn offered_slots(&self, total: usize) -> usize {
+        self.share
+            .current
+            .map_or(total.max(1), |share| share.slots.into())
+    }
+
     /// Whether the proxy has ended.
     pub fn is_over(&self) -> bool {
         matches!(self.state, ProxyState::Stopped | ProxyState::Failed)
@@ -338,6 +345,7 @@ impl ProxyCore {
             ProxyState::Queued if self.reported_draining => Awaited::Drain,
             ProxyState::Queued if self.reported_busy => Awaited::Turn,
             ProxyState::Queued | ProxyState::Preparing => Awaited::Ready,
+            ProxyState::Serving if self.share.is_empty() => Awaited::Owner,
             ProxyState::Serving if has_tests && self.share.is_partial() => Awaited::Slot,
             ProxyState::Serving if has_tests => Awaited::Result,
             ProxyState::Serving if !self.has_credit => Awaited::Ready,
@@ -372,7 +380,14 @@ impl ProxyCore {
             // The queue position changes as other clients connect and leave, so only the first one
             // is reported.
             (WorkMessage::Queue { .. }, _) => {}
-            (WorkMessage::Share(share), ProxyState::Serving) => self.share.set(share, effects),
+            (WorkMessage::Share(share), ProxyState::Preparing) => self.share.set(share),
+            (WorkMessage::Share(share), ProxyState::Serving) => {
+                effects.push(Effect::ToScheduler(ExecutorEventKind::Slots(
+                    share.slots.into(),
+                )));
+                self.share.set(share);
+                self.share.report_if_due(effects);
+            }
             (WorkMessage::Draining, _) => {
                 if !self.reported_draining {
                     self.reported_draining = true;
@@ -403,6 +418,7 @@ impl ProxyCore {
                 effects.push(Effect::Join {
                     credit: bounded(credit),
                 });
+                self.share.report_if_due(effects);
             }
             (WorkMessage::Ready { credit }, ProxyState::Serving) => {
                 self.has_credit = credit > 0;
@@ -435,14 +451,6 @@ impl ProxyCore {
 
     fn on_lease_update(&mut self, update: LeaseUpdate, effects: &mut Vec<Effect>) {
         match update {
-            LeaseUpdate::Preparing(lease) => match self.leases.get(&LeaseId(lease)) {
-                Some(LeaseState::Sent { .. }) => {
-                    effects.push(Effect::ToScheduler(ExecutorEventKind::Preparing(LeaseId(
-                        lease,
-                    ))));
-                }
-                _ => self.count_stray_update(effects),
-            },
             LeaseUpdate::Started { lease, .. } => match self.leases.get(&LeaseId(lease)) {
                 // Take the name from our copy of the case, so that a peer cannot inject text into
                 // the display.
@@ -777,10 +785,14 @@ impl KnownShare {
         self.current.is_some()
     }
 
+    /// Whether the peer's owner is using all of its slots.
+    fn is_empty(&self) -> bool {
+        self.current.is_some_and(|share| share.slots == 0)
+    }
+
     /// Records the share that the peer reported.
-    fn set(&mut self, share: Share, effects: &mut Vec<Effect>) {
+    fn set(&mut self, share: Share) {
         self.current = (share.clients > 1 || share.local_run).then_some(share);
-        self.report_if_due(effects);
     }
 
     fn tick(&mut self, effects: &mut Vec<Effect>) {
@@ -805,6 +817,9 @@ impl KnownShare {
         else {
             return "is no longer shared".into();
         };
+        if slots == 0 {
+            return "is busy with a local run: this run can use it once a job slot is free".into();
+        }
         let with = if local_run { " with a local run" } else { "" };
         let part = if clients > 1 {
             format!("1/{clients} of ")

@@ -28,6 +28,7 @@ fn lease(id: u64) -> Lease {
         attempt: 1,
         urgent: false,
         alone: false,
+        is_repeat: false,
         retires_engines: false,
     }
 }
@@ -161,7 +162,7 @@ fn a_shared_peer_has_more_time_but_not_for_ever_and_cannot_flood_the_terminal() 
     bench.give(1);
     let told = bench.say(share(2));
     assert!(
-        matches!(told, [Effect::Notice(text)] if text == "is shared: this run has 1/2 of 4 job slots")
+        matches!(told, [_, Effect::Notice(text)] if text == "is shared: this run has 1/2 of 4 job slots")
     );
     assert_eq!(
         bench.lasts(|bench, second| {
@@ -177,6 +178,22 @@ fn a_shared_peer_has_more_time_but_not_for_ever_and_cannot_flood_the_terminal() 
             .count()
             <= 33
     );
+}
+
+#[test]
+fn a_full_peer_is_waited_for_as_long_as_a_busy_one() {
+    let mut bench = Bench::serving();
+    let told = bench.say(WorkMessage::Share(flotilla_messages::port::work::Share {
+        clients: 1,
+        slots: 0,
+        local_run: true,
+    }));
+    assert!(matches!(
+        told,
+        [Effect::ToScheduler(ExecutorEventKind::Slots(0)), Effect::Notice(text)]
+            if text.starts_with("is busy with a local run")
+    ));
+    assert_eq!(bench.lasts(|_, _| {}), Some(300));
 }
 
 #[test]

@@ -194,7 +194,7 @@ impl Run {
             lacks: Vec::new(),
             place,
             credit,
-            slots: credit,
+            slots: (credit / 3).max(1),
             max_heavy: 1,
         })
     }

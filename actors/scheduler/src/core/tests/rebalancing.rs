@@ -16,32 +16,74 @@ fn a_test_that_has_started_is_never_copied_or_moved() {
     }
 }
 
-/// Regression: two idle machines killed each other's setup forever.
 #[test]
-fn a_test_whose_setup_is_running_is_not_moved() {
+fn a_test_whose_setup_is_running_here_is_not_moved() {
+    let mut run = Run::new();
+    run.join(HERE, 3);
+    run.find_last(plain([1]));
+    run.report(HERE, ExecutorEventKind::Preparing(LeaseId(1)));
+    run.join(BOB, 3);
+    assert_eq!(run.wait(1000), []);
+}
+
+#[test]
+fn an_idle_local_slot_takes_a_test_back_after_a_round_trip() {
+    let mut run = Run::new();
+    run.join(BOB, 3);
+    run.find_last(plain([1]));
+    run.join(HERE, 3);
+    assert_eq!(run.at(200).tick(), []);
+    assert_eq!(run.core.local_slots_wanted(), Some(0));
+    assert_eq!(run.at(300).tick().given(), [(HERE, 1, 1)]);
+    assert_eq!(run.core.local_slots_wanted(), Some(1));
+}
+
+#[test]
+fn a_heavy_test_is_taken_back_before_this_machine_runs_out_of_tests() {
+    let mut run = Run::new();
+    run.join(BOB, 1);
+    let mut heavy = plain([1]);
+    heavy[0].heavy = true;
+    run.find(heavy);
+    run.join(HERE, 3);
+    run.find_last(plain(2..20));
+    run.start(HERE, 2);
+    assert_eq!(
+        run.at(1000).end(HERE, 2, Outcome::Pass).given(),
+        [(HERE, 1, 1)]
+    );
+}
+
+#[test]
+fn a_full_peer_gets_no_tests_until_it_has_a_slot() {
     let mut run = Run::new();
     run.join(BOB, 3);
     run.find_last(plain([1]));
     assert_eq!(
-        run.report(BOB, ExecutorEventKind::Preparing(LeaseId(1))),
-        []
+        run.report(BOB, ExecutorEventKind::Slots(0)),
+        [withdrawal(BOB, &[1])]
     );
-    run.join(HERE, 3);
+    assert_eq!(run.answer(BOB, 1, LeaseResult::Withdrawn), []);
     assert_eq!(run.wait(1000), []);
-    assert_eq!(run.report(BOB, ExecutorEventKind::Suspected), []);
+    assert_eq!(
+        run.report(BOB, ExecutorEventKind::Slots(1)).given(),
+        [(BOB, 1, 1)]
+    );
 }
 
 #[test]
-fn a_peer_may_finish_a_setup_before_it_hands_back_a_test_of_a_group() {
+fn a_full_peer_repeats_its_failure() {
     let mut run = Run::new();
     run.join(BOB, 3);
-    run.find_last(grouped([1]));
+    run.find_last(plain([1]));
+    run.start(BOB, 1);
     run.join(HERE, 3);
-    assert_eq!(run.wait(11), [withdrawal(BOB, &[1])]);
-    run.report(BOB, ExecutorEventKind::Preparing(LeaseId(1)));
-    for _ in 0..60 {
-        assert_eq!(run.wait(1), []);
-    }
+    run.report(BOB, ExecutorEventKind::Slots(0));
+    assert_eq!(run.end(BOB, 1, Outcome::Fail).given(), [(HERE, 1, 2)]);
+    let effects = run.end(HERE, 2, Outcome::Pass);
+    assert!(
+        matches!(&effects[..], [.., Effect::Assign { executor: BOB, leases }] if leases[0].is_repeat)
+    );
 }
 
 #[test]
@@ -49,9 +91,9 @@ fn a_test_that_does_not_start_moves_to_an_idle_executor() {
     let mut run = Run::new();
     run.join(BOB, 3);
     run.find_last(plain([1]));
-    run.join(HERE, 3);
+    run.join(ADA, 3);
     assert_eq!(run.wait(5), []);
-    assert_eq!(run.wait(6).given(), [(HERE, 1, 1)]);
+    assert_eq!(run.wait(6).given(), [(ADA, 1, 1)]);
 }
 
 #[test]
@@ -126,7 +168,7 @@ fn a_peer_that_does_not_return_a_late_test_of_a_group_is_given_up() {
     run.end(BOB, 1, Outcome::Pass);
     run.find_last(grouped([2]));
     run.join(HERE, 3);
-    assert_eq!(run.at(500).tick(), []);
+    assert_eq!(run.at(200).tick(), []);
     assert_eq!(run.at(60_000).tick(), [withdrawal(BOB, &[2])]);
     // Regression: the time in which the run was paused counted against the peer.
     for second in 600..613 {

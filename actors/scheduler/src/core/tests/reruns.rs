@@ -278,6 +278,7 @@ fn with_serial_tests(credits: &[usize], isolates: bool, tests: &[Vec<Entry>]) ->
     run.starts_at_once = true;
     for (executor, &credit) in [HERE, ADA].into_iter().zip(credits) {
         run.join(executor, credit);
+        run.report(executor, ExecutorEventKind::Slots(credit));
     }
     if isolates {
         run.report(HERE, ExecutorEventKind::IsolatesSerial);

@@ -855,6 +855,7 @@ impl From<TestCase> for CaseForm {
             source,
             reason_patterns: _,
             earlier_attempts: _,
+            is_repeat: _,
             retires_engines: _,
             records_local_failures: _,
             serial,

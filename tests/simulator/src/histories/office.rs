@@ -1,0 +1,28 @@
+//! Checks the promise of `docs/design/sharing.md`: other owners hardly slow a run down.
+
+use std::collections::BTreeMap;
+
+use super::plan::{Micros, Mode, Plan, SECOND};
+use super::world::World;
+
+/// How long a run took.
+#[derive(Clone, Copy, Debug)]
+pub struct Timing {
+    pub took: Micros,
+    /// The longest that all attempts of one test took, among the tests that a peer started.
+    pub longest_on_peer: Micros,
+}
+
+/// Plays the runs of a seed again with `--no-network`, and compares their times.
+pub fn check_promise(seed: u64, timings: &BTreeMap<usize, Timing>) {
+    let mut plan = Plan::new(seed, Mode::Office);
+    plan.has_network = false;
+    let (_, local_timings) = World::new(plan, false).run();
+    for (run, shared) in timings {
+        let local = local_timings[run].took;
+        assert!(
+            shared.took <= local + local / 10 + SECOND + shared.longest_on_peer,
+            "office: run{run} takes {local} µs with --no-network, but has {shared:?}"
+        );
+    }
+}
