@@ -565,3 +565,18 @@ async fn the_session_of_a_job_has_a_lower_priority() {
     );
     cluster.end().await;
 }
+
+#[actix_rt::test]
+async fn a_test_whose_workspace_was_deleted_has_no_verdict() {
+    let cluster = peer_of(1).await;
+    let mut client = connect(&cluster, 1).await;
+    client.ready(&Files::new(&[("passes", "true")])).await;
+    std::fs::remove_dir_all(workspace(&cluster, 1)).unwrap();
+    client.say(WorkMessage::Assign(vec![lease(1, "passes")]));
+    let reason = "its workspace was deleted".into();
+    assert_eq!(
+        client.endings(1).await[&1],
+        RemoteEnding::ExecutorError { reason }
+    );
+    cluster.end().await;
+}

@@ -112,7 +112,7 @@ pub(super) fn expiry_warning(
 ) -> String {
     let dependents = Vec::from_iter(statement.dependents.iter().map(|key| label(*key, from)));
     format!(
-        "trust through {} expires on {}: bring that machine back online, or use `peerd pair` with {}",
+        "trust through {} expires on {}: bring that machine back online, or pair with {} (run `peerd pair NAME` here, and `peerd pair` there)",
         label(issuer, from),
         date(statement.expires),
         dependents.join(", ")

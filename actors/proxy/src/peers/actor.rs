@@ -152,6 +152,7 @@ impl Peers {
         Self {
             dialler: dialler(&options),
             limits: PeerLimits {
+                is_needed: local_share != LocalShare::All,
                 output_cap: packet.exec.output_cap,
                 timeout: options.timeout,
                 debugger_time: if packet.exec.stacks > 0 {

@@ -97,7 +97,7 @@ impl StallWatch {
         self.shared |= matches!(awaited, Awaited::Slot | Awaited::Owner);
         let (factor, what) = match awaited {
             Awaited::Turn => (QUEUE_FACTOR, "was still busy with other clients after"),
-            Awaited::Owner => (QUEUE_FACTOR, "was still busy with a local run after"),
+            Awaited::Owner => (QUEUE_FACTOR, "was still busy with its owner's run after"),
             Awaited::Drain => (QUEUE_FACTOR, "was still draining after"),
             Awaited::Ready => (1, "was not ready for tests after"),
             Awaited::Result | Awaited::Slot => (

@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -45,7 +46,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         && let Some(dir) = setup.confinement.write.first().cloned()
     {
         review = Some(Arc::new(move |_, result| {
-            blame_full_disk(result, &dir, limits.free_disk);
+            blame_disk(result, &dir, limits.free_disk);
         }));
     }
     let root = ReadRoot::restricted(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB);
@@ -80,17 +81,23 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
     })
 }
 
-/// Replaces an unexpected result with an executor error if the disk is full. The supervisor also
-/// terminates such a job, but not immediately.
-fn blame_full_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
-    if result.as_expected() == Some(false)
-        && let Some(disk) = DiskSpace::measure(dir, keep_free)
+/// Replaces an unexpected result with an executor error if the workspace in `dir` was deleted, or its
+/// disk is full. The supervisor also terminates a job on a full disk, but not immediately.
+fn blame_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
+    if result.as_expected() != Some(false) {
+        return;
+    }
+    // A confined job still has the deleted directory mounted.
+    let reason = if !std::fs::metadata(dir).is_ok_and(|found| found.nlink() > 0) {
+        "its workspace was deleted".to_owned()
+    } else if let Some(disk) = DiskSpace::measure(dir, keep_free)
         && disk.free < disk.floor.max(1)
     {
-        *result = LeaseResult::ExecutorError {
-            reason: LimitExceeded::FreeDisk(disk.floor.max(1)).to_string(),
-        };
-    }
+        LimitExceeded::FreeDisk(disk.floor.max(1)).to_string()
+    } else {
+        return;
+    };
+    *result = LeaseResult::ExecutorError { reason };
 }
 
 /// Executes orders until the pipe closes. Blocks.

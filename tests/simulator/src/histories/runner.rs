@@ -39,6 +39,7 @@ const LIMITS: PeerLimits = PeerLimits {
     output_cap: flotilla_messages::ExecSettings::DEFAULT_OUTPUT_CAP,
     timeout: Duration::from_secs(30),
     debugger_time: Duration::ZERO,
+    is_needed: true,
 };
 /// More blobs than a history can damage.
 const BLOBS: usize = 10;

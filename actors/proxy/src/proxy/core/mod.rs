@@ -55,6 +55,8 @@ pub struct PeerLimits {
     pub timeout: Duration,
     /// The time that a failed test may spend in a debugger before its result is sent.
     pub debugger_time: Duration,
+    /// Whether the run depends on peers. Otherwise a peer's owner may keep it busy for any time.
+    pub is_needed: bool,
 }
 
 /// The inputs of a proxy.
@@ -236,6 +238,8 @@ pub struct ProxyCore {
     stray_updates: usize,
     output_cap: usize,
     stall: StallWatch,
+    /// See [`PeerLimits::is_needed`].
+    is_needed: bool,
     /// Whether the peer currently accepts tests.
     has_credit: bool,
     /// Whether the peer has sent a result.
@@ -254,6 +258,7 @@ impl ProxyCore {
             port,
             blob_requests_left,
             output_cap: limits.output_cap,
+            is_needed: limits.is_needed,
             stall: StallWatch::new(limits.timeout, limits.debugger_time),
             ..Self::default()
         }
@@ -345,7 +350,7 @@ impl ProxyCore {
             ProxyState::Queued if self.reported_draining => Awaited::Drain,
             ProxyState::Queued if self.reported_busy => Awaited::Turn,
             ProxyState::Queued | ProxyState::Preparing => Awaited::Ready,
-            ProxyState::Serving if self.share.is_empty() => Awaited::Owner,
+            ProxyState::Serving if self.share.is_empty() && self.is_needed => Awaited::Owner,
             ProxyState::Serving if has_tests && self.share.is_partial() => Awaited::Slot,
             ProxyState::Serving if has_tests => Awaited::Result,
             ProxyState::Serving if !self.has_credit => Awaited::Ready,
@@ -791,7 +796,11 @@ impl KnownShare {
     }
 
     /// Records the share that the peer reported.
-    fn set(&mut self, share: Share) {
+    fn set(&mut self, mut share: Share) {
+        if share.slots == 0 {
+            // The number of clients makes no difference then, and should not repeat the notice.
+            share.clients = 1;
+        }
         self.current = (share.clients > 1 || share.local_run).then_some(share);
     }
 
@@ -818,7 +827,7 @@ impl KnownShare {
             return "is no longer shared".into();
         };
         if slots == 0 {
-            return "is busy with a local run: this run can use it once a job slot is free".into();
+            return "is busy with its owner's run: waiting for a free job slot there".into();
         }
         let with = if local_run { " with a local run" } else { "" };
         let part = if clients > 1 {

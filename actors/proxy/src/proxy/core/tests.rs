@@ -19,6 +19,7 @@ const LIMITS: PeerLimits = PeerLimits {
     output_cap: 100,
     timeout: Duration::from_secs(10),
     debugger_time: Duration::ZERO,
+    is_needed: true,
 };
 
 fn lease(id: u64) -> Lease {
@@ -191,7 +192,7 @@ fn a_full_peer_is_waited_for_as_long_as_a_busy_one() {
     assert!(matches!(
         told,
         [Effect::ToScheduler(ExecutorEventKind::Slots(0)), Effect::Notice(text)]
-            if text.starts_with("is busy with a local run")
+            if text.starts_with("is busy with its owner")
     ));
     assert_eq!(bench.lasts(|_, _| {}), Some(300));
 }
