@@ -7,6 +7,7 @@
 //! The encoding is the signer's Ed25519 public key (32 bytes), the signature (64 bytes), and then
 //! the body: a CBOR-encoded [`WorkPacket`]. The signature covers the domain and the exact body.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fmt;
 use std::path::Path;
@@ -52,8 +53,8 @@ pub struct WorkPacket {
     /// Variables of the client's environment that tests see: LANG, LC_*, TZ, *SAN_OPTIONS,
     /// *_SYMBOLIZER_PATH, and those requested by name. At most [`MAX_VARIABLES`].
     pub env: Vec<(String, String)>,
-    /// The time zone in `TZ`, if the client reads it from its database. The peer must have it too.
-    pub time_zone: Option<String>,
+    /// What else tests inherit on the client.
+    pub conditions: Conditions,
     /// Whether the peer may answer with [`WantAll`](crate::port::work::WorkMessage::WantAll).
     pub offers_all: bool,
     /// The blobs that the client can use as bases for differences. A peer only considers the first
@@ -64,6 +65,19 @@ pub struct WorkPacket {
     pub tests: u64,
     /// When the packet was made, in seconds since 1970; informational.
     pub issued: u64,
+}
+
+/// The settings and system data that tests have on the client, and should have on a peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Conditions {
+    /// The umask, if it is known.
+    pub umask: Option<u32>,
+    /// The soft stack limit in bytes, if it is known. `u64::MAX` means unlimited.
+    pub stack_limit: Option<u64>,
+    /// The zones in `TZ` that the client reads from its database. The peer must have them too.
+    pub time_zones: BTreeSet<String>,
+    /// The locales in the environment that the client has installed.
+    pub locales: BTreeSet<String>,
 }
 
 /// The engine that runs the tests.
@@ -85,6 +99,11 @@ pub struct Native {
     pub arch: String,
     /// The versions that they require of libraries that are not sent with them.
     pub versions: Vec<Version>,
+    /// The paths of their dynamic loaders, each with the name of a program that needs it.
+    pub loaders: BTreeMap<String, String>,
+    /// The system libraries that they link, each with the name of the file that it resolves to on
+    /// the client, such as `libz.so.1` and `libz.so.1.2.13`.
+    pub system_libraries: BTreeMap<String, String>,
     /// The x86-64 microarchitecture level that they require (2 for x86-64-v2), or 0 for none.
     pub level: u8,
     /// Commands that must succeed before the first lease. Each program is a path relative to the
@@ -108,6 +127,19 @@ pub struct ProjectPath {
     pub before: Vec<String>,
     /// The directories that are searched after them.
     pub after: Vec<String>,
+    /// The programs in these directories that a name resolves to on the client, by their paths.
+    pub programs: BTreeMap<String, Portability>,
+}
+
+/// Whether a program may work on another machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Portability {
+    /// It may, provided that it was sent or that a setup creates it.
+    Portable,
+    /// It is a script that contains the project's path on the client.
+    HasAbsolutePath,
+    /// It would not load the same libraries as on the client.
+    LacksLibraries,
 }
 
 impl ProjectPath {
@@ -124,6 +156,8 @@ pub struct Version {
     pub library: String,
     /// The version, such as `GLIBC_2.38`.
     pub name: String,
+    /// The file name of the program or library that requires it.
+    pub needed_by: String,
 }
 
 /// A directory that is outside the root on the client.
@@ -209,6 +243,8 @@ impl Native {
             os: std::env::consts::OS.into(),
             arch: std::env::consts::ARCH.into(),
             versions: Vec::new(),
+            loaders: BTreeMap::new(),
+            system_libraries: BTreeMap::new(),
             level: 0,
             probes: Vec::new(),
             fingerprints: Vec::new(),
@@ -229,6 +265,8 @@ impl Native {
         let longest_command = self.commands().map(Vec::len).max().unwrap_or(0);
         [
             self.versions.len(),
+            self.loaders.len(),
+            self.system_libraries.len(),
             self.commands().count(),
             self.libraries.len(),
             self.elsewhere.len(),
@@ -302,7 +340,7 @@ impl WorkPacket {
             engine,
             exec: ExecSettings::default(),
             env: Vec::new(),
-            time_zone: None,
+            conditions: Conditions::default(),
             offers_all: false,
             bases: Vec::new(),
             tests: 0,
@@ -385,7 +423,7 @@ mod tests {
 
     fn packet() -> WorkPacket {
         WorkPacket {
-            time_zone: Some("Europe/Rome".into()),
+            conditions: Conditions::default(),
             bases: Vec::new(),
             offers_all: false,
             recipient: Fingerprint([7; 32]),
@@ -396,6 +434,7 @@ mod tests {
                 versions: vec![Version {
                     library: "libc.so.6".into(),
                     name: "GLIBC_2.38".into(),
+                    needed_by: "d8".into(),
                 }],
                 level: 2,
                 probes: vec![vec!["out/d8".into(), "--version".into()]],
@@ -467,6 +506,7 @@ mod tests {
         let version = Version {
             library: "libc.so.6".into(),
             name: "GLIBC_2.38".into(),
+            needed_by: "d8".into(),
         };
         let words = vec![String::new(); MAX_NEEDS + 1];
         for native in [

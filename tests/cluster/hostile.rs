@@ -108,6 +108,7 @@ async fn a_client_whose_platform_differs_is_refused_before_any_blob_moves() {
     let version = Version {
         library: "libc.so.6".into(),
         name: "GLIBC_2.999".into(),
+        needed_by: "d8".into(),
     };
     let said = answer(
         &cluster,
@@ -119,7 +120,7 @@ async fn a_client_whose_platform_differs_is_refused_before_any_blob_moves() {
     .await;
     if cfg!(target_env = "gnu") {
         assert!(
-            refusal(&said).starts_with("the engine needs GLIBC_2.999, but the peer has GLIBC_"),
+            refusal(&said).starts_with("d8 needs GLIBC_2.999, but the peer has GLIBC_"),
             "{said:?}"
         );
     }

@@ -121,6 +121,7 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
             selection,
         )],
         stat_cache_file: home.path().join("data/inputs"),
+        conditions: Default::default(),
         bases_dir: Some(home.path().join("bases")),
         env: vec![
             ("LANG".into(), "C".into()),

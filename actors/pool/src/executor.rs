@@ -187,7 +187,7 @@ pub enum LeaseResult {
         /// The reason, for display.
         reason: String,
     },
-    /// No verdict: the test needs a file that cannot be sent to peers. This is not held against the
+    /// No verdict: the test needs a file or a program that peers don't get. This is not held against the
     /// executor.
     Unsent {
         /// The reason, for display.
@@ -239,6 +239,7 @@ impl LeaseResult {
             })),
             RemoteEnding::Withdrawn => Self::Withdrawn,
             RemoteEnding::ExecutorError { reason } => Self::ExecutorError { reason },
+            RemoteEnding::Unsent { reason } => Self::Unsent { reason },
         }
     }
 
@@ -262,9 +263,8 @@ impl LeaseResult {
                 reason: failed.reason,
             },
             Self::Withdrawn => RemoteEnding::Withdrawn,
-            Self::ExecutorError { reason } | Self::Unsent { reason } => {
-                RemoteEnding::ExecutorError { reason }
-            }
+            Self::Unsent { reason } => RemoteEnding::Unsent { reason },
+            Self::ExecutorError { reason } => RemoteEnding::ExecutorError { reason },
         }
     }
 

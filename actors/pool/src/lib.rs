@@ -17,3 +17,4 @@ pub mod environment;
 pub mod executor;
 pub mod listing;
 pub mod pool;
+pub mod unsent;

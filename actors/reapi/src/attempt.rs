@@ -55,7 +55,7 @@ impl Attempts {
                 Ok((_, output)) => {
                     probe_failure(&name, &output).map(|why| untrusted_text(why, LONG))
                 }
-                Err(RemoteError::Unstarted(reason)) => Some(reason),
+                Err(RemoteError::Unstarted(reason) | RemoteError::Unsent(reason)) => Some(reason),
                 Err(RemoteError::Failed(reason)) => {
                     return Err(RemoteError::Refused(format!(
                         "the server cannot run an action: {reason}"
@@ -119,6 +119,7 @@ impl Attempts {
                 | RemoteError::Missing(reason)
                 | RemoteError::Unstarted(reason),
             ) => Ok(RemoteEnding::ExecutorError { reason }),
+            Err(RemoteError::Unsent(reason)) => Ok(RemoteEnding::Unsent { reason }),
             Err(error) => Err(error),
         }
     }
@@ -258,6 +259,9 @@ impl Attempts {
             streams: [stdout, stderr],
             cached,
         } = self.actions.run(spec, may_be_cached, watch).await?;
+        if let Some(reason) = report.unsent {
+            return Err(RemoteError::Unsent(untrusted_text(reason, LONG)));
+        }
         let paths = self.planner.paths(&report);
         let exit = match report.exit {
             Ok(exit) => exit,

@@ -32,6 +32,8 @@ pub enum RemoteError {
     Failed(String),
     /// The server executed the action, but its program failed to start on the worker.
     Unstarted(String),
+    /// The action started a program of the client's that the worker lacks.
+    Unsent(String),
     /// An input has changed since the scan.
     Outdated(String),
 }

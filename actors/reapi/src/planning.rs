@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::TestCase;
-use flotilla_messages::packet::{Engine, EngineFingerprint, WorkPacket, resolve_command};
+use flotilla_messages::packet::{Engine, EngineFingerprint, Native, WorkPacket, resolve_command};
 use flotilla_messages::recipe::harness_path;
 use flotilla_os::ReadRoot;
 use flotilla_pool::environment::guest_environment;
 use flotilla_pool::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 
 use crate::action::{ActionSpec, RUNNER};
-use crate::wrapper::{GENERATED, Plan, ROOT, Report, Step, TMP, TREE_PATH};
+use crate::wrapper::{GENERATED, Plan, ROOT, Report, STUBS, Step, TMP, TREE_PATH};
 
 /// The timeout for a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -46,15 +46,28 @@ fn text(word: impl Into<OsString>) -> String {
     word.into().to_string_lossy().into_owned()
 }
 
+/// Returns the client's programs, if actions need stubs for some of them.
+fn with_path_programs(engine: &Engine) -> Option<&Native> {
+    match engine {
+        Engine::Native(native) if !native.path.programs.is_empty() => Some(native),
+        _ => None,
+    }
+}
+
 impl Planner {
     /// `builtin` is the command of the built-in shell on this machine.
     pub fn new(packet: WorkPacket, root: ReadRoot, builtin: &[OsString]) -> Self {
         let tree = PathBuf::from(TREE_PATH);
         let (env, _) = guest_environment(&tree, Path::new(TMP), &packet.engine, &packet.env, &[]);
-        let env = env
+        let mut env: BTreeMap<_, _> = env
             .into_iter()
             .map(|(name, value)| (text(name), text(value)))
             .collect();
+        if with_path_programs(&packet.engine).is_some()
+            && let Some(path) = env.get_mut("PATH")
+        {
+            *path = format!("{TMP}/{STUBS}:{path}");
+        }
         let builtin = [Path::new(ROOT).join(RUNNER).into()]
             .into_iter()
             .chain(builtin.iter().skip(1).cloned())
@@ -105,6 +118,7 @@ impl Planner {
         };
         let plan = Plan {
             directory: self.tree.clone(),
+            native: with_path_programs(&self.packet.engine).cloned(),
             links: Vec::new(),
             steps: vec![step],
         };
@@ -151,6 +165,7 @@ impl Planner {
         steps.push(self.step(case));
         let plan = Plan {
             directory: self.tree.clone(),
+            native: with_path_programs(&self.packet.engine).cloned(),
             links,
             steps,
         };

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use flotilla_messages::packet::Native;
 use flotilla_messages::{Exit, LeftBehind, Output, ProcessSetup};
 use flotilla_os::process::preparation::PrepareStep;
 use flotilla_os::process::reaper::{self, ReaperGuard};
@@ -28,6 +29,7 @@ use flotilla_os::terminal::TypedKeys;
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_pool::executor::LeaseId;
 use flotilla_pool::pool::{LaunchSite, ScratchDir, TestLaunch};
+use flotilla_sandbox::path_stubs;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +55,8 @@ pub(crate) const TMP: &str = "/@flotilla-tmp@";
 /// The directory of the test's generated files. It exists in the input root, and in [`TMP`] with
 /// placeholders resolved.
 pub(crate) const GENERATED: &str = "made";
+/// The directory of the [`path_stubs`] in [`TMP`].
+pub(crate) const STUBS: &str = "path";
 /// An action's output files, in sorted order: the [`Report`], standard error and standard output.
 /// Empty streams are omitted.
 pub(crate) const OUTPUTS: [&str; 3] = ["report", "stderr", "stdout"];
@@ -67,6 +71,8 @@ pub(crate) struct Plan {
     pub directory: PathBuf,
     /// Files to symlink into [`GENERATED`] under their original names.
     pub links: Vec<PathBuf>,
+    /// The client's programs, if any of them are in `PATH`.
+    pub native: Option<Native>,
     /// The commands. Each runs only if the previous one succeeded, and the last to run is reported.
     pub steps: Vec<Step>,
 }
@@ -119,6 +125,8 @@ pub(crate) struct Report {
     pub tmp: PathBuf,
     /// The processes that outlived the command. They were killed.
     pub left_behind: Vec<LeftBehind>,
+    /// The reason, if a step started a program of the client's that the worker lacks.
+    pub unsent: Option<String>,
 }
 
 impl Report {
@@ -223,6 +231,10 @@ impl Wrapper {
         let tree = self.tree.to_string_lossy();
         let plan = parse_plan(json, root, &tree, &self.tmp.to_string_lossy())?;
         self.lay_out(&plan, &tree)?;
+        let reports = match &plan.native {
+            Some(native) => path_stubs::install(native, &self.tree, &self.tmp.join(STUBS))?,
+            None => None,
+        };
         for (number, step) in plan.steps.iter().enumerate() {
             let result = self.run_step(step, &plan.directory);
             if let Some(orphans) = &self.orphans {
@@ -232,7 +244,8 @@ impl Wrapper {
                 .as_ref()
                 .is_ok_and(|output| output.exit.success() && !output.timed_out);
             if !succeeded || number + 1 == plan.steps.len() {
-                return self.write_outputs(number, result);
+                let unsent = reports.and_then(|reports| reports.reason(&self.run.value(LEASE)));
+                return self.write_outputs(number, result, unsent);
             }
         }
         Err(io::Error::other("there is no command"))
@@ -295,7 +308,12 @@ impl Wrapper {
         Ok(output)
     }
 
-    fn write_outputs(&self, step: usize, result: io::Result<Output>) -> io::Result<()> {
+    fn write_outputs(
+        &self,
+        step: usize,
+        result: io::Result<Output>,
+        unsent: Option<String>,
+    ) -> io::Result<()> {
         let (exit, output) = match result {
             Ok(output) => (Ok(output.exit), output),
             Err(error) => (Err(error.to_string()), Output::default()),
@@ -315,6 +333,7 @@ impl Wrapper {
             tree: self.tree.clone(),
             tmp: self.tmp.clone(),
             left_behind: output.left_behind,
+            unsent,
         };
         fs::write(report_file, serde_json::to_vec(&report)?)
     }
@@ -356,6 +375,7 @@ mod tests {
     fn a_report_that_is_cut_off_or_has_a_relative_path_is_refused() {
         let json = |tmp: &str| {
             let report = Report {
+                unsent: None,
                 step: 1,
                 exit: Ok(Exit::Signal(11)),
                 timed_out: false,

@@ -6,6 +6,8 @@
 //! and sends it leases through a pipe. That process [confines](confine) itself before it runs
 //! anything, and its supervisor enforces the job's [`limits`].
 
+pub mod conditions;
 pub mod confine;
 pub mod job_process;
 pub mod limits;
+pub mod path_stubs;

@@ -60,7 +60,7 @@ pub enum CheckPolicy {
     #[default]
     On,
     /// Like `On`, but checks and retries are never left to peers, because only this machine has the
-    /// baseline.
+    /// baseline, or because the results are written to a list.
     Local,
     /// Only confinement errors and self-skips. A run that looks for rare failures must count every
     /// other one.

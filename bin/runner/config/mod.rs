@@ -119,8 +119,10 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         let value = specific.iter().rev().find_map(|layer| value_in(layer, key));
         value.is_some_and(|value| is_given(key, value))
     });
+    let mut settings = merged(layers, sources.root)?;
+    settings.machines.configured_inputs = configured.machines.inputs.len();
     Ok(RunnerConfig {
-        settings: merged(layers, sources.root)?,
+        settings,
         configured,
         profile_keys,
         disables_executors,
@@ -172,6 +174,20 @@ fn has_executors_above_network(layers: &[Table]) -> bool {
     })
 }
 
+/// Returns the real path of a test262 or WPT checkout, unless a link in the project leads out to it.
+/// Peers can only get files that have a path in the project.
+fn checkout_path(dir: &Path, root: &Path) -> PathBuf {
+    let real = dir.real_path().unwrap_or_else(|_| normalize(dir));
+    match dir.path_in(root).map(|inside| root.join(inside)) {
+        Some(link)
+            if !real.starts_with(root) && link.real_path().is_ok_and(|target| target == real) =>
+        {
+            link
+        }
+        _ => real,
+    }
+}
+
 /// Merges layers, lowest precedence first, and resolves the programs and files that a `runner.toml`
 /// specifies. Paths from the command line and the environment are already absolute.
 fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> {
@@ -190,9 +206,7 @@ fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> 
         runner: mut settings,
     } = merge_layers(SECTIONS, layers)?;
     for dir in settings.suites.checkouts_mut() {
-        *dir = root.join(expanded(dir).as_ref().unwrap_or(dir));
-        // Behind `..` or a link, a checkout outside the project must not look like a part of it.
-        *dir = dir.real_path().unwrap_or_else(|_| normalize(dir));
+        *dir = checkout_path(&root.join(expanded(dir).as_ref().unwrap_or(dir)), root);
     }
     settings.invocation.temp_dir = settings.invocation.temp_dir.map(|dir| root.join(dir));
     if let Some(name) = settings.builds.shell.as_deref()

@@ -25,6 +25,7 @@ pub mod cleaning;
 #[cfg(target_os = "linux")]
 mod disk;
 pub mod engine;
+pub mod exclusion;
 pub mod inputs;
 #[cfg(target_os = "linux")]
 pub mod workspace;

@@ -217,7 +217,7 @@ pub struct TestCase {
     /// are judged by this case's rules.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub retires_engines: bool,
-    /// Whether a failure is written to a list, and must therefore be seen on this machine. Set for
+    /// Whether even a known failure must be seen on this machine to stay in its list. Set for
     /// suites whose inputs are a guess, so that all peers may lack the same file.
     #[serde(skip)]
     pub records_local_failures: bool,

@@ -7,14 +7,14 @@ use super::{Running, command};
 use support::{Fixture, Ran, runner_path, says};
 
 /// A git repository with one test, whose native engine is a copy of `sh` in an ignored directory.
-struct Project {
-    tree: Fixture,
-    home: Fixture,
-    engine: &'static str,
+pub(super) struct Project {
+    pub tree: Fixture,
+    pub home: Fixture,
+    pub engine: &'static str,
 }
 
 impl Project {
-    fn new(test: &str, suite_settings: &str) -> Self {
+    pub fn new(test: &str, suite_settings: &str) -> Self {
         let tree = Fixture::empty();
         tree.file("test/s/a.sh", test);
         let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = '{shell} {file} {flags}'\n";
@@ -42,10 +42,15 @@ impl Project {
     }
 
     /// Returns the command for a run on a worker with these options.
-    fn command(&self, worker_options: &str) -> Command {
+    pub fn command(&self, worker_options: &str) -> Command {
+        self.command_behind("", worker_options)
+    }
+
+    /// The same, for a worker whose shell command starts with `prefix`.
+    pub fn command_behind(&self, prefix: &str, worker_options: &str) -> Command {
         let store = self.home.path("store");
         let launch = format!(
-            "--launch='{}' worker -j1 --store='{}' {worker_options}",
+            "--launch={prefix} '{}' worker -j1 --store='{}' {worker_options}",
             runner_path(),
             store.display()
         );
@@ -56,7 +61,7 @@ impl Project {
     }
 }
 
-fn run(command: &mut Command) -> Ran {
+pub(super) fn run(command: &mut Command) -> Ran {
     Ran(command.output().unwrap())
 }
 
@@ -347,11 +352,7 @@ fn an_engine_that_is_started_by_name_is_the_projects() {
             runner.env("PATH", path_with(&project, &format!("{prefix}/bin")));
 
             if prefix == "out" && command != "myjs {file}" {
-                says(
-                    &run(&mut runner),
-                    5,
-                    &["add \"out\" to `inputs`", "1 not run"],
-                );
+                says(&run(&mut runner), 5, &["out/bin/myjs, which was not sent"]);
                 suite += "inputs = ['out']";
                 tree.file("test/s/suite.toml", &suite);
             }
@@ -374,15 +375,15 @@ fn a_directory_in_path_must_be_sent_with_its_programs() {
     for (target, input, code, text) in [
         ("/bin/true", "bin", 0, "1 passed"),
         ("/bin/true", "!bin/README", 0, "1 passed"),
-        ("/bin/true", "!bin", 5, "bin is excluded"),
-        ("/bin/true", "!bin/tool", 5, "bin/tool is excluded"),
-        ("../.tools/tool", "bin", 5, "add \".tools\""),
+        ("/bin/true", "!bin", 5, "bin/tool, which was not sent"),
+        ("/bin/true", "!bin/tool", 5, "bin/tool, which was not sent"),
+        ("../.tools/tool", "bin", 5, "bin/tool, which was not sent"),
         ("../.tools/tool", ".tools", 0, "1 passed"),
         (
             outside.to_str().unwrap(),
             "bin",
             5,
-            "leads out of the project",
+            "bin/tool, which was not sent",
         ),
     ] {
         symlink(target, tree.path("bin/tool")).unwrap();
@@ -396,30 +397,82 @@ fn a_directory_in_path_must_be_sent_with_its_programs() {
 }
 
 #[test]
-fn a_script_in_path_that_an_installed_program_would_replace_keeps_its_suite_here() {
-    for (script, is_venv, code) in [
-        ("tool", false, 5),
-        ("tool", true, 0),
-        ("pip3", true, 0),
-        ("sort", true, 5),
+fn a_program_that_cannot_work_there_only_costs_the_tests_that_start_it() {
+    for (dir, script, why) in [
+        (".tools", "#!/bin/sh", "which was not sent"),
+        ("bin", "#!/bin/sh\ncd ROOT", "absolute path"),
+        ("bin", "#!/nowhere/python", "lacks /nowhere/python"),
     ] {
-        let project = Project::new("", "");
+        let project = Project::new("true", "");
         let tree = &project.tree;
         tree.program(
-            &format!("env/bin/{script}"),
-            format!("#!{}", tree.path("env/bin/python").display()),
+            &format!("{dir}/sort"),
+            script.replace("ROOT", tree.root().to_str().unwrap()),
         );
-        if is_venv {
-            tree.file("env/pyvenv.cfg", "");
+        let mut runner = project.command("");
+        runner.env("PATH", path_with(&project, dir));
+        says(&run(&mut runner), 0, &["1 passed"]);
+
+        // These would accept any exit code, and are enough to get a faulty peer dropped.
+        for number in 0..4 {
+            tree.file(&format!("test/s/{number}.sh"), "sort; true");
         }
-        says(
-            &run(project
-                .command("")
-                .env("PATH", path_with(&project, "env/bin"))),
-            code,
-            &[],
+        let ran = run(runner.arg("--order=listed"));
+        says(&ran, 5, &["1 passed", why]);
+        assert!(
+            !ran.all().contains("excluded from the run"),
+            "{}",
+            ran.all()
         );
     }
+}
+
+#[test]
+fn a_program_at_the_end_of_path_is_not_replaced_by_the_workers() {
+    let project = Project::new("tool", "");
+    project
+        .tree
+        .program("bin/tool", "#!/bin/sh\necho started $0; exit 1");
+    project.tree.program("installed/tool", "#!/bin/sh");
+    let mut runner = project.command("--set work.env.PATH=installed:/usr/bin:/bin");
+    let ran = run(runner.env("PATH", "/usr/bin:/bin:bin"));
+    says(&ran, 1, &["started ", "bin/tool"]);
+}
+
+#[test]
+fn a_setup_may_create_a_program_that_was_not_sent() {
+    let project = Project::new("sort", "setup = 'install -D /bin/false .tools/sort'");
+    project.tree.program(".tools/sort", "#!/bin/sh");
+    let ran = run(project
+        .command("")
+        .env("PATH", path_with(&project, ".tools")));
+    says(&ran, 1, &["1 failed"]);
+}
+
+#[test]
+fn a_typed_exclusion_is_relative_to_the_current_directory() {
+    let mut project = Project::new("[ -e a.pem -a ! -e web/keys/a.pem -a ! -e web/.env ]", "");
+    project.engine = "../target/release/myjs";
+    for file in ["a.pem", "web/keys/a.pem", "web/.env"] {
+        project.tree.file(file, "");
+    }
+    project
+        .tree
+        .file("runner.toml", "inputs = ['!.env', '!absent']");
+    let mut runner = project.command("");
+    runner
+        .current_dir(project.tree.path("web"))
+        .args(["--inputs=!*.pem", "--inputs=!*.key"]);
+    let ran = run(&mut runner);
+    says(&ran, 0, &["'!*.key' withholds nothing"]);
+    assert_eq!(ran.all().matches("withholds nothing").count(), 1);
+
+    project.tree.file("runner.toml", "\ninputs = ['!!x']");
+    says(
+        &run(&mut runner),
+        2,
+        &["runner.toml", "line 2", "cannot be negated"],
+    );
 }
 
 #[test]
@@ -503,7 +556,7 @@ fn exclusions_accumulate_and_beat_inclusions() {
         "./data/secret",
         "./target/release/key.bin",
     ] {
-        assert!(!ran.all().contains(path), "{path}\n{}", ran.all());
+        assert!(!ran.stdout().contains(path), "{path}\n{}", ran.all());
     }
 }
 
@@ -513,7 +566,8 @@ fn an_exclusion_cannot_remove_the_engine_or_a_test() {
     for (input, error) in [
         ("!target", "myjs, which other machines need"),
         ("!test/s", "a.sh, which other machines need"),
-        ("!*.pem", "is a pattern"),
+        ("!*.sh", "a.sh, which other machines need"),
+        ("!!x", "cannot be negated"),
     ] {
         says(
             &run(project

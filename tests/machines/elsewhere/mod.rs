@@ -8,6 +8,7 @@
 mod buildbox;
 mod conditions;
 mod cross_checks;
+mod differences;
 mod fleet;
 mod inputs;
 mod join;

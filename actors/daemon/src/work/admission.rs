@@ -38,7 +38,7 @@ pub enum AdmissionError {
     #[error("the engine is for {} {}, but the peer is {OS} {ARCH}", untrusted_text(.os, NAME), untrusted_text(.arch, NAME))]
     OtherPlatform { os: String, arch: String },
     /// The engine needs a library or a processor that this machine lacks.
-    #[error("{0}; build the engine for that machine")]
+    #[error("{0}; build it for that machine")]
     Lacking(String),
     #[error("{0}")]
     Malformed(&'static str),
@@ -96,6 +96,9 @@ fn check_engine(native: &Native, machine: &Machine) -> Result<(), AdmissionError
         if probe.iter().any(|word| word.contains('\0')) {
             return Err(AdmissionError::Malformed("a probe with a NUL"));
         }
+    }
+    for program in native.path.programs.keys() {
+        check_below_root("the program", program)?;
     }
     for place in native
         .libraries
@@ -341,6 +344,7 @@ pub(super) mod tests {
         let version = |library: &str, name: &str| Version {
             library: library.into(),
             name: name.into(),
+            needed_by: "d8".into(),
         };
         let needs = |library: &str, name: &str| {
             asked(Native {
@@ -354,7 +358,7 @@ pub(super) mod tests {
         let refusal = needs("libc.so.6", "GLIBC_2.38").unwrap_err();
         assert_eq!(
             refusal,
-            "the engine needs GLIBC_2.38, but the peer has GLIBC_2.31 (libc.so.6); build the engine for that machine"
+            "d8 needs GLIBC_2.38, but the peer has GLIBC_2.31 (libc.so.6); build it for that machine"
         );
         assert!(
             needs("libc.so.6", "GLIBC_2.38\n\x1b[2J")
@@ -375,7 +379,7 @@ pub(super) mod tests {
         .unwrap_err();
         assert_eq!(
             refusal,
-            "the engine needs an x86-64-v3 processor, but the peer has x86-64-v2; build the engine for that machine"
+            "the engine needs an x86-64-v3 processor, but the peer has x86-64-v2; build it for that machine"
         );
     }
 

@@ -15,7 +15,7 @@ use actix::{
     MessageResult, Recipient, ResponseActFuture, SpawnHandle,
 };
 use flotilla_messages::inputs::{DifferencePiece, Pack};
-use flotilla_messages::packet::{Engine, WorkPacket};
+use flotilla_messages::packet::{Engine, Native, WorkPacket};
 use flotilla_messages::port::activity::{JobActivity, Subject};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
@@ -29,8 +29,10 @@ use flotilla_pool::environment::guest_environment;
 use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
 use flotilla_pool::pool::ClientPaths;
 use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
+use flotilla_sandbox::conditions;
 use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{BestConfinement, JobOwner, JobProcess, JobSetup, detect};
+use flotilla_store::engine::{differing_libraries, missing_loader};
 use flotilla_store::workspace::Workspace;
 
 use super::input_store::{JobDirs, MissingInputs, StoreError, StoreThread, StoredPack};
@@ -134,6 +136,19 @@ impl WorkSession {
         );
     }
 
+    /// Tells the client how this machine differs from its own.
+    fn send_caveats(&self, packet: &WorkPacket) {
+        let mut caveats = conditions::unmet(&packet.conditions);
+        if let Engine::Native(native) = &packet.engine {
+            caveats.extend(differing_libraries(native));
+        }
+        for caveat in caveats {
+            self.client
+                .link
+                .do_send(SendMessage(WorkMessage::Caveat(caveat)));
+        }
+    }
+
     fn scan_inputs(&mut self, context: &mut Context<Self>) {
         let Some(packet) = &mut self.packet else {
             return;
@@ -141,6 +156,12 @@ impl WorkSession {
         if let Err(reason) = &self.deps.confinement {
             // Fail now, before the client wastes time sending its inputs.
             context.notify(Input::Broken(format!("{reason}; see `peerd status` there")));
+            return;
+        }
+        if let Engine::Native(native) = &packet.engine
+            && let Some(reason) = missing_loader(&native.loaders)
+        {
+            context.notify(Input::Broken(reason));
             return;
         }
         let LinkedClient { id, key, .. } = self.client;
@@ -371,6 +392,7 @@ impl CoreActor for WorkSession {
             Effect::Send(message) => self.client.link.do_send(SendMessage(message)),
             Effect::Admitted(packet) => {
                 self.audit(&packet);
+                self.send_caveats(&packet);
                 self.packet = Some(packet);
             }
             Effect::Scan => self.scan_inputs(context),
@@ -722,7 +744,7 @@ pub fn job_setup(
         // Removed together with the job's other temporary files.
         scratch: job_dirs.tmp.join("flo").into(),
         env,
-        time_zone: packet.time_zone.clone(),
+        conditions: packet.conditions.clone(),
         builtin: settings.builtin.clone(),
         exec: packet.exec.bounded_for_guest(),
         client: Some(ClientPaths::new(
@@ -731,12 +753,7 @@ pub fn job_setup(
             &packet.client_root,
             elsewhere,
         )),
-        probes: native
-            .map(|native| native.probes.clone())
-            .unwrap_or_default(),
-        fingerprints: native
-            .map(|native| native.fingerprints.clone())
-            .unwrap_or_default(),
+        native: native.cloned().unwrap_or_else(Native::here),
         ..JobSetup::bare(Confinement {
             write,
             ..confinement

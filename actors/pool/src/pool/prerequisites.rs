@@ -108,9 +108,18 @@ const TAIL_LINES: usize = 20;
 #[error("the setup command `{command}` failed: {why}")]
 pub struct SetupError {
     command: String,
-    why: String,
-    /// Whether the command could not run because the machine ran out of a resource.
-    pub(super) is_shortage: bool,
+    pub(super) why: String,
+    pub(super) cause: SetupCause,
+}
+
+/// What is to blame for a [`SetupError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SetupCause {
+    Command,
+    /// The machine ran out of a resource.
+    Shortage,
+    /// The command started a program of the client's that this machine lacks.
+    Unsent,
 }
 
 impl SetupError {
@@ -119,13 +128,17 @@ impl SetupError {
         Self {
             command: String::from_utf8_lossy(&words).into_owned(),
             why,
-            is_shortage: false,
+            cause: SetupCause::Command,
         }
     }
 
     pub(super) fn from_process(command: &SetupCommand, error: &ProcessError) -> Self {
         Self {
-            is_shortage: error.is_shortage(),
+            cause: if error.is_shortage() {
+                SetupCause::Shortage
+            } else {
+                SetupCause::Command
+            },
             ..Self::new(command, error.to_string())
         }
     }

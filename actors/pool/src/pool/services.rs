@@ -35,7 +35,7 @@ const LIMITS: Limits = Limits {
 };
 /// Every process is marked with the ID of its lease. Services have no lease, so they use this ID,
 /// which no test gets.
-const LEASE: LeaseId = LeaseId(u64::MAX);
+pub(super) const LEASE: LeaseId = LeaseId(u64::MAX);
 
 /// Why the tests of a service have no verdict on this machine.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -9,7 +9,8 @@ use flotilla_os::process::{Launcher, Orphans, RunId};
 
 use super::client_paths::ClientPaths;
 use super::permits::Permits;
-use crate::executor::LeaseResult;
+use crate::executor::{LeaseId, LeaseResult};
+use crate::unsent::UnsentReports;
 
 /// A callback that can amend the result of a test that just finished. It may block.
 pub type Review = Arc<dyn Fn(CaseId, &mut LeaseResult) + Send + Sync>;
@@ -31,6 +32,8 @@ pub struct Setup {
     /// The client's paths, if the tests come from another machine. A program missing on this
     /// machine is then an [`ExecutorError`](LeaseResult::ExecutorError) rather than a failure.
     pub client: Option<ClientPaths>,
+    /// Tells which tests have started a program of the client's that this machine lacks.
+    pub unsent: Option<UnsentReports>,
     /// Called with the reason if an engine cannot run any test. The run should then stop.
     pub smoke_test_failed: Arc<dyn Fn(String) + Send + Sync>,
     /// Displays test output live.
@@ -54,12 +57,18 @@ impl Setup {
             orphans: None,
             scratch,
             client: None,
+            unsent: None,
             smoke_test_failed: Arc::new(|_| ()),
             viewer: None,
             permits: None,
             isolates_serial: false,
             review: None,
         }
+    }
+
+    /// Returns the reason if a process of this lease has started a program that this machine lacks.
+    pub(super) fn unsent_reason(&self, lease: LeaseId) -> Option<String> {
+        self.unsent.as_ref()?.reason(&self.run.value(lease))
     }
 
     /// Whether a test runs in a private network namespace. `alone` is

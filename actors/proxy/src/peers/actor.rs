@@ -14,7 +14,6 @@ use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Cases, EventKind, ExecSettings, PeerRole, PeerUpdate, Stacks};
 use flotilla_net::link;
-use flotilla_os::linux::time_zone::{is_utc, zone_file};
 use flotilla_os::starting_threads;
 use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use flotilla_runtime::{reactor_now, run_later};
@@ -141,7 +140,7 @@ impl Peers {
             offers_all: true,
             client_root: root.to_string_lossy().into_owned(),
             env: options.env.clone(),
-            time_zone: required_time_zone(&options.env),
+            conditions: options.conditions.clone(),
             exec,
             ..WorkPacket::new(Engine::Builtin)
         };
@@ -452,14 +451,6 @@ impl Peers {
         self.proxies.insert(number, proxy.start());
         self.executors.insert(executor, number);
     }
-}
-
-/// Returns the zone in `TZ`, if it comes from this machine's database. UTC and rules such as
-/// `JST-9` work without one.
-fn required_time_zone(env: &[(String, String)]) -> Option<String> {
-    let (_, value) = env.iter().find(|(name, _)| name == "TZ")?;
-    let zone = value.trim_start_matches(':');
-    (!is_utc(zone) && zone_file(zone).is_some()).then(|| zone.to_owned())
 }
 
 fn dialler(options: &PeersOptions) -> PortDialler {

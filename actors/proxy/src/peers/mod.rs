@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Recipient};
+use flotilla_messages::packet::Conditions;
 use flotilla_messages::{ExecSettings, Fingerprint};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Identity;
@@ -52,6 +53,8 @@ pub struct PeersOptions {
     pub bases_dir: Option<PathBuf>,
     /// Environment variables for the tests on peers.
     pub env: Vec<(String, String)>,
+    /// What else those tests inherit here.
+    pub conditions: Conditions,
     /// Warnings to show once a peer is contacted.
     pub warnings: Vec<String>,
     /// How long a peer may go without progress, on top of the time allowed for its current work.

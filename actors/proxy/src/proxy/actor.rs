@@ -398,6 +398,7 @@ impl CoreActor for PeerProxy {
                 self.report(ProxyEventKind::Worked);
             }
             Effect::Notice(text) => self.report(ProxyEventKind::Notice(text)),
+            Effect::Caveat(text) => self.report(ProxyEventKind::Caveat(text)),
             Effect::Draining => self.report(ProxyEventKind::Draining),
             Effect::ToScheduler(mut kind) => {
                 if let ExecutorEventKind::Finished { lease, ending } = &mut kind

@@ -539,3 +539,19 @@ async fn paths_behind_a_symlinked_tree_are_translated() {
     let wanted = format!("{}/t/small\n", site.root.path().display());
     assert_eq!(site.stdout(script("realpath t/small")).await, wanted);
 }
+
+#[tokio::test]
+async fn a_test_that_starts_an_unsent_program_has_no_verdict() {
+    let mut site = Site::new(Sha256, false);
+    let portable = flotilla_messages::packet::Portability::Portable;
+    site.engine
+        .path
+        .programs
+        .insert("bin/sort".into(), portable);
+    assert_eq!(site.stdout(script("echo unused")).await, "unused\n");
+    let ending = site.run(script("sort; true")).await.unwrap();
+    assert!(
+        matches!(&ending, RemoteEnding::Unsent { reason } if reason.contains("bin/sort")),
+        "{ending:?}"
+    );
+}

@@ -166,6 +166,7 @@ fn pool_setup(
         exec: options.exec.clone(),
         orphans,
         client: None,
+        unsent: None,
         smoke_test_failed: Arc::new(move |reason| {
             let _ = events.send(RunEvent::SmokeTestFailed(reason));
         }),

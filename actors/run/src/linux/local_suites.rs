@@ -9,7 +9,6 @@ use flotilla_store::engine::{RequirementsError, requirements};
 use flotilla_suites::{Inputs, LocalOnly, is_root};
 
 use super::outside_files::{OutsideFileError, outside_files};
-use super::project_path::PathError;
 use super::scripts::is_tied_to;
 use crate::request::Request;
 use crate::tree::environment;
@@ -29,8 +28,11 @@ pub enum LocalReason {
     NoProject(PathBuf),
     #[error(transparent)]
     Suite(#[from] LocalOnly),
-    #[error(transparent)]
-    Path(#[from] PathError),
+    #[error(
+        "two programs need different libraries named {0}, but other machines would load only one\n\
+         help: run the suites separately, or put each library beside its program and link with -Wl,-rpath,'$ORIGIN'"
+    )]
+    LibraryConflict(String),
     #[error("cannot {0}")]
     Requirements(#[from] RequirementsError),
     #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]

@@ -14,6 +14,7 @@ use flotilla_pool::pool::Permits;
 use flotilla_proxy::daemon_client::ProgressReporter;
 use flotilla_proxy::peers::PeersOptions;
 use flotilla_report::ReportFiles;
+use flotilla_sandbox::conditions;
 use flotilla_scheduler::ASSUMED_SLOTS;
 use flotilla_scheduler::peers::PeerSource;
 
@@ -134,7 +135,7 @@ impl NetworkSetup {
             Err(why)
                 if matches!(
                     *why.reason,
-                    PeersError::Excluded(_) | PeersError::ExcludedPattern(_)
+                    PeersError::Excluded(_) | PeersError::Exclusion(_)
                 ) =>
             {
                 return Err(NoExecutors::Exclusion(why));
@@ -304,6 +305,7 @@ impl NetworkSetup {
             DEFAULT_NETWORK_MIN_SECONDS
         };
         let after = machines.network_min_seconds.unwrap_or(default_delay);
+        let env = with_time_zone(self.environment.sent.clone());
         Ok(PeersOptions {
             identity: found.identity,
             peers: found.targets,
@@ -320,7 +322,8 @@ impl NetworkSetup {
                 .cache_directory
                 .as_ref()
                 .map(|dir| dir.join("bases")),
-            env: with_time_zone(self.environment.sent.clone()),
+            conditions: conditions::current(env.iter().chain(&distribution.suite_env)),
+            env,
             warnings,
             timeout: machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).0,
             infra_wait: machines.infra_wait.unwrap_or(infra_wait).0,

@@ -112,10 +112,8 @@ pub enum PeersError {
         .0.display()
     )]
     Excluded(PathBuf),
-    #[error(
-        "the input '{0}' is a pattern, which would withhold nothing\nhelp: exclude each file or directory by its path"
-    )]
-    ExcludedPattern(String),
+    #[error(transparent)]
+    Exclusion(#[from] flotilla_store::exclusion::ExclusionError),
     #[error(transparent)]
     OutsideFile(#[from] OutsideFileError),
     #[error("cannot open the checkout: {0}")]

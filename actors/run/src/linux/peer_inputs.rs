@@ -5,22 +5,23 @@ use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::SuiteId;
-use flotilla_messages::packet::{Elsewhere, Engine, Native, ProjectPath};
+use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_proxy::proxy::Platform;
-use flotilla_store::engine::{arch_of, requirements, runs_here, runs_on};
-use flotilla_store::inputs::{Placed, Selection, is_excluded};
+use flotilla_store::engine::{Resolver, arch_of, runs_here, runs_on};
+use flotilla_store::exclusion::{Exclusion, is_excluded};
+use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Inputs, Outside, RESERVED, SuiteInputs, Tree};
 
 use super::build_trees::{OmittedTrees, ProjectChoice, choose_project};
 use super::engine_directory::{follow_links, link_chain};
 use super::executors::credential_files;
 use super::fingerprint::fingerprints;
-use super::local_suites::{LocalSuite, sendable};
+use super::local_suites::{LocalReason, LocalSuite, sendable};
 use super::no_peers::PeersError;
 use super::outside_files::{home_with_key, outside_files, print_outside_files};
 use super::peer_environment::PeerEnvironment;
-use super::project_path::{PathError, project_path, require_path};
+use super::project_path::{PathInputs, project_path};
 use crate::machines::NetworkNeeds;
 use crate::request::Request;
 use crate::tree::environment;
@@ -35,6 +36,8 @@ pub struct Distribution {
     pub omitted: OmittedTrees,
     /// The messages to show when the first peer is contacted.
     pub notices: BTreeSet<String>,
+    /// The environment variables that the distributed suites set.
+    pub suite_env: Vec<(String, String)>,
 }
 
 /// A suite that may run on peers.
@@ -84,32 +87,17 @@ impl Distribution {
                 }
             }
         }
-        // Whether a directory in PATH is sent depends on all suites together. The second attempt has
-        // no suite that uses PATH, so it succeeds.
-        let platforms = loop {
-            match merge_by_platform(request, &sent) {
-                Ok(platforms) => break platforms,
-                Err(error) => {
-                    for SentSuite { id, name, .. } in
-                        sent.extract_if(.., |suite| suite.inputs.uses_path)
-                    {
-                        distribution.local_suites.push(LocalSuite {
-                            id,
-                            name: name.into(),
-                            reason: error.clone().into(),
-                        });
-                    }
-                }
-            }
-        };
-        distribution.check_exclusions(request, &sent)?;
+        let included = request.machines.included().map(|path| root.join(path));
+        let resolver = Resolver::new(&environment::library_path(request), included.collect());
+        distribution.keep_conflicting_suites_here(&mut sent, &resolver)?;
+        let exclusions = distribution.exclusions(request, &sent)?;
 
         for PlatformInputs {
             arch,
             lacks,
             mut inputs,
             choice,
-        } in platforms
+        } in merge_by_platform(request, &sent)
         {
             distribution.omitted.names.extend(choice.omitted);
             for dir in choice.hidden {
@@ -120,57 +108,105 @@ impl Distribution {
                 ));
             }
             variables.add_suppressions(&mut inputs, root);
-            let (engine, libraries) = engine(needs, &inputs, arch)?;
+            distribution.suite_env.append(&mut inputs.env);
+            let (engine, libraries) = engine(needs, &mut inputs, arch, &resolver, &exclusions)?;
             let platform = Platform {
                 engine,
                 lacks,
                 smoke_tests: inputs.smoke_tests.clone(),
             };
-            distribution
-                .platforms
-                .push((platform, selection(request, inputs, libraries)?));
+            distribution.platforms.push((
+                platform,
+                selection(request, inputs, libraries, exclusions.clone())?,
+            ));
         }
         Ok(distribution)
     }
 
-    /// Fails if the user excludes a test of these suites, and notes the exclusions for messages.
-    fn check_exclusions(
+    /// Removes the suites whose programs need different libraries under one name. Peers have a single
+    /// directory for the libraries of all programs.
+    fn keep_conflicting_suites_here(
+        &mut self,
+        suites: &mut Vec<SentSuite<'_>>,
+        resolver: &Resolver,
+    ) -> Result<(), PeersError> {
+        let mut programs = Vec::new();
+        for program in BTreeSet::from_iter(
+            suites
+                .iter()
+                .flat_map(|suite| suite.inputs.programs.clone()),
+        ) {
+            if let Some(arch) = arch_of(&program) {
+                let required = resolver.requirements(std::slice::from_ref(&program))?;
+                programs.push((program, arch, required));
+            }
+        }
+        let mut conflicts = BTreeMap::new();
+        for (program, arch, required) in &programs {
+            for (other, other_arch, other_required) in &programs {
+                let share_peers = runs_on(arch, other_arch) || runs_on(other_arch, arch);
+                if share_peers && let Some(library) = required.replaced_by(other_required) {
+                    conflicts.extend([(program, library), (other, library)]);
+                }
+            }
+        }
+        for suite in std::mem::take(suites) {
+            match suite
+                .inputs
+                .programs
+                .iter()
+                .find_map(|program| conflicts.get(program))
+            {
+                Some(&library) => self.local_suites.push(LocalSuite {
+                    id: suite.id,
+                    name: suite.name.into(),
+                    reason: LocalReason::LibraryConflict(library.into()),
+                }),
+                None => suites.push(suite),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the user's exclusions, and notes them for messages. Fails if one matches a test of these
+    /// suites.
+    fn exclusions(
         &mut self,
         request: &Request,
         suites: &[SentSuite<'_>],
-    ) -> Result<(), PeersError> {
+    ) -> Result<Vec<Exclusion>, PeersError> {
         let root = &request.subject.root;
-        for path in request.machines.excluded(root) {
+        let mut exclusions = Vec::new();
+        for (pattern, is_typed) in request.machines.excluded() {
+            let dir = match &request.environment.here {
+                Some(here) if is_typed && here.starts_with(root) => here,
+                _ => root,
+            };
+            let exclusion = Exclusion::new(pattern, dir, root)?;
             for suite in suites {
                 if let Some(test) = suite
                     .tree
-                    .find_test_file(suite.name, |test| test.starts_with(&path))
+                    .find_test_file(suite.name, |test| exclusion.matches(test, false))
                 {
                     return Err(PeersError::Excluded(test));
                 }
             }
-            let name = format!("!{}", path.strip_prefix(root).unwrap_or(&path).display());
-            if name.contains('*') && !path.exists() {
-                return Err(PeersError::ExcludedPattern(name));
-            }
             // A configured exclusion may be for a file that only some checkouts have.
-            if request.typed.iter().any(|key| key == "inputs") && path.symlink_metadata().is_err() {
+            if is_typed && !exclusion.matches_any_file(root) {
                 notice!(
-                    "runner: warning: the input '{name}' withholds nothing: {} does not exist",
-                    path.display()
+                    "runner: warning: the input '!{pattern}' withholds nothing: it has no match in {}",
+                    dir.display()
                 );
             }
-            self.omitted.names.insert(name.into());
+            self.omitted.names.insert(format!("!{pattern}").into());
+            exclusions.push(exclusion);
         }
-        Ok(())
+        Ok(exclusions)
     }
 }
 
 /// Returns the inputs for each architecture among the builds of these suites.
-fn merge_by_platform(
-    request: &Request,
-    suites: &[SentSuite<'_>],
-) -> Result<Vec<PlatformInputs>, PathError> {
+fn merge_by_platform(request: &Request, suites: &[SentSuite<'_>]) -> Vec<PlatformInputs> {
     let root = &request.subject.root;
     let mut builds = BTreeMap::<u32, Inputs>::new();
     for SentSuite {
@@ -211,9 +247,6 @@ fn merge_by_platform(
             inputs.chosen.extend(root.join(path).path_in(root));
         }
         let choice = choose_project(request, &mut inputs);
-        if inputs.uses_path {
-            require_path(request, &mut inputs)?;
-        }
         platforms.push(PlatformInputs {
             arch: peer_arch,
             lacks,
@@ -221,21 +254,33 @@ fn merge_by_platform(
             choice,
         });
     }
-    Ok(platforms)
+    platforms
 }
 
 /// Returns what the engines require of a peer with this architecture, and the libraries to send
-/// with them.
+/// with them. Adds what the programs in `PATH` need to `inputs`.
 fn engine(
     needs: &NetworkNeeds<'_>,
-    inputs: &Inputs,
+    inputs: &mut Inputs,
     arch: &str,
+    resolver: &Resolver,
+    exclusions: &[Exclusion],
 ) -> Result<(Engine, Vec<Placed>), PeersError> {
     if !inputs.native {
         return Ok((Engine::Builtin, Vec::new()));
     }
-    let library_path = &environment::library_path(needs.request);
-    let required = requirements(&inputs.programs, library_path)?;
+    let mut required = resolver.requirements(&inputs.programs)?;
+    let mut path = project_path(needs.request);
+    let mut path_inputs = PathInputs {
+        root: &needs.request.subject.root,
+        resolver,
+        exclusions,
+        inputs,
+        required: &mut required,
+    };
+    for (program, portability) in &mut path.programs {
+        *portability = path_inputs.add(program.as_ref());
+    }
     let place = Path::new(RESERVED).join("lib");
     let libraries: Vec<_> = required
         .libraries
@@ -262,6 +307,8 @@ fn engine(
     let native = Native {
         arch: arch.into(),
         versions: required.versions,
+        loaders: required.loaders,
+        system_libraries: required.system_libraries,
         level: required.level,
         probes: inputs.probes.clone(),
         fingerprints: match needs.tree.command_runner() {
@@ -274,11 +321,7 @@ fn engine(
             vec![text(&place)]
         },
         elsewhere,
-        path: if inputs.uses_path {
-            project_path(needs.request)
-        } else {
-            ProjectPath::default()
-        },
+        path,
         ..Native::here()
     };
     Ok((Engine::Native(native), libraries))
@@ -289,6 +332,7 @@ fn selection(
     request: &Request,
     mut inputs: Inputs,
     libraries: Vec<Placed>,
+    excluded: Vec<Exclusion>,
 ) -> Result<Selection, PeersError> {
     let root = &request.subject.root;
     let machines = &request.machines;
@@ -298,7 +342,6 @@ fn selection(
         .collect();
     let allowed = outside_files(request, &inputs, &sources)?;
     print_outside_files(&allowed);
-    let excluded = machines.excluded(root);
     for program in inputs.programs.iter().chain(&sources) {
         let chain = link_chain(root, program.strip_prefix(root).unwrap_or(program));
         if chain

@@ -1,21 +1,21 @@
 //! Where tests run.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use flotilla_messages::SshHost;
-use flotilla_messages::case::normalize;
 use flotilla_options::Seconds;
 use flotilla_options::paths::path_list;
 use flotilla_options::{heading, option_group, options};
-use flotilla_os::PathExt;
+use flotilla_store::exclusion::{Exclusion, ExclusionError};
 use flotilla_suites::split_words;
 use flotilla_suites::syntax::shlex::SplitError;
-use serde::Serialize;
+use serde::de::Error;
+use serde::{Deserializer, Serialize};
 
 use super::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUrl};
 
@@ -26,9 +26,21 @@ fn parse_jobs(text: &str) -> Result<usize, &'static str> {
     text.parse().map_err(|_| "expected a number, or auto")
 }
 
-/// Returns the path of an input that is written as `!PATH`.
+/// Returns the pattern of an input that is written as `!PATTERN`.
 fn exclusion(input: &Path) -> Option<&str> {
     input.to_str()?.strip_prefix('!')
+}
+
+fn check_input(input: PathBuf) -> Result<PathBuf, ExclusionError> {
+    if let Some(pattern) = exclusion(&input) {
+        Exclusion::check(pattern)?;
+    }
+    Ok(input)
+}
+
+fn input_list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<PathBuf>, D::Error> {
+    let checked: Result<_, _> = path_list(from)?.into_iter().map(check_input).collect();
+    checked.map_err(D::Error::custom)
 }
 
 option_group! {
@@ -86,10 +98,11 @@ option_group! {
         pub infra_wait: Option<Seconds>,
 
         /// An additional file or directory that the tests need. It is sent to peers, and watched by
-        /// --watch. If it is outside the checkout, symlinks in the checkout may point to it. '!PATH'
-        /// withholds a file or directory from peers instead. Can be repeated.
-        #[arg(long, value_name = "PATH")]
-        #[serde(deserialize_with = "path_list")]
+        /// --watch. If it is outside the checkout, symlinks in the checkout may point to it. A system
+        /// library is sent in place of the peer's. '!PATTERN' withholds files from peers instead, in
+        /// the syntax of .gitignore. Can be repeated.
+        #[arg(long, value_name = "PATH", value_parser = PathBufValueParser::new().try_map(check_input))]
+        #[serde(deserialize_with = "input_list")]
         pub inputs: Vec<PathBuf> [secret append],
 
         /// Also pass this environment variable to tests on peers. Can be
@@ -101,6 +114,10 @@ option_group! {
         /// flotilla in the user's data directory].
         #[arg(long, value_name = "DIR")]
         pub home: Option<PathBuf> [command_line_only],
+
+        /// How many of the `inputs` come from files and the environment. The rest were typed.
+        #[arg(skip)] #[serde(skip)]
+        pub configured_inputs: usize [none],
 
         /// The options for ssh, Slurm and Remote Execution, as they were typed.
         #[arg(skip)] #[serde(skip)]
@@ -122,16 +139,10 @@ impl Machines {
         self.inputs.iter().filter(|path| exclusion(path).is_none())
     }
 
-    /// Returns the absolute paths that `inputs` excludes. `root` must be canonical.
-    pub fn excluded(&self, root: &Path) -> Vec<PathBuf> {
-        let mut excluded = BTreeSet::new();
-        for path in self.inputs.iter().filter_map(|path| exclusion(path)) {
-            let path = normalize(&root.join(path));
-            // A file that is named through a linked directory would also be sent by its real path.
-            excluded.insert(path.with_real_parent());
-            excluded.insert(path);
-        }
-        Vec::from_iter(excluded)
+    /// Returns the pattern of each exclusion in `inputs`, and whether it was typed.
+    pub fn excluded(&self) -> impl Iterator<Item = (&str, bool)> {
+        let inputs = self.inputs.iter().enumerate();
+        inputs.filter_map(|(at, input)| Some((exclusion(input)?, at >= self.configured_inputs)))
     }
 
     /// Whether the run opens a port for workers to join.

@@ -123,7 +123,7 @@ impl Policy {
     }
 
     /// Returns which results from other machines are checked.
-    pub fn check_policy(&self) -> CheckPolicy {
+    pub fn check_policy(&self, writes_expectations: bool) -> CheckPolicy {
         // Only a run that its caller repeats has a cut-off of its own.
         let is_repeated = self.cut_off != CutOff::AsInTree;
         if self.baseline.is_some() {
@@ -134,6 +134,9 @@ impl Policy {
         } else if self.repeats.is_several() || is_repeated {
             // Tests are repeated to find rare failures, so every failure counts.
             CheckPolicy::EnvironmentOnly
+        } else if writes_expectations {
+            // A peer's defect would otherwise end up in a list that gets committed.
+            CheckPolicy::Local
         } else {
             CheckPolicy::On
         }
@@ -208,4 +211,18 @@ pub struct BaselinePolicy {
     pub path: PathBuf,
     /// Whether a failure is tolerated if the baseline fails in the same way.
     pub tolerates_failures: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_that_writes_a_list_does_all_of_its_checks_unless_they_are_off() {
+        let mut policy = Policy::default();
+        assert_eq!(policy.check_policy(false), CheckPolicy::On);
+        assert_eq!(policy.check_policy(true), CheckPolicy::Local);
+        policy.confirm_failures = Some(Confirm::Off);
+        assert_eq!(policy.check_policy(true), CheckPolicy::Off);
+    }
 }

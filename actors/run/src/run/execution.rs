@@ -286,7 +286,7 @@ impl Execution<'_> {
             },
 
             exit_after_failures: NonZeroU64::new(policy.max_fail.unwrap_or(default_max_fail)),
-            check_policy: policy.check_policy(),
+            check_policy: policy.check_policy(request.outputs.reports.write_expectations.is_some()),
             reruns: Reruns {
                 count: policy.retries,
                 max_tests: policy

@@ -30,6 +30,7 @@ use std::num::NonZeroUsize;
 
 use bytes::BytesMut;
 use flotilla_messages::ExecSettings;
+use flotilla_messages::packet::{Conditions, Native};
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, Limits};
 use flotilla_os::process::RunId;
@@ -82,12 +83,10 @@ pub struct JobSetup {
     pub exec: ExecSettings,
     /// The client's paths; `None` if the job only checks that confinement works.
     pub client: Option<ClientPaths>,
-    /// Commands that must run before the job is ready. Each program is relative to the root.
-    pub probes: Vec<Vec<String>>,
-    /// The fingerprints that the engines must match before the job is ready.
-    pub fingerprints: Vec<flotilla_messages::packet::EngineFingerprint>,
-    /// The time zone that this machine must have in its database.
-    pub time_zone: Option<String>,
+    /// The client's programs. Their probes and fingerprints are checked before the job is ready.
+    pub native: Native,
+    /// The conditions of the client's tests.
+    pub conditions: Conditions,
 }
 
 impl JobSetup {
@@ -104,9 +103,8 @@ impl JobSetup {
             builtin: Vec::new(),
             exec: ExecSettings::default(),
             client: None,
-            probes: Vec::new(),
-            fingerprints: Vec::new(),
-            time_zone: None,
+            native: Native::here(),
+            conditions: Conditions::default(),
         }
     }
 

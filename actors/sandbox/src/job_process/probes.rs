@@ -12,6 +12,7 @@ use flotilla_os::ReadRoot;
 use flotilla_os::linux::time_zone::zone_file;
 use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
 use flotilla_pool::executor::LeaseId;
+use flotilla_pool::unsent::UnsentReports;
 use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::JobSetup;
@@ -42,29 +43,30 @@ pub(super) enum ProbeError {
 }
 
 /// Runs the job's probes and compares its fingerprints, stopping at the first failure.
-pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
+pub(super) fn run(setup: &JobSetup, unsent: Option<&UnsentReports>) -> Result<(), ProbeError> {
     // The C library silently falls back to UTC for a zone that it cannot find.
-    if let Some(zone) = &setup.time_zone
-        && zone_file(zone).is_none()
-    {
+    let mut zones = setup.conditions.time_zones.iter();
+    if let Some(zone) = zones.find(|zone| zone_file(zone).is_none()) {
         return Err(ProbeError::NoTimeZone(untrusted_text(zone, NAME)));
     }
     let launcher = Launcher::new(ReadRoot::new(&setup.root), setup.env.clone());
     let client = setup.client.clone().unwrap_or_default();
     let marker = setup.run.value(PROBE_LEASE);
     let begun = Instant::now();
-    for probe in &setup.probes {
+    for probe in &setup.native.probes {
         let argv = resolve_command(launcher.root(), probe);
         let timeout = PROBE_TIMEOUT.saturating_sub(begun.elapsed());
         let failure = match run_command(&launcher, &argv, &marker, timeout, MAX_PROBE_OUTPUT) {
             Ok(output) => probe_failure(&argv.join(OsStr::new(" ")).to_string_lossy(), &output),
             Err(error) => Some(error.to_string()),
         };
-        if let Some(why) = failure {
+        if !started_stub(unsent, &marker)
+            && let Some(why) = failure
+        {
             return Err(ProbeError::Fails(client.rewrite_text(why)));
         }
     }
-    for fingerprint in &setup.fingerprints {
+    for fingerprint in &setup.native.fingerprints {
         let argv = resolve_command(launcher.root(), &fingerprint.argv);
         let timeout = FINGERPRINT_TIMEOUT;
         // Paths in the output may be longer here than on the client, so capture twice as much.
@@ -76,6 +78,9 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
             2 * VersionAnswer::MAX_BYTES,
         )
         .map_err(|error| ProbeError::Fails(client.rewrite_text(error.to_string())))?;
+        if started_stub(unsent, &marker) {
+            continue;
+        }
         if output.timed_out {
             let why = format!(
                 "{} timed out after {} s",
@@ -92,6 +97,12 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
         }
     }
     Ok(())
+}
+
+/// Whether the last command started a program that this machine lacks. That only rules out the tests
+/// which do so too, and not the whole job.
+fn started_stub(unsent: Option<&UnsentReports>, marker: &str) -> bool {
+    unsent.is_some_and(|reports| std::fs::remove_file(reports.file(marker)).is_ok())
 }
 
 fn run_command(
@@ -150,6 +161,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use flotilla_messages::Extent;
+    use flotilla_messages::packet::Native;
     use flotilla_pool::pool::ClientPaths;
 
     use super::*;
@@ -167,16 +179,22 @@ mod tests {
             root.as_os_str().as_encoded_bytes().to_vec(),
             b"/home/ada/v8".to_vec(),
         )];
-        run(&JobSetup {
-            root: root.into(),
-            env: vec![("PATH".into(), "/usr/bin:/bin".into())],
-            probes: vec![vec!["engine".into(), "/dev/null".into()]],
-            client: Some(ClientPaths { rewrite }),
-            ..JobSetup::bare(Confinement {
-                extent: Extent::Off,
-                ..Confinement::full()
-            })
-        })
+        run(
+            &JobSetup {
+                root: root.into(),
+                env: vec![("PATH".into(), "/usr/bin:/bin".into())],
+                native: Native {
+                    probes: vec![vec!["engine".into(), "/dev/null".into()]],
+                    ..Native::here()
+                },
+                client: Some(ClientPaths { rewrite }),
+                ..JobSetup::bare(Confinement {
+                    extent: Extent::Off,
+                    ..Confinement::full()
+                })
+            },
+            None,
+        )
         .map_err(|error| error.to_string())
     }
 

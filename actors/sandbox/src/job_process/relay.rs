@@ -17,6 +17,7 @@ use flotilla_os::files::DiskSpace;
 use flotilla_os::process::{Launcher, Orphans};
 use flotilla_pool::executor::{ExecutorEventKind, LeaseId, LeaseResult};
 use flotilla_pool::pool::{LeasedTest, PoolThreads, QueuedTest, Review, Setup};
+use flotilla_pool::unsent::UnsentReports;
 use tokio::sync::Notify;
 
 use super::{EVENT_LIMITS, JobEvent, JobOrder, JobSetup, PIPE_CAPACITY, read_frame};
@@ -38,7 +39,11 @@ pub(super) fn report_engine_failure(reason: String) -> io::Result<()> {
 }
 
 /// Runs the pool until the owner closes `orders`.
-pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
+pub(super) fn serve(
+    setup: JobSetup,
+    unsent: Option<UnsentReports>,
+    orders: File,
+) -> io::Result<()> {
     let outbox = Arc::new(Outbox::new(setup.jobs.get())?);
     let for_smoke_tests = Arc::clone(&outbox);
     let mut review: Option<Review> = None;
@@ -59,6 +64,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         exec: setup.exec,
         scratch: setup.scratch.into(),
         client: setup.client,
+        unsent,
         permits: None,
         isolates_serial: false,
         review,

@@ -7,12 +7,14 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Command, ExitCode, ExitStatus};
 
 use flotilla_messages::Extent;
 use flotilla_os::linux::procfs;
 use flotilla_os::machine::own_program;
 use flotilla_os::process::keep_child_status;
+use flotilla_pool::unsent::UnsentReports;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, pidfd_open,
@@ -23,6 +25,7 @@ use super::probes::{self, ProbeError};
 use super::{EXIT_UNFIT, JobSetup, read_frame, relay};
 use crate::confine::{ConfineError, Doing};
 use crate::limits::{Autogroup, JobLimits, LimitExceeded, LimitWatch};
+use crate::{conditions, path_stubs};
 
 /// The last argument of the job process's command line.
 const JOB_PROCESS_ARG: &str = "inside";
@@ -82,22 +85,37 @@ fn run(inside: bool) -> Result<(), JobError> {
         .try_clone_to_owned()
         .doing("read the job's setup")?;
     let orders = File::from(orders);
-    let setup: JobSetup = read_frame(&orders).doing("read the job's setup")?;
+    let mut setup: JobSetup = read_frame(&orders).doing("read the job's setup")?;
     if !inside {
         return supervise(&setup, &orders);
     }
     let _ = rustix::thread::set_name(JOB_NAME);
     confine(&setup)?;
-    match probes::run(&setup) {
+    let unsent = install_path_stubs(&mut setup).doing("put the project's programs in PATH")?;
+    conditions::apply(&setup.conditions).doing("set the client's stack limit")?;
+    match probes::run(&setup, unsent.as_ref()) {
         Err(ProbeError::Fails(reason)) => {
             return Ok(relay::report_engine_failure(reason).doing("report a failed probe")?);
         }
         probed => probed?,
     }
-    let served = relay::serve(setup, orders).doing("run tests");
+    let served = relay::serve(setup, unsent, orders).doing("run tests");
     // The supervisor does this too, unless it was killed.
     kill_descendants();
     Ok(served?)
+}
+
+/// Writes the job's [`path_stubs`], and puts them first in its `PATH`.
+fn install_path_stubs(setup: &mut JobSetup) -> io::Result<Option<UnsentReports>> {
+    // Helpers such as the debugger are never taken from below the root, so a stub cannot replace one.
+    let dir = Path::new(&setup.root).join(".flotilla/path");
+    let reports = path_stubs::install(&setup.native, setup.root.as_ref(), &dir)?;
+    if reports.is_some()
+        && let Some((_, path)) = setup.env.iter_mut().find(|(name, _)| name == "PATH")
+    {
+        *path = OsString::from_iter([dir.as_os_str(), ":".as_ref(), path]);
+    }
+    Ok(reports)
 }
 
 /// Applies the job's limits and confinement to the job process.

@@ -326,7 +326,7 @@ impl SchedulerCore {
             Stage::Check if executor.is_local() => true,
             Stage::Check if *place == held.original.place => false,
             Stage::Check if self.runs_locally(index) => {
-                self.delegates_check(index, &held.original) && self.health.seems_to_work(place)
+                self.delegates_check(index) && self.health.seems_to_work(place)
             }
             Stage::Check => self.health.has_passed(place),
         }
@@ -334,11 +334,8 @@ impl SchedulerCore {
 
     /// Whether this machine leaves a check to the peers: it has no room for it, and its latest
     /// checks suggest that the engine is at fault rather than a peer.
-    fn delegates_check(&self, index: Index, original: &Attempt) -> bool {
-        if self.genuine_streak < STREAK_TO_DELEGATE
-            || self.check_policy == CheckPolicy::Local
-            || original.records_local_failures()
-        {
+    fn delegates_check(&self, index: Index) -> bool {
+        if self.genuine_streak < STREAK_TO_DELEGATE || self.check_policy == CheckPolicy::Local {
             return false;
         }
         let constraint = self.table.constraint(index);
@@ -365,7 +362,7 @@ impl SchedulerCore {
     fn stands_unchecked(&self, index: Index, original: &Attempt, trail: &Trail) -> bool {
         let reporter = &original.place;
         let is_up_to_peers = !self.runs_locally(index)
-            || (self.delegates_check(index, original) && self.health.seems_to_work(reporter));
+            || (self.delegates_check(index) && self.health.seems_to_work(reporter));
         is_up_to_peers && !self.has_other_peer(index, reporter, trail)
     }
 

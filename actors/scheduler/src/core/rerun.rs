@@ -173,9 +173,7 @@ impl SchedulerCore {
         }
         let has_failed_there = self.has_failed_on(&executor.place, trail);
         if self.runs_locally(index) {
-            return has_failed_there
-                && self.check_policy != CheckPolicy::Local
-                && !trail.failures.iter().any(Attempt::records_local_failures);
+            return has_failed_there && self.check_policy != CheckPolicy::Local;
         }
         // Any peer will do once those on which the test failed have left.
         has_failed_there

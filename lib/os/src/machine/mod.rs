@@ -50,3 +50,13 @@ pub fn program_path() -> io::Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {}
+
+/// Returns this process's umask, if /proc exposes it. Querying with umask(2) would change it for all
+/// threads.
+pub fn umask() -> Option<u32> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let mask = status
+        .lines()
+        .find_map(|line| line.strip_prefix("Umask:"))?;
+    u32::from_str_radix(mask.trim(), 8).ok()
+}

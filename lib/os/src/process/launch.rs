@@ -219,16 +219,9 @@ impl Launcher {
         &self.root
     }
 
-    /// Returns the umask that commands inherit, if /proc exposes it. Querying with umask(2) would
-    /// change it for all threads.
+    /// Returns the umask that commands inherit, if it is known.
     pub fn umask(&self) -> Option<u32> {
-        *self.umask.get_or_init(|| {
-            let status = std::fs::read_to_string("/proc/self/status").ok()?;
-            let mask = status
-                .lines()
-                .find_map(|line| line.strip_prefix("Umask:"))?;
-            u32::from_str_radix(mask.trim(), 8).ok()
-        })
+        *self.umask.get_or_init(crate::machine::umask)
     }
 
     /// Returns the environment of commands.

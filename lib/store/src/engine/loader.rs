@@ -8,6 +8,7 @@ use std::io::{self, BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::packet::Version;
+use flotilla_os::PathExt;
 use object::Endianness;
 use object::elf::{
     DT_NEEDED, DT_RPATH, DT_RUNPATH, ELFMAG, FileHeader32, FileHeader64,
@@ -98,11 +99,10 @@ impl Search {
         })
     }
 
-    /// Returns the system's library with this name.
-    pub(super) fn find_in_system(&self, name: &str, kind: Kind) -> Option<Object> {
-        self.system
-            .iter()
-            .find_map(|dir| read_library(&dir.join(name), kind))
+    /// Returns the system's library with this name, and its path.
+    pub(super) fn find_in_system(&self, name: &str, kind: Kind) -> Option<(PathBuf, Object)> {
+        let mut paths = self.system.iter().map(|dir| dir.join(name));
+        paths.find_map(|path| read_library(&path, kind).map(|object| (path, object)))
     }
 }
 
@@ -114,6 +114,19 @@ pub(super) fn passed_on_dirs(path: &Path, object: &Object) -> Vec<PathBuf> {
 /// Whether a library is in one of the system's directories.
 pub(super) fn is_in_system_dir(path: &Path) -> bool {
     SYSTEM.iter().any(|dir| path.starts_with(dir))
+}
+
+/// Returns the last component of a path.
+pub(super) fn file_name(path: &Path) -> String {
+    path.file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned()
+}
+
+/// Returns the name of the file that a library's links lead to, which usually has its full version.
+pub(super) fn real_name(library: &Path) -> String {
+    file_name(&library.real_path().unwrap_or_default())
 }
 
 /// Reads the library at this path, if there is one of this kind.
@@ -161,11 +174,7 @@ fn read_config_dirs(config_file: &Path, depth_left: u32, found: &mut Vec<PathBuf
 /// component.
 fn included(pattern: &Path) -> Vec<PathBuf> {
     let pattern = Path::new("/etc").join(pattern);
-    let name = pattern
-        .file_name()
-        .unwrap_or_default()
-        .to_string_lossy()
-        .into_owned();
+    let name = file_name(&pattern);
     let Some((before, after)) = name.split_once('*') else {
         return vec![pattern];
     };
@@ -217,6 +226,8 @@ impl Kind {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Object {
     pub kind: Kind,
+    /// The path of its dynamic loader (`PT_INTERP`).
+    pub loader: Option<String>,
     /// The names of the libraries that it loads (`DT_NEEDED`).
     pub needed: Vec<String>,
     /// Directories to search for these libraries before all others (`DT_RPATH`); they also apply to
@@ -265,13 +276,13 @@ fn try_read_elf(path: &Path) -> Result<Option<Object>, Box<dyn Error + Send + Sy
     file.rewind()?;
     let cache = ReadCache::new(file);
     let object = match class {
-        1 => parse::<FileHeader32<Endianness>, _>(&cache, class),
-        _ => parse::<FileHeader64<Endianness>, _>(&cache, class),
+        1 => parse::<FileHeader32<Endianness>, _>(&cache, class, path),
+        _ => parse::<FileHeader64<Endianness>, _>(&cache, class, path),
     };
     Ok(Some(object?))
 }
 
-fn parse<'data, Elf, R>(data: R, class: u8) -> object::Result<Object>
+fn parse<'data, Elf, R>(data: R, class: u8, path: &Path) -> object::Result<Object>
 where
     Elf: FileHeader<Endian = Endianness>,
     R: ReadRef<'data>,
@@ -313,6 +324,7 @@ where
                     object.versions.push(Version {
                         library: library.clone(),
                         name,
+                        needed_by: file_name(path),
                     });
                 }
             }
@@ -331,6 +343,9 @@ where
         }
     }
     for segment in header.program_headers(endian, data)? {
+        if let Some(loader) = segment.interpreter(endian, data)? {
+            object.loader = Some(text(loader));
+        }
         let Some(mut notes) = segment.notes(endian, data)? else {
             continue;
         };

@@ -1,11 +1,13 @@
 //! Checks whether this machine can run engines built on other machines.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use flotilla_messages::packet::{Native, Version};
-use flotilla_messages::untrusted::{NAME, untrusted_text};
+use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 
-use super::loader::{Search, read_elf};
+use super::Requirements;
+use super::loader::{Kind, Search, file_name, read_elf, real_name};
 
 /// The libraries whose versions engines from other machines may require.
 const LIBRARIES: [&str; 4] = ["libc.so.6", "libm.so.6", "libstdc++.so.6", "libgcc_s.so.1"];
@@ -23,17 +25,11 @@ pub struct Machine {
 impl Machine {
     /// Inspects this machine. Reads the tables of a few libraries, which takes some milliseconds.
     pub fn detect() -> Self {
-        let this_program = flotilla_os::machine::program_path()
-            .ok()
-            .and_then(|path| read_elf(&path).ok().flatten());
+        let kind = own_kind();
         let search = Search::new(Vec::new());
         let defined = |name: &str| {
-            Some((
-                name.to_owned(),
-                search
-                    .find_in_system(name, this_program.as_ref()?.kind)?
-                    .defined,
-            ))
+            let (_, library) = search.find_in_system(name, kind?)?;
+            Some((name.to_owned(), library.defined))
         };
         Self::new(LIBRARIES.into_iter().filter_map(defined), level())
     }
@@ -63,13 +59,31 @@ impl Machine {
             .find_map(|version| self.unmet_version(version))
     }
 
-    fn unmet_version(&self, Version { library, name }: &Version) -> Option<String> {
+    /// Returns why a program that is on this machine cannot be loaded, given its requirements here.
+    pub fn load_error(&self, required: &Requirements) -> Option<String> {
+        if let Some(library) = &required.missing {
+            return Some(format!("the peer lacks {library}"));
+        }
+        let mut versions = required.versions.iter();
+        missing_loader(&required.loaders)
+            .or_else(|| versions.find_map(|version| self.unmet_version(version)))
+    }
+
+    fn unmet_version(
+        &self,
+        Version {
+            library,
+            name,
+            needed_by,
+        }: &Version,
+    ) -> Option<String> {
         let defined = self.libraries.get(library)?;
         if defined.contains(name) {
             return None;
         }
+        let program = untrusted_text(needed_by, NAME);
         let shown = untrusted_text(name, NAME);
-        let lacking = format!("the engine needs {shown}, which the peer's {library} lacks");
+        let lacking = format!("{program} needs {shown}, which the peer's {library} lacks");
         let Some((family, wanted)) = numbered(name) else {
             return Some(lacking);
         };
@@ -82,11 +96,49 @@ impl Machine {
             // version is not a problem.
             Some((numbers, _)) if wanted <= numbers => None,
             Some((_, highest)) => Some(format!(
-                "the engine needs {shown}, but the peer has {highest} ({library})"
+                "{program} needs {shown}, but the peer has {highest} ({library})"
             )),
             None => Some(lacking),
         }
     }
+}
+
+/// Describes the first of these [loaders](Native::loaders) that this machine lacks.
+pub fn missing_loader(loaders: &BTreeMap<String, String>) -> Option<String> {
+    // The name is checked so that a client cannot ask whether just any file exists.
+    let is_missing = |path: &Path| file_name(path).starts_with("ld") && !path.exists();
+    let (loader, program) = loaders
+        .iter()
+        .find(|(loader, _)| is_missing(loader.as_ref()))?;
+    Some(format!(
+        "{} needs the loader {}, which the peer lacks; link it statically, or build it for that machine",
+        untrusted_text(program, NAME),
+        untrusted_text(loader, SHORT)
+    ))
+}
+
+/// Describes each system library of these programs that has another version on this machine.
+pub fn differing_libraries(native: &Native) -> Vec<String> {
+    let search = Search::new(Vec::new());
+    let kind = own_kind().unwrap_or_default();
+    let mut differences = Vec::new();
+    for (name, on_client) in &native.system_libraries {
+        if let Some((path, _)) = search.find_in_system(&file_name(name.as_ref()), kind)
+            && real_name(&path) != *on_client
+        {
+            differences.push(format!(
+                "it has {} instead of {on_client}; to send yours, pass its path to --inputs",
+                real_name(&path)
+            ));
+        }
+    }
+    differences
+}
+
+/// Returns the architecture and word size of this program.
+fn own_kind() -> Option<Kind> {
+    let path = flotilla_os::machine::program_path().ok()?;
+    Some(read_elf(&path).ok()??.kind)
 }
 
 /// Returns the processor's x86-64 level (System V ABI, AMD64 supplement, 3.1.1).

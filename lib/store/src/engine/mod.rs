@@ -5,23 +5,23 @@
 //! Libraries that the peer cannot be expected to have are sent with the engine. For the others, the
 //! work packet lists the highest required symbol versions, which the peer compares with those that
 //! its libraries define. The probe run catches what this misses, such as a library that the peer
-//! lacks, or a different loader.
+//! lacks.
 
 mod loader;
 mod machine;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::packet::Version;
 use flotilla_os::PathExt;
 
 pub use self::loader::ElfError;
-use self::loader::{Library, Object, Search, read_elf};
-pub use self::machine::Machine;
+use self::loader::{Object, Search, file_name, is_in_system_dir, read_elf, real_name};
 use self::machine::numbered;
+pub use self::machine::{Machine, differing_libraries, missing_loader};
 
 /// Name prefixes of the C library's components. They are tied to their loader and cannot be sent
 /// without it.
@@ -37,6 +37,16 @@ const C_LIBRARY: [&str; 9] = [
     "libc.musl-",
 ];
 
+/// Name prefixes of the rest of the C and C++ runtimes. Their symbol versions say whether they are
+/// compatible.
+const RUNTIMES: [&str; 5] = [
+    "libstdc++.",
+    "libgcc_s.",
+    "libatomic.",
+    "libutil.",
+    "libc++",
+];
+
 /// What a set of engines requires of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requirements {
@@ -49,6 +59,41 @@ pub struct Requirements {
     pub libraries: BTreeMap<String, PathBuf>,
     /// The first engine that is not an ELF program, such as a script. Its dependencies are unknown.
     pub not_elf: Option<PathBuf>,
+    /// See [`Native::loaders`](flotilla_messages::packet::Native::loaders).
+    pub loaders: BTreeMap<String, String>,
+    /// See [`Native::system_libraries`](flotilla_messages::packet::Native::system_libraries).
+    pub system_libraries: BTreeMap<String, String>,
+    /// The names and paths of all libraries that were found, whether they are sent or not.
+    loaded: BTreeSet<(String, PathBuf)>,
+    /// The name of a library that was not found.
+    missing: Option<String>,
+}
+
+impl Requirements {
+    /// Returns the name of a library that these engines load, and that one of the
+    /// [`libraries`](Self::libraries) of `other` would replace with different contents.
+    pub fn replaced_by(&self, other: &Self) -> Option<&str> {
+        for (name, own) in &self.loaded {
+            if let Some(sent) = other.libraries.get(name)
+                && sent.real_path().ok() != own.real_path().ok()
+                && std::fs::read(sent).ok() != std::fs::read(own).ok()
+            {
+                return Some(name);
+            }
+        }
+        None
+    }
+
+    /// Adds the libraries of `other`, unless either side would then load a wrong one. Returns whether
+    /// it did.
+    pub fn try_add_libraries(&mut self, other: Self) -> bool {
+        if self.replaced_by(&other).is_some() || other.replaced_by(self).is_some() {
+            return false;
+        }
+        self.libraries.extend(other.libraries);
+        self.loaded.extend(other.loaded);
+        true
+    }
 }
 
 /// An error determining or sending the dependencies of an engine. The message is a phrase that
@@ -80,70 +125,127 @@ pub fn requirements(
     engines: &[PathBuf],
     ld_library_path: &[PathBuf],
 ) -> Result<Requirements, RequirementsError> {
-    let search = Search::new(ld_library_path.to_vec());
-    let mut found = Requirements::default();
-    let mut versions = BTreeSet::new();
-    // The names of the libraries to send. Names are enough, since the loader loads only one library
-    // of each name.
-    let mut sent = BTreeSet::new();
-    let mut pending = Vec::new();
-    for engine in engines {
-        match read_elf(engine)? {
-            // `$ORIGIN` refers to the program's real location, not to a symlink through which it is
-            // started.
-            Some(object) => {
-                let path = engine.real_path().unwrap_or_else(|_| engine.clone());
-                pending.push((path, object, Vec::new()));
-            }
-            None => found.not_elf = found.not_elf.or_else(|| Some(engine.clone())),
+    Resolver::new(ld_library_path, Vec::new()).requirements(engines)
+}
+
+/// Finds the libraries of programs, and decides which of them are sent.
+pub struct Resolver {
+    search: Search,
+    /// The real paths of the system libraries that are sent nevertheless.
+    requested: Vec<PathBuf>,
+}
+
+impl Resolver {
+    /// Creates a resolver for this LD_LIBRARY_PATH. System libraries among the `inputs` are sent.
+    pub fn new(ld_library_path: &[PathBuf], inputs: Vec<PathBuf>) -> Self {
+        let mut requested = Vec::from_iter(inputs.into_iter().flat_map(|path| path.real_path()));
+        requested.retain(|path| is_in_system_dir(path));
+        Self {
+            search: Search::new(ld_library_path.to_vec()),
+            requested,
         }
     }
-    let dirs: BTreeSet<_> = engines
-        .iter()
-        .filter_map(|engine| engine.parent().map(Path::to_owned))
-        .collect();
-    // Follow the dependencies as the loader would. System libraries are neither sent nor followed:
-    // the peer has its own, so only the required versions matter. All other libraries are sent and
-    // followed recursively.
-    while let Some((path, object, inherited)) = pending.pop() {
-        found.level = found.level.max(object.level);
-        versions.extend(object.versions.iter().cloned());
-        for name in &object.needed {
-            // Libraries that are specified by path, or that are missing here too, are left to the
-            // probe run.
-            if name.contains('/') || sent.contains(name) {
-                continue;
+
+    /// Like [`requirements`].
+    ///
+    /// # Errors
+    /// As for that function.
+    pub fn requirements(&self, engines: &[PathBuf]) -> Result<Requirements, RequirementsError> {
+        let mut found = Requirements::default();
+        for engine in engines {
+            match read_elf(engine)? {
+                Some(object) => self.add_engine(engine, object, &mut found)?,
+                None => found.not_elf = found.not_elf.or_else(|| Some(engine.clone())),
             }
-            let Some(library) = search.find(name, &path, &object, &inherited) else {
-                continue;
-            };
-            if loader::is_in_system_dir(&library.path) {
-                continue;
-            }
-            if C_LIBRARY.iter().any(|part| name.starts_with(part)) {
-                return Err(RequirementsError::OwnCLibrary {
-                    needed_by: path,
-                    library: library.path,
-                });
-            }
-            sent.insert(name.clone());
-            let Library {
-                path: library_path,
-                object: library,
-                via_origin,
-            } = library;
-            // A library that the engine finds next to itself is sent with the rest of that
-            // directory anyway.
-            if !(via_origin && is_in(&library_path, &dirs)) {
-                found.libraries.insert(name.clone(), library_path.clone());
-            }
-            pending.push((library_path, library, passed_on(&inherited, &path, &object)));
         }
+        found.versions = highest(found.versions);
+        Ok(found)
     }
-    // Libraries that are sent satisfy their own version requirements.
-    versions.retain(|version| !sent.contains(&version.library));
-    found.versions = highest(versions);
-    Ok(found)
+
+    /// Whether peers use their own copy of this library.
+    fn is_peers_own(&self, library: &Path) -> bool {
+        is_in_system_dir(library)
+            && !library
+                .real_path()
+                .is_ok_and(|real| self.requested.contains(&real))
+    }
+
+    /// Follows one engine's dependencies as the loader would.
+    fn add_engine(
+        &self,
+        engine: &Path,
+        object: Object,
+        found: &mut Requirements,
+    ) -> Result<(), RequirementsError> {
+        if let Some(loader) = &object.loader {
+            found
+                .loaders
+                .entry(loader.clone())
+                .or_insert_with(|| file_name(engine));
+        }
+        // `$ORIGIN` refers to the program's real location, not to a symlink through which it is
+        // started.
+        let real_engine = engine.real_path().unwrap_or_else(|_| engine.into());
+        let mut pending = VecDeque::from([(real_engine.clone(), object, Vec::new())]);
+        let mut versions = Vec::new();
+        // The loader only loads the first library of each name that it finds.
+        let mut seen = BTreeSet::new();
+        let mut sent = BTreeSet::new();
+        while let Some((path, object, inherited)) = pending.pop_front() {
+            let is_sent = path == real_engine || !self.is_peers_own(&path);
+            if is_sent {
+                found.level = found.level.max(object.level);
+                versions.extend(object.versions.iter().cloned());
+            } else if self.requested.is_empty() {
+                // A system library's dependencies only matter if one of them may have been requested.
+                continue;
+            }
+            for name in &object.needed {
+                // Libraries that are specified by path, or that are missing here too, are left to the
+                // probe run.
+                if name.contains('/') || !seen.insert(name.clone()) {
+                    continue;
+                }
+                let Some(library) = self.search.find(name, &path, &object, &inherited) else {
+                    found.missing = Some(name.clone());
+                    continue;
+                };
+                found.loaded.insert((name.clone(), library.path.clone()));
+                let is_c_library = C_LIBRARY.iter().any(|part| name.starts_with(part));
+                if self.is_peers_own(&library.path) {
+                    if is_sent
+                        && !is_c_library
+                        && !RUNTIMES.iter().any(|part| name.starts_with(part))
+                    {
+                        found
+                            .system_libraries
+                            .insert(name.clone(), real_name(&library.path));
+                    }
+                } else if is_c_library {
+                    return Err(RequirementsError::OwnCLibrary {
+                        needed_by: path,
+                        library: library.path,
+                    });
+                } else {
+                    sent.insert(name.clone());
+                    // A library that the engine finds next to itself is sent with the rest of that
+                    // directory anyway.
+                    if !(library.via_origin && is_beside(&library.path, engine)) {
+                        found.libraries.insert(name.clone(), library.path.clone());
+                    }
+                }
+                pending.push_back((
+                    library.path,
+                    library.object,
+                    passed_on(&inherited, &path, &object),
+                ));
+            }
+        }
+        // Libraries that are sent satisfy their own version requirements.
+        versions.retain(|version| !sent.contains(&version.library));
+        found.versions.extend(versions);
+        Ok(())
+    }
 }
 
 /// Returns Rust's name for a program's architecture. Returns `None` if the program is not ELF or
@@ -163,12 +265,9 @@ pub fn runs_on(arch: &str, host_arch: &str) -> bool {
     arch == host_arch || matches!((arch, host_arch), ("x86", "x86_64") | ("arm", "aarch64"))
 }
 
-/// Whether a library is directly inside one of these directories, and is therefore sent with their
-/// other files.
-fn is_in(library: &Path, dirs: &BTreeSet<PathBuf>) -> bool {
-    let real = |dir: &Path| dir.real_path().ok();
-    let dir = library.parent().and_then(real);
-    dir.is_some() && dirs.iter().any(|known| real(known) == dir)
+/// Whether two files are in the same directory.
+fn is_beside(library: &Path, engine: &Path) -> bool {
+    library.with_real_parent().parent() == engine.with_real_parent().parent()
 }
 
 fn passed_on(inherited: &[PathBuf], path: &Path, object: &Object) -> Vec<PathBuf> {
@@ -178,7 +277,7 @@ fn passed_on(inherited: &[PathBuf], path: &Path, object: &Object) -> Vec<PathBuf
 }
 
 /// Returns the highest version of each library and family.
-fn highest(versions: BTreeSet<Version>) -> Vec<Version> {
+fn highest(versions: Vec<Version>) -> Vec<Version> {
     let mut highest: BTreeMap<(String, String), Version> = BTreeMap::new();
     for version in versions {
         let family = numbered(&version.name).map_or(version.name.as_str(), |(family, _)| family);

@@ -227,6 +227,7 @@ fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
     let later = Version {
         library: "libc.so.6".into(),
         name: "GLIBC_2.999".into(),
+        needed_by: "d8".into(),
     };
     let lack = host
         .unmet_requirement(&Native {
@@ -235,12 +236,13 @@ fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
         })
         .unwrap();
     assert!(
-        lack.starts_with("the engine needs GLIBC_2.999, but the peer has GLIBC_2."),
+        lack.starts_with("d8 needs GLIBC_2.999, but the peer has GLIBC_2."),
         "{lack}"
     );
     let unnumbered = Version {
         library: "libc.so.6".into(),
         name: "GLIBC_ABI_NEVER".into(),
+        needed_by: "d8".into(),
     };
     let lack = host
         .unmet_requirement(&Native {

@@ -35,6 +35,7 @@ pub use self::tree::{Counts, Source, Tree, UnsentInputs};
 pub use self::walk::EXCLUDED;
 use self::walk::{Base, FoundFile, Start, walk};
 pub use self::watched::{ScannedFile, WatchedFile};
+use crate::exclusion::{Exclusion, is_excluded};
 
 /// The files and directories to send.
 #[derive(Clone, Debug)]
@@ -51,9 +52,8 @@ pub struct Selection {
     /// Credential files, and the files and directories that the run writes. They are matched by
     /// inode, so they are excluded under any path.
     pub withheld: Vec<PathBuf>,
-    /// The absolute paths of the files and directories that the user excludes. A symlink only stands
-    /// for itself.
-    pub excluded: Vec<PathBuf>,
+    /// What the user excludes.
+    pub excluded: Vec<Exclusion>,
 }
 
 /// A file or directory, such as the engine, that is mapped to a given place in the tree.
@@ -170,18 +170,6 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         unsent,
         scanned,
     })
-}
-
-/// Whether a path is at or below one of the `excluded` ones, also if it leads there through a linked
-/// directory. All paths are absolute.
-pub fn is_excluded(path: &Path, excluded: &[PathBuf]) -> bool {
-    if excluded.is_empty() {
-        return false;
-    }
-    let real = path.with_real_parent();
-    excluded
-        .iter()
-        .any(|dir| path.starts_with(dir) || real.starts_with(dir))
 }
 
 /// Returns the first file of each blob, and the counts of all files.

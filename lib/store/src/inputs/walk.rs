@@ -15,10 +15,11 @@ use flotilla_os::files::{Directory, FileStamp};
 use flotilla_os::{PathExt, unix_nanos};
 use rayon::Scope;
 
+use super::ScanError;
 use super::file::{self, BUFFER, HashedFile, Location};
 use super::stat_cache::{StatCache, may_cache};
 use super::watched::ScannedFile;
-use super::{ScanError, is_excluded};
+use crate::exclusion::Exclusion;
 
 /// Names of directories that no test reads and that change all the time. Entries with these names
 /// are skipped when a directory is listed, even if they are files.
@@ -87,7 +88,7 @@ pub(super) fn walk(
     starts: &[Start],
     cache: &StatCache,
     withheld: Vec<FileStamp>,
-    excluded: &[PathBuf],
+    excluded: &[Exclusion],
 ) -> Result<Vec<FoundDirectory>, ScanError> {
     let walk = Walk {
         cache,
@@ -118,7 +119,7 @@ type Position = (PathBuf, PathBuf);
 struct Walk<'a> {
     cache: &'a StatCache,
     withheld: Vec<FileStamp>,
-    excluded: &'a [PathBuf],
+    excluded: &'a [Exclusion],
     /// The bytes of content that may still be kept.
     room: AtomicU64,
     /// The unused remainders of blocks that no thread is currently reading into.
@@ -355,16 +356,23 @@ impl Walk<'_> {
 }
 
 /// Returns the entries of a directory, sorted by name, without [`EXCLUDED`] and the `excluded` paths.
-fn list(path: &Path, excluded: &[PathBuf]) -> io::Result<Vec<(OsString, FileType)>> {
+fn list(path: &Path, excluded: &[Exclusion]) -> io::Result<Vec<(OsString, FileType)>> {
     let mut entries = Vec::new();
+    let real = if excluded.is_empty() {
+        path.to_owned()
+    } else {
+        path.real_path()?
+    };
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         let name = entry.file_name();
-        // Comparing names first avoids resolving every path.
-        let is_unwanted = excluded.iter().any(|path| path.ends_with(&name))
-            && is_excluded(&entry.path(), excluded);
+        let kind = entry.file_type()?;
+        let is_unwanted = excluded.iter().any(|exclusion| {
+            exclusion.matches(&entry.path(), kind.is_dir())
+                || (real != path && exclusion.matches(&real.join(&name), kind.is_dir()))
+        });
         if !is_unwanted && !EXCLUDED.iter().any(|excluded| name == *excluded) {
-            entries.push((name, entry.file_type()?));
+            entries.push((name, kind));
         }
     }
     entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));

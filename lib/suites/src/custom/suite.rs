@@ -421,6 +421,7 @@ impl SuiteKind for Arc<CustomSuite> {
                 .any(|command| matches!(command.program, TestProgram::PerTest(_))),
             may_read_whole_tree: self.has_directory,
             is_custom: true,
+            env: Vec::from_iter(self.config.env.clone()),
             allows_distribution: self.config.distribute == Some(true),
         })
     }

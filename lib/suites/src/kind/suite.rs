@@ -382,11 +382,13 @@ pub struct Needs {
     /// The programs that tests run. Interpreters are not included: an interpreter is useless
     /// without its library, and a machine that has the library has the interpreter.
     pub engines: Vec<Engine>,
+    /// The environment variables that the suite sets for all of its tests.
+    pub env: Vec<(String, String)>,
     /// Whether any test may itself be a native executable.
     pub native: bool,
     /// Whether tests may load files from elsewhere in the tree.
     pub may_read_whole_tree: bool,
-    /// Whether the user wrote the commands, which may start any program by name.
+    /// Whether the user wrote the commands.
     pub is_custom: bool,
     /// Whether the suite sets `distribute = true`.
     pub allows_distribution: bool,

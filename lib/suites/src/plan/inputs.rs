@@ -43,8 +43,8 @@ pub struct Inputs {
     pub main_programs: BTreeSet<PathBuf>,
     /// The subset of `programs` that run tests, as opposed to setups and services.
     pub test_programs: BTreeSet<PathBuf>,
-    /// Whether tests may start the project's programs through `PATH`.
-    pub uses_path: bool,
+    /// The environment variables that the suites set.
+    pub env: Vec<(String, String)>,
     /// Whether the user has not said that peers may get the project for these tests.
     pub needs_consent: bool,
     /// The smoke tests of the suites, which need their files.
@@ -107,6 +107,7 @@ impl Tree {
         let mut inputs = Inputs {
             chosen: needs.paths,
             native: needs.native,
+            env: needs.env,
             builds: Vec::from_iter(run.build.dir.clone()),
             mentions: BTreeSet::from_iter(run.build.extra_flags.clone()),
             smoke_tests: suite.info.smoke_tests.clone(),
@@ -129,8 +130,6 @@ impl Tree {
             // file.
             if !root.join("tools/testrunner").is_dir() {
                 inputs.project = Some(all_but_the_build(run).collect());
-                // The built-in shell starts no programs.
-                inputs.uses_path = needs.is_custom && inputs.native;
                 inputs.needs_consent = needs.is_custom && !needs.allows_distribution;
             }
         }
@@ -185,7 +184,7 @@ impl Inputs {
             programs,
             main_programs,
             test_programs,
-            uses_path,
+            env,
             needs_consent,
             smoke_tests,
             probes,
@@ -258,7 +257,7 @@ impl Inputs {
         }
         self.main_programs.extend(main_programs);
         self.test_programs.extend(test_programs);
-        self.uses_path |= uses_path;
+        self.env.extend(env);
         self.needs_consent |= needs_consent;
         self.smoke_tests.extend(smoke_tests);
         self.native |= native;

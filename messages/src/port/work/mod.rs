@@ -110,6 +110,9 @@ pub enum WorkMessage {
     /// Peer to client, before `Ready` and on every change: who is using the peer. Until then, the
     /// client is the only user.
     Share(Share),
+    /// Peer to client, before `Ready`: one way in which the peer differs that may change results, as
+    /// text for users.
+    Caveat(String),
 }
 
 /// How a peer's slots are shared.
@@ -225,6 +228,12 @@ pub enum RemoteEnding {
         /// The reason, as text for users.
         reason: String,
     },
+    /// The test started one of the client's programs that is missing or cannot work on the peer: no
+    /// verdict.
+    Unsent {
+        /// The reason, as text for users.
+        reason: String,
+    },
 }
 
 impl WorkMessage {
@@ -248,6 +257,7 @@ impl WorkMessage {
             | Self::JobDied { .. }
             | Self::Draining
             | Self::Share(_)
+            | Self::Caveat(_)
             | Self::Refused { .. } => true,
         }
     }

@@ -554,7 +554,9 @@ impl Proxy {
                     );
                 }
                 Effect::Waits { ahead } => tell(room, peers::Input::Waits { peer, ahead }),
-                Effect::Notice(text) => tell(room, peers::Input::Notice { peer, text }),
+                Effect::Notice(text) | Effect::Caveat(text) => {
+                    tell(room, peers::Input::Notice { peer, text })
+                }
                 Effect::Draining => tell(room, peers::Input::Draining(peer)),
                 Effect::Worked => tell(room, peers::Input::Worked(peer)),
                 Effect::ToScheduler(kind) => report(room, executor, kind),

@@ -404,6 +404,7 @@ impl Session {
                 | WorkMessage::JobDied { .. }
                 | WorkMessage::Draining
                 | WorkMessage::Share(_)
+                | WorkMessage::Caveat(_)
                 | WorkMessage::Refused { .. },
                 _,
             ) => self.refuse("a message that clients may not send".into(), effects),
@@ -635,7 +636,9 @@ impl Session {
         self.running -= u16::from(out.started_after.is_some());
         let bytes = match &ending {
             RemoteEnding::Judged(run) => run.size(),
-            RemoteEnding::Failed { reason, .. } | RemoteEnding::ExecutorError { reason } => {
+            RemoteEnding::Failed { reason, .. }
+            | RemoteEnding::ExecutorError { reason }
+            | RemoteEnding::Unsent { reason } => {
                 self.done.others += 1;
                 reason.len()
             }

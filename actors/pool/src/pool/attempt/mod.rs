@@ -14,8 +14,9 @@ use flotilla_os::process::{Ended, Launch, Limits, SerialLock, StopSwitch, Worker
 use super::control::Control;
 use super::evidence::{RunEvidence, expected_output};
 use super::permits::Permits;
-use super::prerequisites::SetupError;
+use super::prerequisites::{SetupCause, SetupError};
 use super::scratch_dir::ScratchDir;
+use super::services;
 use super::setup::Setup;
 use crate::executor::{ExecutorEventKind, Failed, LeaseId, LeaseResult};
 
@@ -86,17 +87,27 @@ impl<'a> Attempt<'a> {
             match result {
                 Some(Ok(())) => {}
                 None => return LeaseResult::Withdrawn,
-                Some(Err(error)) if error.is_shortage => {
+                Some(Err(error)) if error.cause == SetupCause::Unsent => {
+                    return LeaseResult::Unsent { reason: error.why };
+                }
+                Some(Err(error)) if error.cause == SetupCause::Shortage => {
                     return self.executor_error(error.to_string());
                 }
                 // Another machine may have what the command needs.
                 Some(Err(error)) => return self.cannot_run(case, error.to_string(), true),
             }
         }
+        let service_lease = case.service.is_some().then_some(services::LEASE);
         let result = match case.service.clone() {
             Some(service) => self.run_with_service(case, &service),
             None => self.run_prepared(case),
         };
+        if let Some(reason) = setup
+            .unsent_reason(self.lease)
+            .or_else(|| setup.unsent_reason(service_lease?))
+        {
+            return LeaseResult::Unsent { reason };
+        }
         if setup.client.is_some() && subtests_exceed_frame(&result) {
             return self
                 .executor_error("the results of its subtests are too large to be sent".into());
@@ -181,6 +192,10 @@ impl<'a> Attempt<'a> {
                 return self.cannot_run(case, error.to_string(), error.is_machines_fault(root));
             }
         };
+        // The smoke test would fail for the same reason, and take this machine out of the run.
+        if let Some(reason) = setup.unsent_reason(self.lease) {
+            return LeaseResult::Unsent { reason };
+        }
         control.oom_kills.explain(&output, &mut judgement);
 
         let evidence = RunEvidence {
@@ -233,6 +248,11 @@ impl<'a> Attempt<'a> {
             .run_plain(&setup.launcher, launch, limits, self.switch);
         // The test shares this lease, so it would be blamed for the command's leftover processes.
         self.end_orphans();
+        if let Some(reason) = setup.unsent_reason(self.lease) {
+            let mut error = SetupError::new(command, reason);
+            error.cause = SetupCause::Unsent;
+            return Some(Err(error));
+        }
         let error = match ended {
             Ok(Ended { stopped: true, .. }) => return None,
             Ok(Ended { output, .. }) if output.exit.success() && !output.timed_out => {

@@ -10,7 +10,7 @@
 //! The peer is trusted to run tests, but not to follow the protocol: whatever it sends, each lease
 //! is completed exactly once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
@@ -42,6 +42,8 @@ const ASSIGN_BYTES: usize = 512 << 10;
 /// could spawn a command that long anyway.
 const MAX_CASE_BYTES: usize = 3 << 20;
 
+/// Maximum number of different caveats that are shown for a peer.
+const MAX_CAVEATS: usize = 32;
 /// Minimum number of ticks between notices about our share of a peer, which changes whenever a
 /// client connects or leaves.
 const QUIET_TICKS: u32 = 10;
@@ -132,6 +134,8 @@ pub enum Effect {
     },
     /// Show this message to the user, after the peer's name.
     Notice(String),
+    /// Show this difference from this machine, unless it was shown for another peer.
+    Caveat(String),
     /// The peer has stopped starting tests for now.
     Draining,
     /// The peer has sent its first result.
@@ -236,6 +240,8 @@ pub struct ProxyCore {
     /// Whether the peer has requested any blobs.
     has_asked: bool,
     stray_updates: usize,
+    /// The caveats that have been reported.
+    caveats: BTreeSet<String>,
     output_cap: usize,
     stall: StallWatch,
     /// See [`PeerLimits::is_needed`].
@@ -393,6 +399,9 @@ impl ProxyCore {
                 self.share.set(share);
                 self.share.report_if_due(effects);
             }
+            (WorkMessage::Caveat(text), ProxyState::Preparing) => {
+                self.report_caveat(format!("warning: {}", untrusted_text(text, LONG)), effects);
+            }
             (WorkMessage::Draining, _) => {
                 if !self.reported_draining {
                     self.reported_draining = true;
@@ -439,7 +448,7 @@ impl ProxyCore {
                     }
                 }
             }
-            (WorkMessage::JobDied { reason }, ProxyState::Serving) => {
+            (WorkMessage::JobDied { reason }, ProxyState::Preparing | ProxyState::Serving) => {
                 self.end(untrusted_text(reason, LONG), Retry::Later, effects);
             }
             (WorkMessage::Refused { reason }, _) => {
@@ -451,6 +460,12 @@ impl ProxyCore {
                 let what = kind(&message);
                 self.violated(&format!("unexpected {what} ({state:?})"), effects);
             }
+        }
+    }
+
+    fn report_caveat(&mut self, text: String, effects: &mut Vec<Effect>) {
+        if self.caveats.len() < MAX_CAVEATS && self.caveats.insert(text.clone()) {
+            effects.push(Effect::Caveat(text));
         }
     }
 
@@ -507,6 +522,11 @@ impl ProxyCore {
         // A peer without credit will not be given the test again, so it is allowed to return it.
         let is_withdrawn = was_withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
         let ending = lease_result(case, ending, is_withdrawn, self.output_cap);
+        if let LeaseResult::Unsent { reason } = &ending {
+            // This peer will not get the test again.
+            self.stall.progressed();
+            self.report_caveat(reason.clone(), effects);
+        }
         // Withdrawn or returned tests are leased again, so they don't count as progress. Otherwise
         // a peer could stall the run forever by returning them.
         if !is_withdrawn && ending.as_expected().is_some() {
@@ -724,7 +744,12 @@ fn lease_result(
         RemoteEnding::Withdrawn => LeaseResult::ExecutorError {
             reason: "it returned the test".into(),
         },
-        RemoteEnding::ExecutorError { .. } if withdrawn => LeaseResult::Withdrawn,
+        RemoteEnding::ExecutorError { .. } | RemoteEnding::Unsent { .. } if withdrawn => {
+            LeaseResult::Withdrawn
+        }
+        RemoteEnding::Unsent { reason } => LeaseResult::Unsent {
+            reason: untrusted_text(reason, LONG),
+        },
         RemoteEnding::ExecutorError { reason } => LeaseResult::ExecutorError {
             reason: untrusted_text(reason, LONG),
         },
@@ -771,6 +796,7 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Done => "Done",
         WorkMessage::JobDied { .. } => "JobDied",
         WorkMessage::Share(_) => "Share",
+        WorkMessage::Caveat(_) => "Caveat",
         WorkMessage::Draining => "Draining",
         WorkMessage::Refused { .. } => "Refused",
     }

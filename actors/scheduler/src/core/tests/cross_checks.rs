@@ -165,7 +165,7 @@ fn a_known_failure_runs_here_before_it_is_recorded() {
 
 #[test]
 fn the_check_of_a_failure_that_will_be_recorded_is_never_delegated() {
-    let mut run = behind_with_checks(CheckPolicy::On, || recorded(Fail, Pass));
+    let mut run = behind_with_checks(CheckPolicy::Local, || recorded(Fail, Pass));
     run.fail(HERE);
     assert_eq!(run.tick().verdicts(), []);
     add_working_peer(&mut run);

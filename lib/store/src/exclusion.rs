@@ -1,0 +1,155 @@
+//! The files that the user withholds from other machines, with inputs such as `!*.pem`.
+
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::case::normalize;
+use flotilla_os::PathExt;
+use ignore::WalkBuilder;
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
+
+/// Why the text after an input's `!` is not an exclusion.
+#[derive(Debug, thiserror::Error)]
+pub enum ExclusionError {
+    /// There is no text.
+    #[error("expected a pattern after '!'")]
+    Empty,
+    /// The text starts with another `!`.
+    #[error("an exclusion cannot be negated; write '!\\!' for a name that starts with '!'")]
+    Negated,
+    /// The text is not a valid pattern.
+    #[error(transparent)]
+    Pattern(#[from] ignore::Error),
+}
+
+/// One exclusion. It is read both as a line of a `.gitignore` file and as a path, and withholds
+/// whatever either matches. A symlink only stands for itself.
+#[derive(Clone, Debug)]
+pub struct Exclusion {
+    /// Patterns, each with the absolute directory that it applies in.
+    patterns: Vec<(PathBuf, Gitignore)>,
+    /// Absolute paths.
+    literals: Vec<PathBuf>,
+}
+
+impl Exclusion {
+    /// Checks the syntax of the text after `!`.
+    ///
+    /// # Errors
+    /// [`ExclusionError`].
+    pub fn check(text: &str) -> Result<(), ExclusionError> {
+        parse(text).map(drop)
+    }
+
+    /// Reads the text after `!`, relative to `dir` in the project at `root`. Both must be canonical.
+    ///
+    /// # Errors
+    /// [`ExclusionError`].
+    pub fn new(text: &str, dir: &Path, root: &Path) -> Result<Self, ExclusionError> {
+        let mut patterns = vec![(dir.to_owned(), parse(text)?)];
+        let path = normalize(&dir.join(text));
+        // A file that is named through a linked directory would also be sent by its real path.
+        let mut literals = vec![path.with_real_parent(), path];
+        if let Some(anchored) = text.strip_prefix('/') {
+            // `/tmp` and `/bin` mean the project's own, not its parent or the home of its shell.
+            let is_in_project = dir.join(anchored).exists();
+            literals.retain(|path| {
+                !root.starts_with(path) && (path.starts_with(root) || !is_in_project)
+            });
+        }
+        // This lets a path have wildcards, as in `./*.pem`, which git would never match.
+        for inside in literals.iter().flat_map(|path| path.strip_prefix(root)) {
+            let slash = if text.ends_with('/') { "/" } else { "" };
+            if let Ok(pattern) = parse(&format!("/{}{slash}", inside.display())) {
+                patterns.push((root.to_owned(), pattern));
+            }
+        }
+        Ok(Self { patterns, literals })
+    }
+
+    /// Whether an absolute path, or one of its parents, matches. Links are not resolved.
+    pub fn matches(&self, path: &Path, is_dir: bool) -> bool {
+        for (dir, pattern) in &self.patterns {
+            if let Ok(below) = path.strip_prefix(dir)
+                && pattern
+                    .matched_path_or_any_parents(below, is_dir)
+                    .is_ignore()
+            {
+                return true;
+            }
+        }
+        self.literals
+            .iter()
+            .any(|literal| path.starts_with(literal))
+    }
+
+    /// Whether any existing file matches. This may read all directories below `root`.
+    pub fn matches_any_file(&self, root: &Path) -> bool {
+        let mut entries = WalkBuilder::new(root)
+            .standard_filters(false)
+            .build()
+            .flatten();
+        self.literals
+            .iter()
+            .any(|path| path.symlink_metadata().is_ok())
+            || entries.any(|entry| self.matches(entry.path(), entry.path().is_dir()))
+    }
+}
+
+/// Whether an absolute path is excluded, also if it leads to an excluded one through a linked
+/// directory.
+pub fn is_excluded(path: &Path, exclusions: &[Exclusion]) -> bool {
+    exclusions.iter().any(|exclusion| {
+        let is_dir = path.is_dir();
+        exclusion.matches(path, is_dir) || exclusion.matches(&path.with_real_parent(), is_dir)
+    })
+}
+
+fn parse(text: &str) -> Result<Gitignore, ExclusionError> {
+    let line = match text.trim_end().chars().next() {
+        None => return Err(ExclusionError::Empty),
+        Some('!') => return Err(ExclusionError::Negated),
+        // A comment would silently withhold nothing.
+        Some('#') => format!("\\{text}"),
+        Some(_) => text.to_owned(),
+    };
+    let mut builder = GitignoreBuilder::new(".");
+    builder.allow_unclosed_class(false).add_line(None, &line)?;
+    Ok(builder.build()?)
+}
+
+#[cfg(unix)]
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exclusion_is_a_gitignore_line_and_a_path() {
+        let root = Path::new("/nowhere/project");
+        for (dir, text, withheld, sent) in [
+            ("", ".env", "web/.env", "web/.envrc"),
+            ("", "/a.pem", "a.pem", "web/a.pem"),
+            ("", "*.pem", "web/a.pem", "a.pem.txt"),
+            ("", "keys/", "web/keys/a", "web/keys"),
+            ("", "key[12]", "key1", "key3"),
+            ("", "key[12]", "key[12]", "key"),
+            ("", "#*", "web/#a", "a"),
+            ("", "./*.pem", "a.pem", "web/a.pem"),
+            ("", "/nowhere", "nowhere/a", "a"),
+            ("", "/nowhere/project/a", "a", "web/a"),
+            ("web", "a.pem", "web/keys/a.pem", "a.pem"),
+            ("web", "/a.pem", "web/a.pem", "a.pem"),
+            ("web", "../a.pem", "a.pem", "web/a.pem"),
+        ] {
+            let exclusion = Exclusion::new(text, &root.join(dir), root).unwrap();
+            assert!(exclusion.matches(&root.join(withheld), false), "{text}");
+            assert!(!exclusion.matches(&root.join(sent), false), "{text}");
+        }
+    }
+
+    #[test]
+    fn malformed_exclusions_are_rejected() {
+        for text in ["", " ", "!x", "key[12", "a\\"] {
+            assert!(Exclusion::check(text).is_err(), "{text}");
+        }
+    }
+}

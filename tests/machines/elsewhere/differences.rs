@@ -1,0 +1,203 @@
+//! A worker with other limits, libraries or locales gives the local verdict, or the run says what
+//! differs.
+
+use std::process::Command;
+
+use super::conditions::{Project, run};
+use support::{Ran, says};
+
+/// Runs a shell script in the project.
+fn sh(project: &Project, script: &str) {
+    says(
+        &run(Command::new("sh")
+            .args(["-ec", script])
+            .current_dir(project.tree.root())),
+        0,
+        &[],
+    );
+}
+
+/// Runs `runner` as the arguments of a shell command.
+fn run_behind(prefix: &str, runner: &Command) -> Ran {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("{prefix} \"$@\""), "sh"]);
+    shell.arg(runner.get_program()).args(runner.get_args());
+    for (name, value) in runner.get_envs() {
+        match value {
+            Some(value) => shell.env(name, value),
+            None => shell.env_remove(name),
+        };
+    }
+    run(shell.current_dir(runner.get_current_dir().unwrap()))
+}
+
+/// Returns the prefix for a command that sees the effects of this `mount` command.
+fn with_mount(mount: &str) -> String {
+    format!("unshare -m sh -c '{mount} && exec \"$@\"' -")
+}
+
+/// Builds `DIR/myjs`, which exits with the `code` from its library, `DIR/libplanted.so.1.CODE`.
+fn build(project: &Project, dir: &str, code: u8, link_flags: &str) {
+    project.tree.file(
+        &format!("{dir}/lib.c"),
+        format!("int code(void) {{ return {code}; }}"),
+    );
+    project.tree.file(
+        &format!("{dir}/main.c"),
+        "int code(void); int main(void) { return code(); }",
+    );
+    let script = format!(
+        "cd {dir}
+        cc -shared -fPIC lib.c -o libplanted.so.1.{code}
+        ln -sf libplanted.so.1.{code} libplanted.so.1
+        cc main.c -L. -l:libplanted.so.1 {link_flags} -o myjs"
+    );
+    sh(project, &script);
+}
+
+#[test]
+fn tests_get_the_clients_umask_and_stack_limit_up_to_the_hard_limit() {
+    let project = Project::new(
+        "echo \"got $(umask) $(ulimit -Ss) $(ulimit -Hs) $(ulimit -t).\"; exit 1",
+        "",
+    );
+    for (hard_limit, granted) in [(7168, 6144), (5120, 5120)] {
+        let worker = format!("umask 027; ulimit -s {hard_limit}; ulimit -Ss 4096; ulimit -t 700;");
+        let ran = run_behind(
+            "umask 002; ulimit -Ss 6144;",
+            &project.command_behind(&worker, ""),
+        );
+        says(&ran, 1, &[&format!("got 0002 {granted} {hard_limit} 700.")]);
+        assert_eq!(ran.all().contains("hard stack limit"), granted < 6144);
+    }
+}
+
+#[test]
+fn two_builds_never_share_a_library() {
+    for (run_path, debug_code, code, text) in [
+        (
+            "\"$PWD\"",
+            1,
+            5,
+            "different libraries named libplanted.so.1",
+        ),
+        ("\"$PWD\"", 0, 0, "3 passed"),
+        ("'$ORIGIN'", 1, 1, "2 passed, 1 failed"),
+    ] {
+        let project = Project::new("", "");
+        for (name, code) in [("debug", debug_code), ("release", 0)] {
+            build(&project, name, code, &format!("-Wl,-rpath,{run_path}"));
+            let suite = format!("files = '*.t'\ncommand = '{name}/myjs {{file}}'");
+            project.tree.file(&format!("test/{name}/suite.toml"), suite);
+            project.tree.file(&format!("test/{name}/a.t"), "");
+        }
+        says(&run(&mut project.command("")), code, &[text, "on launch-1"]);
+    }
+}
+
+#[test]
+fn a_worker_without_the_loader_refuses_before_the_transfer() {
+    let project = Project::new("", "setup = 'tools/myjs'");
+    build(&project, "tools", 0, "-Wl,--dynamic-linker=/nowhere/ld.so");
+    says(
+        &run(&mut project.command("")),
+        5,
+        &["myjs needs the loader /nowhere/ld.so"],
+    );
+    sh(
+        &project,
+        &format!(
+            "! find '{}' -path '*/packs/*' | grep .",
+            project.home.root().display()
+        ),
+    );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn another_version_of_a_system_library_is_named_or_replaced() {
+    let mut project = Project::new("", "");
+    project.engine = "broken/myjs";
+    build(&project, "broken", 1, "");
+    build(&project, "fixed", 0, "");
+    let [broken, fixed] = ["broken", "fixed"].map(|dir| {
+        let dir = project.tree.path(dir);
+        format!(
+            "mount -t overlay overlay -o \"lowerdir={}:/usr/lib\" /usr/lib",
+            dir.display()
+        )
+    });
+    let here = with_mount(&broken);
+    let identical = run_behind(&here, &project.command(""));
+    says(&identical, 1, &[]);
+    assert!(!identical.all().contains("instead of"));
+
+    let mut runner =
+        project.command_behind(&with_mount(&format!("umount -l /usr/lib && {fixed}")), "");
+    says(
+        &run_behind(&here, &runner),
+        0,
+        &["it has libplanted.so.1.0 instead of libplanted.so.1.1"],
+    );
+    runner.arg("--inputs=/usr/lib/libplanted.so.1");
+    says(&run_behind(&here, &runner), 1, &["1 failed"]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_locale_that_only_the_client_has_is_named() {
+    const NONE: &str = "mount -t tmpfs none /usr/lib/locale";
+    let german = &format!("{NONE} && mkdir /usr/lib/locale/de_DE.utf8")[..];
+    let project = Project::new("", "");
+    for (here, there, is_named) in [
+        (german, NONE, true),
+        (german, german, false),
+        (NONE, NONE, false),
+    ] {
+        let mut runner = project.command_behind(&with_mount(there), "");
+        let ran = run_behind(&with_mount(here), runner.env("LANG", "de_DE.UTF-8"));
+        says(&ran, 0, &["1 passed"]);
+        assert_eq!(ran.all().contains("lacks the locale de_DE.UTF-8"), is_named);
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_worker_without_a_suites_time_zone_is_not_used() {
+    let project = Project::new("", "env = { TZ = 'Asia/Kathmandu' }");
+    let mut runner =
+        project.command_behind(&with_mount("mount -t tmpfs none /usr/share/zoneinfo"), "");
+    says(
+        &run(runner.env("TZ", "UTC")),
+        5,
+        &["lacks the time zone Asia/Kathmandu"],
+    );
+}
+
+#[test]
+fn a_linked_test262_runs_on_workers() {
+    let mut project = Project::new("", "");
+    project.engine = "builtin";
+    project
+        .home
+        .file("test262/harness/assert.js", "function assert() {}");
+    project
+        .home
+        .file("test262/harness/sta.js", "function Test262Error() {}");
+    project.home.file(
+        "test262/test/built-ins/a.js",
+        "/*---\ndescription: a\n---*/\n",
+    );
+    sh(
+        &project,
+        &format!(
+            "rm -r test; ln -s '{}' .",
+            project.home.path("test262").display()
+        ),
+    );
+    says(
+        &run(project.command("").arg("--test262=test262")),
+        0,
+        &["2 on launch-1"],
+    );
+}
