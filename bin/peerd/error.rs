@@ -142,6 +142,13 @@ pub enum CommandError {
         "peerd is already running (pid {0})\nhelp: to apply --set, run `peerd restart --set ...`"
     )]
     SetWhileRunning(u32),
+    /// The daemon of this home directory is running on another machine.
+    #[error(
+        "peerd is already running on another machine that shares {}\n\
+         help: each machine needs its own key; set FLOTILLA_HOME to a directory on a local disk",
+        .0.display()
+    )]
+    SharedHome(PathBuf),
     /// The daemon cannot be started in the background.
     #[error(transparent)]
     Launch(#[from] LaunchError),

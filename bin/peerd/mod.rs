@@ -98,6 +98,11 @@ fn run(cli: PeerdCli) -> ExitCode {
 
 fn run_command(home: &Home, command: Command) -> Result<(), CommandError> {
     match command {
+        Command::Start(_) | Command::Run(_) | Command::Restart(_) | Command::Status(_)
+            if home.is_claimed_elsewhere() =>
+        {
+            Err(CommandError::SharedHome(home.path().into()))
+        }
         Command::Setup => setup(home),
         Command::Start(serve) => start(home, &serve),
         Command::Run(run) => serve::run(home, &run.serve, run.background),

@@ -243,6 +243,12 @@ fn an_empty_submodule_never_makes_a_run_silently_smaller() {
             &["update --init --checkout test/s/spec"],
         );
     }
+    tree.program("refusing/git", "#!/bin/sh\nexit 128");
+    let mut without_git = tree.in_environment(runner_path());
+    without_git
+        .current_dir(tree.path("engine"))
+        .env("PATH", format!("{}:/bin", tree.path("refusing").display()));
+    says(&Ran(without_git.output().unwrap()), 5, &["test/s/spec"]);
     passes_without_warning(&run_in(&tree, "engine", "s/a"));
     tree.file(
         "engine/test/s/suite.toml",
@@ -307,7 +313,7 @@ fn another_users_files_in_a_shared_directory_are_not_used() {
     tree.file("mine/s/suite.toml", "files = '*.sh'");
     tree.file("mine/s/a.sh", "false");
     for (file, content, shell, code) in [
-        ("sh", "#!/bin/true", "sh", 1),
+        ("sh", "#!/bin/true", "sh", 5),
         ("myjs", "#!/bin/true", "myjs", 5),
         ("known-failures.txt", "s/a FAIL", "sh", 5),
     ] {
@@ -322,7 +328,25 @@ fn another_users_files_in_a_shared_directory_are_not_used() {
                 &format!("--test-root ../mine --shell {shell}"),
             ),
             code,
-            &[],
+            &["--root"],
         );
+        let trusting = format!("--root . --test-root ../mine --shell {shell}");
+        says(&run_in(&tree, "shared", &trusting), 0, &[]);
+        fs::remove_file(tree.path(&file)).unwrap();
     }
+}
+
+#[test]
+fn a_worktree_of_test262_belongs_to_the_project_that_names_it() {
+    let tree = with_test262("shared");
+    tree.file("engine/runner.toml", "test262 = 'test262'");
+    tree.git_in(
+        &tree.path("shared"),
+        &["worktree", "add", "../engine/test262"],
+    );
+    says(
+        &run_in(&tree, "engine/test262/test", "own"),
+        0,
+        &["1 passed"],
+    );
 }

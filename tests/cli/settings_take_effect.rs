@@ -285,3 +285,20 @@ fn a_disabled_network_does_not_silently_disable_a_higher_layers_workers() {
     );
     passes_silently(&Ran(command.arg("--no-network").output().unwrap()));
 }
+
+#[test]
+fn a_placeholder_in_a_comment_is_not_a_use() {
+    let tree = Fixture::empty();
+    tree.file("test/s/a.sh", "");
+    for (rest, is_used) in [
+        ("# {shell} is --shell", false),
+        ("\nsetup = '{shell}'", true),
+    ] {
+        tree.file(
+            "test/s/suite.toml",
+            format!("files = '*.sh'\ncommand = 'sh {{file}}' {rest}"),
+        );
+        let ran = tree.subcommand(&["--shell=/bin/true"]);
+        assert_eq!(ran.stderr().contains("--shell"), !is_used, "{}", ran.all());
+    }
+}

@@ -7,7 +7,7 @@
 
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -111,8 +111,8 @@ impl JoinSecret {
     /// # Errors
     /// The file exists, or cannot be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
-        let mut file = private_options().write(true).create_new(true).open(path)?;
-        file.write_all(self.0.as_bytes())
+        let file = private_options().write(true).create_new(true).open(path)?;
+        flotilla_os::files::write_checked(&file, self.0.as_bytes())
     }
 
     /// Derives the keys of the run with this id, which may be empty.

@@ -260,7 +260,7 @@ impl Wrapper {
             for file in fs::read_dir(GENERATED)? {
                 let file = file?;
                 let content = replace(&fs::read(file.path())?, TREE_PATH, tree);
-                fs::write(generated_dir.join(file.file_name()), content)?;
+                flotilla_os::replace(&generated_dir.join(file.file_name()), &content)?;
             }
         }
         for target in &plan.links {
@@ -321,7 +321,7 @@ impl Wrapper {
         let [report_file, stderr_file, stdout_file] = OUTPUTS.map(|name| self.root.join(name));
         for (file, stream) in [(stdout_file, &output.stdout), (stderr_file, &output.stderr)] {
             if stream.total > 0 {
-                fs::write(file, &stream.bytes)?;
+                flotilla_os::replace(&file, &stream.bytes)?;
             }
         }
         let report = Report {
@@ -335,7 +335,7 @@ impl Wrapper {
             left_behind: output.left_behind,
             unsent,
         };
-        fs::write(report_file, serde_json::to_vec(&report)?)
+        flotilla_os::replace(&report_file, &serde_json::to_vec(&report)?)
     }
 }
 

@@ -15,11 +15,11 @@ pub fn print(text: &str) -> io::Result<()> {
 
 /// Writes a file that must not exist yet.
 pub fn create(path: &Path, text: &str) -> Result<(), CommandError> {
-    let mut file = File::create_new(path).map_err(|error| match error.kind() {
+    let file = File::create_new(path).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => CommandError::Exists(path.to_owned()),
         _ => CommandError::Create(path.to_owned(), error),
     })?;
-    file.write_all(text.as_bytes()).map_err(|error| {
+    flotilla_os::files::write_checked(&file, text.as_bytes()).map_err(|error| {
         // A partial file would make the next attempt fail with "already exists".
         let _ = fs::remove_file(path);
         CommandError::Create(path.to_owned(), error)

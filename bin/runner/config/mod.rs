@@ -11,7 +11,6 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::{System, with_bytes_shown};
 use flotilla_options::{Declares, all};
 use flotilla_os::PathExt;
-use flotilla_os::files::is_planted;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
 use flotilla_suites::{SETTINGS_FILE, guide_topic};
 use serde::Deserialize;
@@ -456,13 +455,11 @@ fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
     which::which(name).ok()
 }
 
-/// Whether a `shell` value is a bare name that no file in `dir` has, apart from a planted one.
+/// Whether a `shell` value is a bare name that no file in `dir` has.
 pub fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
     let path = dir.join(name);
     let file = System::HOST.program(&path);
-    name != BUILTIN
-        && !name.contains(std::path::is_separator)
-        && (!file.exists() || is_planted(&file))
+    name != BUILTIN && !name.contains(std::path::is_separator) && !file.exists()
 }
 
 /// Removes `[remote]` from all layers below one that specifies a different server.

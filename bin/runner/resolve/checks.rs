@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use flotilla_messages::with_bytes_shown;
+use flotilla_os::PathExt;
 use flotilla_os::files::is_planted;
 use flotilla_run::Request;
 use flotilla_suites::expectations::may_be_plain_list;
@@ -53,7 +54,8 @@ fn check_not_planted(given: &ResolveInputs<'_>, request: &Request) -> Result<(),
     let typed = &given.args.settings;
     let mut paths = subject.suites.expectations.clone();
     paths.retain(|list| !given.settings.suites.expectations.contains(list));
-    if typed.builds.shell.is_none() || subject.shell_name.is_some() {
+    let typed_shell = typed.builds.shell.as_deref().unwrap_or_default();
+    if !typed_shell.contains(std::path::is_separator) {
         // Without an engine, `{build}` is where suites find their programs.
         paths.push(
             subject
@@ -66,7 +68,9 @@ fn check_not_planted(given: &ResolveInputs<'_>, request: &Request) -> Result<(),
             .ancestors()
             .find(|part| part.parent() == Some(&subject.root))
             .unwrap_or(path);
-        if is_planted(entry) {
+        let is_trusted =
+            given.args.tree.root.is_some() && entry.with_real_parent().starts_with(&subject.root);
+        if !is_trusted && is_planted(entry) {
             return Err(ResolveError::Planted(entry.into()));
         }
     }

@@ -36,7 +36,7 @@ pub enum ResolveError {
         path: PathBuf,
         uid: u32,
     },
-    #[error("cannot use {}: another user has put it in a shared directory\nhelp: run from a directory of your own", .0.display())]
+    #[error("cannot use {}: another user has put it in a shared directory\nhelp: if you trust it, pass that directory to --root; otherwise run from one of your own", .0.display())]
     Planted(PathBuf),
     #[error(transparent)]
     Config(Box<ConfigError>),

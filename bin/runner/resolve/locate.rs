@@ -106,8 +106,7 @@ fn here() -> Result<PathBuf, ResolveError> {
 /// Returns the root for a command that starts in `start`, as docs/reference/layouts.md describes it:
 /// the nearest marker, unless that is only a suite of an enclosing project.
 pub fn find_root(start: &Path) -> Option<PathBuf> {
-    let mut roots = enclosing_roots(start);
-    let nearest = roots.next()?;
+    let nearest = enclosing_roots(start).next()?;
     let is_project = nearest.join(SETTINGS_FILE).exists()
         || nearest.join("tools/testrunner").is_dir()
         || Layout::at(nearest, None) == Layout::Node;
@@ -115,7 +114,14 @@ pub fn find_root(start: &Path) -> Option<PathBuf> {
         return Some(nearest.into());
     }
     let markers = [nearest.into(), nearest.join(default_test_root(nearest))];
-    let project = roots.find(|root| config::may_name_suite_dir(root, &markers));
+    // A worktree is usually another checkout of the project, which ends the search. One of test262
+    // is only a suite.
+    let start = if is_test262(nearest) {
+        nearest.parent().unwrap_or(nearest)
+    } else {
+        nearest
+    };
+    let project = enclosing_roots(start).find(|root| config::may_name_suite_dir(root, &markers));
     Some(project.unwrap_or(nearest).into())
 }
 

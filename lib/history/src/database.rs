@@ -23,9 +23,10 @@ pub(super) struct Schema {
     pub create: &'static str,
 }
 
-/// How long to wait for another process to release a lock.
+/// How long to wait for another process to release a lock. Shards that finish together take turns,
+/// and each commit waits for the disk and for all readers.
 #[cfg(not(test))]
-const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 #[cfg(test)]
 const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 /// The maximum number of damaged files, and of outdated ones, kept next to the current file.
@@ -113,9 +114,7 @@ impl DatabaseError {
                 ErrorCode::DatabaseBusy | ErrorCode::SystemIoFailure if lacks_locks(&path) => {
                     Self::NoLocks { path }
                 }
-                ErrorCode::DatabaseBusy
-                | ErrorCode::DatabaseLocked
-                | ErrorCode::FileLockingProtocolFailed => Self::Locked { path },
+                ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked => Self::Locked { path },
                 _ => Self::Sqlite { path, source },
             },
             _ => Self::Sqlite { path, source },
@@ -148,17 +147,11 @@ pub(super) struct Database {
 impl Database {
     /// Opens the file for reading and writing; `None` if it does not exist, or has no tables yet.
     pub fn open(path: &Path, schema: &Schema) -> Result<Option<Self>, DatabaseError> {
-        if !path.exists() {
-            return Ok(None);
+        let database = Self::open_for_reading(path, schema)?;
+        if let Some(database) = &database {
+            database.with_connection(configure_writes)?;
         }
-        let database = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
-        let header = database.with_connection(Header::snapshot)?;
-        if header.is_empty {
-            return Ok(None);
-        }
-        header.check(path, schema)?;
-        database.with_connection(configure_writes)?;
-        Ok(Some(database))
+        Ok(database)
     }
 
     /// Opens the file for reading and writing, and creates it if it does not exist.
@@ -178,28 +171,16 @@ impl Database {
         Ok(database)
     }
 
-    /// Opens the file read-only, so that no other process is blocked. Neither the file nor its
-    /// directory has to be writable. Returns `None` if the file does not exist or has no tables
-    /// yet.
-    pub fn open_read_only(path: &Path, schema: &Schema) -> Result<Option<Self>, DatabaseError> {
+    /// Opens the file for reading. Neither the file nor its directory has to be writable. Returns
+    /// `None` if the file does not exist or has no tables yet.
+    pub fn open_for_reading(path: &Path, schema: &Schema) -> Result<Option<Self>, DatabaseError> {
         if !path.exists() {
             return Ok(None);
         }
-        let open = |flags| {
-            let database = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY | flags)?;
-            let header = database.with_connection(Header::snapshot)?;
-            Ok((database, header))
-        };
-        let (database, header) = match open(OpenFlags::empty()) {
-            // SQLite creates a -wal file next to each file that it opens. If that is not permitted
-            // and none exists, no process is writing, so the file can be opened as immutable.
-            Err(DatabaseError::Sqlite { source, .. })
-                if is_permission_error(&source) && !with_suffix(path, "-wal").exists() =>
-            {
-                open(OpenFlags::SQLITE_OPEN_URI)?
-            }
-            opened => opened?,
-        };
+        // Even a reader must be able to roll back the journal of a killed run. SQLite falls back to
+        // read-only access by itself.
+        let database = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        let header = database.with_connection(Header::snapshot)?;
         if header.is_empty {
             return Ok(None);
         }
@@ -207,17 +188,20 @@ impl Database {
         Ok(Some(database))
     }
 
-    /// Opens a connection. If `flags` includes `SQLITE_OPEN_URI`, the file is opened as immutable.
     fn connect(path: &Path, flags: OpenFlags) -> Result<Self, DatabaseError> {
         let failed = |source| DatabaseError::from_sqlite(path, source);
-        let (mut name, safety_flags) = checked_path(path).map_err(DatabaseError::io(path))?;
-        if flags.contains(OpenFlags::SQLITE_OPEN_URI) {
-            name = immutable_uri(&name);
-        }
+        let (name, safety_flags) = checked_path(path).map_err(DatabaseError::io(path))?;
         let flags = flags | safety_flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = Connection::open_with_flags(name, flags).map_err(failed)?;
-        connection.busy_timeout(LOCK_TIMEOUT).map_err(failed)?;
         disable_embedded_sql(&connection).map_err(failed)?;
+        // Don't wait for a lock that the file system will never grant.
+        connection.busy_timeout(Duration::ZERO).map_err(failed)?;
+        if let Err(error @ DatabaseError::NoLocks { .. }) =
+            Header::snapshot(&connection).map_err(failed)
+        {
+            return Err(error);
+        }
+        connection.busy_timeout(LOCK_TIMEOUT).map_err(failed)?;
         Ok(Self {
             path: path.to_owned(),
             connection,
@@ -228,9 +212,7 @@ impl Database {
     fn create_tables(&mut self, schema: &Schema) -> Result<(), DatabaseError> {
         self.with_connection(|connection| {
             // Skip fsync: a new file has no data to lose, and the disk may be slow.
-            connection.pragma_update(None, "synchronous", "off")?;
-            // In WAL mode, readers never wait for writers. The mode is stored in the file.
-            retry_while_busy(|| connection.pragma_update(None, "journal_mode", "wal"))
+            connection.pragma_update(None, "synchronous", "off")
         })?;
         self.write(|transaction| {
             if Header::read(transaction)?.is_empty {
@@ -280,13 +262,16 @@ fn disable_embedded_sql(connection: &Connection) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// Configures durability so that a power failure may lose the latest results but never corrupts the
-/// file. Data stays in the -wal file until it reaches 4 MB or a checkpoint is requested, because a
-/// run that wrote nothing should not wait for the disk.
+/// Configures a connection for writing to a file that other machines may be using too.
 fn configure_writes(connection: &Connection) -> rusqlite::Result<()> {
-    connection.pragma_update(None, "synchronous", "normal")?;
-    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
-    Ok(())
+    // A write-ahead log needs shared memory, so it loses data on NFS. That mode is stored in the file,
+    // and can only be left while no other process has the file open.
+    if let Err(error) = connection.pragma_update(None, "journal_mode", "delete") {
+        log::debug!("cannot set the history's journal mode: {error}");
+    }
+    // Writing pages before the commit would lock readers out for the whole transaction.
+    connection.pragma_update(None, "cache_spill", false)?;
+    connection.pragma_update(None, "synchronous", "normal")
 }
 
 /// The format information stored in a file.
@@ -338,42 +323,6 @@ impl Header {
     }
 }
 
-/// Whether SQLite was denied permission to write or create a file.
-fn is_permission_error(error: &rusqlite::Error) -> bool {
-    matches!(
-        error.sqlite_error_code(),
-        Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen)
-    )
-}
-
-/// Returns the URI that makes SQLite open a file as immutable.
-fn immutable_uri(path: &Path) -> PathBuf {
-    let mut uri = b"file:".to_vec();
-    for &byte in path.as_os_str().as_encoded_bytes() {
-        match byte {
-            b'%' | b'?' | b'#' => uri.extend(format!("%{byte:02x}").into_bytes()),
-            _ => uri.push(byte),
-        }
-    }
-    uri.extend(b"?immutable=1");
-    flotilla_os::os_string(uri).into()
-}
-
-/// Retries an operation while the database is busy. SQLite ignores its busy timeout where waiting
-/// might be futile, for example when changing the journal mode.
-fn retry_while_busy(mut attempt: impl FnMut() -> rusqlite::Result<()>) -> rusqlite::Result<()> {
-    const ATTEMPTS: u32 = 20;
-    for _ in 1..ATTEMPTS {
-        match attempt() {
-            Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) => {
-                std::thread::park_timeout(LOCK_TIMEOUT / ATTEMPTS);
-            }
-            done => return done,
-        }
-    }
-    attempt()
-}
-
 /// Renames a damaged file to `NAME.damaged-N` and an outdated one to `NAME.old-N`, unless another
 /// process has already replaced it. Returns the new path.
 ///
@@ -395,13 +344,14 @@ pub(super) fn move_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>
         .map(numbered)
         .find(|aside| !aside.exists());
     let aside = free.unwrap_or_else(|| numbered(MAX_MOVED_ASIDE));
-    fs::rename(path, &aside).map_err(DatabaseError::io(path))?;
-    // The -wal and -shm files belong to the renamed database and would corrupt its replacement.
-    let moved = fs::rename(with_suffix(path, "-wal"), with_suffix(&aside, "-wal"));
-    let removed = fs::remove_file(with_suffix(path, "-shm"));
-    if let Err(error) = moved.and(removed) {
+    // The journal goes first, since it would corrupt a new file.
+    if let Err(error) = fs::rename(
+        with_suffix(path, "-journal"),
+        with_suffix(&aside, "-journal"),
+    ) {
         log::debug!("{} had no journal to move aside: {error}", path.display());
     }
+    fs::rename(path, &aside).map_err(DatabaseError::io(path))?;
     Ok(Some(aside))
 }
 
@@ -419,9 +369,9 @@ fn lacks_locks(path: &Path) -> bool {
     lacks_them
 }
 
-/// Acquires the lock, with a short timeout because its holder only checks and renames a file.
+/// Acquires the lock, waiting for up to [`LOCK_TIMEOUT`].
 fn lock_with_timeout(lock: &File) -> io::Result<()> {
-    const ATTEMPTS: u32 = 20;
+    const ATTEMPTS: u32 = 200;
     for _ in 0..ATTEMPTS {
         match lock.try_lock() {
             Err(fs::TryLockError::WouldBlock) => std::thread::park_timeout(LOCK_TIMEOUT / ATTEMPTS),

@@ -1,7 +1,6 @@
 //! The history file of a build: the outcomes and durations of each test, by configuration.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use flotilla_messages::{Outcome, Verdict, history_key};
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
@@ -105,19 +104,6 @@ impl HistoryDb {
     /// Returns the new path.
     pub fn move_aside(path: &Path) -> Result<Option<PathBuf>, DatabaseError> {
         database::move_aside(path, &SCHEMA)
-    }
-
-    /// Moves written data from the -wal file into the main file, so that a copy of the main file is
-    /// complete. Waits for the disk, but not for other processes: the last one to finish does the
-    /// checkpoint.
-    pub fn checkpoint(self) -> Result<(), DatabaseError> {
-        self.database.with_connection(|connection| {
-            if connection.total_changes() == 0 {
-                return Ok(());
-            }
-            connection.busy_timeout(Duration::ZERO)?;
-            connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
-        })
     }
 
     /// Returns the last result of each test. Stops early with partial results once
@@ -324,7 +310,7 @@ fn get_or_insert_configuration(connection: &Connection, name: &str) -> rusqlite:
     connection.query_row(sql, [name], |row| row.get(0))
 }
 
-/// A read-only handle to a history. It never blocks a run and never repairs the file.
+/// A read-only handle to a history. It never moves a damaged file aside.
 #[derive(Debug)]
 pub struct HistoryReader(Database);
 
@@ -346,7 +332,7 @@ impl HistoryReader {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be used.
     pub fn open(path: &Path) -> Result<Option<Self>, DatabaseError> {
-        match Database::open_read_only(path, &SCHEMA) {
+        match Database::open_for_reading(path, &SCHEMA) {
             Err(error @ DatabaseError::Outdated { .. }) => {
                 log::warn!("the history is not read: {error}");
                 Ok(None)

@@ -234,8 +234,6 @@ fn a_damaged_file_is_moved_aside_and_the_next_one_is_written() {
     let path = place.path();
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     for round in 1..=2 {
-        // The write-ahead log would restore the file.
-        let _ = fs::remove_file(path.with_file_name("history.sqlite-wal"));
         fs::write(
             &path,
             "no database at all, but long enough to be looked at as if it were one".repeat(99),
@@ -271,7 +269,6 @@ fn damage_within_a_file_is_found_when_it_is_read_or_written() {
         .map(|number| noted(&format!("a/{number}"), Outcome::Pass, 100))
         .collect();
     assert_eq!(run(&path, &many), Vec::<String>::new());
-    place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
     let mut bytes = fs::read(&path).unwrap();
     let length = bytes.len();
     // Everything after the first pages.
@@ -322,7 +319,6 @@ fn a_newer_format_and_another_programs_file_are_left_alone() {
             .write(&[noted("a", Outcome::Pass, 1)], 1)
             .unwrap();
         place.sql(sql);
-        place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
         let before = fs::read(place.path()).unwrap();
         let notices = run(&place.path(), &[noted("a", Outcome::Pass, 100)]);
         assert_eq!(notices.len(), 1, "{notices:?}");
@@ -522,16 +518,12 @@ fn a_history_is_read_where_nothing_may_be_written() {
             .unwrap()
             .len()
     };
-    // At first with the -wal file of an earlier run, then without.
-    for _ in 0..2 {
-        allow(0o444, 0o555);
-        assert_eq!(
-            std::thread::scope(|scope| scope.spawn(reader).join().unwrap()),
-            1
-        );
-        allow(0o644, 0o755);
-        place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
-    }
+    allow(0o444, 0o555);
+    assert_eq!(
+        std::thread::scope(|scope| scope.spawn(reader).join().unwrap()),
+        1
+    );
+    allow(0o644, 0o755);
     assert_eq!(place.names(), ["history.sqlite"]);
 }
 
@@ -608,4 +600,43 @@ fn a_view_in_the_place_of_a_table_is_not_evaluated() {
     let reader = HistoryReader::open(&place.path()).unwrap().unwrap();
     let error = reader.configurations().unwrap_err().to_string();
     assert!(error.contains("access to view"), "{error}");
+}
+
+fn count_tests(place: &Place) -> usize {
+    let reader = HistoryReader::open(&place.path()).unwrap().unwrap();
+    reader.tests(CONFIGURATION, |_| true).unwrap().len()
+}
+
+#[test]
+fn a_reader_rolls_back_the_journal_of_a_killed_run() {
+    let place = Place::new();
+    run(&place.path(), &[noted("a", Outcome::Fail, 1)]);
+    let writer = Connection::open(place.path()).unwrap();
+    writer.execute_batch("BEGIN; DELETE FROM results").unwrap();
+    writer.cache_flush().unwrap();
+
+    // Copies have no locks, like the files of a killed process.
+    let killed = Place::new();
+    fs::create_dir_all(killed.path().parent().unwrap()).unwrap();
+    for name in ["history.sqlite", "history.sqlite-journal"] {
+        fs::copy(
+            place.path().with_file_name(name),
+            killed.path().with_file_name(name),
+        )
+        .unwrap();
+    }
+    assert_eq!(count_tests(&killed), 1);
+    assert_eq!(killed.names(), ["history.sqlite"]);
+}
+
+#[test]
+fn a_file_leaves_wal_mode_and_keeps_its_results() {
+    let place = Place::new();
+    run(&place.path(), &[noted("a", Outcome::Fail, 1)]);
+    place.sql("PRAGMA journal_mode = wal");
+    run(&place.path(), &[noted("b", Outcome::Fail, 1)]);
+    let connection = Connection::open(place.path()).unwrap();
+    let mode = connection.pragma_query_value(None, "journal_mode", |row| row.get::<_, String>(0));
+    assert_eq!(mode.unwrap(), "delete");
+    assert_eq!(count_tests(&place), 2);
 }

@@ -107,9 +107,8 @@ impl HistoryWriter {
         let _ = self.requests.send(WriterRequest::Accept);
     }
 
-    /// Waits up to `timeout` for all recorded verdicts to be written, and as long again for the
-    /// checkpoint. After a timeout, the thread keeps writing until the process exits. Returns
-    /// notices for the user about problems with the history.
+    /// Waits up to `timeout` for all recorded verdicts to be written. After a timeout, the thread
+    /// keeps writing until the process exits. Returns notices about problems with the history.
     pub fn end(self, timeout: Duration) -> Vec<String> {
         // Durations are not needed after the run.
         self.known.stop_reading();
@@ -122,12 +121,7 @@ impl HistoryWriter {
                 .unwrap_or_default();
         }
         match self.notices.recv_timeout(timeout) {
-            Ok(notices) => {
-                // The results are saved. Nothing more is sent, so this waits for the thread to
-                // checkpoint and exit.
-                let _ = self.notices.recv_timeout(timeout);
-                notices
-            }
+            Ok(notices) => notices,
             Err(error) => {
                 let why = match error {
                     RecvTimeoutError::Timeout => "writing the file timed out",
@@ -299,9 +293,6 @@ impl HistoryThread {
         }
         // Ignore send errors: the run may have stopped waiting.
         let _ = done.send(self.notices);
-        if let Some(Err(error)) = self.db.map(HistoryDb::checkpoint) {
-            log::info!("cannot checkpoint the history: {error}");
-        }
     }
 
     /// Reads the results of earlier runs. If that fails, the run continues as if there were none,

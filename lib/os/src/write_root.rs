@@ -139,8 +139,11 @@ impl WriteRoot {
         }
         // The file is private from the start, so that nobody else can open it meanwhile.
         let draft = self.draft(path, PRIVATE_MODE)?;
-        if let Access::Like(permissions) = access {
-            draft.file.set_permissions(permissions)?;
+        // Some mounts, such as SMB shares, are writable but refuse chmod.
+        if let Access::Like(permissions) = access
+            && let Err(error) = draft.file.set_permissions(permissions)
+        {
+            log::debug!("cannot set the permissions of {}: {error}", path.display());
         }
         Ok(draft)
     }
@@ -201,6 +204,7 @@ impl Draft<'_> {
     /// # Errors
     /// An I/O error.
     pub fn replace(&self) -> io::Result<()> {
+        files::check_written(&self.file)?;
         match self.dir.rename(&self.temp_path, self.dir, &self.path) {
             // The target cannot be replaced, so overwrite it in place.
             Err(error) if files::is_held_in_place(&error) => {
@@ -211,7 +215,9 @@ impl Draft<'_> {
                     .follow(FollowSymlinks::No);
                 let mut content = &self.file;
                 io::Seek::rewind(&mut content)?;
-                io::copy(&mut content, &mut self.dir.open_with(&self.path, &options)?).map(drop)
+                let mut target = self.dir.open_with(&self.path, &options)?.into_std();
+                io::copy(&mut content, &mut target)?;
+                files::check_written(&target)
             }
             renamed => renamed,
         }
@@ -222,6 +228,7 @@ impl Draft<'_> {
     /// # Errors
     /// An I/O error, of kind `AlreadyExists` if the path exists.
     pub fn create(&self) -> io::Result<()> {
+        files::check_written(&self.file)?;
         self.dir.hard_link(&self.temp_path, self.dir, &self.path)
     }
 }

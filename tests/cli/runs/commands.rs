@@ -153,11 +153,7 @@ fn one_file_has_the_whole_history() {
     let tree = mixed();
     let fresh = mixed();
     let file = "out/.flotilla/history.sqlite";
-    // A run waits only so long for a busy disk.
-    support::until("a run has made its checkpoint", || {
-        runner(&tree, "--no-variants mjsunit/fails", 1);
-        fs::metadata(tree.path(&format!("{file}-wal"))).is_ok_and(|wal| wal.len() == 0)
-    });
+    runner(&tree, "--no-variants mjsunit/fails", 1);
     fresh.file(file, fs::read(tree.path(file)).unwrap());
     printed(&runner(&fresh, "--rerun-failed --list", 0), "mjsunit/fails");
 }

@@ -110,10 +110,8 @@ fn values_of_variables_are_in_no_event_record_or_log() {
     for log in [text(&tree, "log"), record(&tree), ran.stderr()] {
         assert!(!log.contains("hush"), "{log}");
     }
-    for file in ["history.sqlite", "history.sqlite-wal"] {
-        let bytes = std::fs::read(tree.path(&format!("out/.flotilla/{file}"))).unwrap_or_default();
-        assert!(!String::from_utf8_lossy(&bytes).contains("hush"), "{file}");
-    }
+    let history = std::fs::read(tree.path("out/.flotilla/history.sqlite")).unwrap();
+    assert!(!String::from_utf8_lossy(&history).contains("hush"));
     assert!(record(&tree).contains("\"OTHER\""));
     let hidden = ran.stdout().replace("hush-1", "${TOKEN}");
     let replayed = runner(&tree, "runs replay -p verbose", 1).stdout();

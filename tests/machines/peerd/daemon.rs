@@ -423,3 +423,21 @@ fn stop_leaves_a_process_alone_that_only_has_the_daemons_number() {
     machine.refused(&["stop"], 1, &["runs on another machine"]);
     fs::write(machine.path("data/peerd.pid"), format!("{pid}\n")).unwrap();
 }
+
+#[test]
+fn a_second_machine_with_the_same_home_is_told_to_use_a_local_disk() {
+    let machine = Machine::new();
+    // As over NFS, the lock is visible, but its process and its socket are not.
+    fs::write(machine.path("data/peerd.pid"), "4999999\n").unwrap();
+    let pid_file = fs::File::open(machine.path("data/peerd.pid")).unwrap();
+    pid_file.lock().unwrap();
+    for command in ["start", "run", "status"] {
+        let mut peerd = std::process::Command::new(support::peerd_path());
+        peerd.arg("--home").arg(machine.path("")).arg(command);
+        support::says(
+            &support::Ran(peerd.output().unwrap()),
+            1,
+            &["another machine", "FLOTILLA_HOME"],
+        );
+    }
+}

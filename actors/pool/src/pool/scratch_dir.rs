@@ -3,18 +3,18 @@
 
 #![allow(
     clippy::disallowed_methods,
-    reason = "files are opened with `create_new`, which never follows a symlink"
+    reason = "only files that were created here are written"
 )]
 
 use std::collections::HashMap;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Seek as _, Write as _};
+use std::fs::{self, File, Metadata, OpenOptions};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::{Recipe, RecipeError, System, TestCase};
 use flotilla_os::ReadRoot;
-use flotilla_os::files::{is_same_file, symlink_or_copy};
+use flotilla_os::files::{check_written, is_same_file, symlink_or_copy};
 use flotilla_os::process::scratch;
 
 /// The name of the generated file. The test's imports are placed next to it under their original
@@ -77,9 +77,10 @@ struct SharedFiles {
     size: usize,
 }
 
-/// A file that is repeatedly overwritten.
+/// A file that is repeatedly overwritten, with its identity once it exists. It is not kept open, since
+/// NFS cannot remove an open file, and some programs on Windows cannot read one.
 #[derive(Debug, Default)]
-struct ReusedFile(Option<File>);
+struct ReusedFile(Option<Metadata>);
 
 impl ScratchDir {
     /// Creates the scratch directory for `slot`, inside the pool's directory `scratch`. Nothing is
@@ -246,36 +247,34 @@ impl ReusedFile {
         bytes: &[u8],
         make: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        let length = bytes.len() as u64;
-        // A test may have removed or replaced the file, so only reuse the handle if it still refers
-        // to `path`. It may also have appended to it.
-        let current_length = |file: &File| {
-            let opened = file.metadata().ok()?;
-            let at_path = fs::symlink_metadata(path).ok()?;
-            is_same_file(&opened, &at_path).then_some(opened.len())
+        let (mut file, old_length) = if let Some(reopened) = self.reopen(path) {
+            reopened
+        } else {
+            make()?;
+            let _ = fs::remove_file(path);
+            let file = File::create_new(path)?;
+            self.0 = Some(file.metadata()?);
+            (file, 0)
         };
-        let old_length = self.0.as_ref().and_then(current_length);
-        match (&mut self.0, old_length) {
-            (Some(file), Some(old_length)) => {
-                file.rewind()?;
-                file.write_all(bytes)?;
-                if length < old_length {
-                    file.set_len(length)?;
-                }
-            }
-            _ => {
-                make()?;
-                let _ = fs::remove_file(path);
-                let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
-                file.write_all(bytes)?;
-                // On Windows, some programs cannot read a file that is open for writing, so don't
-                // keep it open there.
-                if System::HOST != System::Windows {
-                    self.0 = Some(file);
-                }
-            }
+        file.write_all(bytes)?;
+        let length = bytes.len() as u64;
+        if length < old_length {
+            file.set_len(length)?;
         }
-        Ok(())
+        // If the write were lost, the engine would run the previous test again.
+        check_written(&file)
+    }
+
+    /// Opens the file and returns its length, unless a test has removed or replaced it.
+    fn reopen(&self, path: &Path) -> Option<(File, u64)> {
+        let created = self.0.as_ref()?;
+        // Windows has no inode numbers by which to recognize the file.
+        if System::HOST == System::Windows || !path.symlink_metadata().ok()?.is_file() {
+            return None;
+        }
+        let file = OpenOptions::new().write(true).open(path).ok()?;
+        let opened = file.metadata().ok()?;
+        is_same_file(created, &opened).then_some((file, opened.len()))
     }
 }
 

@@ -4,7 +4,8 @@
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Write};
 use std::path::Path;
 
 use flotilla_messages::file_times;
@@ -14,6 +15,15 @@ use crate::errors::errno;
 
 /// The permission bits of a file that only its owner can read.
 pub(crate) const PRIVATE_MODE: u32 = 0o600;
+
+/// Writes the rest of a file, and [checks](check_written) that all of it has arrived.
+///
+/// # Errors
+/// An I/O error.
+pub fn write_checked(mut file: &File, bytes: &[u8]) -> io::Result<()> {
+    file.write_all(bytes)?;
+    check_written(file)
+}
 
 /// The metadata used to detect that a file has changed without reading it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -179,9 +179,15 @@ pub fn make_private(file: &File) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(PRIVATE_MODE))
 }
 
-/// Whether a file belongs to this user.
-pub(crate) fn is_own(file: &Metadata) -> bool {
-    file.uid() == rustix::process::geteuid().as_raw()
+/// Checks that everything written to a file has reached its file system. Call this before anything
+/// relies on the file's content. The file stays open, and nothing is synced to a local disk.
+///
+/// # Errors
+/// The error of an earlier write. NFS only reports a full quota when the file is closed, and dropping
+/// a [`File`] would discard that.
+pub fn check_written(file: &File) -> io::Result<()> {
+    // Closing any of a file's descriptors flushes it.
+    Ok(nix::unistd::close(file.try_clone()?)?)
 }
 
 /// Creates a symbolic link to a file.

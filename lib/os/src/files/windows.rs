@@ -153,8 +153,12 @@ pub fn make_private(_: &File) -> io::Result<()> {
     Ok(())
 }
 
-pub(crate) fn is_own(_: &Metadata) -> bool {
-    true
+/// Does nothing, since Windows does not report a failed write when a file is closed.
+///
+/// # Errors
+/// Never fails on this platform.
+pub fn check_written(_: &File) -> io::Result<()> {
+    Ok(())
 }
 
 /// Copies a file, since ordinary users may not create symbolic links.

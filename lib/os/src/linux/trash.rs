@@ -27,7 +27,8 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
         Err(Errno::NOENT) => return Ok(()),
         opened => opened?,
     };
-    fs::fchmod(&directory, Mode::RWXU)?;
+    // Some mounts refuse chmod. If the mode is in the way, the removal reports that.
+    let _ = fs::fchmod(&directory, Mode::RWXU);
     Trash::new(directory).empty()?;
     std::fs::remove_dir(path)
 }
@@ -47,12 +48,16 @@ pub fn force_open_directory(parent: impl AsFd, name: &[u8]) -> Result<OwnedFd, E
     }
 }
 
-/// Sets a directory's permission bits to [`DIRECTORY_MODE`], unless they already match.
+/// Sets a directory's permission bits to [`DIRECTORY_MODE`], unless they already match or its mount
+/// refuses chmod.
 pub fn set_directory_mode(directory: impl AsFd) -> Result<(), Errno> {
     if fs::fstat(&directory)?.st_mode & 0o7777 == DIRECTORY_MODE {
         return Ok(());
     }
-    fs::fchmod(directory, Mode::from_raw_mode(DIRECTORY_MODE))
+    match fs::fchmod(directory, Mode::from_raw_mode(DIRECTORY_MODE)) {
+        Err(Errno::PERM | Errno::NOTSUP) => Ok(()),
+        changed => changed,
+    }
 }
 
 /// Returns the names in a directory, sorted.

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::files::{dir_builder, is_own};
+use crate::files::{dir_builder, other_owner};
 use crate::process::backend::remove_tree;
 use crate::process::marker::RunId;
 
@@ -32,13 +32,14 @@ pub fn short_temp_dir() -> PathBuf {
 /// Creates a directory that only this user can enter, unless it exists.
 ///
 /// # Errors
-/// The directory cannot be created, or the path exists and is not a directory owned by this user.
-/// This is checked because anybody may write to the system's temporary directory.
+/// The directory cannot be created, or the path exists and is not a directory owned by this user or
+/// by root, as everything is on a mount without owners. This is checked because anybody may write to
+/// the system's temporary directory.
 pub fn make(dir: &Path) -> io::Result<()> {
     match dir_builder(0o700).create(dir) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             let found = fs::symlink_metadata(dir)?;
-            if found.is_dir() && is_own(&found) {
+            if found.is_dir() && other_owner(&found).is_none() {
                 Ok(())
             } else {
                 Err(io::Error::other(format!(

@@ -5,7 +5,7 @@
 //! until all files are written.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -181,7 +181,7 @@ impl Delivery {
             return false;
         };
         if let Sink::Stream(file) | Sink::Device(file) = &target.sink
-            && let Err(error) = (&*file).write_all(&bytes)
+            && let Err(error) = flotilla_os::files::write_checked(file, &bytes)
         {
             self.fail(&target.path, error);
         }

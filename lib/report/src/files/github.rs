@@ -1,7 +1,6 @@
 //! GitHub Actions: failures as annotations, and a summary of the run on the job's page.
 
 use std::fs::File;
-use std::io::Write;
 use std::path::PathBuf;
 
 use flotilla_judge::test_file_line;
@@ -156,7 +155,9 @@ impl Github {
         let text = markdown(end, &self.failed, self.context.shard) + &self.fixed_markdown(end);
         // Other commands of the step write to this file too, so the summary is appended.
         let opened = File::options().append(true).create(true).open(path);
-        if let Err(error) = opened.and_then(|mut file| file.write_all(text.as_bytes())) {
+        if let Err(error) =
+            opened.and_then(|file| flotilla_os::files::write_checked(&file, text.as_bytes()))
+        {
             // Nobody asked for it, and a container may have the variable without the directory.
             notice!(
                 "runner: warning: cannot write the job summary {}: {error}; --no-github disables it",

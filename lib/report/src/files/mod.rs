@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_messages::{RunEnd, System};
 use flotilla_os::files::{
-    check_not_locked, is_char_device, is_held_in_place, is_pipe, make_private,
+    check_not_locked, check_written, is_char_device, is_held_in_place, is_pipe, make_private,
     mark_as_being_written,
 };
 use flotilla_os::stdio::{names_stream, open_pipe_if_has_reader, standard_stream, wait_for_room};
@@ -300,6 +300,14 @@ pub struct ReportLog {
 }
 
 impl ReportLog {
+    /// Records that the log is incomplete, unless the operation is going to be retried.
+    fn note_loss(&self, error: &io::Error) {
+        if error.kind() != io::ErrorKind::Interrupted {
+            let source = io::Error::new(error.kind(), error.to_string());
+            self.delivery.lose(&ReportError::new(&self.path, source));
+        }
+    }
+
     fn write_with_timeout(&mut self, bytes: &[u8]) -> io::Result<usize> {
         while !self.stalled {
             match self.file.write(bytes) {
@@ -315,16 +323,12 @@ impl ReportLog {
 
 impl Write for ReportLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.write_with_timeout(bytes).inspect_err(|error| {
-            if error.kind() != io::ErrorKind::Interrupted {
-                let source = io::Error::new(error.kind(), error.to_string());
-                self.delivery.lose(&ReportError::new(&self.path, source));
-            }
-        })
+        self.write_with_timeout(bytes)
+            .inspect_err(|error| self.note_loss(error))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
+        check_written(&self.file).inspect_err(|error| self.note_loss(error))
     }
 }
 

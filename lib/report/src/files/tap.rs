@@ -2,7 +2,7 @@
 //! `--logfile`.
 
 use std::fmt::Write as _;
-use std::io::Write;
+use std::io::{self, Write};
 
 use flotilla_messages::{Diff, Event, EventKind, Outcome, Reporter, RunEnd, TestReport};
 
@@ -16,36 +16,52 @@ const MAX_HELD: u64 = 1000;
 
 /// A reporter that writes one test point for each verdict.
 pub struct Tap {
-    write: Box<dyn FnMut(&str)>,
+    destination: Destination,
     /// Output buffered until the plan is known. `None` once the plan has been written or deferred.
     held: Option<String>,
     has_plan: bool,
     finished_count: u64,
 }
 
+enum Destination {
+    Console(Console),
+    File(Box<dyn Write>),
+    /// A file after its first error, which has been reported.
+    Lost,
+}
+
+impl Destination {
+    fn write(&mut self, text: &str) {
+        match self {
+            Self::Console(console) => console.write(text.as_bytes()),
+            _ => self.use_file(|file| file.write_all(printable(text.as_bytes(), false).as_bytes())),
+        }
+    }
+
+    fn use_file(&mut self, operation: impl FnOnce(&mut dyn Write) -> io::Result<()>) {
+        if let Self::File(file) = self
+            && let Err(error) = operation(file)
+        {
+            *self = Self::Lost;
+            notice!("runner: cannot write the --logfile file: {error}; the run continues");
+        }
+    }
+}
+
 impl Tap {
     /// Creates a reporter that writes to `console`.
-    pub fn new(mut console: Console) -> Self {
-        Self::over(Box::new(move |text| console.write(text.as_bytes())))
+    pub fn new(console: Console) -> Self {
+        Self::over(Destination::Console(console))
     }
 
     /// Creates a reporter that writes to a file, until the first error.
     pub fn to_file(file: impl Write + 'static) -> Self {
-        // Only the first error is reported, and nothing is written after it.
-        let mut log = Some(file);
-        Self::over(Box::new(move |text| {
-            if let Some(file) = &mut log
-                && let Err(error) = file.write_all(printable(text.as_bytes(), false).as_bytes())
-            {
-                log = None;
-                notice!("runner: cannot write the --logfile file: {error}; the run continues");
-            }
-        }))
+        Self::over(Destination::File(Box::new(file)))
     }
 
-    fn over(write: Box<dyn FnMut(&str)>) -> Self {
+    fn over(destination: Destination) -> Self {
         Self {
-            write,
+            destination,
             held: Some(String::new()),
             has_plan: false,
             finished_count: 0,
@@ -55,7 +71,7 @@ impl Tap {
     fn add(&mut self, text: &str) {
         match &mut self.held {
             Some(held) => held.push_str(text),
-            None => (self.write)(text),
+            None => self.destination.write(text),
         }
     }
 
@@ -63,7 +79,8 @@ impl Tap {
         if let Some(held) = self.held.take() {
             self.has_plan = planned.is_some();
             let plan = clause("1..", planned, "\n");
-            (self.write)(&format!("TAP version 13\n{plan}{held}"));
+            self.destination
+                .write(&format!("TAP version 13\n{plan}{held}"));
         }
     }
 
@@ -107,7 +124,10 @@ impl Reporter for Tap {
                 }
             }
             EventKind::Notice(text) => self.add(&format!("# {}\n", on_one_line(text))),
-            EventKind::RunFinished(end) => self.end(end),
+            EventKind::RunFinished(end) => {
+                self.end(end);
+                self.destination.use_file(|file| file.flush());
+            }
             _ => {}
         }
     }

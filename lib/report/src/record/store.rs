@@ -11,7 +11,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use flotilla_os::files::{
-    BUILD_HISTORY_DIR, check_not_planted, create_private_dirs, is_being_written,
+    BUILD_HISTORY_DIR, check_not_planted, check_written, create_private_dirs, is_being_written,
     mark_as_being_written, private_options, read_exact_at,
 };
 use flotilla_os::machine::max_file_size;
@@ -302,10 +302,10 @@ impl RecordFile {
     /// Finishes the record, repeating its `last` line in a trailer.
     pub(crate) fn finish(self, last: &[u8]) -> Result<(), RecordError> {
         let trailer = skippable(&[last, &(last.len() as u32).to_le_bytes()].concat());
-        let written = self
-            .encoder
-            .finish()
-            .and_then(|mut file| file.write_all(&trailer));
+        let written = self.encoder.finish().and_then(|mut limited| {
+            limited.write_all(&trailer)?;
+            check_written(&limited.file)
+        });
         written.map_err(RecordError::writing(&self.path))
     }
 }

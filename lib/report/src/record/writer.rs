@@ -332,6 +332,7 @@ fn run_spool(
                 backlog.fetch_sub(lines.len(), Ordering::Relaxed);
             }
             SpoolCommand::Confirm(confirm) => {
+                file.flush()?;
                 let _ = confirm.send(());
             }
         }

@@ -21,6 +21,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use flotilla_messages::inputs::{Digest, MAX_PACK_SIZE, Pack, Unpacked};
 use flotilla_os::checksummed::{Magic, take, take_array};
 use flotilla_os::files::FileStamp;
+use flotilla_os::files::check_written;
 use flotilla_os::is_damage;
 use rayon::prelude::*;
 
@@ -63,6 +64,7 @@ impl Incoming {
     }
 
     pub fn keep(mut self, path: &Path) -> Result<(), DiskError> {
+        check_written(&self.file).map_err(DiskError::at("write", &self.path))?;
         let mut renamed = fs::rename(&self.path, path);
         if let (Err(error), Some(parent)) = (&renamed, path.parent())
             && error.kind() == io::ErrorKind::NotFound

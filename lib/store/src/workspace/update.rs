@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flotilla_messages::inputs::{
     Digest, DirectoryEntry, EntryKind, Inventory, InventoryDirectory, PackPart, Unpacked,
 };
+use flotilla_os::files::check_written;
 use flotilla_os::is_damage;
 use rayon::prelude::*;
 use rustix::io::Errno;
@@ -394,6 +395,7 @@ fn write_file(
     let mode = mode.bits().into();
     let name = entry.name.as_bytes();
     let done = |file: &File| -> io::Result<WriteOutcome> {
+        check_written(file)?;
         let stamp = confined::finish(file, mode, owner)?;
         Ok(WriteOutcome::Done(RecordedFile {
             digest: wanted.digest,

@@ -313,6 +313,32 @@ impl Config {
 
     /// Whether any test or list command uses `{build}`.
     pub fn needs_build(&self) -> bool {
+        self.commands()
+            .any(|template| template.has(Placeholder::Build))
+    }
+
+    /// Whether any setting uses a placeholder.
+    pub fn uses(&self, placeholder: Placeholder) -> bool {
+        let mut templates = self
+            .commands()
+            .chain(&self.stdin)
+            .chain(&self.setup)
+            .chain(&self.update)
+            .chain(self.service.as_ref().map(|service| &service.command))
+            .chain(self.judge.expected.as_ref().map(|(path, _)| path));
+        // Flags and variables are not templates, and only have the placeholders of directories.
+        let of_expectations = self.expect.iter().flat_map(|table| &table.get_ref().flags);
+        let mut values = self
+            .flags
+            .iter()
+            .chain(self.env.values())
+            .chain(of_expectations);
+        templates.any(|template| template.has(placeholder))
+            || (placeholder == Placeholder::Build && values.any(|value| value.contains("{build}")))
+    }
+
+    /// Returns the commands that run or list tests.
+    fn commands(&self) -> impl Iterator<Item = &Template> {
         let listing = match &self.kind {
             CustomKind::Files { .. } => None,
             CustomKind::GoogleTest { program } => Some(program),
@@ -325,7 +351,6 @@ impl Config {
         std::iter::once(&self.command)
             .chain(of_overrides)
             .chain(listing)
-            .any(|template| template.has(Placeholder::Build))
     }
 }
 

@@ -246,18 +246,16 @@ impl CustomSuite {
     }
 }
 
-/// Returns the keys of the options whose placeholders a `suite.toml` has in any of its commands.
-fn used_options(text: &str) -> Vec<String> {
+/// Returns the keys of the options that a suite's placeholders stand for.
+fn used_options(config: &Config) -> Vec<String> {
     let mut keys = Vec::new();
-    for line in text.lines().filter(|line| !line.starts_with('#')) {
-        for (placeholder, key) in [
-            ("{shell}", "shell"),
-            ("{build}", "outdir"),
-            ("{seed}", "random-seed"),
-        ] {
-            if line.contains(placeholder) {
-                keys.push(key.into());
-            }
+    for (placeholder, key) in [
+        (Placeholder::Shell, "shell"),
+        (Placeholder::Build, "outdir"),
+        (Placeholder::Seed, "random-seed"),
+    ] {
+        if config.uses(placeholder) {
+            keys.push(key.into());
         }
     }
     keys
@@ -265,11 +263,6 @@ fn used_options(text: &str) -> Vec<String> {
 
 impl SuiteKind for Arc<CustomSuite> {
     fn info(&self) -> SuiteInfo {
-        let mut options = used_options(&self.text);
-        // GoogleTest's default command is not in the text.
-        if self.config.command.has(Placeholder::Seed) {
-            options.push("random-seed".into());
-        }
         SuiteInfo {
             variants: if self.config.uses_variants {
                 VariantChoice::default()
@@ -287,7 +280,7 @@ impl SuiteKind for Arc<CustomSuite> {
             inputs: [self.config.inputs.clone(), absent_stdin_files(self)].concat(),
             has_setup: !self.setup_and_service_commands.is_empty(),
             keeps_lang: true,
-            options,
+            options: used_options(&self.config),
             overridden_without_flags: overridden_without(self, Placeholder::Flags),
             looks_in_path: true,
             omits_variant: self.run.rules.layout == Layout::Plain

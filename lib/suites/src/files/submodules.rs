@@ -30,7 +30,7 @@ impl Submodule {
         entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
     }
 
-    /// Whether the repository has this submodule, but has not checked it out. Git must confirm that,
+    /// Whether the repository has this submodule, but has not checked it out. Git is asked,
     /// because `.gitmodules` may be outdated, or part of an archive.
     pub(crate) fn is_missing(&self, listings: &ListingContext) -> bool {
         if !self.is_empty() {
@@ -52,9 +52,13 @@ impl Submodule {
             env: BTreeMap::new(),
             unset: Vec::new(),
         };
-        let output = command.output(listings, 1 << 16);
-        // Outside a sparse checkout, the tag would be `S`.
-        output.is_ok_and(|output| output.stdout.starts_with(b"H 160000 "))
+        match command.output(listings, 1 << 16) {
+            // Outside a sparse checkout, the tag would be `S`.
+            Ok(output) => output.stdout.starts_with(b"H 160000 "),
+            // A container may lack git, or mount another user's checkout, which git refuses to read.
+            // A sparse checkout would not have the directory.
+            Err(_) => self.path.is_dir(),
+        }
     }
 
     /// Returns the git command that applies `action` to the submodule, for a shell in `dir`.

@@ -10,6 +10,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use flotilla_os::files::is_same_file;
@@ -174,6 +175,18 @@ impl Home {
         descriptors
             .filter_map(|entry| fs::metadata(entry.path()).ok())
             .any(|open| is_same_file(&open, &named))
+    }
+
+    /// Whether this home's daemon runs on another machine that shares the directory.
+    pub fn is_claimed_elsewhere(&self) -> bool {
+        let Ok(Some(pid)) = self.daemon_pid() else {
+            return false;
+        };
+        // A daemon in a container has another pid here, but its socket works. One that has just
+        // exited no longer has a pid.
+        !self.held_by(pid)
+            && UnixStream::connect(self.socket()).is_err()
+            && self.daemon_pid().is_ok_and(|now| now == Some(pid))
     }
 
     /// Returns where this home's daemon listens; `None` if no daemon has published its ports. After

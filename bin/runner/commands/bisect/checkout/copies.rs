@@ -4,8 +4,11 @@
 //! endings or permissions than the original, depending on settings such as `core.autocrlf` and
 //! `core.fileMode`.
 
-use std::fs::{self, Permissions};
+use std::fs::Permissions;
+use std::io::{self, Write};
 use std::path::Path;
+
+use flotilla_os::{Access, WriteRoot};
 
 use super::super::error::BisectError;
 
@@ -52,7 +55,14 @@ impl FileCopy {
     pub fn put(&self, path: &Path) -> Result<(), BisectError> {
         let dir = path.parent().unwrap_or(path);
         flotilla_os::create_dirs(dir).map_err(BisectError::at("create", dir))?;
-        flotilla_os::replace(path, &self.bytes).map_err(BisectError::at("write", path))?;
-        fs::set_permissions(path, self.permissions.clone()).map_err(BisectError::at("write", path))
+        self.replace(dir, path.file_name().unwrap_or_default().as_ref())
+            .map_err(BisectError::at("write", path))
+    }
+
+    fn replace(&self, dir: &Path, name: &Path) -> io::Result<()> {
+        let dir = WriteRoot::open(dir)?;
+        let mut draft = dir.draft_with(name, Access::Like(self.permissions.clone()))?;
+        draft.file.write_all(&self.bytes)?;
+        draft.replace()
     }
 }

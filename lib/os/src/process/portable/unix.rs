@@ -115,7 +115,8 @@ pub(crate) fn hung_processes(leader: Pid) -> Vec<HungProcess> {
 pub(super) fn restore_permissions(dir: &Path) -> io::Result<()> {
     let mut pending = vec![dir.to_owned()];
     while let Some(dir) = pending.pop() {
-        fs::set_permissions(&dir, Permissions::from_mode(0o700))?;
+        // Some mounts refuse chmod. If the mode is in the way, the removal reports that.
+        let _ = fs::set_permissions(&dir, Permissions::from_mode(0o700));
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
             if entry.file_type()?.is_dir() {
