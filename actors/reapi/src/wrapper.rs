@@ -231,8 +231,11 @@ impl Wrapper {
         let tree = self.tree.to_string_lossy();
         let plan = parse_plan(json, root, &tree, &self.tmp.to_string_lossy())?;
         self.lay_out(&plan, &tree)?;
-        let reports = match &plan.native {
-            Some(native) => path_stubs::install(native, &self.tree, &self.tmp.join(STUBS))?,
+        let search_path = plan.steps.last().and_then(|step| step.env.get("PATH"));
+        let reports = match plan.native.as_ref().zip(search_path) {
+            Some((native, path)) => {
+                path_stubs::install(native, &self.tree, path.as_ref(), &self.tmp.join(STUBS))?
+            }
             None => None,
         };
         for (number, step) in plan.steps.iter().enumerate() {

@@ -21,9 +21,7 @@ pub fn current<'a>(env: impl IntoIterator<Item = &'a (String, String)>) -> Condi
         if name == "TZ" && !is_utc(zone) && zone_file(zone).is_some() {
             conditions.time_zones.insert(zone.into());
         }
-        // Current C libraries have C.UTF-8 built in.
         if (name == "LANG" || name.starts_with("LC_"))
-            && !value.starts_with("C.")
             && locales.contains(&locale::normalized(value))
         {
             conditions.locales.insert(value.clone());

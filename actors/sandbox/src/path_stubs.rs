@@ -5,9 +5,10 @@
 //! in `PATH`. It starts the project's program, or [reports](UnsentReports) that it cannot.
 
 use std::cell::LazyCell;
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use flotilla_messages::packet::{Native, Portability};
 use flotilla_messages::shell_words;
@@ -20,36 +21,50 @@ use flotilla_store::engine::{Machine, Resolver};
 const MAX_SHEBANG: u64 = 256;
 
 /// Writes the stubs for the project at `root` into `dir`. Returns `None` if there is no need for any.
+/// `search_path` is the tests' `PATH`.
 ///
 /// # Errors
 /// A stub cannot be written.
-pub fn install(native: &Native, root: &Path, dir: &Path) -> io::Result<Option<UnsentReports>> {
+pub fn install(
+    native: &Native,
+    root: &Path,
+    search_path: &OsStr,
+    dir: &Path,
+) -> io::Result<Option<UnsentReports>> {
     let library_path = Vec::from_iter(native.libraries.iter().map(|dir| root.join(dir)));
     let resolver = LazyCell::new(|| Resolver::new(&library_path, Vec::new()));
     let machine = LazyCell::new(Machine::detect);
     let reports = UnsentReports(ReadRoot::new(dir));
     let mut has_stubs = false;
+    let find = |name: &OsStr| {
+        let mut candidates =
+            std::env::split_paths(search_path).map(|dir| root.join(dir).join(name));
+        candidates.find(|path| path.is_file())
+    };
     for (place, portability) in &native.path.programs {
         let program = root.join(place);
         let defect = match portability {
-            Portability::Portable => start_error(&program, &resolver, &machine),
+            Portability::Portable => match interpreter(&program) {
+                Some(name) if find(name.as_ref()).is_none() => {
+                    Some(format!("the peer lacks {name}"))
+                }
+                _ => load_error(&program, &resolver, &machine),
+            },
             Portability::HasAbsolutePath => Some("it contains the project's absolute path".into()),
             Portability::LacksLibraries => Some("its libraries were not sent".into()),
         };
-        let is_found_first = native
-            .path
-            .before
-            .iter()
-            .any(|dir| Path::new(place).parent() == Some(dir.as_ref()));
+        let is_found_first = program.file_name().and_then(find).as_ref() == Some(&program);
         let script = match defect {
-            None if is_found_first && program.exists() => continue,
+            None if is_found_first => continue,
             // A setup may still create the program.
             None => format!(
                 "[ -x {0} ] && exec {0} \"$@\"\n{1}",
                 quoted(&program),
                 report(
                     &reports,
-                    &format!("{place}, which was not sent; add it to `inputs`")
+                    &format!(
+                        "{place}, which was not sent; add its top-level directory to `inputs`, and don't exclude it"
+                    )
                 )
             ),
             Some(defect) => report(
@@ -63,18 +78,13 @@ pub fn install(native: &Native, root: &Path, dir: &Path) -> io::Result<Option<Un
     Ok(has_stubs.then_some(reports))
 }
 
-/// Returns why a program cannot start on this machine, although it is there.
-fn start_error(program: &Path, resolver: &Resolver, machine: &Machine) -> Option<String> {
-    if let Some(interpreter) = interpreter(program)
-        && !interpreter.exists()
-    {
-        return Some(format!("the peer lacks {}", interpreter.display()));
-    }
+/// Returns why a native program cannot start on this machine, although it is there.
+fn load_error(program: &Path, resolver: &Resolver, machine: &Machine) -> Option<String> {
     machine.load_error(&resolver.requirements(&[program.into()]).ok()?)
 }
 
-/// Returns the program in a script's `#!` line.
-fn interpreter(script: &Path) -> Option<PathBuf> {
+/// Returns the program in a script's `#!` line: a path, or the name that `env` looks up.
+fn interpreter(script: &Path) -> Option<String> {
     let mut start = Vec::new();
     File::open(script)
         .ok()?
@@ -82,7 +92,10 @@ fn interpreter(script: &Path) -> Option<PathBuf> {
         .read_to_end(&mut start)
         .ok()?;
     let line = String::from_utf8_lossy(start.strip_prefix(b"#!")?);
-    line.split_whitespace().next().map(PathBuf::from)
+    let mut words = line.lines().next()?.split_whitespace();
+    let is_part_of_env =
+        |word: &str| word.ends_with("/env") || word.starts_with('-') || word.contains('=');
+    words.find(|word| !is_part_of_env(word)).map(str::to_owned)
 }
 
 /// Returns the commands with which a stub reports that it was started instead of `what`.

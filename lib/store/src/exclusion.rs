@@ -55,12 +55,21 @@ impl Exclusion {
             literals.retain(|path| {
                 !root.starts_with(path) && (path.starts_with(root) || !is_in_project)
             });
+            literals.push(dir.join(anchored).with_real_parent());
         }
         // This lets a path have wildcards, as in `./*.pem`, which git would never match.
-        for inside in literals.iter().flat_map(|path| path.strip_prefix(root)) {
+        for literal in &literals {
+            // Skip the file system's root, or `/t*` would match `/tmp`.
+            let mut parents = literal
+                .ancestors()
+                .skip(1)
+                .filter(|parent| parent.parent().is_some());
             let slash = if text.ends_with('/') { "/" } else { "" };
-            if let Ok(pattern) = parse(&format!("/{}{slash}", inside.display())) {
-                patterns.push((root.to_owned(), pattern));
+            if let Some(base) = parents.find(|parent| *parent == root || parent.is_dir())
+                && let Ok(below) = literal.strip_prefix(base)
+                && let Ok(pattern) = parse(&format!("/{}{slash}", below.display()))
+            {
+                patterns.push((base.to_owned(), pattern));
             }
         }
         Ok(Self { patterns, literals })
@@ -82,16 +91,22 @@ impl Exclusion {
             .any(|literal| path.starts_with(literal))
     }
 
-    /// Whether any existing file matches. This may read all directories below `root`.
-    pub fn matches_any_file(&self, root: &Path) -> bool {
-        let mut entries = WalkBuilder::new(root)
-            .standard_filters(false)
-            .build()
-            .flatten();
-        self.literals
+    /// Whether any existing file matches. This may read whole directory trees.
+    pub fn matches_any_file(&self) -> bool {
+        if self
+            .literals
             .iter()
             .any(|path| path.symlink_metadata().is_ok())
-            || entries.any(|entry| self.matches(entry.path(), entry.path().is_dir()))
+        {
+            return true;
+        }
+        self.patterns.iter().any(|(dir, _)| {
+            let mut entries = WalkBuilder::new(dir)
+                .standard_filters(false)
+                .build()
+                .flatten();
+            entries.any(|entry| self.matches(entry.path(), entry.path().is_dir()))
+        })
     }
 }
 
@@ -135,6 +150,8 @@ mod tests {
             ("", "#*", "web/#a", "a"),
             ("", "./*.pem", "a.pem", "web/a.pem"),
             ("", "/nowhere", "nowhere/a", "a"),
+            ("", "/n*", "nowhere/a", "a"),
+            ("", "/usr/*.pem", "/usr/a.pem", "a.pem"),
             ("", "/nowhere/project/a", "a", "web/a"),
             ("web", "a.pem", "web/keys/a.pem", "a.pem"),
             ("web", "/a.pem", "web/a.pem", "a.pem"),

@@ -402,6 +402,7 @@ fn a_program_that_cannot_work_there_only_costs_the_tests_that_start_it() {
         (".tools", "#!/bin/sh", "which was not sent"),
         ("bin", "#!/bin/sh\ncd ROOT", "absolute path"),
         ("bin", "#!/nowhere/python", "lacks /nowhere/python"),
+        ("bin", "#!/usr/bin/env -S nopython -u", "lacks nopython"),
     ] {
         let project = Project::new("true", "");
         let tree = &project.tree;

@@ -96,6 +96,26 @@ fn two_builds_never_share_a_library() {
 }
 
 #[test]
+fn an_unused_program_in_path_does_not_replace_a_library() {
+    let project = Project::new("used/myjs", "");
+    build(&project, "used", 1, "-Wl,-rpath,'$ORIGIN'");
+    build(&project, "unused", 0, "-Wl,-rpath,'$ORIGIN/..'");
+    sh(&project, "mkdir unused/bin; mv unused/myjs unused/bin");
+    let ran = run(project.command("").env("PATH", "unused/bin:/usr/bin:/bin"));
+    says(&ran, 1, &["1 failed"]);
+}
+
+#[test]
+fn a_library_beside_the_engine_cannot_be_excluded() {
+    let project = Project::new("", "setup = 'tools/myjs'");
+    build(&project, "tools", 0, "-Wl,-rpath,'$ORIGIN'");
+    let ran = run(project
+        .command("")
+        .args(["--local-jobs=1", "--inputs=!*.so.*"]));
+    says(&ran, 2, &["libplanted.so.1, which other machines need"]);
+}
+
+#[test]
 fn a_worker_without_the_loader_refuses_before_the_transfer() {
     let project = Project::new("", "setup = 'tools/myjs'");
     build(&project, "tools", 0, "-Wl,--dynamic-linker=/nowhere/ld.so");

@@ -5,6 +5,7 @@ use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::SuiteId;
+use flotilla_messages::case::normalize;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_proxy::proxy::Platform;
@@ -192,7 +193,7 @@ impl Distribution {
                 }
             }
             // A configured exclusion may be for a file that only some checkouts have.
-            if is_typed && !exclusion.matches_any_file(root) {
+            if is_typed && !exclusion.matches_any_file() {
                 notice!(
                     "runner: warning: the input '!{pattern}' withholds nothing: it has no match in {}",
                     dir.display()
@@ -270,6 +271,13 @@ fn engine(
         return Ok((Engine::Builtin, Vec::new()));
     }
     let mut required = resolver.requirements(&inputs.programs)?;
+    // A peer might silently load its system's library of that name instead.
+    if let Some(library) = required
+        .own_libraries()
+        .find(|path| is_excluded(&normalize(path), exclusions))
+    {
+        return Err(PeersError::Excluded(library.into()));
+    }
     let mut path = project_path(needs.request);
     let mut path_inputs = PathInputs {
         root: &needs.request.subject.root,

@@ -99,9 +99,20 @@ impl PathInputs<'_> {
     /// Adds a program's libraries, if they are in the project or are sent anyway. Returns whether the
     /// program will load the right ones.
     fn add_libraries(&mut self, program: &Path) -> bool {
-        let Ok(own) = self.resolver.requirements(&[program.into()]) else {
+        let Ok(mut own) = self.resolver.requirements(&[program.into()]) else {
             return false;
         };
+        // In the common directory, a library could replace that of a program which we don't know of.
+        let are_sent_in_place = own.libraries.values().all(|path| {
+            let place = path
+                .real_path()
+                .ok()
+                .and_then(|real| real.path_in(self.root));
+            place.is_some_and(|place| self.is_sent(&place))
+        });
+        if are_sent_in_place && !own.needs_library_path {
+            own.libraries.clear();
+        }
         let may_send = own.libraries.iter().all(|(name, path)| {
             let is_inside = path.real_path().is_ok_and(|real| {
                 real.starts_with(self.root) && !is_excluded(&real, self.exclusions)

@@ -109,10 +109,11 @@ fn run(inside: bool) -> Result<(), JobError> {
 fn install_path_stubs(setup: &mut JobSetup) -> io::Result<Option<UnsentReports>> {
     // Helpers such as the debugger are never taken from below the root, so a stub cannot replace one.
     let dir = Path::new(&setup.root).join(".flotilla/path");
-    let reports = path_stubs::install(&setup.native, setup.root.as_ref(), &dir)?;
-    if reports.is_some()
-        && let Some((_, path)) = setup.env.iter_mut().find(|(name, _)| name == "PATH")
-    {
+    let Some((_, path)) = setup.env.iter_mut().find(|(name, _)| name == "PATH") else {
+        return Ok(None);
+    };
+    let reports = path_stubs::install(&setup.native, setup.root.as_ref(), path, &dir)?;
+    if reports.is_some() {
         *path = OsString::from_iter([dir.as_os_str(), ":".as_ref(), path]);
     }
     Ok(reports)

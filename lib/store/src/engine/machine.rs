@@ -127,7 +127,7 @@ pub fn differing_libraries(native: &Native) -> Vec<String> {
             && real_name(&path) != *on_client
         {
             differences.push(format!(
-                "it has {} instead of {on_client}; to send yours, pass its path to --inputs",
+                "it has {} instead of {on_client}; to send yours, pass its path from `ldd` to --inputs",
                 real_name(&path)
             ));
         }

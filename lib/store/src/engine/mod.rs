@@ -57,6 +57,8 @@ pub struct Requirements {
     /// Libraries to send under these names, so that they take precedence over all others. They are
     /// not next to the engine, and other machines cannot be expected to have them at the same path.
     pub libraries: BTreeMap<String, PathBuf>,
+    /// Whether any of the `libraries` is found in another way than through `$ORIGIN`.
+    pub needs_library_path: bool,
     /// The first engine that is not an ELF program, such as a script. Its dependencies are unknown.
     pub not_elf: Option<PathBuf>,
     /// See [`Native::loaders`](flotilla_messages::packet::Native::loaders).
@@ -70,6 +72,12 @@ pub struct Requirements {
 }
 
 impl Requirements {
+    /// Returns the paths of the libraries that are not the system's.
+    pub fn own_libraries(&self) -> impl Iterator<Item = &Path> {
+        let paths = self.loaded.iter().map(|(_, path)| path.as_path());
+        paths.filter(|path| !is_in_system_dir(path))
+    }
+
     /// Returns the name of a library that these engines load, and that one of the
     /// [`libraries`](Self::libraries) of `other` would replace with different contents.
     pub fn replaced_by(&self, other: &Self) -> Option<&str> {
@@ -232,6 +240,7 @@ impl Resolver {
                     // directory anyway.
                     if !(library.via_origin && is_beside(&library.path, engine)) {
                         found.libraries.insert(name.clone(), library.path.clone());
+                        found.needs_library_path |= !library.via_origin;
                     }
                 }
                 pending.push_back((
