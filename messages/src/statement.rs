@@ -432,7 +432,9 @@ mod tests {
     #[test]
     fn the_encoding_does_not_change() {
         let signed = statement(&[]).sign(&key(1)).unwrap();
-        let numbers = [7u64, NOW, NOW + 7 * 86_400].map(u64::to_be_bytes).concat();
+        let numbers = [7u64, NOW, NOW + 90 * 86_400]
+            .map(u64::to_be_bytes)
+            .concat();
         let body = [
             key(1).verifying_key().as_bytes().as_slice(),
             &numbers,

@@ -78,12 +78,15 @@ fn jobs_share_the_limit_of_memory_and_the_largest_one_ends() {
 
 #[test]
 #[ignore = "needs confinement"]
-fn a_local_heavy_test_waits_for_that_of_a_client_but_not_for_a_daemon_that_is_gone() {
+fn a_local_test_waits_for_a_clients_test_of_its_group_but_not_for_a_daemon_that_is_gone() {
     let guest = Guest::on(support::machine::Machine::new(), "full", "");
     let tree = Fixture::new();
     let own = Fixture::with(&[("held", "test -e released")]);
     for tree in [&tree, &own] {
-        tree.status("[[ALWAYS, {'held': [PASS, HEAVY]}]]");
+        tree.file(
+            "test/mjsunit/suite.toml",
+            "files = 'held.js'\ncommand = 'sh {file}'\n[[expect]]\ntests = '*'\ngroup = 'port'",
+        );
     }
     for stops in [false, true] {
         until("the last job is gone", || {

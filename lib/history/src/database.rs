@@ -24,9 +24,9 @@ pub(super) struct Schema {
 }
 
 /// How long to wait for another process to release a lock. Shards that finish together take turns,
-/// and each commit waits for the disk and for all readers.
+/// and each commit waits for the disk and for all readers. A run tries at least twice.
 #[cfg(not(test))]
-const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 #[cfg(test)]
 const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 /// The maximum number of damaged files, and of outdated ones, kept next to the current file.

@@ -310,6 +310,7 @@ impl HistoryThread {
                 // A locked file may become writable later, unlike a newer file or another
                 // program's.
                 self.given_up = !error.is_locked();
+                self.locked_at = Some(Instant::now());
                 self.notices
                     .push(format!("the history is not used: {error}"));
                 LastResults::default()

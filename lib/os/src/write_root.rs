@@ -137,8 +137,15 @@ impl WriteRoot {
         if matches!(access, Access::Usual) {
             return self.draft(path, Draft::USUAL_MODE);
         }
-        // The file is private from the start, so that nobody else can open it meanwhile.
-        let draft = self.draft(path, PRIVATE_MODE)?;
+        // Start with no wider permissions than the final ones, or others could open the file meanwhile.
+        let mode = match &access {
+            #[cfg(unix)]
+            Access::Like(permissions) => {
+                std::os::unix::fs::PermissionsExt::mode(permissions) & 0o777
+            }
+            _ => PRIVATE_MODE,
+        };
+        let draft = self.draft(path, mode)?;
         // Some mounts, such as SMB shares, are writable but refuse chmod.
         if let Access::Like(permissions) = access
             && let Err(error) = draft.file.set_permissions(permissions)

@@ -432,7 +432,7 @@ fn a_second_machine_with_the_same_home_is_told_to_use_a_local_disk() {
     let pid_file = fs::File::open(machine.path("data/peerd.pid")).unwrap();
     pid_file.lock().unwrap();
     for command in ["start", "run", "status"] {
-        let mut peerd = std::process::Command::new(support::peerd_path());
+        let mut peerd = Command::new(support::peerd_path());
         peerd.arg("--home").arg(machine.path("")).arg(command);
         support::says(
             &support::Ran(peerd.output().unwrap()),

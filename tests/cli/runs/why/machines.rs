@@ -143,7 +143,7 @@ fn not_used_because_the_engine_is_for_another_platform() {
     let tree = Fixture::with(&[("a", "")]);
     tree.file("out/d8", engine);
     pair.run_there(&tree, 5);
-    pair.was_not_used(&tree, "the engine needs GLIBC_9.");
+    pair.was_not_used(&tree, "d8 needs GLIBC_9.");
 }
 
 #[test]
