@@ -84,6 +84,8 @@ pub enum EventKind {
     Pausing,
     /// A message for the user that is not about a verdict.
     Notice(String),
+    /// A message about something that may make the results misleading. Summaries repeat it.
+    Warning(String),
     /// A test was assigned to an executor. Emitted once per lease.
     Placed(Box<Placement>),
     /// A peer's role in the run changed. If the user needs to know immediately, a

@@ -108,6 +108,7 @@ impl Progress {
             | EventKind::Asked(_)
             | EventKind::Pausing
             | EventKind::Notice(_)
+            | EventKind::Warning(_)
             | EventKind::Placed(_)
             | EventKind::RunFinished(_) => {}
         }

@@ -30,11 +30,11 @@ fn failures_are_new_already_failing_or_flaky() {
         ("fine", "echo $OLD. >>fine"),
     ]);
     let lines = [
-        "broken (default)\n  exited with code 1\n  Baseline: new.",
-        "old (default)\n  exited with code 1\n  Baseline: already failing.",
-        "worse (default)\n  killed by signal 11 (SIGSEGV)\n  Baseline: new.",
+        "broken.js:1: error: exited with code 1\n  Baseline: new.",
+        "old.js:1: error: exited with code 1\n  Baseline: already failing.",
+        "worse.js:1: error: killed by signal 11 (SIGSEGV)\n  Baseline: new.",
         "^^^\n\n  Baseline: new.",
-        "flaky (default)\n  exited with code 1\n  Baseline: flaky.",
+        "flaky.js:1: error: exited with code 1\n  Baseline: flaky.",
         "Failures compared with the baseline: 3 new; 1 already failing; 1 flaky.",
         "1 passed, 5 failed",
     ];
@@ -156,7 +156,7 @@ fn two_crashes_are_compared_by_their_stacks_whatever_the_budget_for_stacks() {
     }
     let lines = [
         // The source has changed since the build, so none of it is shown.
-        "CRASH  mjsunit/moved (default)\n  killed by signal 11 (SIGSEGV)\n\n    at parse",
+        "CRASH  mjsunit/moved (default)\nprogram.c:2: error: killed by signal 11 (SIGSEGV)\n\n    at parse",
         "at main ",
         "1 new; 2 already failing",
     ];

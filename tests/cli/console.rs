@@ -213,7 +213,7 @@ fn a_crash_among_many_failures_gets_a_block_and_all_do_on_request() {
     says(
         &in_pipe(&tree, &[]),
         1,
-        &["CRASH  s/z", "Not all failures are shown"],
+        &["CRASH  s/z", "error: FAIL s/t19: "],
     );
     let all = in_pipe(&tree, &["--show-output=failed"]).stdout();
     assert_eq!(all.matches("Command: ").count(), 31, "{all}");

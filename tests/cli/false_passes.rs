@@ -109,7 +109,8 @@ fn a_missing_expected_file_hides_no_crash() {
         &tree.run(&["s/aborts"]),
         1,
         &[
-            "CRASH  s/aborts\n  killed by signal 6 (SIGABRT)",
+            "CRASH  s/aborts",
+            "error: killed by signal 6 (SIGABRT)",
             "the stack",
         ],
     );

@@ -99,7 +99,7 @@ fn several_conflicting_lists_are_repaired_in_order() {
     tree.file(LIST, "s/a PASS\ns/a FAIL\n");
     tree.file("arm.txt", "s/b PASS\ns/b FAIL\n");
     for list in [LIST, "arm.txt"] {
-        let repair = format!("--write-expectations {list}");
+        let repair = format!("--write-expectations ./{list}");
         says(&tree.subcommand(&["--expectations=arm.txt"]), 5, &[&repair]);
         runner(&tree, &format!("--expectations arm.txt {repair}"), 0);
     }

@@ -30,6 +30,7 @@ mod interactive;
 mod kinds;
 mod known_failures;
 mod list_updates;
+mod logs;
 mod lost_writes;
 mod node;
 mod options;

@@ -273,3 +273,24 @@ fn shipped_hosts_are_listed_printed_and_extended_with_flags_for_features() {
     };
     assert!(has_flag("own/with") && !has_flag("own/without"));
 }
+
+#[test]
+fn a_crash_at_startup_comes_with_a_command_for_the_debugger() {
+    let tree = with_shell(checkout(), "kill -SEGV $$");
+    let probed = tree.subcommand(&["--shell", "./myjs"]);
+    says(&probed, 5, &["SIGSEGV", "&& gdb --args "]);
+    assert!(!probed.all().contains("--extra-flags"), "{}", probed.all());
+
+    let ran = tree.subcommand(&[
+        "--shell=./myjs",
+        "--host=d8",
+        "--write-expectations=list.txt",
+    ]);
+    says(
+        &ran,
+        5,
+        &["--debugger 'gdb --args'", "a one-line script failed"],
+    );
+    assert_eq!(ran.stdout().matches("CRASH  ").count(), 1);
+    assert!(!tree.path("list.txt").exists());
+}

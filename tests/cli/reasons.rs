@@ -69,7 +69,7 @@ fn a_suite_adds_patterns_and_no_hidden_file_is_quoted() {
     says(
         &tree.subcommand(&["--events=events.ndjson"]),
         1,
-        &["  too big\n  .env:1\n"],
+        &[".env:1: error: too big\n"],
     );
     assert!(!text(&tree, "events.ndjson").contains("secret"));
     std::os::unix::fs::symlink(".env", tree.path("link")).unwrap();

@@ -127,8 +127,7 @@ fn a_difference_from_the_expected_file_is_shown() {
         "nothing differs but the exit code"
     );
     let out = ran.stdout();
-    let shown =
-        "differs from test/message/many.out:3 (-)\n     one\n    -two\n    -three\n    +x\n";
+    let shown = "many.out:3: error: the output (+) differs from this file (-)\n     one\n    -two\n    -three\n    +x\n";
     assert!(out.contains(shown), "{out}");
     assert_eq!(out.matches(" differs from ").count(), 2, "{out}");
 }

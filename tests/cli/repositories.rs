@@ -114,7 +114,7 @@ fn a_replay_only_updates_the_list_if_its_run_tested_the_pinned_commit() {
     check_out("HEAD~");
     tree.git(&["add", "shared/test262"]);
     says(&run("runs replay 1 --write-expectations"), 5, &[]);
-    passes_without_warning(&run("runs replay 2 --write-expectations"));
+    says(&run("runs replay 2 --write-expectations"), 0, &[]);
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn a_stripped_program_has_frames_without_names() {
     says(
         &run(&tree, &["mjsunit/crash"]),
         1,
-        &[" unnamed frames", "  killed by signal 11 (SIGSEGV)\n"],
+        &[" unnamed frames", "error: killed by signal 11 (SIGSEGV)\n"],
     );
 }
 

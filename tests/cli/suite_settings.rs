@@ -112,7 +112,7 @@ fn an_exit_code_skips_only_where_that_is_asked_for() {
     says(
         &tree.run(&["own"]),
         1,
-        &["FAIL  own/a (default)\n  exited with code 77"],
+        &["a.sh:1: error: exited with code 77"],
     );
 }
 
@@ -268,7 +268,10 @@ fn processes_that_a_test_leaves_behind_are_named() {
     says(
         &tree.run(&["own"]),
         1,
-        &["3 tests: 1 passed, 2 failed", "  left behind: sleep (pid "],
+        &[
+            "3 tests: 1 passed, 2 failed",
+            "error: left behind: sleep (pid ",
+        ],
     );
 }
 

@@ -124,8 +124,8 @@ fn a_command_names_tests_and_patterns_judge_them() {
         1,
         &[
             "2 failed",
-            "list/b (default)\n  stdout contains \"Warning:\", which \"(?i)warning:\" forbids",
-            "list/c (default)\n  stdout does not match",
+            "list/b (default)\nerror: stdout contains \"Warning:\", which \"(?i)warning:\" forbids",
+            "list/c (default)\nerror: stdout does not match",
         ],
     );
 }
@@ -347,7 +347,7 @@ fn test262s_frontmatter_says_which_error_must_end_a_test() {
         1,
         &[
             "4 tests: 2 passed, 2 failed",
-            "the output does not mention SyntaxError\n\n  test/own/wrong.js:6\n",
+            "wrong.js:6: error: the output does not mention SyntaxError",
             "own/none",
         ],
     );

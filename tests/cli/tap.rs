@@ -92,7 +92,7 @@ fn the_other_keys_of_the_judge_are_about_the_harness() {
     says(
         &tree.subcommand(&[]),
         1,
-        &["ERROR harness\n    stderr contains"],
+        &["ERROR harness: stderr contains"],
     );
 }
 

@@ -728,7 +728,7 @@ fn check_command_of_failure(shell: &str) {
         .lines()
         .position(|line| line.contains("sameValue(1, 2)"))
         .unwrap();
-    let place = format!("  test/built-ins/Array/fail.js:{line}\n");
+    let place = format!("test/built-ins/Array/fail.js:{line}: error: ");
     let report = tree.path("r.json");
     let args = [
         "--no-history",

@@ -306,6 +306,16 @@ impl LeaseResult {
     }
 }
 
+/// An engine cannot run any test.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct SmokeTestFailure {
+    /// The reason, for display.
+    pub reason: String,
+    /// The first test's result, if it crashed. It is shown, but is not a verdict.
+    pub crash: Option<LeaseResult>,
+}
+
 /// A test that ran.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judged {

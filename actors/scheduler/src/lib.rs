@@ -47,7 +47,7 @@ pub enum RunEvent {
     /// The named actor, which should live as long as the run, has died.
     Died(&'static str),
     /// An engine cannot run any test, for this reason.
-    SmokeTestFailed(String),
+    SmokeTestFailed(flotilla_pool::executor::SmokeTestFailure),
     /// A part of the run cannot continue, for this reason.
     Broken(String),
 }

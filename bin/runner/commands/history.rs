@@ -164,7 +164,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
 fn selectors(selection: &Selection) -> Result<Vec<String>, PlanError> {
     let mut typed = selection.tests.clone();
     if let Some(path) = &selection.test_list {
-        let list = TestList::read(path, typed.is_empty())?;
+        let list = TestList::read(path, typed.is_empty(), &Default::default())?;
         typed.extend(list.tests.into_iter().map(|(_line, test)| test));
     }
     Ok(typed.iter().map(|test| Selection::selector(test)).collect())

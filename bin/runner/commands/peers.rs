@@ -40,7 +40,7 @@ pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
     let machines = check_machines(&NetworkNeeds {
         request,
         tree: &plan.products,
-        slots: local_slots(&request.machines)?,
+        slots: local_slots(request)?,
         program: request.environment.program.path()?,
     })?;
     let mut text = table(&machines.rows);

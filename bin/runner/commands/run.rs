@@ -11,7 +11,7 @@ use flotilla_run::{RunContext, refuse, run};
 use super::error::CommandError;
 use super::{debugger, list, peers, until_fail, verify, watch};
 use crate::runner::args::Args;
-use crate::runner::resolve::{Mode, Refusal, print_note, resolve};
+use crate::runner::resolve::{Mode, Refusal, resolve};
 
 /// Resolves the command line into a request and executes it according to `mode`. Returns the exit
 /// code.
@@ -23,7 +23,7 @@ pub fn main(args: &Args, mode: &Mode, environment: &Environment) -> Result<ExitC
     let printed = RefCell::new(HashSet::new());
     let print_note_once = |note: String| {
         if printed.borrow_mut().insert(note.clone()) {
-            print_note(note);
+            environment.warnings.add(note);
         }
     };
     let request = match resolve(args, mode, environment, &print_note_once) {

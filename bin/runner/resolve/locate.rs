@@ -36,6 +36,17 @@ pub struct Located {
     pub test262: Option<PathBuf>,
 }
 
+/// Returns the existing file in `FILE:LINE` or `FILE:LINE:COLUMN`, as failures and editors write it.
+fn file_of_location(word: &OsStr) -> Option<&OsStr> {
+    let mut file = word.to_str()?.trim_end_matches(':');
+    while !Path::new(file).is_file() {
+        let (start, number) = file.rsplit_once(':')?;
+        number.parse::<u32>().ok()?;
+        file = start;
+    }
+    Some(file.as_ref())
+}
+
 /// Finds the root: the given one, or else the nearest at or above the current directory. If the
 /// command line specifies suites, the current directory does not have to look like a checkout.
 ///
@@ -56,7 +67,7 @@ pub fn locate(args: &Args) -> Result<Located, ResolveError> {
             gtest.push(binary);
             tests.push(in_suite);
         } else {
-            tests.push(word.clone());
+            tests.push(file_of_location(word).unwrap_or(word).to_owned());
         }
     }
     let mut checkouts = tests.iter().filter_map(|word| test262_around(word));

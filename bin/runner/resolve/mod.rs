@@ -167,6 +167,7 @@ pub fn current_environment() -> Environment {
         cache_directory: xdg_directory("XDG_CACHE_HOME", ".cache"),
         config_directory: xdg_directory("XDG_CONFIG_HOME", ".config"),
         program: CurrentExe::new(flotilla_os::machine::program_path()),
+        warnings: Default::default(),
     }
 }
 

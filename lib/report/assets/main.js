@@ -60,6 +60,7 @@ function overview() {
     h("p.muted", h("strong.brand", "Flotilla"), [data.project, data.run, ...engines, duration(data.elapsed)].filter(Boolean).join(" · ")),
     h(`h1.${tone}`, h("span.sign", { "aria-hidden": true }), text.replace(/^\d+/, number)),
     data.warning && h("p.note.warn", data.warning),
+    data.warnings.length > 0 && h("p.note.warn", data.warnings.join("\n")),
     h(
       "div.shares",
       { "aria-hidden": true },

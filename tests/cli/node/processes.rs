@@ -167,7 +167,7 @@ fn expected_output_covers_both_streams_whatever_is_kept_and_can_be_updated() {
     says(
         &tree.run(&[]),
         1,
-        &["differs from test/message/a.out", "-old\n    +new"],
+        &["test/message/a.out:3: error: ", "-old\n    +new"],
     );
     tree.run(&["--update"]);
     assert_eq!(

@@ -121,7 +121,7 @@ fn a_list_knows_subtests_and_is_kept_up_to_date() {
     says(
         &tree.subcommand(&[]),
         1,
-        &["FAIL \"bad\"\n    expected 2 but got 1", "EMPTY harness"],
+        &["FAIL \"bad\": expected 2 but got 1", "EMPTY harness"],
     );
     record();
     let empty = "wpt/url/empty.any :: harness EMPTY";
@@ -199,7 +199,7 @@ fn a_known_crash_tolerates_no_error_before_it_unless_the_file_allows_errors() {
         "wpt/url/a.any CRASH\nwpt/url/a.any :: \"z\" TIMEOUT\n",
     );
     let args = [&KNOWN[..], &["--shell", "./myjs", "--stacks", "0"]].concat();
-    says(&tree.subcommand(&args), 1, &["ERROR harness\n    new"]);
+    says(&tree.subcommand(&args), 1, &["ERROR harness: new"]);
 
     // Once the error is gone, an update leaves nothing that would hide the next one.
     let update = [&args[..], &["--write-expectations", "known.txt"]].concat();
@@ -557,8 +557,8 @@ fn node_reports_errors_outside_of_subtests() {
         &tree.subcommand(&["--shell", "node"]),
         1,
         &[
-            "ERROR harness\n    lost",
-            "ERROR harness\n    late",
+            "ERROR harness: lost",
+            "ERROR harness: late",
             "3 tests: 1 passed, 2 failed",
         ],
     );
@@ -571,10 +571,7 @@ fn each_subtest_has_a_row_and_the_first_has_its_source_line() {
                 test(() => { throw new Error('two\\nlines'); }, 'second');\n";
     let tree = project(&[("url/a.any.js", test)]);
     let block = r#"
-  FAIL "first"
-    expected 2 but got 1
-
-  wpt/url/a.any.js:2
+wpt/url/a.any.js:2: error: FAIL "first": expected 2 but got 1
   1 | test(() => {}, 'good');
   2 | test(() => assert_equals(1, 2), 'first');
     | ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^

@@ -76,7 +76,7 @@ fn an_error_in_a_timer_is_noticed_on_a_runtime_that_would_ignore_it() {
     let tree = runtime(first, "{}");
     let test = "setTimeout(() => { throw 'late'; }, 0); promise_test(() => new Promise((end) => setTimeout(end, 0)), 'good');";
     tree.file("wpt/url/a.any.js", test);
-    says(&tree.subcommand(&[]), 1, &["ERROR harness\n    late"]);
+    says(&tree.subcommand(&[]), 1, &["ERROR harness: late"]);
 }
 
 #[test]

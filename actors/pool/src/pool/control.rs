@@ -66,11 +66,8 @@ impl Control {
     pub fn new(threads: NonZeroUsize, setup: Setup) -> io::Result<Self> {
         let switch = |_| Ok(StopSwitch::new()?.viewed_by(setup.viewer.clone()));
         let switches = (0..threads.get()).map(switch).collect::<io::Result<_>>()?;
-        let report = Arc::clone(&setup.smoke_test_failed);
         Ok(Self {
-            smoke_tests: SmokeTests::new(setup.exec.smoke_tests.clone(), move |reason| {
-                report(reason);
-            }),
+            smoke_tests: SmokeTests::new(setup.exec.smoke_tests.clone()),
             stack_budget: Budget::new(setup.exec.stacks),
             baseline_budget: Budget::new(Baseline::MAX_CHECKS),
             setup,

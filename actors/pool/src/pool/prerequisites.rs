@@ -2,7 +2,7 @@
 //! test and its setup command. Each runs once per pool.
 
 use std::error::Error;
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 
 use flotilla_judge::check_driver;
 use flotilla_messages::judge::END_MARK;
@@ -20,34 +20,35 @@ use super::once_map::OnceMap;
 pub(super) struct SmokeTests {
     /// Each smoke test, and whether it passed (`None` until it has run).
     smoke_tests: Vec<(SmokeTest, Mutex<Option<bool>>)>,
-    report: Box<dyn Fn(String) + Send + Sync>,
+}
+
+/// Why a test's outcome is meaningless.
+pub(super) enum Unconfirmed<'a> {
+    /// A smoke test has just failed for this reason, which the caller must report. The guard keeps other
+    /// tests waiting until then.
+    Failed(String, MutexGuard<'a, Option<bool>>),
+    /// A smoke test was stopped, or has failed earlier.
+    NothingToReport,
 }
 
 impl SmokeTests {
-    /// Creates a run's smoke tests. `report` is called with the reason if an engine cannot run any
-    /// test; the run should then stop.
-    pub(super) fn new(
-        smoke_tests: Vec<SmokeTest>,
-        report: impl Fn(String) + Send + Sync + 'static,
-    ) -> Self {
+    /// Creates a run's smoke tests.
+    pub(super) fn new(smoke_tests: Vec<SmokeTest>) -> Self {
         let smoke_tests = smoke_tests
             .into_iter()
             .map(|smoke_test| (smoke_test, Mutex::new(None)))
             .collect();
-        Self {
-            smoke_tests,
-            report: Box::new(report),
-        }
+        Self { smoke_tests }
     }
 
-    /// Returns whether the test's engine passes its smoke tests, so that the test's outcome is
+    /// Checks that the test's engine passes its smoke tests, so that the test's outcome is
     /// meaningful. `run` runs a case, returning `None` if it was stopped. Blocks while another
     /// thread runs the same smoke test.
     pub(super) fn ensure_passed(
         &self,
         case: &TestCase,
         mut run: impl FnMut(&TestCase) -> Result<Option<Output>, Box<dyn Error>>,
-    ) -> bool {
+    ) -> Result<(), Unconfirmed<'_>> {
         for (smoke_test, passed) in &self.smoke_tests {
             if smoke_test.program != case.program {
                 continue;
@@ -56,21 +57,21 @@ impl SmokeTests {
             if passed.is_none() {
                 let failure = match run(&smoke_test.case_like(case)) {
                     // The smoke test was stopped, so leave it pending for the next test.
-                    Ok(None) => return false,
+                    Ok(None) => return Err(Unconfirmed::NothingToReport),
                     Ok(Some(output)) => smoke_test_failure(smoke_test, &output)
                         .map(|why| format!("{}: {why}", smoke_test.failure)),
                     Err(error) => Some(format!("cannot smoke-test the engine: {error}")),
                 };
                 *passed = Some(failure.is_none());
                 if let Some(failure) = failure {
-                    (self.report)(failure);
+                    return Err(Unconfirmed::Failed(failure, passed));
                 }
             }
             if *passed == Some(false) {
-                return false;
+                return Err(Unconfirmed::NothingToReport);
             }
         }
-        true
+        Ok(())
     }
 }
 
@@ -233,13 +234,16 @@ mod tests {
             failure: "it does not load".into(),
         };
         let (report, reports) = mpsc::channel();
-        let smoke_tests =
-            SmokeTests::new(vec![smoke_test], move |reason| report.send(reason).unwrap());
+        let smoke_tests = SmokeTests::new(vec![smoke_test]);
         let answers = ends
             .into_iter()
             .map(|end| {
                 let mut end = Some(end);
-                smoke_tests.ensure_passed(&case, |_| end.take().unwrap())
+                let result = smoke_tests.ensure_passed(&case, |_| end.take().unwrap());
+                if let Err(Unconfirmed::Failed(reason, _)) = &result {
+                    report.send(reason.clone()).unwrap();
+                }
+                result.is_ok()
             })
             .collect();
         (answers, reports.try_iter().collect())

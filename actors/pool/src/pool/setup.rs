@@ -9,7 +9,7 @@ use flotilla_os::process::{Launcher, Orphans, RunId};
 
 use super::client_paths::ClientPaths;
 use super::permits::Permits;
-use crate::executor::{LeaseId, LeaseResult};
+use crate::executor::{LeaseId, LeaseResult, SmokeTestFailure};
 use crate::unsent::UnsentReports;
 
 /// A callback that can amend the result of a test that just finished. It may block.
@@ -35,7 +35,7 @@ pub struct Setup {
     /// Tells which tests have started a program of the client's that this machine lacks.
     pub unsent: Option<UnsentReports>,
     /// Called with the reason if an engine cannot run any test. The run should then stop.
-    pub smoke_test_failed: Arc<dyn Fn(String) + Send + Sync>,
+    pub smoke_test_failed: Arc<dyn Fn(SmokeTestFailure) + Send + Sync>,
     /// Displays test output live.
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// The permits from this machine's daemon, if tests need them.

@@ -524,7 +524,7 @@ impl Handler<ProxyEvent> for Peers {
                 let text = format!("{name}: {caveat}");
                 // Machines in a pool tend to be identical, so report each caveat only once.
                 if self.caveats.insert(caveat) {
-                    self.notice(text);
+                    self.report(EventKind::Warning(text));
                 }
             }
             ProxyEventKind::Draining => self.handle(Input::Draining(peer), context),

@@ -12,6 +12,7 @@ use flotilla_history::KnownResults;
 use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerUpdate, RunHeader, SuiteId};
 use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
+use flotilla_pool::executor::SmokeTestFailure;
 use flotilla_pool::pool::Permits;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::peers::PeerSource;
@@ -141,7 +142,7 @@ pub enum RunError {
     /// An engine cannot run any test. Contains the smoke test's
     /// [`failure`](flotilla_messages::SmokeTest::failure) message, followed by the engine's output.
     #[error("{0}")]
-    SmokeTest(String),
+    SmokeTest(SmokeTestFailure),
     /// A part of the run cannot continue, for this reason.
     #[error("the run was aborted: {0}")]
     Broken(String),

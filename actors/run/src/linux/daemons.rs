@@ -116,7 +116,7 @@ impl DaemonSearch {
             };
             return Ok(Found {
                 targets: self
-                    .named_peers(&machines.peer, &response.unwrap_or_default())
+                    .named_peers(needs.request, &response.unwrap_or_default())
                     .await?,
                 trusted,
                 others_join: false,
@@ -167,12 +167,12 @@ impl DaemonSearch {
     /// Fails if none of them can be resolved.
     async fn named_peers(
         &mut self,
-        names: &[String],
+        request: &Request,
         known: &[PeerView],
     ) -> Result<Vec<Target>, PeersError> {
         let mut targets = Vec::new();
         let mut unknown = Vec::new();
-        for name in names {
+        for name in &request.machines.peer {
             match named_peer(name, known).await {
                 Ok(target) => targets.push(target),
                 Err(error) => unknown.push((name, error)),
@@ -182,7 +182,7 @@ impl DaemonSearch {
             if targets.is_empty() {
                 return Err(error);
             }
-            notice!("runner: warning: {error}");
+            request.warn(&error);
             let reason = error.to_string();
             self.unusable.push(PeerUpdate {
                 peer: name.clone(),

@@ -165,7 +165,7 @@ impl Executors {
             .or_else(|| installed_workers_dir(program));
         if let Some(url) = remote.url.clone() {
             all.add(&url.value.authority, Reach::Gateway);
-            all.gateway = Some(gateway(url.value, remote, &resolve, &all.launch, cache)?);
+            all.gateway = Some(gateway(url.value, remote, &resolve, &all.launch, request)?);
         }
         if let Some(dir) = all
             .launch
@@ -209,7 +209,7 @@ fn gateway(
     remote: RemoteTable,
     resolve: &dyn Fn(&Path) -> PathBuf,
     launch: &LaunchOptions,
-    cache: Option<&Path>,
+    request: &Request,
 ) -> Result<Arc<dyn Gateway>, ExecutorsError> {
     use std::num::NonZeroU16;
 
@@ -226,6 +226,7 @@ fn gateway(
     if !url.tls && (ca.is_some() || certificate.is_some()) {
         return Err(ExecutorsError::NoTls);
     }
+    let cache = request.environment.cache_directory.as_deref();
     let storage = remote
         .storage_url
         .map_or(url.clone(), |storage| storage.value);
@@ -236,10 +237,10 @@ fn gateway(
     if !remote.headers.is_empty()
         && let Some(url) = [&url, &storage].into_iter().find(is_exposed)
     {
-        notice!(
-            "runner: warning: remote.headers are sent to {} unencrypted\nhelp: use grpcs://",
+        request.warn(format!(
+            "remote.headers are sent to {} unencrypted\nhelp: use grpcs://",
             url.authority
-        );
+        ));
     }
     Ok(Arc::new(RemoteGateway::new(RemoteSettings {
         server: Address {
@@ -289,7 +290,7 @@ fn gateway(
     _: RemoteTable,
     _: &dyn Fn(&Path) -> PathBuf,
     _: &LaunchOptions,
-    _: Option<&Path>,
+    _: &Request,
 ) -> Result<Arc<dyn Gateway>, ExecutorsError> {
     Err(ExecutorsError::NotBuilt)
 }

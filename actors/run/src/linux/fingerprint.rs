@@ -60,12 +60,10 @@ pub(super) fn fingerprints(
             Err(problem) => Some(problem),
         };
         if let Some(problem) = problem {
-            notice!(
-                "runner: warning: other machines may test another engine: {} is a script, and with {}, {problem}\n\
+            request.warn(format!("other machines may test another engine: {} is a script, and with {}, {problem}\n\
                  help: set fingerprint-args in runner.toml to arguments that print its version, or to []",
                 program.display(),
-                args.join(" ")
-            );
+                args.join(" ")));
         }
     }
     fingerprints

@@ -121,7 +121,11 @@ impl NetworkSetup {
         if let Some(why) = &network.why_no_daemons
             && !why.is_expected
         {
-            notice!("runner: peers are not used: {why}");
+            needs
+                .request
+                .environment
+                .warnings
+                .add(format!("peers are not used: {why}"));
         }
         let setup = &network.setup;
         if setup.is_needed(needs) {
@@ -148,11 +152,17 @@ impl NetworkSetup {
             }
             Err(ref why) if !setup.foreign.is_empty() => {
                 for build in &setup.foreign {
-                    notice!("runner: warning: {build}, so its tests need peers, but: {why}");
+                    needs
+                        .request
+                        .warn(format!("{build}, so its tests need peers, but: {why}"));
                 }
             }
             Err(ref why) if why.is_expected => log::debug!("no peers are used: {why}"),
-            Err(ref why) => notice!("runner: all tests run on this machine: {why}"),
+            Err(ref why) => needs
+                .request
+                .environment
+                .warnings
+                .add(format!("all tests run on this machine: {why}")),
             Ok(_) => {}
         }
         Ok(network)
@@ -305,7 +315,10 @@ impl NetworkSetup {
             DEFAULT_NETWORK_MIN_SECONDS
         };
         let after = machines.network_min_seconds.unwrap_or(default_delay);
-        let env = with_time_zone(self.environment.sent.clone());
+        let env = with_time_zone(
+            self.environment.sent.clone(),
+            &needs.request.environment.warnings,
+        );
         Ok(PeersOptions {
             identity: found.identity,
             peers: found.targets,

@@ -10,6 +10,8 @@ use flotilla_os::linux::time_zone::system_zone;
 use flotilla_sandbox::confine::is_installed;
 use flotilla_suites::Inputs;
 
+use crate::request::Warnings;
+
 use crate::machines::NetworkNeeds;
 use crate::tree::environment;
 
@@ -176,15 +178,16 @@ fn split_at_suppressions(options: &str) -> Option<[&str; 3]> {
 
 /// Sets `TZ` to this machine's zone, unless it already specifies one. Otherwise each peer would use
 /// its own.
-pub fn with_time_zone(mut env: Vec<(String, String)>) -> Vec<(String, String)> {
+pub fn with_time_zone(
+    mut env: Vec<(String, String)>,
+    warnings: &Warnings,
+) -> Vec<(String, String)> {
     // This common value stands for the zone of whichever machine reads it.
     env.retain(|(name, value)| name != "TZ" || !value.ends_with("/etc/localtime"));
     if env.iter().all(|(name, _)| name != "TZ") {
         match system_zone() {
             Some(zone) => env.push(("TZ".into(), zone)),
-            None => notice!(
-                "runner: warning: cannot determine this machine's time zone, so other machines use their own\nhelp: set TZ"
-            ),
+            None => warnings.add("warning: cannot determine this machine's time zone, so other machines use their own\nhelp: set TZ".into()),
         }
     }
     env

@@ -194,10 +194,10 @@ impl Distribution {
             }
             // A configured exclusion may be for a file that only some checkouts have.
             if is_typed && !exclusion.matches_any_file() {
-                notice!(
-                    "runner: warning: the input '!{pattern}' withholds nothing: it has no match in {}",
+                request.warn(format!(
+                    "the input '!{pattern}' withholds nothing: it has no match in {}",
                     dir.display()
-                );
+                ));
             }
             self.omitted.names.insert(format!("!{pattern}").into());
             exclusions.push(exclusion);

@@ -2,13 +2,15 @@
 
 use flotilla_history::KnownResults;
 use flotilla_messages::hash::history_key;
-use flotilla_messages::{Outcome, Reporter, TestReport};
+use flotilla_messages::{CaseId, Outcome, Place, Reporter, TestReport, Times};
 use flotilla_os::terminal::TypedKeys;
+use flotilla_pool::executor::SmokeTestFailure;
 use flotilla_report::terminal::{can_read_keys, can_redraw, is_interactive};
 use flotilla_report::{
     Bar, BlockCount, Blocks, Compact, Console, Context, Dots, Plain, ProgressStyle, Reported,
     ShowOutput, ShownOutput, Stream, Tap, Verbose, format,
 };
+use flotilla_scheduler::aggregator::{self, Attempt};
 use flotilla_suites::Repeats;
 
 use crate::request::ConsoleOutput;
@@ -65,6 +67,25 @@ pub(super) fn style(
         ProgressStyle::Verbose => Box::new(Verbose::new(out, context, false)),
         ProgressStyle::Ci => Box::new(Verbose::new(out, context, true)),
         ProgressStyle::Stream => Box::new(Stream::new(out, console.show_output.map(|_| context))),
+    }
+}
+
+/// Prints the block for an engine that crashes on every test.
+pub(crate) fn print_crash(failure: &SmokeTestFailure, console: &ConsoleOutput, context: &Context) {
+    let Some(ending) = failure.crash.clone() else {
+        return;
+    };
+    let attempt = Attempt {
+        ending,
+        place: Place::Local,
+        number: 1,
+        times: Times::default(),
+    };
+    if let Some(mut report) = aggregator::report(CaseId(0), attempt) {
+        // No list excuses this crash.
+        report.as_expected = false;
+        let mut out = console_of_style(console);
+        out.write(Blocks::single(&report, context, &out).as_bytes());
     }
 }
 
@@ -133,6 +154,7 @@ pub fn shown(
         passed: whose.includes_passed(),
         known: console.show_known,
         blocks: match console.show_output {
+            Some(ShowOutput::None) => BlockCount::Lines,
             Some(_) => BlockCount::All,
             None if writes_list => BlockCount::None,
             None => BlockCount::Few,

@@ -10,7 +10,7 @@ mod recording;
 mod relay;
 mod reporters;
 
-pub(crate) use self::console::is_brief;
+pub(crate) use self::console::{is_brief, print_crash};
 pub use self::console::{keys, shown};
 pub use self::finish::{Finished, interrupted};
 pub use self::page::{Page, check_output_name};

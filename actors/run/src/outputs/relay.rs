@@ -12,6 +12,8 @@ use std::time::{Duration, SystemTime};
 use flotilla_messages::{Event, EventKind, Reporter, RunEnd, RunStats, RunStatus};
 use flotilla_pool::executor::panic_text;
 
+use crate::request::Warnings;
+
 /// When a reporter receives the final event. The stages run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
@@ -48,9 +50,18 @@ struct RelayState {
     end: Option<Event>,
     /// The messages of reporter panics that have not been added to the conclusion yet.
     panics: Vec<String>,
+    warnings: Warnings,
 }
 
 impl Relay {
+    /// Creates a relay that adds these warnings to the events.
+    pub(super) fn new(warnings: Warnings) -> Self {
+        Self(Rc::new(RefCell::new(RelayState {
+            warnings,
+            ..RelayState::default()
+        })))
+    }
+
     pub(super) fn add(&self, stage: Stage, reporter: Box<dyn Reporter>) {
         self.0.borrow_mut().reporters.push((stage, Some(reporter)));
     }
@@ -128,6 +139,16 @@ impl Reporter for Relay {
         let mut state = self.0.borrow_mut();
         if state.end.is_some() {
             return;
+        }
+        // A log must begin with the start of the run.
+        if state.progress.is_some() {
+            for text in state.warnings.take() {
+                let warning = Event {
+                    kind: EventKind::Warning(text),
+                    ..*event
+                };
+                state.call(|_| true, |reporter| reporter.event(&warning));
+            }
         }
         state.progress = Some((event.elapsed, event.stats));
         let is_last = matches!(event.kind, EventKind::RunFinished(_));

@@ -20,7 +20,7 @@ use super::finish::{Closing, Finished, finish};
 use super::page::check_output_name;
 use super::recording::Recording;
 use super::relay::{Relay, Stage};
-use crate::request::{Outputs, Request, Subject};
+use crate::request::{Outputs, Request, Subject, Warnings};
 
 /// A run's reporters, which receive each event in the order in which they were added.
 ///
@@ -38,6 +38,7 @@ pub struct Reporters<'a> {
     /// the next one either.
     pub writes_unread_list: bool,
     relay: Relay,
+    warnings: Warnings,
     recording: Recording,
 }
 
@@ -48,6 +49,7 @@ impl<'a> Reporters<'a> {
         context: &'a Context,
         cases: Arc<dyn Cases>,
         files: ReportFiles,
+        warnings: Warnings,
     ) -> Self {
         Self {
             outputs,
@@ -56,7 +58,8 @@ impl<'a> Reporters<'a> {
             files,
             errors: Vec::new(),
             writes_unread_list: false,
-            relay: Relay::default(),
+            relay: Relay::new(warnings.clone()),
+            warnings,
             recording: Recording::default(),
         }
     }
@@ -118,6 +121,8 @@ impl<'a> Reporters<'a> {
         // late.
         self.relay
             .add(if is_tap { Stage::Console } else { Stage::Live }, style);
+        // This follows the style, so that a progress bar has made room.
+        self.add(Stage::Live, self.warnings.clone());
         if console.time {
             self.add(
                 Stage::Live,

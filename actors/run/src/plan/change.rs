@@ -73,9 +73,8 @@ impl Change {
             }
         };
         let Some(mut change) = diff.as_deref().and_then(Self::parse) else {
-            notice!(
-                "runner: warning: --changes is ignored: the change is too large to point to any tests"
-            );
+            git.request
+                .warn("--changes is ignored: the change is too large to point to any tests");
             return Ok(Self::default());
         };
         if !is_file {

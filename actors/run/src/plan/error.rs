@@ -187,7 +187,7 @@ impl PlanError {
         is_filtered_out || matches!(self, Self::NothingToRerun)
     }
 
-    fn open_error(&self) -> Option<&OpenError> {
+    pub(super) fn open_error(&self) -> Option<&OpenError> {
         match self {
             Self::Open(error) => Some(error),
             Self::Product(_, error) => Some(error),

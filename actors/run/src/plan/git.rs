@@ -61,7 +61,7 @@ pub enum GitError {
 /// Runs git for a tree.
 pub struct Git<'a> {
     root: &'a ReadRoot,
-    request: &'a Request,
+    pub(super) request: &'a Request,
     /// The timeout for each command.
     pub(super) timeout: Duration,
 }
@@ -176,10 +176,10 @@ impl<'a> Git<'a> {
         for path in nested.iter().filter(|path| is_repository(path)) {
             match self.differing(path, "HEAD") {
                 Ok(files) => changed.extend(files),
-                Err(error) => notice!(
-                    "runner: warning: no changes are detected in {}: {error}",
+                Err(error) => self.request.warn(format!(
+                    "no changes are detected in {}: {error}",
                     path.display()
-                ),
+                )),
             }
         }
         Ok(changed)
@@ -247,9 +247,9 @@ impl<'a> Git<'a> {
             Ok(files) => Ok((pinned, files)),
             Err(reason) => {
                 let shown = path.display();
-                notice!(
-                    "runner: warning: only uncommitted changes are detected in {shown}: {reason}"
-                );
+                self.request.warn(format!(
+                    "only uncommitted changes are detected in {shown}: {reason}"
+                ));
                 Ok(("HEAD", self.differing(path, "HEAD")?))
             }
         }

@@ -25,10 +25,10 @@ pub(super) fn resolve_and_check(
     names.retain_unmatched(&mut unmatched, |entry| &entry.selector);
     for entry in unmatched.extract_if(.., |entry| entry.is_optional) {
         if request.outputs.prints_header() {
-            notice!(
-                "runner: warning: {} is ignored: this checkout has no such tests",
+            request.warn(format!(
+                "{} is ignored: this checkout has no such tests",
                 entry.selector
-            );
+            ));
         }
     }
     let mut lines = Vec::new();
@@ -49,9 +49,9 @@ pub(super) fn resolve_and_check(
 
     if request.outputs.prints_header() {
         for text in ineffective.unselected {
-            notice!(
-                "runner: warning: --exclude '{text}' has no effect: none of its tests is selected"
-            );
+            request.warn(format!(
+                "--exclude '{text}' has no effect: none of its tests is selected"
+            ));
         }
     }
     let name_with_unknown_variant = names.resolve(products);
@@ -72,6 +72,19 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
         && let Some(program) = NotGoogleTest::among(&selection.tests)
     {
         return program.into();
+    }
+    if let Some(OpenError::ListConflict(conflict)) = error.open_error() {
+        // The selection is left out, because the conflict may concern other tests.
+        let help = format!(
+            "to repair the list, run:\n    {} {}\n\
+             help: if it is for a platform that you do not have, take either side instead, and replay that platform's log",
+            request.test_command(&["--write-expectations"]),
+            request.path_argument(&conflict.file)
+        );
+        return PlanError::WithHelp {
+            source: Box::new(error),
+            help,
+        };
     }
     match error {
         PlanError::Open(OpenError::UnknownSuite { name, .. })

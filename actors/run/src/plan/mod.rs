@@ -255,7 +255,7 @@ impl Plan {
                 return Err(stale.into());
             }
             if request.outputs.prints_header() {
-                notice!("runner: warning: {stale}");
+                request.warn(stale);
             }
         }
         Ok(())
@@ -279,7 +279,7 @@ impl Plan {
             return Err(PlanError::NoData(data.line.clone()));
         }
         if request.outputs.prints_header() {
-            omitted::warn_of_missing_data(&without_data, is_across_suites);
+            omitted::warn_of_missing_data(&without_data, is_across_suites, request);
             // A run prints this in its header instead.
             if intent == Intent::List
                 && let Some(word) = products.name_part()
@@ -295,7 +295,7 @@ impl Plan {
             && selects_all
             && request.outputs.console.is_some()
         {
-            rerun::warn_of_missing(last, products);
+            rerun::warn_of_missing(last, products, request);
         }
         Ok(())
     }
@@ -341,9 +341,8 @@ impl Plan {
         } = request;
         if policy.start_order() != Some(Order::Likely) || policy.repeats.is_several() {
             if policy.changes.is_some() && request.outputs.prints_header() {
-                notice!(
-                    "runner: warning: --changes has no effect: likely failures do not come first in this run"
-                );
+                request
+                    .warn("--changes has no effect: likely failures do not come first in this run");
             }
             return Ok(None);
         }
@@ -409,7 +408,7 @@ fn open(
     }
     if request.outputs.prints_header() {
         omitted::print_unused_options(&products, request);
-        omitted::print_tree_notices(&products, selectors);
+        omitted::print_tree_notices(&products, selectors, request);
     }
     Ok(Arc::new(products))
 }

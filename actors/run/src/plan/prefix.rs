@@ -57,11 +57,11 @@ impl Plan {
             && let Some(script) =
                 paths.find(|path| is_shell_or_script(path.resolve(&self.root).as_ref()))
         {
-            notice!(
-                "runner: warning: Valgrind does not check the programs that {} starts\n\
+            request.warn(format!(
+                "Valgrind does not check the programs that {} starts\n\
                  help: add --trace-children=yes",
                 script.relative()
-            );
+            ));
         }
         Ok(())
     }

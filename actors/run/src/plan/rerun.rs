@@ -13,7 +13,7 @@ use flotilla_report::record::RunReader;
 use flotilla_suites::{Products, Repeats};
 
 use super::error::PlanError;
-use crate::request::{IdParts, LastRun};
+use crate::request::{IdParts, LastRun, Request};
 
 /// A subset of a run's tests.
 pub struct SelectedCases {
@@ -88,7 +88,7 @@ pub fn select_for_rerun(
 
 /// Warns about the failed tests that cannot be rerun, because they no longer exist or their variant
 /// is not selected. Only meaningful if the user has not narrowed the selection.
-pub fn warn_of_missing(last: &LastRun, products: &Products) {
+pub fn warn_of_missing(last: &LastRun, products: &Products, request: &Request) {
     let present: HashSet<u64> = products.entries().map(|entry| entry.history_key).collect();
     let missing: Vec<IdParts<'_>> = last
         .failed
@@ -115,15 +115,17 @@ pub fn warn_of_missing(last: &LastRun, products: &Products) {
             && !selected.iter().any(|variant| variant == name.variant)
     });
     for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
-        notice!("runner: warning: {path} failed last time, but is no longer among the tests");
+        request.warn(format!(
+            "{path} failed last time, but is no longer among the tests"
+        ));
     }
     if unselected.is_empty() {
         return;
     }
     for IdParts { path, variant } in &unselected {
-        notice!(
-            "runner: warning: {path} ({variant}) failed last time, but its variant is not selected"
-        );
+        request.warn(format!(
+            "{path} ({variant}) failed last time, but its variant is not selected"
+        ));
     }
     let needed: BTreeSet<String> = unselected
         .iter()
@@ -142,7 +144,7 @@ pub fn warn_of_missing(last: &LastRun, products: &Products) {
 /// # Errors
 /// Fails if the log cannot be read, if the run is still in progress, or if the log would wrongly
 /// suggest that there is nothing to rerun.
-pub fn tests_to_rerun(mut reader: RunReader) -> Result<LastRun, PlanError> {
+pub fn tests_to_rerun(mut reader: RunReader, request: &Request) -> Result<LastRun, PlanError> {
     let cases = reader.cases();
     // Sets, because all rounds of a repeated test share one id.
     let mut failed = BTreeSet::new();
@@ -189,10 +191,10 @@ pub fn tests_to_rerun(mut reader: RunReader) -> Result<LastRun, PlanError> {
         if last.is_empty() {
             return Err(PlanError::UnknownRest(reader.name()));
         }
-        notice!(
-            "runner: warning: {} ended early, and does not list all tests that did not run",
+        request.warn(format!(
+            "{} ended early, and does not list all tests that did not run",
             reader.name()
-        );
+        ));
     }
     Ok(last)
 }

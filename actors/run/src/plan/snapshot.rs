@@ -40,7 +40,11 @@ pub(super) fn take_snapshot_in(
     }
     let mut snapshot = SelectionSnapshot::default();
     if let Some(path) = &selection.test_list {
-        snapshot.list = Some(TestList::read(path, selection.tests.is_empty())?);
+        snapshot.list = Some(TestList::read(
+            path,
+            selection.tests.is_empty(),
+            &request.environment.warnings,
+        )?);
     }
     for text in &selection.filters {
         snapshot.filters.push(text.parse()?);
@@ -138,5 +142,5 @@ fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> 
 
 fn recorded_run(run: &RunRef, setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
     let history_file = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
-    rerun::tests_to_rerun(RecordStore::beside(&history_file).open(run)?)
+    rerun::tests_to_rerun(RecordStore::beside(&history_file).open(run)?, request)
 }

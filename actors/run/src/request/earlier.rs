@@ -9,6 +9,8 @@ use std::sync::Arc;
 use flotilla_messages::history_key;
 use flotilla_suites::{FilterFacts, TestFilter};
 
+use super::warnings::Warnings;
+
 /// A snapshot of the data that a selection reads from the history, git and `--test-list`.
 #[derive(Debug, Default)]
 pub struct SelectionSnapshot {
@@ -103,7 +105,7 @@ impl TestList {
     /// # Errors
     /// Fails if the file cannot be read, or if it is empty and there are no other TESTS
     /// (`is_alone`). V8's runner would run all tests in that case.
-    pub fn read(path: &Path, is_alone: bool) -> Result<Self, TestListError> {
+    pub fn read(path: &Path, is_alone: bool, warnings: &Warnings) -> Result<Self, TestListError> {
         let text = std::fs::read_to_string(path).map_err(|source| TestListError::Read {
             path: path.into(),
             source,
@@ -120,7 +122,7 @@ impl TestList {
             if is_alone {
                 return Err(error);
             }
-            notice!("runner: warning: {error}");
+            warnings.add(format!("warning: {error}"));
         }
         Ok(Self {
             path: path.into(),

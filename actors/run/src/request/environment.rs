@@ -8,6 +8,8 @@ use std::time::SystemTime;
 
 use flotilla_messages::System;
 
+use super::warnings::Warnings;
+
 /// The sanitizer variables whose values are added to the options that the tree sets.
 pub const SANITIZER_OPTIONS: [&str; 4] = [
     "ASAN_OPTIONS",
@@ -31,6 +33,8 @@ pub struct Environment {
     pub config_directory: Option<PathBuf>,
     /// The current executable.
     pub program: CurrentExe,
+    /// Where the process's warnings go.
+    pub warnings: Warnings,
 }
 
 impl Environment {

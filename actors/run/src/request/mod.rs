@@ -24,6 +24,7 @@ mod outputs;
 mod policy;
 mod selection;
 mod subject;
+mod warnings;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -43,6 +44,7 @@ pub use self::policy::{
 };
 pub use self::selection::Selection;
 pub use self::subject::{BUILTIN, Builds, Subject};
+pub use self::warnings::Warnings;
 
 /// What to run. To run something else, derive a new request:
 /// `Request { policy, ..request.clone() }`.
@@ -74,6 +76,11 @@ pub struct Request {
 }
 
 impl Request {
+    /// Prints a warning, which the run's reports include too.
+    pub fn warn(&self, text: impl std::fmt::Display) {
+        self.environment.warnings.add(format!("warning: {text}"));
+    }
+
     /// Returns the root of the tree, through which its files are read and written.
     pub fn root(&self) -> ReadRoot {
         ReadRoot::new(&self.subject.root)

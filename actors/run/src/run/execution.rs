@@ -22,7 +22,7 @@ use crate::helper_commands::{reaper_command, shell_command};
 use crate::history::History;
 use crate::linux::{Network, NetworkSetup};
 use crate::machines::NetworkNeeds;
-use crate::outputs::{Stage, keys};
+use crate::outputs::{Stage, keys, print_crash};
 use crate::plan::{HeaderParts, Plan, header, keeps_order};
 use crate::request::{ChangingInputs, CutOff, DEFAULT_MAX_FAILURES, Flaky, Outputs, Request};
 use crate::slots::local_slots;
@@ -118,7 +118,10 @@ impl Execution<'_> {
             Ok(end) => (self.with_cut_off(end), None),
             Err(error) => {
                 let end = reporters.abort(error.to_string());
-                if outputs.console.is_some() {
+                if let Some(console) = &outputs.console {
+                    if let crate::drive::RunError::SmokeTest(failure) = &error {
+                        print_crash(failure, console, &reporter_context);
+                    }
                     print_error(&error);
                 }
                 // Let pending actors start now. Otherwise they would start while the system shuts
@@ -163,7 +166,8 @@ impl Execution<'_> {
                 Console::monochrome().line(&random_order(seed));
             }
         } else if products.repeats().varies_seed() && products.why_unused("random-seed").is_some() {
-            notice!("runner: warning: these tests take no seed, so all runs are the same");
+            self.request
+                .warn("these tests take no seed, so all runs are the same");
         }
         let parts = HeaderParts {
             rules: console.verbose || console.report,
@@ -176,7 +180,7 @@ impl Execution<'_> {
     /// Determines the local slots, and connects to the other machines.
     async fn connect_executors(&self, program: &Path) -> Result<Executors, RunError> {
         let Self { request, plan, .. } = self;
-        let slots = local_slots(&request.machines)?;
+        let slots = local_slots(request)?;
         let needs = NetworkNeeds {
             request,
             tree: &plan.products,
@@ -188,9 +192,8 @@ impl Execution<'_> {
             && plan.products.follows(Conventions::NEW_SEED_EACH_RUN)
             && request.invocation.random_seed.is_none()
         {
-            notice!(
-                "runner: warning: --remote-cache never hits without --random-seed: each run has a new seed"
-            );
+            request
+                .warn("--remote-cache never hits without --random-seed: each run has a new seed");
         }
         setup.listen()?;
         let network = setup.connect(&needs).await?;
@@ -333,6 +336,8 @@ fn isolates_serial(request: &Request, program: &Path) -> bool {
     let Err(reason) = check_isolation(program.as_os_str()) else {
         return true;
     };
-    notice!("runner: warning: serial tests run one at a time (--isolate-network): {reason}");
+    request.warn(format!(
+        "serial tests run one at a time (--isolate-network): {reason}"
+    ));
     false
 }

@@ -91,6 +91,7 @@ pub(super) fn report_context(
     let selects_part = plan.selects_part(request);
     Context {
         root: plan.root.clone(),
+        here: environment.here.clone(),
         builtin: vec![program.into(), shell.into()],
         shows,
         reported,
@@ -174,7 +175,13 @@ impl<'a> Reporting<'a> {
             ..
         } = *self;
         let products = &plan.products;
-        let mut reporters = Reporters::new(outputs, context, cases, report_files(request));
+        let mut reporters = Reporters::new(
+            outputs,
+            context,
+            cases,
+            report_files(request),
+            request.environment.warnings.clone(),
+        );
         let known = plan
             .for_run
             .history

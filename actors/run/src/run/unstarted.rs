@@ -32,7 +32,13 @@ pub(super) fn finish(
     let report_context = Context::new(request.root());
     // The run never opened its tree, so it has no tests.
     let cases = Arc::new(RecordedCases::default());
-    let mut reporters = Reporters::new(outputs, &report_context, cases.clone(), files);
+    let mut reporters = Reporters::new(
+        outputs,
+        &report_context,
+        cases.clone(),
+        files,
+        request.environment.warnings.clone(),
+    );
     reporters.add_reports();
     // If the tests have no scores, leave the `--conformance` file untouched.
     if !matches!(error, Some(RunError::Plan(PlanError::NoConformance))) {

@@ -38,15 +38,21 @@ pub fn test_root(subject: &Subject) -> PathBuf {
 
 /// Warns about suites that have fewer tests, or none, because their data is missing. If the
 /// selectors [apply across suites](selects_across_suites), lists the suites on a single line.
-pub fn warn_of_missing_data(without_data: &[MissingData], is_across_suites: bool) {
+pub fn warn_of_missing_data(
+    without_data: &[MissingData],
+    is_across_suites: bool,
+    request: &Request,
+) {
     if is_across_suites && !without_data.is_empty() {
         let suites: Vec<&str> = without_data.iter().map(|data| data.suite).collect();
         let suites = suites.join(", ");
-        notice!("runner: not searched, because their data is missing (--download-data): {suites}");
+        request.environment.warnings.add(format!(
+            "not searched, because their data is missing (--download-data): {suites}"
+        ));
         return;
     }
     for data in without_data {
-        notice!("runner: warning: {}", data.line);
+        request.warn(&data.line);
     }
 }
 
@@ -73,14 +79,16 @@ pub fn print_unused_options(products: &Products, request: &Request) {
     } = request;
     let warn = |key: &str, name: String, has_shell: bool| {
         if let Some(reason) = products.why_unused(key) {
-            notice!("runner: warning: {name} has no effect on the selected tests: {reason}");
+            request.warn(format!(
+                "{name} has no effect on the selected tests: {reason}"
+            ));
         } else if ["outdir", "shell-dir"].contains(&key)
             && !has_shell
             && products.trees().any(Tree::uses_shell_outside_build)
         {
-            notice!(
-                "runner: warning: {name} does not replace the configured `shell`; choose the engine with --shell"
-            );
+            request.warn(format!(
+                "{name} does not replace the configured `shell`; choose the engine with --shell"
+            ));
         }
     };
     let has_shell = |keys: &[String]| keys.iter().any(|key| key == "shell");
@@ -101,12 +109,12 @@ pub fn print_unused_options(products: &Products, request: &Request) {
 
 /// Prints the tree's warnings, and the programs that are not built. If the selectors apply across
 /// suites, lists the unbuilt suites on a single line.
-pub fn print_tree_notices(products: &Products, selectors: &[String]) {
+pub fn print_tree_notices(products: &Products, selectors: &[String], request: &Request) {
     for warning in products.warnings() {
-        notice!("runner: warning: {warning}");
+        request.warn(warning);
     }
     for reason in &products.gaps().refused {
-        notice!("runner: {reason}");
+        request.environment.warnings.add(reason.clone());
     }
     let missing = &products.gaps().missing;
     if selects_across_suites(products, selectors) && !missing.is_empty() {
@@ -115,11 +123,16 @@ pub fn print_tree_notices(products: &Products, selectors: &[String]) {
             .map(|missing| missing.suite.as_str())
             .collect();
         let suites = Vec::from_iter(suites).join(", ");
-        notice!("runner: skipped, because their programs are not built: {suites}");
+        request.environment.warnings.add(format!(
+            "skipped, because their programs are not built: {suites}"
+        ));
         return;
     }
     for missing in missing {
-        notice!("runner: skipped: {missing}");
+        request
+            .environment
+            .warnings
+            .add(format!("skipped: {missing}"));
     }
 }
 

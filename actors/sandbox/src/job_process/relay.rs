@@ -68,8 +68,8 @@ pub(super) fn serve(
         permits: None,
         isolates_serial: false,
         review,
-        smoke_test_failed: Arc::new(move |reason| {
-            for_smoke_tests.send(&JobEvent::EngineFailed(reason));
+        smoke_test_failed: Arc::new(move |failure| {
+            for_smoke_tests.send(&JobEvent::EngineFailed(failure.reason));
         }),
         viewer: None,
     };

@@ -239,7 +239,7 @@ fn reports(test: CaseId, attempts: Vec<Attempt>) -> Vec<TestReport> {
 }
 
 /// Builds the report of one attempt. `None` if the attempt gave no verdict.
-fn report(
+pub fn report(
     test: CaseId,
     Attempt {
         ending,

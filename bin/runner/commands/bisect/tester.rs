@@ -107,7 +107,7 @@ impl<'a> Tester<'a> {
         };
         if !request.outputs.prints_header() {
             omitted::print_unused_options(&plan.products, request);
-            omitted::print_tree_notices(&plan.products, &request.selection.tests);
+            omitted::print_tree_notices(&plan.products, &request.selection.tests, request);
         }
 
         let engines = fixed_engines(&plan.products, request);

@@ -19,6 +19,7 @@ use flotilla_report::{
 use flotilla_run::PlanError;
 use flotilla_run::outputs::{Page, Reporters, check_output_name, shown};
 use flotilla_run::plan::stale_submodules;
+use flotilla_run::request::Warnings;
 use flotilla_run::request::{ConsoleOutput, LiveOptions, Outputs, ReportOptions};
 use flotilla_run::tree::omitted;
 use flotilla_suites::Repeats;
@@ -113,6 +114,16 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
         reported,
         ..Context::from_record(&reader)
     };
+    // A log from another checkout, such as CI's, refers to the same files in this one.
+    if let Some(here) = &records.environment.here {
+        context.here = if context.root.exists() {
+            Some(here.clone())
+        } else {
+            here.strip_prefix(records.root())
+                .ok()
+                .map(|below| context.root.join(below))
+        };
+    }
     // Only write per-cause test lists if a command could rerun them. A merged run of several
     // configurations has no such command.
     if !context.test_command.is_empty() {
@@ -211,7 +222,7 @@ fn reporters<'a>(
     files: ReportFiles,
 ) -> Result<Reporters<'a>, CommandError> {
     let cases: Arc<dyn Cases> = reader.cases();
-    let mut reporters = Reporters::new(outputs, context, cases, files);
+    let mut reporters = Reporters::new(outputs, context, cases, files, Warnings::default());
     reporters.add_progress(repeats, KnownResults::default());
     let recorded = reader.cases();
     let labels = Box::new(move |test| recorded.labels(test));

@@ -11,7 +11,7 @@ use flotilla_messages::{
 };
 
 use crate::record::Rerun;
-use crate::results::context::{BlockCount, Context};
+use crate::results::context::{BlockCount, Context, ShownOutput};
 use crate::results::failed_tests::{FailedTests, Ranking, joined};
 use crate::results::failure::seed_option;
 use crate::results::fixed_tests::FixedTests;
@@ -36,6 +36,9 @@ pub struct Footer {
     failed: Option<FailedTests>,
     /// Whether to omit what the blocks already showed, and details that are only shown on request.
     is_brief: bool,
+    shows: ShownOutput,
+    /// Whether blocks of other tests may have scrolled those of the failures away.
+    has_other_blocks: bool,
     /// Whether the failures were written to a list of known failures.
     writes_list: bool,
     /// Whether the run updates the expected output of failing tests.
@@ -82,6 +85,8 @@ impl Footer {
             cases,
             failed,
             is_brief,
+            shows: context.shows,
+            has_other_blocks: false,
             writes_list: context.shows.blocks == BlockCount::None,
             updates_expected: context.updates_expected,
             update_commands: context.update_commands.clone(),
@@ -106,6 +111,12 @@ impl Footer {
         }
         let mut lines = self.failures(end);
         let first_wrapped_line = lines.len();
+        if self.is_brief && self.has_other_blocks {
+            self.fixed.names.sort();
+            let first = self.fixed.names.iter().take(MAX_NAMED);
+            lines.extend(first.map(|name| format!("  {name}: passed unexpectedly")));
+            lines.extend(and_more(self.fixed.names.len(), MAX_NAMED, ""));
+        }
         let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
         flaky.sort_by(|a, b| a.name.cmp(&b.name));
         lines.extend(flaky.into_iter().take(MAX_NAMED).map(flaky_line));
@@ -199,7 +210,10 @@ impl Footer {
             failed.causes(Ranking::Failures, &self.console)
         } else if self.is_brief {
             let headings = failed.headings(&self.console);
-            let are_in_sight = headings.len() <= BLOCKS_IN_SIGHT && end.summary.elapsed < SHORT_RUN;
+            let fit_on_screen =
+                headings.len() <= BLOCKS_IN_SIGHT || self.shows.blocks == BlockCount::Lines;
+            let are_in_sight =
+                fit_on_screen && !self.has_other_blocks && end.summary.elapsed < SHORT_RUN;
             if are_in_sight || self.writes_list || headings.is_empty() {
                 return Vec::new();
             }
@@ -238,9 +252,9 @@ impl Footer {
             (0, 0) => return Vec::new(),
             _ if end.summary.is_partial() => "all tests that failed or did not run".to_owned(),
             _ if !rerun.is_exact => "all tests that failed when they last ran".to_owned(),
-            (failed, flaky) if self.fixed.count > 0 => format!(
+            (failed, flaky) if self.fixed.count() > 0 => format!(
                 "the {} unexpected results",
-                (failed + flaky) as u64 + self.fixed.count
+                (failed + flaky) as u64 + self.fixed.count()
             ),
             (1, 0) => "the failure".to_owned(),
             (failed, 0) => format!("the {failed} failures"),
@@ -248,7 +262,7 @@ impl Footer {
             (0, flaky) => format!("the {flaky} flaky tests"),
             (failed, flaky) => format!("the {} failed and flaky tests", failed + flaky),
         };
-        let command = rerun.command_for(failed.count() + self.fixed.count as usize);
+        let command = rerun.command_for(failed.count() + self.fixed.count() as usize);
         let seed = clause(" ", seed_option(command, failed.seed()), "");
         lines.push(format!("Rerun {tests}: {command}{seed}"));
         lines
@@ -293,6 +307,9 @@ impl Reporter for Footer {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
+            self.has_other_blocks |= report.flaky()
+                || (self.shows.known && report.is_known_failure())
+                || (self.shows.passed && report.as_expected);
             self.shares.note(report);
             self.subtests.note(report);
             self.has_flaky_crash |= report.fails_as_flaky && report.is_flaky_crash();

@@ -1,26 +1,25 @@
 //! GitHub Actions: failures as annotations, and a summary of the run on the job's page.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::PathBuf;
 
-use flotilla_judge::test_file_line;
-use flotilla_messages::{
-    Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestName, TestReport,
-};
+use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, TestName, TestReport};
 use flotilla_os::PathExt;
 
 use crate::results::context::Context;
 use crate::results::failed_tests::FailedTests;
 use crate::results::failure;
 use crate::results::fixed_tests::FixedTests;
+use crate::results::source_place::SourcePlace;
 use crate::results::summary::summary_line;
-use crate::text::format::sentence;
+use crate::text::format::{and_more, sentence};
 use crate::text::printable::printable;
 use crate::text::stream::Console;
 
 /// The number of error annotations that GitHub shows per step.
 const MAX_ANNOTATIONS: usize = 10;
-/// The maximum number of flaky tests, and of fixed tests, in the summary.
+/// The maximum number of flaky tests, of fixed tests and of warnings in the summary.
 const MAX_NAMED: usize = 20;
 /// The maximum size of the summary in bytes. GitHub accepts 1 MiB per step.
 const MAX_SUMMARY: usize = 100_000;
@@ -40,10 +39,10 @@ pub struct Github {
     context: Context,
     step: GithubStep,
     fixed: FixedTests,
-    fixed_names: Vec<TestName>,
     failed: FailedTests,
     /// The annotations of the first failures.
     annotations: Vec<String>,
+    warnings: BTreeSet<String>,
 }
 
 impl Github {
@@ -54,9 +53,9 @@ impl Github {
             context,
             step,
             fixed: FixedTests::default(),
-            fixed_names: Vec::new(),
             failed: FailedTests::default(),
             annotations: Vec::new(),
+            warnings: BTreeSet::new(),
         }
     }
 
@@ -100,7 +99,7 @@ impl Github {
 
     /// Returns the part of the summary that names the fixed tests, and says how to update their list.
     fn fixed_markdown(&self, end: &RunEnd) -> String {
-        let mut text = name_list("Fixed", self.fixed_names.iter());
+        let mut text = name_list("Fixed", self.fixed.names.iter());
         if end.is_accepted {
             return text;
         }
@@ -152,7 +151,11 @@ impl Github {
         let Some(path) = &self.step.summary else {
             return;
         };
-        let text = markdown(end, &self.failed, self.context.shard) + &self.fixed_markdown(end);
+        let mut text = markdown(end, &self.failed, self.context.shard) + &self.fixed_markdown(end);
+        let warnings = self.warnings.iter().take(MAX_NAMED).cloned();
+        for line in warnings.chain(and_more(self.warnings.len(), MAX_NAMED, " warnings")) {
+            text.push_str(&format!("> {}\n\n", escape_markdown(&line, false)));
+        }
         // Other commands of the step write to this file too, so the summary is appended.
         let opened = File::options().append(true).create(true).open(path);
         if let Err(error) =
@@ -172,7 +175,6 @@ impl Reporter for Github {
         match &event.kind {
             EventKind::Finished(report) if report.is_fixed() => {
                 self.fixed.note(report);
-                self.fixed_names.push(report.name.clone());
             }
             EventKind::Finished(report) if !report.as_expected => {
                 self.failed.note(report);
@@ -180,6 +182,9 @@ impl Reporter for Github {
                     let annotation = self.annotation(report);
                     self.annotations.push(annotation);
                 }
+            }
+            EventKind::Warning(text) => {
+                self.warnings.insert(text.clone());
             }
             EventKind::RunFinished(end) => self.end(end),
             _ => {}
@@ -276,69 +281,6 @@ fn escape_markdown(text: &str, monospaced: bool) -> String {
     }
 }
 
-/// A location in a test's source.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SourcePlace {
-    /// The file, relative to the root.
-    pub file: String,
-    /// The 1-based line number, if the output includes one.
-    pub line: Option<usize>,
-}
-
-impl SourcePlace {
-    /// Returns the location at which a test failed, or `None` if the test has no file.
-    pub fn find(report: &TestReport) -> Option<Self> {
-        let Some(case) = &report.case else {
-            // There is no case because the test's file is unreadable or invalid, so take the
-            // location from the error message.
-            return Self::named_in(&report.explanation()?, &report.name.name);
-        };
-        // The reason for a timeout or an unexpected pass has no location, but the output may
-        // include one.
-        let in_output = || {
-            let output = report.output.as_ref()?;
-            test_file_line(case, &output.stderr.bytes)
-                .or_else(|| test_file_line(case, &output.stdout.bytes))
-        };
-        let place = report.failing_line().cloned();
-        Some(match place.or_else(in_output) {
-            Some(SourceLine { file, line }) => Self {
-                file,
-                line: Some(line),
-            },
-            None => Self {
-                file: case.source_file()?.to_owned(),
-                line: None,
-            },
-        })
-    }
-
-    /// Extracts this test's location from a message such as `test/d/a.js:3: ...` or `cannot read
-    /// test/d/a.js: ...`.
-    fn named_in(message: &str, name: &str) -> Option<Self> {
-        message.match_indices(name).find_map(|(at, _)| {
-            let start = message[..at]
-                .rfind(char::is_whitespace)
-                .map_or(0, |blank| blank + 1);
-            let after = &message[at + name.len()..];
-            let extension_len = after.find(|char: char| char == ':' || char.is_whitespace())?;
-            after.starts_with('.').then(|| Self {
-                file: message[start..at + name.len() + extension_len].into(),
-                line: number(&after[extension_len..]),
-            })
-        })
-    }
-}
-
-/// Parses a line number, such as 3 from `:3: error`.
-fn number(text: &str) -> Option<usize> {
-    let digits = text.strip_prefix(':')?;
-    let end = digits
-        .find(|char: char| !char.is_ascii_digit())
-        .unwrap_or(digits.len());
-    digits[..end].parse().ok().filter(|number| *number > 0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -364,33 +306,5 @@ mod tests {
             "a&#92;u&#123;202e&#125;b",
             "it turned the rest of the line"
         );
-    }
-
-    /// The annotation for broken frontmatter had no file.
-    #[test]
-    fn a_test_without_a_case_has_the_place_that_the_reason_names() {
-        let place = |message| SourcePlace::named_in(message, "d/a");
-        let at = |line| {
-            Some(SourcePlace {
-                file: "test/d/a.js".into(),
-                line,
-            })
-        };
-        assert_eq!(
-            place("cannot run the test: test/d/a.js:3: the frontmatter: x"),
-            at(Some(3))
-        );
-        assert_eq!(
-            place("cannot run the test: cannot read test/d/a.js: gone"),
-            at(None)
-        );
-        for other in [
-            "there is no such test",
-            "d/a fails",
-            "d/a",
-            "test/d/ab.js: x",
-        ] {
-            assert_eq!(place(other), None, "{other}");
-        }
     }
 }

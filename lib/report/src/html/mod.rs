@@ -10,7 +10,7 @@ pub mod from_record;
 mod tests;
 mod timeline;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text};
@@ -78,6 +78,7 @@ pub struct HtmlReport {
     failed: FailedTests,
     known_failures: FailedTests,
     messages: HashSet<String>,
+    warnings: BTreeSet<String>,
     message_budget: PageBudget,
     end: Option<(RunEnd, Duration)>,
 }
@@ -97,6 +98,7 @@ impl HtmlReport {
             failed: FailedTests::default(),
             known_failures: FailedTests::default(),
             messages: HashSet::new(),
+            warnings: BTreeSet::new(),
             message_budget: PageBudget(MESSAGE_BUDGET_BYTES),
             end: None,
         }
@@ -147,6 +149,7 @@ impl HtmlReport {
             "elapsed": micros(elapsed),
             "headline": {"tone": tone, "text": text},
             "warning": warning,
+            "warnings": self.warnings,
             "counts": counts(&end.summary),
             "facts": facts.map(|(name, value)| (name, shown(&value))).collect::<Vec<_>>(),
             "evidence": evidence.collect::<BTreeMap<_, _>>(),
@@ -219,6 +222,10 @@ impl Reporter for HtmlReport {
         match &event.kind {
             EventKind::RunStarted(header) => self.header = (**header).clone(),
             EventKind::Finished(report) => self.add_verdict(report),
+            EventKind::Warning(text) => {
+                self.warnings
+                    .insert(printable(text.as_bytes(), false).into());
+            }
             EventKind::RunFinished(end) => self.end = Some(((**end).clone(), event.elapsed)),
             _ => {}
         }

@@ -329,6 +329,7 @@ impl Merger {
             | LineBody::PeerChanged(_)
             | LineBody::InputsSent(_)
             | LineBody::Notice(_)
+            | LineBody::Warning(_)
             | LineBody::RunPaused(_)
             | LineBody::RunStopping(_) => {}
         }

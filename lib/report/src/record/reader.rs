@@ -367,6 +367,7 @@ impl RunReader {
                 total: bounded(form.total_bytes),
             },
             LineBody::Notice(form) => EventKind::Notice(form.text),
+            LineBody::Warning(form) => EventKind::Warning(form.text),
             LineBody::RunPaused(_) => EventKind::Pausing,
             LineBody::RunStopping(form) => EventKind::Stopping(form.into()),
             LineBody::TestSkipped(_) => return None,

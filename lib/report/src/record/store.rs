@@ -22,7 +22,7 @@ use super::form::run::RunBrief;
 use super::form::{CountsForm, EventLine, LineBody, MAX_LINE_BYTES};
 use super::reader::RunReader;
 
-/// The number of runs that a store keeps.
+/// The number of recent runs that a store keeps, however small they are.
 const MAX_RUNS: usize = 20;
 /// The file name suffix of a record, after its number.
 const SUFFIX: &str = ".ndjson.zst";
@@ -217,6 +217,7 @@ impl RecordStore {
     /// progress. Returns a lower bound on the number of bytes that may still be added.
     pub fn prune(&self, kept: u64) -> u64 {
         let mut size = 0_u64;
+        let mut most_tests = 0;
         for (newer_count, number) in self
             .numbers()
             .unwrap_or_default()
@@ -224,8 +225,16 @@ impl RecordStore {
             .rev()
             .enumerate()
         {
+            // Work on single tests must not evict the last full run. The margin keeps such runs few.
+            let tests = self
+                .brief(number)
+                .map_or(0, |end| end.summary.counts.finished());
+            let is_largest = tests > most_tests + most_tests / 10 && !self.repeats_tests(number);
+            if is_largest {
+                most_tests = tests;
+            }
             size = size.saturating_add(self.size(number));
-            let is_beyond = newer_count >= MAX_RUNS || size > MAX_BYTES;
+            let is_beyond = (newer_count >= MAX_RUNS && !is_largest) || size > MAX_BYTES;
             if is_beyond
                 && number != kept
                 && self.file(number).is_ok_and(|file| !is_being_written(&file))
@@ -234,6 +243,14 @@ impl RecordStore {
             }
         }
         MAX_BYTES.saturating_sub(size)
+    }
+
+    fn repeats_tests(&self, number: u64) -> bool {
+        let rounds = self
+            .open(&RunRef::Number(number))
+            .ok()
+            .and_then(|run| run.header().rounds);
+        rounds.is_some_and(|rounds| rounds.count != Some(1))
     }
 
     /// Returns the size of a record in bytes, or 0 if its file is missing or inaccessible.

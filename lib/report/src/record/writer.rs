@@ -408,6 +408,7 @@ impl Encoder {
                 total_bytes: total,
             }),
             EventKind::Notice(text) => LineBody::Notice(NoticeForm { text }),
+            EventKind::Warning(text) => LineBody::Warning(NoticeForm { text }),
             EventKind::Pausing => LineBody::RunPaused(EmptyForm {}),
             EventKind::Stopping(reason) => LineBody::RunStopping(reason.into()),
             // Don't log the response to a key press, which concerns the terminal rather than the

@@ -14,7 +14,7 @@ pub enum ShowOutput {
     All,
     /// Tests with an expected outcome.
     Passed,
-    /// No tests. Failures only show their reason and command.
+    /// No tests. Each failure gets a single line.
     None,
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use flotilla_messages::{ProcessSetup, System, TestCase, TestName, TestReport, shell_words};
-use flotilla_os::ReadRoot;
+use flotilla_os::{PathExt, ReadRoot};
 
 use crate::record::{RunInfo, RunReader, ShardForm, Versions, os_string, text_of};
 use crate::results::compiled::{FailedFiles, kept_path};
@@ -20,6 +20,8 @@ pub enum BlockCount {
     Few,
     /// All, with their whole output.
     All,
+    /// All, but with one line in place of each block.
+    Lines,
 }
 
 /// Which tests' output is shown.
@@ -54,6 +56,8 @@ impl Default for ShownOutput {
 pub struct Context {
     /// The root of the tree on this machine.
     pub root: ReadRoot,
+    /// The directory that locations are relative to, unless it is the root.
+    pub here: Option<PathBuf>,
     /// The arguments that start the built-in shell.
     pub builtin: Vec<OsString>,
     /// Which tests' output is shown.
@@ -146,6 +150,7 @@ impl Context {
             .is_some_and(|rounds| rounds.count != Some(1));
         Self {
             root: ReadRoot::new(os_string(&info.root)),
+            here: None,
             builtin: words(&info.builtin_argv),
             shows: ShownOutput::default(),
             reported: Reported::new(is_repeated, usize::MAX),
@@ -185,6 +190,22 @@ impl Context {
     /// Returns the system that the run executed on, whose shell syntax commands use.
     pub fn system(&self) -> System {
         System::of_path(&self.root)
+    }
+
+    /// Turns a path that is relative to the root into one for the current directory. It is absolute if
+    /// that directory is unrelated to the project.
+    pub fn path_from_here(&self, file: &str) -> String {
+        let Some(here) = &self.here else {
+            return file.into();
+        };
+        let mut path = self.root.join(file);
+        if path.starts_with(here) || (here.starts_with(&self.root) && path.starts_with(&self.root))
+        {
+            path = pathdiff::diff_paths(&path, here).unwrap_or(path);
+        }
+        path.to_slashed()
+            .unwrap_or_else(|| path.to_string_lossy())
+            .into()
     }
 
     /// Returns why the score is partial even if all selected tests have run.

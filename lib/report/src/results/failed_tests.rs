@@ -19,13 +19,9 @@ pub const MAX_BLOCKS: usize = 10;
 
 /// With up to this many files, each one is listed under its cause.
 const MAX_LISTED: usize = 20;
-/// The maximum number of causes listed if there are more files.
-const MAX_CAUSES: usize = 8;
-/// The number of example files listed for each of these causes.
-const MAX_EXAMPLES: usize = 2;
-/// The maximum number of causes on a terminal. With one example each, they fit on 24 rows above the
-/// summary.
-const MAX_CAUSES_ON_SCREEN: usize = 6;
+/// The maximum number of causes if there are more files. With one example each, they fit on 24 rows
+/// above the summary.
+const MAX_CAUSES: usize = 6;
 /// The maximum width of a cause.
 const MAX_CAUSE_COLUMNS: usize = 150;
 /// The maximum width of a test's message in a log.
@@ -208,11 +204,11 @@ impl FailedTests {
             clause(", with ", causes, "")
         );
 
-        let is_compact = console.columns().is_some() && (is_known || files > MAX_LISTED);
-        let (max_causes, max_examples) = match files {
-            _ if is_compact => (MAX_CAUSES_ON_SCREEN, 1),
-            ..=MAX_LISTED => (MAX_LISTED, MAX_LISTED),
-            _ => (MAX_CAUSES, MAX_EXAMPLES),
+        let is_compact = is_known || files > MAX_LISTED;
+        let (max_causes, max_examples) = if is_compact {
+            (MAX_CAUSES, 1)
+        } else {
+            (MAX_LISTED, MAX_LISTED)
         };
         let others = groups.split_off(groups.len().min(max_causes));
         // The ranks and the counts form columns, and everything else is indented past them.
@@ -245,7 +241,6 @@ impl FailedTests {
         for group in unranked {
             let max_examples = match group.cause {
                 Cause::Unknown if is_compact => max_causes - groups.len(),
-                Cause::Unknown => max_examples.max(MAX_CAUSES),
                 _ => max_examples,
             };
             lines.extend(group.lines(
@@ -361,8 +356,20 @@ fn message_line(indent: &str, message: &str, console: &Console) -> Option<String
 /// Formats the verdict and name for tests of one file: `FAIL  test262/a [sloppy, strict]`. A single
 /// test is shown with the name that selects it.
 pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
-    let (name, labels) = match names {
-        [] => return String::new(),
+    let (name, labels) = name_and_labels(names);
+    // Keep the name next to its verdict, however long it is. Only the labels may wrap.
+    let width = 2 + verdict.width() + name.width() + labels.width();
+    let fits = console.columns().is_none_or(|columns| width <= columns);
+    let gap = if fits || labels.is_empty() { "" } else { "\n " };
+    let verdict = console.styled(Style::Verdict, verdict);
+    let name = console.styled(Style::Strong, &name);
+    format!("{verdict}  {name}{gap}{labels}")
+}
+
+/// Returns the name for tests of one file, and ` [sloppy, strict]` if there are several.
+pub fn name_and_labels(names: &[TestName]) -> (String, String) {
+    match names {
+        [] => Default::default(),
         [only] => (only.to_string(), String::new()),
         [first, ..] => {
             let labels = Vec::from_iter(names.iter().map(TestName::variation));
@@ -373,14 +380,7 @@ pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
                 format!(" [{labels}]"),
             )
         }
-    };
-    // Keep the name next to its verdict, however long it is. Only the labels may wrap.
-    let width = 2 + verdict.width() + name.width() + labels.width();
-    let fits = console.columns().is_none_or(|columns| width <= columns);
-    let gap = if fits || labels.is_empty() { "" } else { "\n " };
-    let verdict = console.styled(Style::Verdict, verdict);
-    let name = console.styled(Style::Strong, &name);
-    format!("{verdict}  {name}{gap}{labels}")
+    }
 }
 
 /// Formats the outcomes of attempts: `FAIL on 10.0.0.7, then PASS`.

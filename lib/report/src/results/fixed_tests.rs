@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_messages::{RunEnd, TestReport};
+use flotilla_messages::{RunEnd, TestName, TestReport};
 
 use crate::text::format::counted;
 use crate::text::printable::on_one_line;
@@ -10,8 +10,7 @@ use crate::text::printable::on_one_line;
 /// The known failures that now pass and have no other unexpected result.
 #[derive(Default)]
 pub struct FixedTests {
-    /// The number of fixed tests.
-    pub count: u64,
+    pub names: Vec<TestName>,
     /// The indices of the lists that expected them to fail.
     outdated_lists: BTreeSet<usize>,
     /// The files that did so too, but that an update cannot write.
@@ -19,12 +18,17 @@ pub struct FixedTests {
 }
 
 impl FixedTests {
+    /// Returns the number of fixed tests.
+    pub fn count(&self) -> u64 {
+        self.names.len() as u64
+    }
+
     /// Counts a test if it is fixed.
     pub fn note(&mut self, report: &TestReport) {
         if !report.is_fixed() {
             return;
         }
-        self.count += 1;
+        self.names.push(report.name.clone());
         if let Some(case) = &report.case {
             let lists = &case.expectation.list_context;
             self.outdated_lists.insert(lists.deciding_list);
@@ -34,11 +38,11 @@ impl FixedTests {
 
     /// Returns hints on updating the lists. `commands` has one command for each list, or none.
     pub fn update_hints(&self, commands: &[String], end: &RunEnd) -> Vec<String> {
-        let fixed = format!("Fixed {}.", counted(self.count, "known failure"));
+        let fixed = format!("Fixed {}.", counted(self.count(), "known failure"));
         match commands {
-            _ if self.count == 0 => Vec::new(),
+            _ if self.count() == 0 => Vec::new(),
             // Omit the commands, which would also record the new failures as known.
-            _ if end.summary.counts.unexpected > self.count => vec![fixed],
+            _ if end.summary.counts.unexpected > self.count() => vec![fixed],
             [] => vec![fixed],
             [only] => vec![format!("{fixed} Update the list: {only}")],
             [general @ .., last] => {

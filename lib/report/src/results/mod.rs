@@ -8,4 +8,5 @@ pub mod failure;
 pub mod fixed_tests;
 pub mod page;
 pub mod slowest;
+pub mod source_place;
 pub mod summary;

@@ -249,7 +249,7 @@ pub enum OpenError {
         command: String,
     },
     /// A plain list has conflict markers, or lines that contradict each other.
-    #[error("{}\nhelp: to repair the list, repeat this command with --write-expectations {}\nhelp: if it is for a platform that you do not have, take either side instead, and replay that platform's log", .0, .0.file.display())]
+    #[error("{0}")]
     ListConflict(#[source] Diagnostic),
     /// An expectations file or skip list may be in an unsupported format.
     #[error("{0}\n    {KNOWN_FORMATS}")]
@@ -547,13 +547,28 @@ pub enum ProbeError {
         /// The source of the check.
         script: &'static str,
     },
-    /// The shell crashes on one of the checks.
-    #[error("it crashes on this script: {script}{}", quoted_lines(printed))]
+    /// The shell crashes on a script.
+    #[error(
+        "it crashes on this script: {script}{}\n    Debug: {debug_command}",
+        quoted_lines(printed)
+    )]
     CrashesOn {
-        /// The source of the check.
+        /// The source of the script.
         script: &'static str,
         /// The first lines of its output.
         printed: Vec<String>,
+        /// The shell command that runs the script in a debugger.
+        debug_command: String,
+    },
+    /// The shell crashes on the simplest script, probably at start-up.
+    #[error("it {} on a script that only prints some lines{}\n    Debug: {debug_command}", exit.verb_phrase(), quoted_lines(printed))]
+    Crashes {
+        /// How it ended.
+        exit: Exit,
+        /// The first lines of its output.
+        printed: Vec<String>,
+        /// The shell command that runs such a script in a debugger.
+        debug_command: String,
     },
     /// The built-in shell is not probed.
     #[error("it is not an external program; specify one, as in --shell ./myjs")]

@@ -6,16 +6,17 @@ use std::error::Error;
 use flotilla_judge::has_native_stack;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
-    Comparison, CrashRule, Exit, Judgement, Output, Stacks, Streams, TestCase,
+    Comparison, CrashRule, Exit, Judgement, Outcome, Output, Stacks, Streams, TestCase,
 };
 use flotilla_os::process::{Launch, Limits, Worker};
 
 use super::process::{checked, until_judged};
 use super::{Attempt, SETUP_OUTPUT_CAP};
-use crate::executor::ExecutorEventKind;
+use crate::executor::{ExecutorEventKind, LeaseResult, SmokeTestFailure};
 use crate::pool::baseline::{self, Rerun};
 use crate::pool::evidence::{RunEvidence, expected_output};
 use crate::pool::launch::TestLaunch;
+use crate::pool::prerequisites::Unconfirmed;
 use crate::pool::scratch_dir::ScratchError;
 
 /// The signals that indicate a crash. Other signals come from outside the process, so a stack trace
@@ -26,18 +27,39 @@ const CRASH_SIGNALS: [&str; 7] = [
 
 impl<'a> Attempt<'a> {
     /// Runs any pending smoke tests of the test's engine, using the test's `launch` and `limits`.
-    /// Returns false if one fails: the test's outcome is then meaningless, and the run stops.
+    /// Fails if one does: the test's outcome is then meaningless, and the run stops.
     pub(super) fn confirm_engine(
         &mut self,
         case: &TestCase,
         launch: Launch<'_>,
         limits: Limits,
-    ) -> bool {
+    ) -> Result<(), Unconfirmed<'a>> {
         let smoke_tests = &self.control.smoke_tests;
         smoke_tests.ensure_passed(case, |smoke_test: &TestCase| {
             let ran = self.run_smoke_test(smoke_test, launch, limits);
             ran.map_err(|error| self.for_client(error.to_string()).into())
         })
+    }
+
+    /// Stops the run after a failed smoke test. The other arguments describe the test that preceded it.
+    pub(super) fn reject_engine(
+        &mut self,
+        reason: String,
+        evidence: &RunEvidence<'_>,
+        mut output: Output,
+        judgement: Judgement,
+    ) {
+        let case = evidence.case;
+        let mut crash = None;
+        if judgement.outcome == Outcome::Crash || can_debug(case, &output) {
+            output.diagnosis_mut().stacks = self.debug(case, &output);
+            crash = Some(LeaseResult::from_run(
+                case.clone(),
+                evidence.complete(output, judgement),
+                None,
+            ));
+        }
+        (self.setup().smoke_test_failed)(SmokeTestFailure { reason, crash });
     }
 
     fn run_smoke_test(

@@ -14,7 +14,7 @@ use flotilla_os::process::{Ended, Launch, Limits, SerialLock, StopSwitch, Worker
 use super::control::Control;
 use super::evidence::{RunEvidence, expected_output};
 use super::permits::Permits;
-use super::prerequisites::{SetupCause, SetupError};
+use super::prerequisites::{SetupCause, SetupError, Unconfirmed};
 use super::scratch_dir::ScratchDir;
 use super::services;
 use super::setup::Setup;
@@ -203,7 +203,10 @@ impl<'a> Attempt<'a> {
             compiled: process.compiled.as_deref(),
             ..self.evidence(&case)
         };
-        if !self.confirm_engine(&case, process.as_launch(), limits) {
+        if let Err(unconfirmed) = self.confirm_engine(&case, process.as_launch(), limits) {
+            if let Unconfirmed::Failed(reason, _guard) = unconfirmed {
+                self.reject_engine(reason, &evidence, output, judgement);
+            }
             return LeaseResult::Withdrawn;
         }
         if let Some(reason) = prefix_error(&case, &output) {

@@ -11,6 +11,7 @@ use flotilla_messages::{
     SubtestStatus, TestName, TestReport,
 };
 
+use super::line::{FailureLine, Severity, reason};
 use super::printed::{Printed, relative};
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{heading, joined};
@@ -33,11 +34,9 @@ const MAX_COLUMNS: usize = 400;
 
 /// A failure shared by one or more modes and variants of a test file.
 pub(super) struct Block {
-    /// The label in the block's heading, such as `FAIL`.
-    pub(super) verdict: &'static str,
+    pub(super) line: FailureLine,
     /// The attempt that represents the whole block.
     attempt: TestReport,
-    names: Vec<TestName>,
     /// Whether the output of the other attempts differs from that of `attempt`.
     outputs_differ: bool,
     /// Whether the attempt counts towards its test's verdict.
@@ -48,21 +47,26 @@ pub(super) struct Block {
     command: Option<String>,
 }
 
-/// Returns the heading label for one attempt of the test in `report`.
-pub(super) fn verdict(
+/// Classifies one attempt of the test in `report`.
+pub(super) fn failure_line(
     report: &TestReport,
     attempt: &TestReport,
     context: &Context,
-) -> &'static str {
-    if report.uncounted().contains(attempt) {
-        "DIFFERS"
+) -> FailureLine {
+    let (verdict, severity) = if report.uncounted().contains(attempt) {
+        ("DIFFERS", Severity::Warning)
+    } else if attempt.as_expected {
+        (attempt.verdict().as_str(), Severity::Note)
+    } else if report.fails_as_flaky {
+        ("FLAKY", Severity::Error)
     } else if report.flaky() {
-        "FLAKY"
-    } else if context.updates_expected && !attempt.as_expected && only_differs_from_file(attempt) {
-        "CHANGED"
+        ("FLAKY", Severity::Warning)
+    } else if context.updates_expected && only_differs_from_file(attempt) {
+        ("CHANGED", Severity::Note)
     } else {
-        attempt.verdict().as_str()
-    }
+        (attempt.verdict().as_str(), Severity::Error)
+    };
+    FailureLine::new(attempt, verdict, severity, context)
 }
 
 /// Formats the output of a test that had its expected result. Returns an empty string if it printed
@@ -122,9 +126,8 @@ impl Block {
             .as_ref()
             .map(|case| context.save_file_for_command(case));
         Self {
-            verdict: verdict(report, attempt, context),
+            line: failure_line(report, attempt, context),
             attempt: attempt.clone(),
-            names: vec![attempt.name.clone()],
             outputs_differ: false,
             counts,
             notes,
@@ -146,8 +149,7 @@ impl Block {
         let other = Self::new(report, attempt, None, context);
         self.outputs_differ |=
             self.evidence(context, console).text != other.evidence(context, console).text;
-        self.names.push(attempt.name.clone());
-        self.names.sort();
+        self.line.join(&attempt.name);
         // Always show the attempt whose name sorts first, so that the output does not depend on
         // which test finished first.
         if attempt.name < self.attempt.name {
@@ -168,11 +170,14 @@ impl Block {
 
     /// Renders the verdict and the names.
     pub(super) fn heading(&self, console: &Console) -> String {
-        heading(self.verdict, &self.names, console)
+        heading(self.line.verdict, &self.line.names, console)
     }
 
-    /// Renders the block, followed by a blank line.
+    /// Renders the block, followed by a blank line, or only its line if the user asked for that.
     pub(super) fn text(&self, context: &Context, console: &Console) -> String {
+        if context.shows.blocks == BlockCount::Lines {
+            return self.line.text(context, console);
+        }
         let mut lines = self.evidence(context, console);
         if lines.text.lines().count() > 1 {
             lines.add_gap();
@@ -212,9 +217,9 @@ impl Block {
             kind,
             place,
             message,
-        } = self.reason();
+        } = reason(attempt);
         let Some(output) = &attempt.output else {
-            lines.add_message(&relative(&message, &context.root));
+            lines.add_message(&self.line, &relative(&message, &context.root), context);
             return lines;
         };
         let source = output
@@ -223,39 +228,39 @@ impl Block {
             .and_then(|found| found.source.as_ref());
         let mut printed = Printed::new(output, &context.root);
         let column = place.as_ref().and_then(|place| printed.column(place));
-        let message = printed.take_message(&message, place.as_ref(), source.is_some());
+        let mut message = printed.take_message(&message, place.as_ref(), source.is_some());
         let difference = attempt
             .difference
             .as_ref()
             .filter(|_| attempt.outcome == Outcome::Fail);
 
         let subtests = failure::unexpected_subtests(attempt);
-        let is_redundant = match difference {
-            Some(difference) => kind == ReasonKind::OutputDiffers && is_plainly_visible(difference),
-            None => attempt.outcome == Outcome::Fail && !subtests.is_empty(),
-        };
-        if !is_redundant {
-            lines.add_message(&message);
-        }
         let shows_all = context.shows.blocks == BlockCount::All && context.shows.failed;
         let (first, others) = subtests.split_at(subtests.len().min(1));
-        lines.add_subtests(first, 1);
+        let mut unshown_first = first;
+        let mut title = difference.map(|difference| self.title_of(difference));
+        if kind == ReasonKind::OutputDiffers && difference.is_some_and(is_plainly_visible) {
+            message = title.take().unwrap_or_default();
+        } else if let ([subtest], Outcome::Fail, None) = (first, attempt.outcome, difference) {
+            message = subtest_message(subtest);
+            unshown_first = &[];
+        }
+        lines.add_message(&self.line, &message, context);
+        lines.add_subtests(unshown_first, 1);
         if first.iter().any(|subtest| {
             subtest.status == Some(SubtestStatus::Fail) && !subtest.message.is_empty()
         }) {
             printed.drop_tap();
         }
-        let is_in_expected = |place: &SourceLine| {
-            difference.is_some_and(|diff| !diff.is_inline && diff.file == place.file)
-        };
-        let (expected_place, place) = match place {
-            Some(place) if is_in_expected(&place) => (Some(place), None),
-            place => (None, place),
-        };
-        if let Some(place) = place
-            && (source.is_some() || !printed.has_located_frames())
+        if let Some(place) =
+            place.filter(|place| !difference.is_some_and(|diff| is_in_expected(place, diff)))
         {
-            lines.add_source(&place, column, source);
+            if self.line.place.as_ref() != Some(&place)
+                && (source.is_some() || !printed.has_located_frames())
+            {
+                lines.add(INDENT, Style::Place, &format!("at {place}"));
+            }
+            lines.add_source(place.line, column, source);
         }
         if source.is_some() && !others.is_empty() {
             lines.add_gap();
@@ -269,7 +274,7 @@ impl Block {
             },
         );
         if let Some(difference) = difference {
-            lines.add_difference(difference, expected_place.map(|place| place.line));
+            lines.add_difference(difference, title);
             let judge = attempt.case.as_ref().map(|case| &case.judge);
             printed.drop_diffed_streams(
                 difference.stream == Stream::Stderr,
@@ -298,22 +303,18 @@ impl Block {
         lines
     }
 
-    fn reason(&self) -> Reason {
-        let attempt = &self.attempt;
-        let fallback = if attempt.outcome == Outcome::Timeout {
-            "timed out"
+    /// Returns the text that explains the signs of a diff.
+    fn title_of(&self, difference: &Diff) -> String {
+        let stream = if difference.stream == Stream::Stderr {
+            "stderr"
         } else {
-            "failed"
+            "the output"
         };
-        let mut reason = attempt.why.clone().unwrap_or(fallback.into());
-        match (attempt.outcome, &attempt.case) {
-            (Outcome::Timeout, Some(case)) => {
-                reason.append(&format!(" after {} s", case.timeout.as_secs_f64()));
-            }
-            (Outcome::Pass, _) => reason = "passed unexpectedly".into(),
-            _ => {}
-        }
-        reason
+        let expected = match &self.line.place {
+            Some(place) if is_in_expected(place, difference) => "this file".to_owned(),
+            _ => difference.expected_name().to_string(),
+        };
+        format!("{stream} (+) differs from {expected} (-)")
     }
 
     /// Returns the most useful follow-up command, with its label.
@@ -359,6 +360,17 @@ impl Block {
         let words = command_line(words);
         Some((label, format!("{} {words}", context.test_command)))
     }
+}
+
+fn is_in_expected(place: &SourceLine, difference: &Diff) -> bool {
+    !difference.is_inline && difference.file == place.file
+}
+
+/// Formats `FAIL NAME: MESSAGE`, which may have several lines.
+fn subtest_message(subtest: &UnexpectedSubtest<'_>) -> String {
+    let label = untrusted_text(&subtest.label, MAX_COLUMNS);
+    let message = Some(untrusted_lines(subtest.message, LONG)).filter(|text| !text.is_empty());
+    format!("{} {label}{}", subtest.verdict(), clause(": ", message, ""))
 }
 
 /// Returns notes about an attempt's expectation, its changed files and the peer it ran on.
@@ -466,12 +478,12 @@ impl Lines<'_> {
         }
     }
 
-    /// Adds a message, highlighting its first line and any diff lines.
-    fn add_message(&mut self, message: &str) {
+    /// Adds the failure's line with the start of `message`, and the rest below it.
+    fn add_message(&mut self, failure: &FailureLine, message: &str, context: &Context) {
         let mut lines = message.lines();
-        if let Some(first) = lines.next() {
-            self.add(INDENT, Style::Message, &shortened(first, MAX_COLUMNS));
-        }
+        let first = shortened(lines.next().unwrap_or_default(), MAX_COLUMNS);
+        self.text
+            .push_str(&failure.text_with(&first, context, self.console));
         self.add_lines(INDENT, lines, style_in_diff);
     }
 
@@ -508,42 +520,24 @@ impl Lines<'_> {
         }
     }
 
-    /// Adds `FILE:LINE`, and the surrounding source lines if available.
-    fn add_source(
-        &mut self,
-        place: &SourceLine,
-        column: Option<usize>,
-        source: Option<&SourceExcerpt>,
-    ) {
-        let excerpt = source.and_then(|source| excerpt(source, place.line, column, self.console));
-        if excerpt.is_some() {
-            self.add_gap();
+    /// Adds the source around a line, if it is available.
+    fn add_source(&mut self, line: usize, column: Option<usize>, source: Option<&SourceExcerpt>) {
+        if let Some(excerpt) = source.and_then(|source| excerpt(source, line, column, self.console))
+        {
+            if self.text.lines().count() > 1 {
+                self.add_gap();
+            }
+            self.text.push_str(&textwrap::indent(&excerpt, INDENT));
         }
-        self.add(INDENT, Style::Place, &place.to_string());
-        self.text
-            .push_str(&textwrap::indent(&excerpt.unwrap_or_default(), INDENT));
     }
 
     /// Adds the start of a unified diff. Long runs of added or removed lines are truncated so that
-    /// both sides are visible. `line` is the first differing line in the expected-output file.
-    fn add_difference(&mut self, difference: &Diff, line: Option<usize>) {
-        let stream = if difference.stream == Stream::Stderr {
-            "stderr"
-        } else {
-            "the output"
-        };
-        let title = format!(
-            "{stream} (+) differs from {}{} (-)",
-            difference.expected_name(),
-            clause(":", line, "")
-        );
-        let style = if self.text.is_empty() {
-            Style::Message
-        } else {
-            Style::Faint
-        };
-        self.add_gap();
-        self.add(INDENT, style, &title);
+    /// both sides are visible.
+    fn add_difference(&mut self, difference: &Diff, title: Option<String>) {
+        if let Some(title) = title {
+            self.add_gap();
+            self.add(INDENT, Style::Faint, &title);
+        }
 
         // Hide hunk headers: they count only the compared lines, so they do not match the file's
         // line numbers.

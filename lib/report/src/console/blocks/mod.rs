@@ -4,15 +4,16 @@
 //! Blocks are buffered for a while, for two reasons. Other modes and variants of the same file may
 //! fail in the same way and be merged into the block. And it is only clear at the end of a run
 //! whether there are few failures (all are shown) or many (a sample is shown). Logs show more
-//! blocks than terminals, since the log is all that survives a CI job.
+//! blocks than terminals, and a line for further failures, since the log is all that survives a CI job.
 
 mod block;
+mod line;
 mod printed;
 #[cfg(test)]
 mod tests;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher;
 use std::slice;
 use std::time::Duration;
@@ -20,9 +21,11 @@ use std::time::Duration;
 use flotilla_messages::{Event, EventKind, RunStatus, RunningTest, TestReport};
 
 use self::block::Block;
+use self::line::FailureLine;
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{MAX_BLOCKS, heading};
 use crate::results::failure;
+use crate::text::format::counted;
 use crate::text::stream::{Console, Style};
 
 /// The number of causes that are shown when there are many failures. The first failure with each
@@ -32,8 +35,10 @@ const SAMPLED_CAUSES: usize = 3;
 const HOLD_TIME: Duration = Duration::from_secs(10);
 /// Roughly the maximum number of blocks that are buffered.
 const MAX_HELD: usize = 100;
-/// Roughly the maximum number of blocks in a log, unless all were requested.
-const MAX_IN_LOG: usize = 100;
+/// The maximum number of blocks in a log, unless all were requested.
+const MAX_IN_LOG: usize = 20;
+/// The maximum number of further failures that get a line in a log.
+const MAX_LINES_IN_LOG: usize = 100;
 
 /// A callback that describes whether a failure is new. Returns `None` if the run history is
 /// inconclusive.
@@ -44,8 +49,8 @@ pub struct Blocks {
     context: Context,
     history_note: HistoryNote,
     held: Vec<Held>,
-    /// The keys of all failures so far. Failures that would share a block have the same key.
-    keys: HashSet<u64>,
+    /// All failures so far, with their causes. Failures that would share a block have the same key.
+    failures: HashMap<u64, (FailureLine, Option<String>)>,
     /// The number of failures with each cause.
     causes: HashMap<String, usize>,
     shown: Vec<Shown>,
@@ -89,13 +94,21 @@ impl Blocks {
             context,
             history_note,
             held: Vec::new(),
-            keys: HashSet::new(),
+            failures: HashMap::new(),
             causes: HashMap::new(),
             shown: Vec::new(),
             fixed: Vec::new(),
             has_more_fixed: false,
             has_gap: false,
         }
+    }
+
+    /// Renders a failure that is not among a run's results.
+    pub fn single(report: &TestReport, context: &Context, console: &Console) -> String {
+        format!(
+            "\n{}",
+            Block::new(report, report, None, context).text(context, console)
+        )
     }
 
     /// Handles an event and returns the text to print now, which is usually empty.
@@ -154,7 +167,8 @@ impl Blocks {
             self.add_fixed(report, attempt, console);
             return String::new();
         }
-        let verdict = block::verdict(report, attempt, &self.context);
+        let line = block::failure_line(report, attempt, &self.context);
+        let verdict = line.verdict;
         let cause = failure::shared_cause(attempt);
         // The message of a repeated test may contain different numbers in each round, so key it by
         // cause.
@@ -167,17 +181,25 @@ impl Blocks {
             )
         };
         let key = self
-            .keys
+            .failures
             .hasher()
             .hash_one((attempt.name.path(), verdict, signature));
-        if !self.keys.insert(key) {
+        if let Some((earlier, _)) = self.failures.get_mut(&key) {
+            if self.context.reported.is_repeated() {
+                return String::new();
+            }
+            earlier.join(&attempt.name);
             return self.join(key, report, attempt, console);
         }
+        self.failures.insert(key, (line, cause.clone()));
         if let Some(cause) = &cause {
             *self.causes.entry(cause.clone()).or_default() += 1;
         }
 
-        let is_new_verdict = !self.held.iter().any(|held| held.block.verdict == verdict);
+        let is_new_verdict = !self
+            .held
+            .iter()
+            .any(|held| held.block.line.verdict == verdict);
         let is_new_cause = cause.is_some() && self.count_with_cause(cause.as_ref()) == 1;
         let is_wanted = is_new_cause || self.belongs_in_log(cause.as_ref(), console);
         // A new cause may turn out to be the most common, so reserve space for it even when the
@@ -230,9 +252,11 @@ impl Blocks {
     ) -> String {
         if let Some(held) = self.held.iter_mut().find(|held| held.key == key) {
             held.block.join(report, attempt, &self.context, console);
-        } else if let Some(shown) = self.shown.iter().find(|shown| shown.key == key)
-            && !self.context.reported.is_repeated()
-        {
+        } else if let Some(shown) = self.shown.iter().find(|shown| shown.key == key) {
+            if self.context.shows.blocks == BlockCount::Lines {
+                return block::failure_line(report, attempt, &self.context)
+                    .text(&self.context, console);
+            }
             let heading = heading(shown.verdict, slice::from_ref(&attempt.name), console);
             return format!("{heading}\n  Fails in the same way as above.\n\n");
         }
@@ -247,20 +271,21 @@ impl Blocks {
             .unwrap_or_default()
     }
 
-    /// Whether the output is a log with room for another block, and the failure's cause is not
+    /// Whether the output is a log, and the failure's cause is not
     /// shared by many others.
     fn belongs_in_log(&self, cause: Option<&String>, console: &Console) -> bool {
-        console.columns().is_none()
-            && self.shown.len() < MAX_IN_LOG
-            && self.count_with_cause(cause) <= MAX_BLOCKS
+        console.columns().is_none() && self.count_with_cause(cause) <= MAX_BLOCKS
     }
 
     fn shows_all(&self) -> bool {
-        self.context.shows.blocks == BlockCount::All
+        matches!(
+            self.context.shows.blocks,
+            BlockCount::All | BlockCount::Lines
+        )
     }
 
     fn are_few(&self) -> bool {
-        self.keys.len() <= MAX_BLOCKS
+        self.failures.len() <= MAX_BLOCKS
     }
 
     /// Whether a block belongs in the sample: its verdict is new, or its cause is new and fits.
@@ -272,7 +297,7 @@ impl Blocks {
     fn has_shown_verdict(&self, held: &Held) -> bool {
         self.shown
             .iter()
-            .any(|shown| shown.verdict == held.block.verdict)
+            .any(|shown| shown.verdict == held.block.line.verdict)
     }
 
     fn has_shown_cause(&self, held: &Held) -> bool {
@@ -317,16 +342,15 @@ impl Blocks {
         self.held = held;
         let first = self.held.first().map(|held| held.key);
         let is_log = console.columns().is_none();
+        // The blocks printed during the run may all have had rare causes, so make sure the most
+        // common one is shown.
         let text = self.release(console, |blocks, held| {
-            // The blocks printed during the run may all have had rare causes, so make sure the most
-            // common one is shown.
-            let stands_for_cause = !blocks.has_shown_cause(held)
-                && (Some(held.key) == first || (is_log && blocks.shown.len() < MAX_IN_LOG));
-            stands_for_cause
-                || blocks.is_in_sample(held)
-                || blocks.belongs_in_log(held.cause.as_ref(), console)
+            blocks.is_in_sample(held) || (Some(held.key) == first && !blocks.has_shown_cause(held))
         });
-        if self.shown.len() == self.keys.len() {
+        if is_log {
+            return text + &self.rest_of_log(console);
+        }
+        if self.shown.len() == self.failures.len() {
             return text;
         }
 
@@ -335,6 +359,40 @@ impl Blocks {
             "Not all failures are shown; --show-output=failed shows them.",
         );
         format!("{text}{}\n\n", console.styled(Style::Faint, &line))
+    }
+
+    /// Returns what a log has beyond a terminal's sample: more blocks, then lines, then a count.
+    fn rest_of_log(&mut self, console: &Console) -> String {
+        // Every cause gets a block before any gets a second one.
+        let mut text = self.release(console, |blocks, held| {
+            blocks.shown.len() < MAX_IN_LOG && !blocks.has_shown_cause(held)
+        });
+        text += &self.release(console, |blocks, held| {
+            blocks.shown.len() < MAX_IN_LOG && blocks.belongs_in_log(held.cause.as_ref(), console)
+        });
+        for shown in &self.shown {
+            self.failures.remove(&shown.key);
+        }
+        // Rare causes come first, because the ranking names the common ones.
+        let mut rest = Vec::from_iter(self.failures.values());
+        rest.sort_by_cached_key(|(line, cause)| {
+            (
+                line.severity,
+                self.count_with_cause(cause.as_ref()),
+                &line.names,
+            )
+        });
+        for (line, _) in rest.iter().take(MAX_LINES_IN_LOG) {
+            text.push_str(&line.text(&self.context, console));
+        }
+        if let more @ 1.. = rest.len().saturating_sub(MAX_LINES_IN_LOG) {
+            let more = counted(more, "more failure");
+            text.push_str(&format!("... and {more}; --show-output=none lists all.\n"));
+        }
+        if !rest.is_empty() {
+            text.push('\n');
+        }
+        text
     }
 
     /// Removes the blocks that are due and returns their text.
@@ -352,7 +410,7 @@ impl Blocks {
             text.push_str(&held.block.text(&self.context, console));
             self.shown.push(Shown {
                 key: held.key,
-                verdict: held.block.verdict,
+                verdict: held.block.line.verdict,
                 cause: held.cause,
             });
         }

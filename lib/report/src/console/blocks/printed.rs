@@ -123,6 +123,10 @@ impl<'a> Printed<'a> {
         }
         for stream in [&mut self.stderr, &mut self.stdout] {
             *stream = REDUNDANT_TRAILER.replace_all(stream, "").into_owned();
+            // MuJS puts the location inside the message, from which the judge has removed it.
+            if let Some(place) = place {
+                *stream = stream.replace(&format!("Error: {place}: "), "Error: ");
+            }
             if let Some(pattern) = message_pattern(&message) {
                 let found = pattern.captures(stream).map(|found| found[1].to_owned());
                 shown = shown.or(found);

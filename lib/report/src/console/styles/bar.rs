@@ -89,7 +89,7 @@ impl Reporter for Bar {
             EventKind::Finished(report) if !report.as_expected => {
                 self.latest_failure = Some(format!("{} {}", report.verdict(), report.name));
             }
-            EventKind::Pausing | EventKind::RunFinished(_) => self.erase(),
+            EventKind::Pausing | EventKind::Warning(_) | EventKind::RunFinished(_) => self.erase(),
             // Everything else is shown on the next tick.
             _ => {}
         }

@@ -406,6 +406,8 @@ bodies! {
     "inputs_sent" => InputsSent(SendingForm),
     /// A human-readable message.
     "notice" => Notice(NoticeForm),
+    /// A warning about the run, as printed to standard error.
+    "warning" => Warning(NoticeForm),
     /// The run was paused with Ctrl-Z.
     "run_paused" => RunPaused(EmptyForm),
     /// The run is stopping early and will not start any more tests.

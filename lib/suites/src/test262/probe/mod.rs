@@ -15,7 +15,9 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_lines, untrusted_text};
-use flotilla_messages::{Arg, Judge, ListCommand, Outcome, Output, Program, Recipe, SmokeTest};
+use flotilla_messages::{
+    Arg, Exit, Judge, ListCommand, Outcome, Output, Program, Recipe, SmokeTest, shell_words,
+};
 use flotilla_os::{ReadRoot, WriteRoot};
 use tempfile::TempDir;
 
@@ -339,9 +341,7 @@ impl ShellProbe {
         if let Some((_, output)) = probe.attempt(&host, &checks::SCRIPT)?
             && !output.exit.success()
         {
-            return Err(probe
-                .error(ProbeError::Fails(output.exit, printed(&output)))
-                .into());
+            return Err(probe.start_error(&output).into());
         }
         let mut results = Vec::new();
         for check in checks::ALL {
@@ -427,6 +427,31 @@ impl ShellProbe {
         }
     }
 
+    /// Returns the error for a shell that failed on a script that only prints.
+    fn start_error(&self, output: &Output) -> HostError {
+        let exit = output.exit;
+        if matches!(exit, Exit::Code(0..=255)) && exit.crash_signal_of_child().is_none()
+            || output.timed_out
+        {
+            return self.error(ProbeError::Fails(exit, printed(output)));
+        }
+        self.error(ProbeError::Crashes {
+            exit,
+            printed: printed(output),
+            debug_command: self.debug_command("print(1)"),
+        })
+    }
+
+    /// Returns a command that runs `script` in gdb. It has to write the script, since the probe's
+    /// files are temporary.
+    fn debug_command(&self, script: &str) -> String {
+        format!(
+            "echo {} >flotilla-probe.js && gdb --args {} flotilla-probe.js",
+            String::from_utf8_lossy(&shell_words::word(script)),
+            String::from_utf8_lossy(&shell_words::words(&self.command))
+        )
+    }
+
     fn find(&self) -> Result<Finding, HostError> {
         // Try the shipped host that matches the shell's name first. The name proves nothing, but
         // some shipped hosts cannot be recognized any other way.
@@ -471,7 +496,10 @@ impl ShellProbe {
                     Ok(facts) => return Ok(Draft { facts, ..draft }),
                     Err(
                         error @ HostError::Probe {
-                            source: ProbeError::Fails(..) | ProbeError::Silent(_),
+                            source:
+                                ProbeError::Fails(..)
+                                | ProbeError::Crashes { .. }
+                                | ProbeError::Silent(_),
                             ..
                         },
                     ) => errors.push(error),
@@ -542,7 +570,7 @@ impl ShellProbe {
         if output.timed_out {
             Err(self.error(ProbeError::Hangs(self.timeout().as_secs())))
         } else if !output.exit.success() {
-            Err(self.error(ProbeError::Fails(output.exit, printed(&output))))
+            Err(self.start_error(&output))
         } else if found.last().is_none_or(|last| last != "end") {
             Err(self.error(ProbeError::Silent(printed(&output))))
         } else {
@@ -658,6 +686,7 @@ impl ShellProbe {
             Outcome::Crash => Err(self.error(ProbeError::CrashesOn {
                 script,
                 printed: printed(&output),
+                debug_command: self.debug_command(script),
             })),
             _ => Ok(Some(output)),
         }

@@ -1,0 +1,120 @@
+//! The line `FILE:LINE: error: MESSAGE`, which editors recognize because compilers print it.
+
+use flotilla_messages::{Outcome, Reason, SourceLine, TestName, TestReport};
+
+use super::printed::relative;
+use crate::results::context::Context;
+use crate::results::failed_tests::name_and_labels;
+use crate::results::source_place::SourcePlace;
+use crate::text::format::shortened;
+use crate::text::printable::on_one_line;
+use crate::text::stream::{Console, Style};
+
+/// The maximum width of a message outside a block.
+const MAX_COLUMNS: usize = 200;
+
+/// How much a failure matters, most important first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Severity {
+    /// It fails the run.
+    Error,
+    /// It is tolerated, for example because a retry passed.
+    Warning,
+    /// It is known, or the run accepts it.
+    Note,
+}
+
+/// The essentials of a failure that one or more modes and variants of a file share.
+pub(super) struct FailureLine {
+    /// The label, such as `FAIL`.
+    pub verdict: &'static str,
+    pub severity: Severity,
+    /// The names, sorted.
+    pub names: Vec<TestName>,
+    /// Where an editor should go, relative to the root.
+    pub place: Option<SourceLine>,
+    message: String,
+}
+
+impl FailureLine {
+    pub fn new(
+        attempt: &TestReport,
+        verdict: &'static str,
+        severity: Severity,
+        context: &Context,
+    ) -> Self {
+        let message = relative(&reason(attempt).message, &context.root);
+        Self {
+            verdict,
+            severity,
+            names: vec![attempt.name.clone()],
+            place: place(attempt, context),
+            message: shortened(message.lines().next().unwrap_or_default(), MAX_COLUMNS).into(),
+        }
+    }
+
+    /// Adds another mode or variant.
+    pub fn join(&mut self, name: &TestName) {
+        self.names.push(name.clone());
+        self.names.sort();
+    }
+
+    /// Renders the line for use outside a block, with the verdict and the names.
+    pub fn text(&self, context: &Context, console: &Console) -> String {
+        let (name, labels) = name_and_labels(&self.names);
+        let message = format!("{} {name}{labels}: {}", self.verdict, self.message);
+        self.text_with(&message, context, console)
+    }
+
+    /// Renders the line with this message. It is neither indented nor wrapped, even on a terminal, since
+    /// editors run commands on one.
+    pub fn text_with(&self, message: &str, context: &Context, console: &Console) -> String {
+        let severity = match self.severity {
+            Severity::Error => "error",
+            Severity::Warning => "warning",
+            Severity::Note => "note",
+        };
+        let mut text = console.styled(Style::Message, &format!("{severity}: {message}"));
+        if let Some(SourceLine { file, line }) = &self.place {
+            let place = format!("{}:{line}:", context.path_from_here(file));
+            text = format!("{} {text}", console.styled(Style::Place, &place));
+        }
+        format!("{}\n", on_one_line(&text))
+    }
+}
+
+/// Returns the failing line if its file can be opened, and otherwise the test's first line.
+fn place(attempt: &TestReport, context: &Context) -> Option<SourceLine> {
+    let SourcePlace { file, line } = SourcePlace::find(attempt)?;
+    let test_file = attempt.case.as_ref().and_then(|case| case.source_file());
+    // An engine's own sources may be elsewhere, or relative to its build directory. That can't be
+    // checked for a run that was recorded on another machine.
+    if test_file == Some(&file) || context.root.join(&file).is_file() || !context.root.exists() {
+        return Some(SourceLine {
+            file,
+            line: line.unwrap_or(1),
+        });
+    }
+    Some(SourceLine {
+        file: test_file?.into(),
+        line: 1,
+    })
+}
+
+/// Returns why an attempt is shown.
+pub(super) fn reason(attempt: &TestReport) -> Reason {
+    let fallback = if attempt.outcome == Outcome::Timeout {
+        "timed out"
+    } else {
+        "failed"
+    };
+    let mut reason = attempt.why.clone().unwrap_or(fallback.into());
+    match (attempt.outcome, &attempt.case) {
+        (Outcome::Timeout, Some(case)) => {
+            reason.append(&format!(" after {} s", case.timeout.as_secs_f64()));
+        }
+        (Outcome::Pass, _) => reason = "passed unexpectedly".into(),
+        _ => {}
+    }
+    reason
+}
