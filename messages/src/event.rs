@@ -231,6 +231,11 @@ impl TestReport {
         Some(self.why.as_ref()?.kind)
     }
 
+    /// Whether the output was too long to be judged.
+    pub fn is_too_long(&self) -> bool {
+        self.reason_kind() == Some(ReasonKind::TooLong)
+    }
+
     /// The line at which the test failed, if it is known.
     pub fn failing_line(&self) -> Option<&SourceLine> {
         self.why.as_ref()?.place.as_ref()

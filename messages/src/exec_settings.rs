@@ -11,7 +11,9 @@ use crate::{Baseline, SmokeTest};
 /// [`Self::bounded_for_guest`] treats it, and implement it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExecSettings {
-    /// The maximum number of bytes captured per stream. For a longer stream, half is taken from the
+    /// The maximum number of bytes per stream that are captured and judged.
+    pub capture_cap: usize,
+    /// The maximum number of bytes per stream in a result. For a longer stream, half is taken from the
     /// start and half from the end.
     pub output_cap: usize,
     /// Whether to keep the output of tests with an expected outcome.
@@ -31,6 +33,8 @@ pub struct ExecSettings {
 }
 
 impl ExecSettings {
+    /// The default of `capture_cap`: 16 MiB.
+    pub const DEFAULT_CAPTURE_CAP: usize = 16 << 20;
     /// The default of `output_cap`: 1 MiB.
     pub const DEFAULT_OUTPUT_CAP: usize = 1 << 20;
     /// The largest `output_cap` that a peer allows, so that both streams fit in one frame.
@@ -41,6 +45,8 @@ impl ExecSettings {
     pub fn bounded_for_guest(&self) -> Self {
         // List every field, so that adding one forces a decision on whether clients may set it.
         Self {
+            // This is the job's own memory, which its tests could use up anyway.
+            capture_cap: self.capture_cap,
             output_cap: self.output_cap.min(Self::MAX_GUEST_OUTPUT_CAP),
             keep_passing_output: self.keep_passing_output,
             // Expected files are written only from the results of the client's own machine.
@@ -57,6 +63,7 @@ impl ExecSettings {
 impl Default for ExecSettings {
     fn default() -> Self {
         Self {
+            capture_cap: Self::DEFAULT_CAPTURE_CAP,
             output_cap: Self::DEFAULT_OUTPUT_CAP,
             keep_passing_output: false,
             writes_expected: false,

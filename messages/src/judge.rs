@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::outcome::Outcome;
-use crate::reason::Reason;
+use crate::reason::{Reason, ReasonKind};
 use crate::subtests::SubtestExpectation;
 
 /// How a test's output is judged (V8 9.2 to 13.8 `outproc/*.py`).
@@ -113,15 +113,9 @@ impl Judge {
         }
     }
 
-    /// Whether the output can be judged only if all of it is kept.
-    pub fn needs_whole_output(&self) -> bool {
-        match self {
-            // The template is matched against stdout followed by stderr, so neither can be judged
-            // as it arrives.
-            Self::Node(node) => node.template.is_some(),
-            Self::Checks(checks) => checks.compares_whole_text() || !checks.alternatives.is_empty(),
-            _ => false,
-        }
+    /// Whether the expected output covers stdout followed by stderr.
+    pub fn compares_both_streams(&self) -> bool {
+        matches!(self, Self::Node(node) if node.template.is_some())
     }
 }
 
@@ -135,6 +129,13 @@ pub struct Judgement {
 }
 
 impl Judgement {
+    /// Whether the test failed because its output was [too long](ReasonKind::TooLong).
+    pub fn is_too_long(&self) -> bool {
+        self.why
+            .as_ref()
+            .is_some_and(|why| why.kind == ReasonKind::TooLong)
+    }
+
     /// The [reason](Self::why) as text, with its location.
     pub fn explanation(&self) -> Option<String> {
         self.why.as_ref().map(Reason::to_string)
@@ -278,16 +279,6 @@ pub struct Tap {
     /// The checkout's path, with a trailing separator. It is removed from subtest names, so that
     /// they are the same in every checkout.
     pub root: String,
-}
-
-impl Checks {
-    /// Whether a stream must be compared as a whole, rather than line by line as it arrives.
-    pub fn compares_whole_text(&self) -> bool {
-        !self.replacements.is_empty()
-            || self
-                .compare
-                .is_some_and(|compare| compare.by == CompareBy::FileCheck)
-    }
 }
 
 /// The exit status that a test requires.

@@ -35,6 +35,8 @@ pub enum ReasonKind {
     ErrorInDiff,
     /// The message is an error that ended a test262 test.
     Uncaught,
+    /// The output was too long to be judged, so the true outcome is unknown.
+    TooLong,
     /// Anything else.
     #[default]
     #[serde(other)]

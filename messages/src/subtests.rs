@@ -90,6 +90,15 @@ pub fn split_variant(name: &str) -> (&str, &str) {
     name.split_at(name.find(['?', '#']).unwrap_or(name.len()))
 }
 
+/// Returns the name of a WPT test without its variant, if it has one. Globs match that name too.
+pub fn name_without_variant<'a>(suite: &str, name: &'a str) -> Option<&'a str> {
+    if suite != WPT {
+        return None;
+    }
+    let (file, variant) = split_variant(name);
+    (!variant.is_empty()).then_some(file)
+}
+
 /// The keyword that refers to the harness in place of a subtest name.
 pub const HARNESS_WORD: &str = "harness";
 /// The start of the name of a harness error.

@@ -24,6 +24,7 @@ mod false_passes;
 mod familiar_commands;
 mod first_steps;
 mod fork_server;
+mod globs;
 mod golden;
 mod history;
 mod interactive;

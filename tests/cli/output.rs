@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use support::test262::checkout;
-use support::{Fixture, json, runner_path};
+use support::{Fixture, json, runner_path, says};
 
 /// A script that prints a line of 100,000 characters.
 const FLOOD: &str = "head -c 100000 /dev/zero | tr '\\0' x; echo";
@@ -98,6 +98,61 @@ fn messages_of_test262_count_after_a_long_output() {
         "{}",
         ran.all()
     );
+}
+
+/// Prints 9 MB. Twice that is more than is judged.
+const HALF: &str = "head -c 9000000 /dev/zero";
+
+#[test]
+fn output_above_the_limit_only_fails_a_test_that_depends_on_it() {
+    for (judge, end, code, text) in [
+        ("", "true", 0, "1 passed"),
+        ("stderr-not = 'planted'", "true", 0, "1 passed"),
+        ("", "kill -SEGV $$", 1, "CRASH  own"),
+        ("stdout-not = 'planted'", "true", 1, "raise --max-output"),
+        ("exit-code = 1", "false", 1, "raise --max-output"),
+    ] {
+        let tree = Fixture::empty();
+        suite(
+            &tree,
+            "own",
+            judge,
+            &format!("{HALF}; echo planted; {HALF}; {end}"),
+        );
+        says(&tree.subcommand(&[CAP, "--stacks=0"]), code, &[text]);
+    }
+}
+
+#[test]
+fn no_list_accepts_or_records_output_that_was_not_judged() {
+    let tree = Fixture::empty();
+    suite(
+        &tree,
+        "own",
+        "",
+        &format!("{HALF}; echo 'ERROR: AddressSanitizer: x'; {HALF}; exit 1"),
+    );
+    says(
+        &tree.subcommand(&[CAP, "--write-expectations=list.txt"]),
+        1,
+        &["raise --max-output"],
+    );
+    let list = std::fs::read_to_string(tree.path("list.txt")).unwrap_or_default();
+    assert!(!list.contains("own/test"), "{list}");
+    tree.file("list.txt", "own/test FAIL\n");
+    says(
+        &tree.subcommand(&[CAP, "--expectations=list.txt"]),
+        1,
+        &["raise --max-output"],
+    );
+}
+
+#[test]
+fn an_update_writes_more_than_a_result_keeps() {
+    let tree = Fixture::empty();
+    suite(&tree, "own", "expected = '{dir}/{name}.out'", "seq 1000");
+    says(&tree.subcommand(&[CAP, "--update"]), 0, &[]);
+    says(&tree.subcommand(&[CAP]), 0, &["1 passed"]);
 }
 
 #[test]

@@ -457,3 +457,19 @@ fn a_printed_name_means_its_test_and_a_path_its_file_or_directory() {
         &["2 passed, 2 known failures"],
     );
 }
+
+#[test]
+fn a_typed_timeout_that_a_suite_overrides_gets_a_warning() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "files = '*.sh'\ncommand = 'sh {file}'\ntimeout = 50",
+    );
+    tree.file("test/s/a.sh", "");
+    says(
+        &tree.subcommand(&["--timeout=9"]),
+        0,
+        &["--timeout is overridden"],
+    );
+    assert_eq!(tree.subcommand(&["--flaky=auto"]).stderr(), "");
+}

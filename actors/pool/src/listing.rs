@@ -10,8 +10,7 @@ use flotilla_messages::warm::WarmError;
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, ListRunnerError, Output};
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{
-    Ended, Launch, Launcher, Limits, LongOutputSink, Orphans, PersistentProcess, RunId, StopStage,
-    StopSwitch, Worker,
+    Ended, Launch, Launcher, Limits, Orphans, PersistentProcess, RunId, StopSwitch, Worker,
 };
 use flotilla_os::terminal::TypedKeys;
 
@@ -49,16 +48,8 @@ impl ListProcesses {
         let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
         let (mut worker, switch) = new_worker()?;
         // A truncated list is useless, so kill the command once it exceeds the output cap.
-        let end = |_: &[u8]| switch.stop(StopStage::Kill);
-        let mut long_out = end;
-        let mut long_err = end;
-        let ended = worker.run(
-            &self.launcher,
-            launch,
-            limits,
-            [&mut long_out, &mut long_err],
-            &switch,
-        );
+        worker.stops_at_cap = true;
+        let ended = worker.run(&self.launcher, launch, limits, &switch);
         let Ended {
             output, suspended, ..
         } = ended?;
@@ -87,8 +78,7 @@ impl ListProcesses {
             PersistentProcess::start(&self.launcher, launch, &switch).map_err(WarmError::from)?;
         let mut outputs = Vec::new();
         for file in files {
-            let long: [LongOutputSink<'_>; 2] = [&mut |_| {}, &mut |_| {}];
-            outputs.push(worker.run_warm(&mut engine, &file?, limits, long, &switch)?);
+            outputs.push(worker.run_warm(&mut engine, &file?, limits, &switch)?);
         }
         let end = worker.retire(engine, limits, &switch);
         outputs.push(end.ok_or("did not exit when its input was closed")?);

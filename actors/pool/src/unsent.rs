@@ -23,8 +23,8 @@ impl UnsentReports {
     pub fn reason(&self, marker: &str) -> Option<String> {
         let report = self
             .0
-            .read(&self.file(marker))
-            .or_else(|_| self.0.read(&self.file("")))
+            .read(self.file(marker))
+            .or_else(|_| self.0.read(self.file("")))
             .ok()?;
         Some(untrusted_text(
             report.split(|byte| *byte == b'\n').next()?,

@@ -203,10 +203,8 @@ impl Attempts {
             }
         };
         output.subtests = judging.subtests;
-        // If the wrapper truncated the output, the judge may have missed something in the part that
-        // was cut, so the judgement is unreliable.
-        let may_have_missed = judgement.outcome == Outcome::Fail || output.subtests.is_some();
-        if may_have_missed && output.stdout.cut_bytes() + output.stderr.cut_bytes() > 0 {
+        // No option raises the wrapper's limit, but another machine may be able to judge the test.
+        if judgement.is_too_long() {
             let limit = STREAM_LIMIT >> 20;
             return Err(RemoteError::Failed(format!(
                 "the test printed more than {limit} MiB, which cannot be judged there"
@@ -221,6 +219,7 @@ impl Attempts {
             compiled: Some(&compiled),
             client: None,
             cap,
+            updates_expected: false,
         };
         Ok(evidence.complete(output, judgement))
     }

@@ -302,7 +302,7 @@ impl Wrapper {
         let limits = process.limits(step.timeout, step.grace, STREAM_LIMIT);
         let never = StopSwitch::new()?;
         let ended = Worker::new()?
-            .run_plain(&launcher, process.as_launch(), limits, &never)
+            .run(&launcher, process.as_launch(), limits, &never)
             .map_err(io::Error::other)?;
         let mut output = ended.output;
         process.check(&output).map_err(io::Error::other)?;

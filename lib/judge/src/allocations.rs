@@ -1,12 +1,11 @@
 //! The judge for predictable builds, where a test must make the same allocations in every run (V8
 //! 9.2 `tools/predictable_wrapper.py`, V8 5.4 `execution.py`).
 
-use flotilla_messages::{Judgement, Outcome, Output};
+use flotilla_messages::{Judgement, Outcome, Output, Stream};
 
-use crate::judging::{PASS, because};
-use crate::line_reader::LineJudge;
-use crate::printed::{CheckResult, TooLong};
-use crate::text::quoted_or_nothing;
+use crate::outcome::{PASS, because};
+use crate::text::{quoted_or_nothing, split_lines};
+use crate::truncation::too_long;
 
 /// The number of matching runs required for a test to pass.
 const RUNS: u32 = 3;
@@ -32,14 +31,10 @@ impl Allocations {
         }
     }
 
-    /// Records the output of a run. `hash` extracts its last hash line. Returns the judgement, or
+    /// Records the output of a run. Returns the judgement, or
     /// `None` if the test must run again. The exit code is ignored: a test that fails the same way
     /// every time is still predictable.
-    pub(super) fn record_run(
-        &mut self,
-        output: &Output,
-        hash: impl FnOnce() -> CheckResult,
-    ) -> Option<Judgement> {
+    pub(super) fn record_run(&mut self, output: &Output) -> Option<Judgement> {
         self.runs += 1;
         if output.timed_out {
             let why = format!("timed out in run {}", self.runs);
@@ -49,10 +44,14 @@ impl Allocations {
             let why = output.exit.reason_with(&format!(" in run {}", self.runs));
             return Some(because(Outcome::Crash, why));
         }
-        let found = match hash() {
-            Ok(found) => found.map(|line| line.message),
-            Err(too_long) => return Some(because(Outcome::Fail, too_long.to_string())),
-        };
+        if output.stdout.cut_bytes() > 0 {
+            return Some(too_long(Stream::Stdout, &output.stdout));
+        }
+        let hashes = split_lines(&output.stdout.bytes)
+            .filter(|line| line.starts_with(LINE_PREFIX.as_bytes()));
+        let found = hashes
+            .last()
+            .map(|line| String::from_utf8_lossy(line).into_owned());
         if found.is_none() && self.required {
             let why = format!(
                 "run {} printed no line '{LINE_PREFIX}...', which verification builds print",
@@ -71,32 +70,6 @@ impl Allocations {
         }
         self.last = found;
         if self.runs < RUNS { None } else { Some(PASS) }
-    }
-}
-
-/// Finds the last line with a hash.
-#[derive(Default)]
-pub(super) struct LastHash {
-    line: Option<String>,
-    whole: bool,
-}
-
-impl LineJudge for LastHash {
-    fn line(&mut self, line: &[u8], whole: bool) {
-        if line.starts_with(LINE_PREFIX.as_bytes()) {
-            *self = Self {
-                line: Some(String::from_utf8_lossy(line).into_owned()),
-                whole,
-            };
-        }
-    }
-
-    /// Returns the hash line. Other line judges return a failure reason here.
-    fn finish(self: Box<Self>) -> CheckResult {
-        if self.line.is_some() && !self.whole {
-            return Err(TooLong("a hash of allocations is too long".into()));
-        }
-        Ok(self.line.map(Into::into))
     }
 }
 

@@ -8,10 +8,9 @@ use flotilla_messages::{Captured, Checks, Exit, ExitRule, Output, Patterns, Reas
 use regex::Regex;
 
 use crate::crash::{is_abnormal_exit, is_abort};
-use crate::printed::{CheckResult, Printed, TooLong};
+use crate::golden::Golden;
 use crate::reason::informative_line;
-use crate::regexes::{Anchors, RegexCache};
-use crate::search::First;
+use crate::regexes::{Anchors, First, RegexCache};
 use crate::text::quoted;
 
 /// The patterns for this stream.
@@ -30,19 +29,14 @@ fn skip_patterns(checks: &Checks, stream: Stream) -> &[String] {
     }
 }
 
-/// All regular expressions that are matched against this stream.
-pub(super) fn searched(checks: &Checks, stream: Stream) -> Vec<String> {
-    let Patterns {
-        required,
-        forbidden,
-    } = patterns(checks, stream);
-    let mut searched = [required, forbidden, skip_patterns(checks, stream)].concat();
-    if stream == Stream::Stdout
-        && let Some(name) = &checks.google_test
-    {
-        searched.push(google_test_passed_pattern(name));
-    }
-    searched
+/// Whether the result of the checks depends on this stream.
+pub(super) fn reads(checks: &Checks, stream: Stream) -> bool {
+    let has_protocol = checks.google_test.is_some() || checks.tap.is_some();
+    (has_protocol && stream == Stream::Stdout)
+        || Golden::new(checks, b"", stream).is_some()
+        || checks.error.is_some()
+        || *patterns(checks, stream) != Patterns::default()
+        || !skip_patterns(checks, stream).is_empty()
 }
 
 /// Validates a pattern. Returns the error message if it is invalid.
@@ -88,45 +82,49 @@ fn compile(pattern: &str, regexes: &RegexCache) -> Result<Arc<Regex>, PatternErr
 /// output with the expected output.
 pub(super) fn failure(
     output: &Output,
-    stdout: &Printed<'_>,
-    stderr: &Printed<'_>,
-    difference: impl FnOnce() -> CheckResult,
+    stdout: &str,
+    stderr: &str,
+    difference: impl FnOnce() -> Option<Reason>,
     checks: &Checks,
     regexes: &RegexCache,
-) -> CheckResult {
+) -> Option<Reason> {
     // With TAP, the expected exit code depends on the subtests, so the TAP reader checks it.
     if checks.tap.is_none()
         && let Some(why) = exit_failure(output.exit, checks.exit)
     {
-        return Ok(Some(why));
+        return Some(why);
     }
     if output.exit.success()
         && let Some(name) = &checks.google_test
         && !compile(&google_test_passed_pattern(name), regexes)
-            .map_or(Ok(false), |line| stdout.matches(&line))?
+            .is_ok_and(|line| line.is_match(stdout))
     {
-        return Ok(Some(
+        return Some(
             "exited with code 0, but GoogleTest did not report that the test passed".into(),
-        ));
+        );
     }
     if checks.leaks_fail
         && let Some(processes) = output.leftovers()
     {
-        return Ok(Some(format!("left behind: {processes}").into()));
+        return Some(format!("left behind: {processes}").into());
     }
     if let Some(error) = &checks.error
-        && !stdout.contains_word(error)?
-        && !stderr.contains_word(error)?
+        && !contains_word(stdout, error)
+        && !contains_word(stderr, error)
     {
-        return Ok(Some(format!("the output does not mention {error}").into()));
+        return Some(format!("the output does not mention {error}").into());
     }
-    if let Some(why) = difference()? {
-        return Ok(Some(why));
+    if let Some(why) = difference() {
+        return Some(why);
     }
-    match pattern_failure(Stream::Stdout, stdout, checks, regexes)? {
-        Some(why) => Ok(Some(why)),
-        None => pattern_failure(Stream::Stderr, stderr, checks, regexes),
-    }
+    pattern_failure(Stream::Stdout, stdout, checks, regexes)
+        .or_else(|| pattern_failure(Stream::Stderr, stderr, checks, regexes))
+}
+
+/// Whether `text` has this whole word: `SyntaxError`, but not `MySyntaxErrors`.
+fn contains_word(text: &str, word: &str) -> bool {
+    let is_boundary = |char: char| !(char.is_alphanumeric() || matches!(char, '_' | '$'));
+    text.split(is_boundary).any(|other| other == word)
 }
 
 pub(super) fn exit_failure(exit: Exit, rule: ExitRule) -> Option<Reason> {
@@ -147,63 +145,58 @@ pub(super) fn exit_failure(exit: Exit, rule: ExitRule) -> Option<Reason> {
 
 fn pattern_failure(
     stream: Stream,
-    printed: &Printed<'_>,
+    printed: &str,
     checks: &Checks,
     regexes: &RegexCache,
-) -> CheckResult {
+) -> Option<Reason> {
     let what = stream.name();
     let patterns = patterns(checks, stream);
     let unusable =
         |pattern: &String, why| Some(format!("cannot use the pattern \"{pattern}\": {why}").into());
     for pattern in &patterns.required {
         match compile(pattern, regexes) {
-            Ok(regex) if printed.matches(&regex)? => {}
+            Ok(regex) if regex.is_match(printed) => {}
             Ok(_) => {
-                let line = informative_line(&[printed.bytes().unwrap_or_default().into()]);
+                let line = informative_line(&[printed.as_bytes().into()]);
                 let line = line.map(|line| format!(": {line}")).unwrap_or_default();
-                return Ok(Some(
-                    format!("{what} does not match \"{pattern}\"{line}").into(),
-                ));
+                return Some(format!("{what} does not match \"{pattern}\"{line}").into());
             }
-            Err(why) => return Ok(unusable(pattern, why)),
+            Err(why) => return unusable(pattern, why),
         }
     }
     for pattern in &patterns.forbidden {
-        match compile(pattern, regexes) {
-            Ok(regex) if printed.matches(&regex)? => {
-                let found = printed.first(&regex).ok().flatten();
-                // The match may be too long to retrieve, in which case it is not quoted.
-                let found = found.map(|found| quoted(found.captures.get_match().as_str()));
-                let found = found.unwrap_or_else(|| "a long string".into());
-                return Ok(Some(
+        match compile(pattern, regexes).map(|regex| regex.find(printed)) {
+            Ok(Some(found)) => {
+                let found = quoted(found.as_str());
+                return Some(
                     format!("{what} contains {found}, which \"{pattern}\" forbids").into(),
-                ));
+                );
             }
-            Ok(_) => {}
-            Err(why) => return Ok(unusable(pattern, why)),
+            Ok(None) => {}
+            Err(why) => return unusable(pattern, why),
         }
     }
-    Ok(None)
+    None
 }
 
 /// Returns the reason if the test skipped itself, for example because this machine lacks something
 /// that it needs.
-pub(super) fn skip_reason<'t>(
+pub(super) fn skip_reason(
     output: &Output,
-    stdout: &Printed<'t>,
-    stderr: &Printed<'t>,
+    stdout: &str,
+    stderr: &str,
     checks: &Checks,
     regexes: &RegexCache,
-) -> Result<Option<String>, TooLong> {
+) -> Option<String> {
     if let Some(code) = checks.skip.exit_code
         && output.exit == Exit::Code(code)
     {
         let line = last_line(&output.stderr).or_else(|| last_line(&output.stdout));
         let line = line.map(|line| format!(": {line}")).unwrap_or_default();
-        return Ok(Some(format!("exit code {code}{line}")));
+        return Some(format!("exit code {code}{line}"));
     }
     if exit_failure(output.exit, checks.exit).is_some() {
-        return Ok(None);
+        return None;
     }
     for (stream, printed) in [(Stream::Stdout, stdout), (Stream::Stderr, stderr)] {
         for pattern in skip_patterns(checks, stream) {
@@ -211,21 +204,15 @@ pub(super) fn skip_reason<'t>(
             let Ok(regex) = compile(pattern, regexes) else {
                 continue;
             };
-            if printed.matches(&regex)? {
-                // The match may be too long to retrieve, in which case the reason quotes the
-                // pattern.
-                let found = printed
-                    .first(&regex)
-                    .ok()
-                    .flatten()
-                    .and_then(|found| skip_message(&found));
-                return Ok(Some(
-                    found.unwrap_or_else(|| format!("its output matches \"{pattern}\"")),
-                ));
+            if let Some(found) = First::find(&regex, printed) {
+                return Some(
+                    skip_message(&found)
+                        .unwrap_or_else(|| format!("its output matches \"{pattern}\"")),
+                );
             }
         }
     }
-    Ok(None)
+    None
 }
 
 /// Extracts the skip reason from a match: its first group, or else the whole line.

@@ -7,8 +7,7 @@ use std::sync::LazyLock;
 use flotilla_messages::{CrashRule, Exit, ExitRule, Judge, NodeJudge, Outcome, Output, TestCase};
 use regex::Regex;
 
-use crate::printed::Printed;
-use crate::text::{constant_regex, pattern_of};
+use crate::text::constant_regex;
 use crate::valgrind;
 
 /// The exit codes that a POSIX shell uses when its child is killed by a signal: 128 plus the signal
@@ -63,34 +62,25 @@ pub fn prefix_error(case: &TestCase, output: &Output) -> Option<String> {
     Some(REFUSAL.find(&output.stderr.text())?.as_str().to_owned())
 }
 
-/// Returns the patterns that [`is_crash`] looks for in both streams.
-pub(super) fn searched(judge: &Judge) -> Vec<String> {
-    match judge.crash_rule() {
-        CrashRule::V8 => Vec::new(),
-        _ => valgrind::patterns()
-            .chain([&*SANITIZER, &*ASSERTION])
-            .map(pattern_of)
-            .collect(),
-    }
-}
-
 /// Whether a text has a report of a sanitizer or of Valgrind.
 pub fn has_sanitizer_report(text: &str) -> bool {
     SANITIZER.is_match(text) || valgrind::ERROR.is_match(text)
 }
 
+/// Whether [`is_crash`] depends on what the process printed.
+pub(super) fn reads_output(judge: &Judge, prefix: &[String], exit: Exit) -> bool {
+    judge.crash_rule() != CrashRule::V8 && (!exit.success() || valgrind::is_in(prefix))
+}
+
 /// Whether a process with this command prefix crashed. A timeout is not a crash.
-pub(super) fn is_crash(
-    judge: &Judge,
-    prefix: &[String],
-    output: &Output,
-    streams: [&Printed<'_>; 2],
-) -> bool {
+pub(super) fn is_crash(judge: &Judge, prefix: &[String], output: &Output) -> bool {
     if output.timed_out {
         return false;
     }
     let rule = judge.crash_rule();
-    let reports = |pattern: &Regex| streams.iter().any(|stream| stream.shows(pattern));
+    let reports = |pattern: &Regex| {
+        pattern.is_match(&output.stdout.text()) || pattern.is_match(&output.stderr.text())
+    };
     // A test that exits successfully may print anything, such as the crash messages that it is
     // testing. But Valgrind also checks children, whose exit codes may be lost.
     if output.exit.success() {
@@ -163,7 +153,6 @@ mod tests {
     use flotilla_messages::{Captured, Checks};
 
     use super::*;
-    use crate::Judging;
 
     const ABORT: Exit = Exit::Signal(6);
     const ACCESS_VIOLATION: Exit = Exit::Code(0xC000_0005_u32.cast_signed());
@@ -291,20 +280,19 @@ mod tests {
     }
 
     #[test]
-    fn a_report_is_found_in_the_part_of_a_stream_that_is_not_kept() {
+    fn a_report_that_was_cut_does_not_satisfy_a_negative_test() {
         let filler = "noise\n".repeat(1000);
         let judge = judge_of(CrashRule::Strict, ExitRule::Failure);
         for report in REPORTS.into_iter().chain(["==7== Invalid read of size 4"]) {
             let mut output = Output::for_tests("", Exit::Code(1));
             output.stderr = Captured::whole(format!("{filler}{report}\n{filler}"));
-            let mut judging = Judging::new(&judge, None);
-            judging.stderr.read(&output.stderr.bytes);
+            assert_eq!(
+                crate::judge(&judge, &output, None).outcome,
+                Outcome::Crash,
+                "{report}"
+            );
             output.stderr.cut_to(100);
-            let outcome = judging
-                .judge(&output, &crate::RegexCache::default())
-                .unwrap()
-                .outcome;
-            assert_eq!(outcome, Outcome::Crash, "{report}");
+            assert!(crate::judge(&judge, &output, None).is_too_long());
         }
     }
 }

@@ -127,7 +127,7 @@ fn golden_difference(
         let actual = golden::replace(&checks.replacements, beginning).ok()?;
         let [wanted, actual] = [golden.text, &actual].map(|text| {
             let lines = golden::compared_lines(text, golden.by == CompareBy::Lines);
-            Vec::from_iter(lines.into_iter().map(with_bytes_shown))
+            Vec::from_iter(lines.map(with_bytes_shown))
         });
         Some(Diff {
             stream,

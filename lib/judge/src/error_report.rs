@@ -9,7 +9,7 @@ use memchr::memmem;
 use regex::bytes::{Captures, Match, Regex, RegexBuilder};
 use serde::Deserialize;
 
-use crate::search::MAX_COMPILED_BYTES;
+use crate::regexes::MAX_COMPILED_BYTES;
 
 /// The contents of conf/reasons.toml, which explains each field.
 #[derive(Deserialize)]

@@ -3,39 +3,36 @@
 
 use std::sync::LazyLock;
 
-use flotilla_messages::Exit;
+use flotilla_messages::{Exit, Reason};
 use regex::Regex;
 
-use crate::judging::exit_failure;
-use crate::printed::{CheckResult, Printed};
-use crate::search::First;
+use crate::outcome::exit_failure;
+use crate::regexes::First;
 use crate::text::{constant_regex, quoted_or_nothing};
 
 /// Matches d8's report of an uncaught error: `FILE:LINE: ERROR[: TEXT]`. The file may begin with a
 /// drive letter.
-pub(super) static REPORT: LazyLock<Regex> =
+static REPORT: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?m)^(?:[0-9A-Za-z_]:)?[^:]*:[0-9]+: ([^: ]+?)($|: )"));
 
 /// What an asynchronous test prints when it completes.
-pub(super) const COMPLETE: &str = "Test262:AsyncTestComplete";
+const COMPLETE: &str = "Test262:AsyncTestComplete";
 /// What the harness prints when a test fails.
-pub(super) const FAILED: &str = "FAILED!";
+const FAILED: &str = "FAILED!";
 
 /// Returns the failure reason, or `None` if the output shows the expected exception (if any), the
 /// exit code is 0, and the harness reports no failure. With `must_complete`, the test must also
 /// report completion.
 pub(super) fn failure(
     exit: Exit,
-    stdout: &Printed<'_>,
+    stdout: &str,
     expected: Option<&str>,
     must_complete: bool,
-) -> CheckResult {
+) -> Option<Reason> {
     if let Some(expected) = expected {
-        let found = stdout.first(&REPORT)?;
+        let found = First::find(&REPORT, stdout);
         if let Some(file) = found.as_ref().and_then(broken_harness_file) {
-            return Ok(Some(
-                format!("the harness did not load: the error is in {file}").into(),
-            ));
+            return Some(format!("the harness did not load: the error is in {file}").into());
         }
         let reported = found.as_ref().and_then(|found| found.captures.get(1));
         let reported = reported.map(|kind| {
@@ -43,25 +40,25 @@ pub(super) fn failure(
                 .trim_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c'])
         });
         if reported != Some(expected) {
-            return Ok(Some(
+            return Some(
                 format!(
                     "the output reports {}, expected {expected}",
                     quoted_or_nothing(reported)
                 )
                 .into(),
-            ));
+            );
         }
     }
     if let Some(why) = exit_failure(exit) {
-        return Ok(Some(why));
+        return Some(why);
     }
-    if stdout.contains(FAILED)? {
-        return Ok(Some(format!("the output says {FAILED}").into()));
+    if stdout.contains(FAILED) {
+        return Some(format!("the output says {FAILED}").into());
     }
-    if must_complete && !stdout.contains(COMPLETE)? {
-        return Ok(Some(format!("the output lacks {COMPLETE}").into()));
+    if must_complete && !stdout.contains(COMPLETE) {
+        return Some(format!("the output lacks {COMPLETE}").into());
     }
-    Ok(None)
+    None
 }
 
 /// Returns the name of the harness file that caused the reported error, if the test itself was not
@@ -97,20 +94,11 @@ fn harness_file(location: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::Captured;
 
     use super::*;
 
     fn why(stdout: &str, code: i32, expected: Option<&str>, must_complete: bool) -> Option<String> {
-        let stdout = Captured::whole(stdout);
-        failure(
-            Exit::Code(code),
-            &Printed::new(&stdout, None),
-            expected,
-            must_complete,
-        )
-        .unwrap()
-        .map(|why| why.message)
+        failure(Exit::Code(code), stdout, expected, must_complete).map(|why| why.message)
     }
 
     fn fails(stdout: &str, code: i32, expected: Option<&str>) -> bool {

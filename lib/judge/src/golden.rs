@@ -3,14 +3,12 @@
 
 use std::borrow::Cow;
 
-use flotilla_messages::{Checks, CompareBy, Replacement, Stream};
+use flotilla_messages::{Checks, CompareBy, Reason, Replacement, Stream};
 use regex::bytes::{Regex, RegexBuilder};
 
+use crate::comparison::Comparison;
 use crate::filecheck;
-use crate::line_reader::{Comparison, LineJudge, LineReader};
-use crate::line_splitter::LineEnds;
-use crate::printed::{CheckResult, Printed};
-use crate::search::MAX_COMPILED_BYTES;
+use crate::regexes::MAX_COMPILED_BYTES;
 use crate::text::{rstrip, split_lines, with_any_line_end};
 
 /// The maximum number of bytes that replacements may add to a stream. Each match may expand to a
@@ -47,33 +45,18 @@ impl<'a> Golden<'a> {
         Some(Self { text, by, stream })
     }
 
-    /// Returns a reader that compares the stream's lines with the expected ones.
-    pub(super) fn reader(self) -> LineReader<'a> {
-        let by_line = self.by == CompareBy::Lines;
-        let ends = if by_line {
-            LineEnds::Python
-        } else {
-            LineEnds::Newline
-        };
-        let lines = ExpectedLines::new(self.text, self.stream, by_line);
-        LineReader::new(Box::new(lines), ends, self.text)
-    }
-
     /// Describes how the stream differs from the expected contents, if it does.
-    pub(super) fn failure(self, checks: &Checks, printed: &Printed<'_>) -> CheckResult {
-        if let Some(watched) = printed.watched()
-            && !checks.compares_whole_text()
-        {
-            return watched.lines_result.clone();
-        }
-        let actual = match replace(&checks.replacements, printed.bytes()?) {
+    pub(super) fn failure(self, checks: &Checks, printed: &[u8]) -> Option<Reason> {
+        let actual = match replace(&checks.replacements, printed) {
             Ok(actual) => actual,
-            Err(error) => return Ok(Some(error.to_string().into())),
+            Err(error) => return Some(error.to_string().into()),
         };
         if self.by == CompareBy::FileCheck {
-            return Ok(filecheck::llvm::failure(&actual, self.text).map(Into::into));
+            return filecheck::llvm::failure(&actual, self.text).map(Into::into);
         }
-        self.reader().judge(&actual)
+        let by_line = self.by == CompareBy::Lines;
+        let comparison = Comparison::new(self.stream.name(), compared_lines(self.text, by_line));
+        comparison.all(compared_lines(&actual, by_line), <[u8]>::eq)
     }
 }
 
@@ -119,67 +102,14 @@ fn replace_all(
     Ok(replaced)
 }
 
-/// Compares the lines of a stream with the expected ones, as bytes.
-struct ExpectedLines<'a> {
-    comparison: Comparison<'a>,
-    by_line: bool,
-    /// The number of pending empty lines. Trailing empty lines are ignored when comparing by line.
-    pending_empty_lines: usize,
-}
-
-impl<'a> ExpectedLines<'a> {
-    fn new(expected: &'a [u8], stream: Stream, by_line: bool) -> Self {
-        let comparison =
-            Comparison::new(stream.name(), compared_lines(expected, by_line).into_iter());
-        Self {
-            comparison,
-            by_line,
-            pending_empty_lines: 0,
-        }
-    }
-
-    fn compare(&mut self, line: &[u8]) {
-        self.comparison.line(line, |expected| Ok(line == expected));
-    }
-}
-
-impl LineJudge for ExpectedLines<'_> {
-    fn line(&mut self, line: &[u8], _: bool) {
-        if !self.by_line {
-            self.compare(line);
-            return;
-        }
-        let line = rstrip(line);
-        if line.is_empty() {
-            self.pending_empty_lines += 1;
-            return;
-        }
-        // The pending empty lines turned out not to be trailing, so compare them now.
-        while self.pending_empty_lines > 0 && !self.comparison.differs() {
-            self.pending_empty_lines -= 1;
-            self.compare(b"");
-        }
-        self.compare(line);
-    }
-
-    fn finish(self: Box<Self>) -> CheckResult {
-        Ok(self.comparison.finish())
-    }
-}
-
 /// Splits `text` into the lines that are compared. With `by_line`, trailing whitespace and trailing
 /// empty lines are dropped; otherwise every byte counts.
-pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Vec<&[u8]> {
-    if !by_line {
-        return text.split(|byte| *byte == b'\n').collect();
+pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Box<dyn Iterator<Item = &[u8]> + '_> {
+    if by_line {
+        Box::new(split_lines(rstrip(text)).map(rstrip))
+    } else {
+        Box::new(text.split(|byte| *byte == b'\n'))
     }
-    let mut lines: Vec<&[u8]> = split_lines(text).map(rstrip).collect();
-    let trimmed_len = lines
-        .iter()
-        .rposition(|line| !line.is_empty())
-        .map_or(0, |last| last + 1);
-    lines.truncate(trimmed_len);
-    lines
 }
 
 #[cfg(test)]

@@ -3,52 +3,32 @@
 
 use flotilla_messages::Reason;
 
-use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
-use crate::printed::{CheckResult, Printed};
+use crate::comparison::{Comparison, OUTPUT_LABEL};
 use crate::text::{quoted, same_text, split_lines};
 
-/// Compares the lines of stdout with those of the expected file.
-pub(super) struct DumpLines<'a>(Comparison<'a>);
-
-impl<'a> DumpLines<'a> {
-    pub(super) fn new(expected: &'a [u8]) -> Self {
-        Self(Comparison::new(OUTPUT_LABEL, split_lines(expected)))
-    }
-}
-
-impl LineJudge for DumpLines<'_> {
-    fn line(&mut self, line: &[u8], _: bool) {
-        self.0.line(line, |expected| Ok(same_text(line, expected)));
-    }
-
-    fn finish(self: Box<Self>) -> CheckResult {
-        Ok(self.0.finish())
-    }
-}
-
 /// Markers in the output that identify the kind of build.
-pub(super) const SHIPPING: &str = "generated from a shipping build";
-pub(super) const NON_SHIPPING: &str = "generated from a non-shipping build";
+const SHIPPING: &str = "generated from a shipping build";
+const NON_SHIPPING: &str = "generated from a non-shipping build";
 
 /// Returns the first difference, or `None` if the outputs are equal or the output says that it is
 /// from a non-shipping build. The exit code is ignored.
-pub(super) fn failure(stdout: &Printed<'_>, difference: Option<Reason>) -> CheckResult {
-    if difference.is_none() || stdout.contains(NON_SHIPPING)? {
-        return Ok(None);
+pub(super) fn failure(stdout: &str, expected: &[u8]) -> Option<Reason> {
+    let comparison = Comparison::new(OUTPUT_LABEL, split_lines(expected));
+    let difference = comparison.all(split_lines(stdout.as_bytes()), same_text);
+    if difference.is_none() || stdout.contains(NON_SHIPPING) {
+        return None;
     }
-    if stdout.contains(SHIPPING)? {
-        return Ok(difference);
+    if stdout.contains(SHIPPING) {
+        return difference;
     }
-    Ok(Some(
-        "the output does not say which build it is from".into(),
-    ))
+    Some("the output does not say which build it is from".into())
 }
 
 /// The minimum number of lines of a plausible output.
 const MIN_LINES: usize = 300;
 
 /// Strings that a plausible output must contain.
-pub(super) const REQUIRED_TEXTS: [&str; 9] = [
+const REQUIRED_TEXTS: [&str; 9] = [
     "INSTANCE_TYPES = {",
     "HEAP_NUMBER_TYPE",
     "KNOWN_MAPS = {",
@@ -60,30 +40,18 @@ pub(super) const REQUIRED_TEXTS: [&str; 9] = [
     "INTERPRETED",
 ];
 
-/// Counts the lines of the output, to check that there are at least [`MIN_LINES`].
-#[derive(Default)]
-pub(super) struct LineCount(usize);
-
-impl LineJudge for LineCount {
-    fn line(&mut self, _: &[u8], _: bool) {
-        self.0 += 1;
+/// Returns why the output is not plausible, if it isn't.
+pub(super) fn implausibility(stdout: &str) -> Option<Reason> {
+    let lines = split_lines(stdout.as_bytes()).count();
+    if lines < MIN_LINES {
+        return Some(format!("the output has {lines} lines, expected at least {MIN_LINES}").into());
     }
-
-    fn finish(self: Box<Self>) -> CheckResult {
-        let Self(lines) = *self;
-        Ok((lines < MIN_LINES)
-            .then(|| format!("the output has {lines} lines, expected at least {MIN_LINES}").into()))
-    }
-}
-
-/// Reports the first required string that is missing from the output.
-pub(super) fn missing(stdout: &Printed<'_>) -> CheckResult {
     for text in REQUIRED_TEXTS {
-        if !stdout.contains(text)? {
-            return Ok(Some(format!("the output lacks {}", quoted(text)).into()));
+        if !stdout.contains(text) {
+            return Some(format!("the output lacks {}", quoted(text)).into());
         }
     }
-    Ok(None)
+    None
 }
 
 #[cfg(test)]

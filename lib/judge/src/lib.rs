@@ -13,13 +13,14 @@
 //! assert_eq!(judgement.outcome, Outcome::Pass);
 //! ```
 //!
-//! Use [`judge`] for output that was captured in full. Executors use [`Judging`], which can also
-//! process streams that are too long to capture as they arrive, and then call [`difference`] to
+//! Use [`judge`] for a single output. Executors use [`Judging`], which also returns subtests and can
+//! ask for another run, and then call [`difference`] to
 //! diff the output against the expected file. Most judges closely follow the upstream runner of V8,
 //! Node or test262, and their modules cite the source.
 
 mod allocations;
 mod checks;
+mod comparison;
 mod crash;
 mod difference;
 mod error_report;
@@ -29,20 +30,18 @@ mod golden;
 mod grokdump;
 mod identity;
 mod judging;
-mod line_reader;
-mod line_splitter;
 mod lines;
 mod masks;
 pub mod node;
-mod printed;
+mod outcome;
 mod python_regex;
 mod reason;
 mod regexes;
-mod search;
 mod subtests;
 mod template;
 mod test262;
 mod text;
+mod truncation;
 pub mod valgrind;
 
 pub use checks::{matches_anything, pattern_problem, with_google_test};
@@ -50,7 +49,7 @@ pub use crash::{has_sanitizer_report, is_abort, is_unintended_signal, prefix_err
 pub use difference::difference;
 pub use golden::{ReplaceError, replace};
 pub use identity::{identify, identify_run};
-pub use judging::{Judging, LongStream, judge, strip_judge_markers};
+pub use judging::{Judging, judge, strip_judge_markers};
 pub use masks::Masks;
 pub use python_regex::{PythonPattern, PythonPatternError};
 pub use reason::{

@@ -3,8 +3,7 @@
 
 use flotilla_messages::{LineRules, Reason};
 
-use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
-use crate::printed::CheckResult;
+use crate::comparison::{Comparison, OUTPUT_LABEL};
 use crate::text::{is_from_valgrind_or_android, same_text, split_lines, strip};
 
 /// Compares the lines of stdout with the expected ones.
@@ -12,61 +11,10 @@ use crate::text::{is_from_valgrind_or_android, same_text, split_lines, strip};
 /// If `==` lines (printed between the runs of --stress-opt) split the output into blocks, V8
 /// compares only the block between the first two, or with [`LineRules::every_block`] every
 /// enclosed block. If there is exactly one such line, it compares nothing.
-pub(super) struct BlockLines<'a> {
-    expected: &'a [u8],
-    rules: LineRules,
-    /// The number of `==` lines so far.
-    separators: usize,
-    /// The comparison of the lines since the last `==` line.
-    comparison: Comparison<'a>,
-    /// The first difference in a completed block.
-    difference: Option<Reason>,
-}
-
-impl<'a> BlockLines<'a> {
-    pub(super) fn new(expected: &'a [u8], rules: LineRules) -> Self {
-        Self {
-            expected,
-            rules,
-            separators: 0,
-            comparison: comparison(expected, rules),
-            difference: None,
-        }
-    }
-}
-
-fn comparison(expected: &[u8], rules: LineRules) -> Comparison<'_> {
-    Comparison::new(OUTPUT_LABEL, expected_lines(expected, rules))
-}
-
-impl LineJudge for BlockLines<'_> {
-    fn line(&mut self, line: &[u8], _: bool) {
-        if self.difference.is_some() || self.separators >= 2 && !self.rules.every_block {
-            return;
-        }
-        if is_separator(line) {
-            let block =
-                std::mem::replace(&mut self.comparison, comparison(self.expected, self.rules));
-            if self.separators > 0 {
-                self.difference = block.finish();
-            }
-            self.separators += 1;
-            return;
-        }
-        let line = strip(line);
-        if !is_ignored(line, self.rules) {
-            self.comparison
-                .line(line, |expected| Ok(same_text(line, expected)));
-        }
-    }
-
-    fn finish(self: Box<Self>) -> CheckResult {
-        Ok(if self.separators == 0 {
-            self.comparison.finish()
-        } else {
-            self.difference
-        })
-    }
+pub(super) fn failure(stdout: &[u8], expected: &[u8], rules: LineRules) -> Option<Reason> {
+    let expected = Vec::from_iter(expected_lines(expected, rules));
+    let actual = actual_lines(stdout, &expected, rules)?;
+    Comparison::new(OUTPUT_LABEL, expected.into_iter()).all(actual.into_iter(), same_text)
 }
 
 /// Returns the compared lines of the first block that differs from `expected`, falling back to the
@@ -95,11 +43,15 @@ pub(super) fn actual_lines<'a>(
     if !rules.every_block {
         blocks.truncate(1);
     }
-    blocks
-        .iter()
-        .find(|block| *block != expected)
-        .or(blocks.first())
-        .cloned()
+    let is_expected = |block: &[&[u8]]| {
+        block.len() == expected.len()
+            && block
+                .iter()
+                .zip(expected)
+                .all(|(line, wanted)| same_text(line, wanted))
+    };
+    let index = blocks.iter().position(|block| !is_expected(block));
+    blocks.into_iter().nth(index.unwrap_or(0))
 }
 
 /// Returns the lines that the output must contain.
@@ -127,8 +79,6 @@ fn is_ignored(line: &[u8], rules: LineRules) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::line_reader::LineReader;
-    use crate::line_splitter::LineEnds;
 
     const RULES: LineRules = LineRules {
         comments: true,
@@ -141,11 +91,7 @@ mod tests {
     };
 
     fn difference(stdout: &str, expected: &str) -> Option<String> {
-        let lines = BlockLines::new(expected.as_bytes(), RULES);
-        LineReader::new(Box::new(lines), LineEnds::Python, b"")
-            .judge(stdout.as_bytes())
-            .unwrap()
-            .map(|why| why.message)
+        failure(stdout.as_bytes(), expected.as_bytes(), RULES).map(|why| why.message)
     }
 
     fn differs(stdout: &str, expected: &str) -> bool {
@@ -179,13 +125,7 @@ mod tests {
             every_block: true,
             ..RULES
         };
-        let passes = |stdout: &str| {
-            let lines = BlockLines::new(b"a\n", rules);
-            LineReader::new(Box::new(lines), LineEnds::Python, b"")
-                .judge(stdout.as_bytes())
-                .unwrap()
-                .is_none()
-        };
+        let passes = |stdout: &str| failure(stdout.as_bytes(), b"a\n", rules).is_none();
         let second_is_wrong = "x\n== 1\na\n== 2\nwrong\n== 3\n";
         assert!(!passes(second_is_wrong));
         assert_eq!(

@@ -4,22 +4,21 @@
 use std::sync::LazyLock;
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::{Exit, NodeJudge, NodeTemplate, Output};
+use flotilla_messages::{Exit, NodeJudge, NodeTemplate, Output, Reason};
 use regex::Regex;
 
-use crate::judging::exit_failure;
-use crate::line_reader::{Comparison, OUTPUT_LABEL};
-use crate::printed::{CheckResult, Printed, TooLong};
+use crate::comparison::{Comparison, OUTPUT_LABEL};
+use crate::outcome::exit_failure;
 use crate::template::{TemplateError, interpolate, wildcard_regex};
 use crate::text::{constant_regex, quoted, rstrip, split_lines, strip};
 
 /// Matches the line that `common.skip` prints, but not `node:test` lines such as `# skipped 0`.
-pub(super) static SKIP: LazyLock<Regex> =
+static SKIP: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?m)^1\.\.0 # (?i:skip)\S*[ \t]*(.*)"));
 
 /// Matches the line that V8 prints when it stops optimizing a function
 /// (`DeoptsCheckProgressIndicator`).
-pub(super) static DEOPT: LazyLock<Regex> =
+static DEOPT: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?m)^\[(?:aborted|disabled) optimiz.*(?:because|reason):.*"));
 
 /// Matches what changes between Node releases: positions in its built-in modules, and its version.
@@ -27,19 +26,12 @@ static VOLATILE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(\bnode:[\w/]+:)\d+(?::\d+)?|^(Node\.js )v\d\S*$"));
 
 /// The reason that a test gives for skipping itself, if it did.
-pub(super) fn skip_reason(judge: &NodeJudge, exit: Exit, stdout: &Printed<'_>) -> Option<String> {
+pub(super) fn skip_reason(judge: &NodeJudge, exit: Exit, stdout: &str) -> Option<String> {
     if !exit.success() || judge.negative || judge.template.is_some() {
         return None;
     }
-    let found = match stdout.first(&SKIP) {
-        Ok(found) => found?,
-        Err(error) => {
-            log::debug!("cannot tell whether a test has skipped itself: {error}");
-            return None;
-        }
-    };
+    let found = SKIP.captures(stdout)?;
     let reason = found
-        .captures
         .get(1)
         .map(|reason| reason.as_str().trim())
         .filter(|reason| !reason.is_empty());
@@ -50,35 +42,32 @@ pub(super) fn skip_reason(judge: &NodeJudge, exit: Exit, stdout: &Printed<'_>) -
 pub(super) fn failure(
     judge: &NodeJudge,
     output: &Output,
-    stdout: &Printed<'_>,
+    stdout: &str,
     expected: &[u8],
-) -> CheckResult {
+) -> Option<Reason> {
     let Some(template) = &judge.template else {
         return match exit_failure(output.exit) {
-            Some(why) => Ok(Some(why)),
+            Some(why) => Some(why),
             None => deopt(judge, stdout),
         };
     };
-    let text = compared_text(template, output)
-        .ok_or_else(|| TooLong("only a part of it was kept".into()))?;
+    let text = joined_streams(template, output);
     let mut comparison = Comparison::new(OUTPUT_LABEL, expected_lines(expected));
     for line in compared_lines(template, &text) {
         comparison.line(line, |wanted| {
-            Ok(line_pattern(template, &String::from_utf8_lossy(wanted))?
-                .is_match(&String::from_utf8_lossy(line)))
+            let pattern = line_pattern(template, &String::from_utf8_lossy(wanted));
+            pattern.map(|pattern| pattern.is_match(&String::from_utf8_lossy(line)))
         });
     }
-    Ok(comparison.finish())
+    comparison.finish()
 }
 
-fn deopt(judge: &NodeJudge, stdout: &Printed<'_>) -> CheckResult {
+fn deopt(judge: &NodeJudge, stdout: &str) -> Option<Reason> {
     if !judge.forbids_deopts {
-        return Ok(None);
+        return None;
     }
-    let line = stdout
-        .first(&DEOPT)?
-        .and_then(|found| found.captures.get(0));
-    Ok(line.map(|line| format!("printed {}", quoted(line.as_str())).into()))
+    let line = DEOPT.find(stdout);
+    line.map(|line| format!("printed {}", quoted(line.as_str())).into())
 }
 
 /// Returns the text to compare with the template, or `None` if the output was truncated.
@@ -86,12 +75,16 @@ pub fn compared_text(template: &NodeTemplate, output: &Output) -> Option<Vec<u8>
     if output.stdout.cut_bytes() > 0 || output.stderr.cut_bytes() > 0 {
         return None;
     }
+    Some(joined_streams(template, output))
+}
+
+fn joined_streams(template: &NodeTemplate, output: &Output) -> Vec<u8> {
     let mut text = [&output.stdout.bytes[..], &output.stderr.bytes].concat();
     if template.terminal {
         // Strip control characters, as Node's tools/pseudo-tty.py does.
         text.retain(|byte| *byte >= b' ' || b"\t\n\r\x0c".contains(byte));
     }
-    Some(text)
+    text
 }
 
 /// Returns the lines to compare, excluding blank lines and Valgrind's output.
@@ -136,7 +129,7 @@ mod tests {
     use flotilla_messages::{Captured, Judge};
 
     use super::*;
-    use crate::{Judging, judge};
+    use crate::judge;
 
     fn outcome(rules: &NodeJudge, stdout: &str, exit: Exit) -> Outcome {
         judge(
@@ -234,21 +227,12 @@ mod tests {
     }
 
     #[test]
-    fn a_skip_is_found_in_output_that_is_too_long_to_keep() {
-        let rules = Judge::Node(NodeJudge::default());
-        let text = "x\n".repeat(99) + "1..0 # Skipped: far\nx\nx\n";
-        let mut judging = Judging::new(&rules, None);
-        judging.stdout.read(text.as_bytes());
-        let mut output = Output::for_tests(&text, Exit::Code(0));
-        output.stdout.cut_to(4);
-        assert_eq!(
-            judging
-                .judge(&output, &crate::RegexCache::default())
-                .unwrap()
-                .explanation()
-                .as_deref(),
-            Some("far")
-        );
+    fn a_skip_is_found_at_the_end_of_a_cut_output() {
+        let mut output =
+            Output::for_tests(&("x\n".repeat(99) + "1..0 # Skipped: far\n"), Exit::Code(0));
+        output.stdout.cut_to(60);
+        let judgement = judge(&Judge::Node(NodeJudge::default()), &output, None);
+        assert_eq!(judgement.explanation().as_deref(), Some("far"));
     }
 
     #[test]

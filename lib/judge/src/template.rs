@@ -4,10 +4,9 @@
 use flotilla_messages::{Exit, Reason, TemplateRules};
 use regex::Regex;
 
-use crate::judging::exit_failure;
-use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
-use crate::printed::{CheckResult, TooLong};
-use crate::text::{is_from_valgrind_or_android, quoted, rstrip, strip};
+use crate::comparison::{Comparison, OUTPUT_LABEL};
+use crate::outcome::exit_failure;
+use crate::text::{is_from_valgrind_or_android, quoted, rstrip, split_lines, strip};
 
 /// Why a line of a template cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -34,56 +33,20 @@ pub(super) fn wrong_exit(exit: Exit, must_fail: bool) -> Option<Reason> {
 /// In a template line `*` matches any text, `{NUMBER}` a number and `{ADDRESS}` an address;
 /// `%(basename)s` is the file's name and `%%` a `%`. Lines that start with `#` and blank lines are
 /// ignored.
-pub(super) struct TemplateLines<'a> {
-    comparison: Comparison<'a>,
-    basename: &'a str,
-    rules: &'a TemplateRules,
-    /// The number of the first line that was too long to buffer, and so cannot be matched.
-    overlong_line_number: Option<usize>,
-}
-
-impl<'a> TemplateLines<'a> {
-    pub(super) fn new(template: &'a [u8], basename: &'a str, rules: &'a TemplateRules) -> Self {
-        let comparison = Comparison::new(OUTPUT_LABEL, expected_lines(template));
-        Self {
-            comparison,
-            basename,
-            rules,
-            overlong_line_number: None,
-        }
-    }
-}
-
-impl LineJudge for TemplateLines<'_> {
-    fn line(&mut self, line: &[u8], whole: bool) {
-        if is_ignored(line, self.rules)
-            || self.overlong_line_number.is_some()
-            || self.comparison.differs()
-        {
-            return;
-        }
-        let text = String::from_utf8_lossy(line);
-        self.comparison.line(line, |template_line| {
-            Ok(pattern(
-                &String::from_utf8_lossy(template_line),
-                self.basename,
-                self.rules,
-            )?
-            .is_match(&text))
+pub(super) fn failure(
+    stdout: &[u8],
+    template: &[u8],
+    basename: &str,
+    rules: &TemplateRules,
+) -> Option<Reason> {
+    let mut comparison = Comparison::new(OUTPUT_LABEL, expected_lines(template));
+    for line in split_lines(stdout).filter(|line| !is_ignored(line, rules)) {
+        comparison.line(line, |wanted| {
+            let pattern = pattern(&String::from_utf8_lossy(wanted), basename, rules);
+            pattern.map(|pattern| pattern.is_match(&String::from_utf8_lossy(line)))
         });
-        if !whole {
-            self.overlong_line_number = Some(self.comparison.number());
-        }
     }
-
-    fn finish(self: Box<Self>) -> CheckResult {
-        match self.overlong_line_number {
-            Some(number) => Err(TooLong(format!(
-                "its line {number} is too long for a template"
-            ))),
-            None => Ok(self.comparison.finish()),
-        }
-    }
+    comparison.finish()
 }
 
 /// The lines of a template that an output must match.
@@ -165,8 +128,6 @@ pub(super) fn is_ignored(line: &[u8], rules: &TemplateRules) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::line_reader::LineReader;
-    use crate::line_splitter::LineEnds;
 
     fn rules() -> TemplateRules {
         TemplateRules {
@@ -176,11 +137,7 @@ mod tests {
     }
 
     fn difference(rules: &TemplateRules, stdout: &str, template: &str) -> Option<String> {
-        let lines = TemplateLines::new(template.as_bytes(), "a.js", rules);
-        LineReader::new(Box::new(lines), LineEnds::Python, b"")
-            .judge(stdout.as_bytes())
-            .unwrap()
-            .map(|why| why.message)
+        failure(stdout.as_bytes(), template.as_bytes(), "a.js", rules).map(|why| why.message)
     }
 
     fn differs_by(rules: &TemplateRules, stdout: &str, template: &str) -> bool {

@@ -9,12 +9,9 @@ use flotilla_messages::{
 };
 use regex::Regex;
 
-use crate::judging::exit_failure;
-use crate::line_reader::LineJudge;
-use crate::printed::{CheckResult, Printed, TooLong};
-use crate::regexes::{Anchors, RegexCache};
-use crate::search::First;
-use crate::text::{constant_regex, quoted};
+use crate::outcome::exit_failure;
+use crate::regexes::{Anchors, First, RegexCache};
+use crate::text::{constant_regex, quoted, split_lines};
 
 /// What an asynchronous test prints when it completes.
 const COMPLETE: &str = "Test262:AsyncTestComplete";
@@ -26,12 +23,11 @@ const SYNTAX_ERROR: &str = "SyntaxError";
 
 /// Matches the line that the harness prints once it has loaded. The match is anchored because an
 /// engine that fails to parse the harness may echo the statement that prints it.
-pub(super) static LOADED: LazyLock<Regex> =
+static LOADED: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(&format!(r"(?m)^{HARNESS_LOADED}$")));
 
 /// Matches the end-of-test marker. It may follow an unterminated line of the test's output.
-pub(super) static ENDED: LazyLock<Regex> =
-    LazyLock::new(|| constant_regex(&format!(r"(?m){END_MARK}$")));
+static ENDED: LazyLock<Regex> = LazyLock::new(|| constant_regex(&format!(r"(?m){END_MARK}$")));
 
 fn phase_from_patterns(
     patterns: &PhasePatterns,
@@ -126,18 +122,14 @@ fn phase_of_error(
 }
 
 /// Finds the shell's error report: the first match on stderr, or else the first on stdout.
-fn find_report<'t>(
-    host: HostPatterns<'_>,
-    pattern: &Regex,
-    streams: [&Printed<'t>; 2],
-) -> Result<Option<ShellReport>, TooLong> {
+fn find_report(host: HostPatterns<'_>, pattern: &Regex, streams: [&str; 2]) -> Option<ShellReport> {
     for stream in streams {
-        let found = stream.first(pattern)?;
+        let found = First::find(pattern, stream);
         if let Some(report) = found.and_then(|found| parse_report(host, pattern, &found)) {
-            return Ok(Some(report));
+            return Some(report);
         }
     }
-    Ok(None)
+    None
 }
 
 fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> Option<ShellReport> {
@@ -187,19 +179,19 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
 
 /// Returns the failure reason, if any. `completion` checks the end-of-test marker, or an
 /// asynchronous test's messages.
-pub(super) fn failure<'t>(
+pub(super) fn failure(
     exit: Exit,
-    stdout: &Printed<'t>,
-    stderr: &Printed<'t>,
-    completion: impl FnOnce() -> CheckResult,
+    stdout: &str,
+    stderr: &str,
+    completion: impl FnOnce() -> Option<Reason>,
     negative: Option<&Negative>,
     host: HostPatterns<'_>,
     harness: HarnessReport,
-) -> CheckResult {
+) -> Option<Reason> {
     let judge_normal_exit = || match negative {
-        Some(Negative { phase, kind }) => Ok(Some(
+        Some(Negative { phase, kind }) => Some(
             format!("expected a {kind} (phase {phase}), but it exited without an error").into(),
-        )),
+        ),
         None => completion(),
     };
     let Some(exit_description) = exit_failure(exit) else {
@@ -207,12 +199,12 @@ pub(super) fn failure<'t>(
     };
     let pattern = match host.regexes.get(&host.uncaught.pattern, Anchors::Text) {
         Ok(pattern) => pattern,
-        Err(error) => return Ok(Some(HostPatternError::from(error).to_string().into())),
+        Err(error) => return Some(HostPatternError::from(error).to_string().into()),
     };
     // Some shells exit with a non-zero code after an unhandled rejection, which the language does
     // not consider an error. Judge the test as if it had exited normally, unless it was killed by a
     // signal.
-    let found = match find_report(host, &pattern, [stderr, stdout])? {
+    let found = match find_report(host, &pattern, [stderr, stdout]) {
         Some(ShellReport::Rejection) if matches!(exit, Exit::Code(_)) => {
             return judge_normal_exit();
         }
@@ -222,10 +214,8 @@ pub(super) fn failure<'t>(
     // A negative test must throw the error itself. If the harness did not report that it loaded,
     // the error may come from the harness, and a broken harness would pass every test that expects
     // a SyntaxError.
-    Ok(match (negative, found) {
-        (Some(_), Some(found))
-            if harness != HarnessReport::Silent && !stdout.matches(&LOADED)? =>
-        {
+    match (negative, found) {
+        (Some(_), Some(found)) if harness != HarnessReport::Silent && !LOADED.is_match(stdout) => {
             Some(describe_harness_error(&found, harness).into())
         }
         (Some(negative), Some(found)) => mismatch(&found, negative, host.uncaught, harness),
@@ -239,7 +229,7 @@ pub(super) fn failure<'t>(
             found.line
         ))),
         (None, None) => Some(exit_description),
-    })
+    }
 }
 
 /// Whether a failed test's output explains the failure: it shows an uncaught error or an
@@ -263,15 +253,15 @@ pub fn shows_cause(judge: &Judge, output: &Output, regexes: &RegexCache) -> bool
 }
 
 /// Returns a failure reason if the end-of-test marker is missing.
-pub(super) fn early_end(exit: Exit, stdout: &Printed<'_>) -> CheckResult {
-    let is_early = !stdout.matches(&ENDED)?;
-    Ok(is_early.then(|| {
+pub(super) fn early_end(exit: Exit, stdout: &str) -> Option<Reason> {
+    let is_early = !ENDED.is_match(stdout);
+    is_early.then(|| {
         format!(
             "the engine {} before the end of the test",
             exit.verb_phrase()
         )
         .into()
-    }))
+    })
 }
 
 fn uncaught_error(message: String) -> Reason {
@@ -329,34 +319,20 @@ fn mismatch(
 }
 
 /// Looks for an asynchronous test's messages. A failure takes precedence over completion.
-#[derive(Default)]
-pub(super) struct Completion {
-    failure: Option<String>,
-    complete: bool,
-}
-
-impl LineJudge for Completion {
-    fn line(&mut self, line: &[u8], _: bool) {
-        if self.failure.is_none()
-            && let Some(error) = line.strip_prefix(FAILURE.as_bytes())
-        {
-            // The harness adds this prefix to an error that has no name, which includes a
-            // Test262Error itself.
-            let error = String::from_utf8_lossy(error).replacen(
-                "Test262Error: Test262Error: ",
-                "Test262Error: ",
-                1,
-            );
-            self.failure = Some(shortened(&error));
-        }
-        self.complete |= line.trim_ascii_end() == COMPLETE.as_bytes();
+pub(super) fn async_failure(stdout: &[u8]) -> Option<Reason> {
+    if let Some(error) = split_lines(stdout).find_map(|line| line.strip_prefix(FAILURE.as_bytes()))
+    {
+        // The harness adds this prefix to an error that has no name, which includes a Test262Error
+        // itself.
+        let error = String::from_utf8_lossy(error).replacen(
+            "Test262Error: Test262Error: ",
+            "Test262Error: ",
+            1,
+        );
+        return Some(shortened(&error).into());
     }
-
-    fn finish(self: Box<Self>) -> CheckResult {
-        let incomplete =
-            || (!self.complete).then(|| format!("the output lacks {}", quoted(COMPLETE)));
-        Ok(self.failure.clone().or_else(incomplete).map(Into::into))
-    }
+    let is_complete = split_lines(stdout).any(|line| line.trim_ascii_end() == COMPLETE.as_bytes());
+    (!is_complete).then(|| format!("the output lacks {}", quoted(COMPLETE)).into())
 }
 
 /// Removes a marker and the line terminator after it, because it is not part of the test's output.
@@ -388,7 +364,7 @@ fn shortened(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Judging, judge};
+    use crate::judge;
 
     fn failure(
         output: &Output,
@@ -537,15 +513,7 @@ mod tests {
         let why = |stdout: &str| {
             let mut output = Output::for_tests(stdout, Exit::Code(1));
             output.stderr = Captured::whole("Uncaught SyntaxError: x\n");
-            let judgement = judge(&by, &output, None);
-            let mut judging = Judging::new(&by, None);
-            judging.stdout.read(stdout.as_bytes());
-            assert_eq!(
-                judging.judge(&output, &RegexCache::default()).as_ref(),
-                Some(&judgement),
-                "while it goes by"
-            );
-            judgement.explanation()
+            judge(&by, &output, None).explanation()
         };
         assert_eq!(why("Test262:HarnessLoaded\r\n"), None);
         assert_eq!(why("noise\nTest262:HarnessLoaded"), None);

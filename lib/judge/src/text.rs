@@ -63,11 +63,6 @@ pub(super) fn is_from_valgrind_or_android(line: &[u8]) -> bool {
 /// The replacement for `$` in patterns that match output.
 const ANY_LINE_END: &str = "(?:(?R:$)|$)";
 
-/// Returns the pattern of an [`output_regex`] as it was written.
-pub(super) fn pattern_of(regex: &regex::Regex) -> String {
-    regex.as_str().replace(ANY_LINE_END, "$")
-}
-
 /// Returns a regex builder for matching output, in which `$` matches before CR LF as well as LF.
 pub(super) fn output_regex(pattern: &str) -> regex::RegexBuilder {
     regex::RegexBuilder::new(&with_any_line_end(pattern))

@@ -35,14 +35,6 @@ static LEAKS: LazyLock<[(&str, Regex); 4]> = LazyLock::new(|| {
     })
 });
 
-/// Returns the patterns that [`has_error`] looks for.
-pub(super) fn patterns() -> impl Iterator<Item = &'static Regex> {
-    LEAKS
-        .iter()
-        .map(|(_, heading)| heading)
-        .chain([&*ANY_LINE, &*ERROR, &*SUMMARY])
-}
-
 /// Whether a command prefix starts Valgrind.
 pub fn is_in(prefix: &[String]) -> bool {
     prefix

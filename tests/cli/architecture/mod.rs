@@ -236,6 +236,7 @@ fn the_modules_of_the_pool_and_the_libraries_import_each_other_in_one_direction(
     for (folder, prefix) in [
         ("actors/pool/src", "crate::"),
         ("actors/pool/src/pool", "crate::pool::"),
+        ("lib/judge/src", "crate::"),
         ("lib/report/src", "crate::"),
         ("lib/report/src/console", "crate::console::"),
         ("lib/report/src/results", "crate::results::"),

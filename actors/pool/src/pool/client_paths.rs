@@ -35,9 +35,9 @@ impl ClientPaths {
 
     /// Replaces local paths in a message about a test with the client's.
     pub fn rewrite_text(&self, text: String) -> String {
-        match self.replaced(text.as_bytes(), text.len()) {
-            (Cow::Borrowed(_), _) => text,
-            (Cow::Owned(rewritten), _) => String::from_utf8_lossy(&rewritten).into_owned(),
+        match self.replaced(text.as_bytes()) {
+            Cow::Borrowed(_) => text,
+            Cow::Owned(rewritten) => String::from_utf8_lossy(&rewritten).into_owned(),
         }
     }
 
@@ -49,12 +49,10 @@ impl ClientPaths {
     }
 
     fn rewrite_stream(&self, stream: &mut Captured) {
-        rewrite_parts(stream, |part| self.replaced(part, part.len()).0);
+        rewrite_parts(stream, |part| self.replaced(part));
     }
 
-    /// Replaces the paths that start before `until`. Returns the rewritten input up to `until` or
-    /// the end of the last match, whichever is later, and that offset in `bytes`.
-    fn replaced<'a>(&self, bytes: &'a [u8], until: usize) -> (Cow<'a, [u8]>, usize) {
+    fn replaced<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
         // Scan the input only once per search string. A `--remote` server controls both the paths
         // and the output, so it could exploit a quadratic search.
         let mut searches: Vec<_> = self
@@ -78,8 +76,7 @@ impl ClientPaths {
                     while offsets.next_if(|offset| *offset < at).is_some() {}
                     Some((*offsets.peek()?, *length, *to))
                 })
-                .min_by_key(|(offset, ..)| *offset)
-                .filter(|(offset, ..)| *offset < until);
+                .min_by_key(|(offset, ..)| *offset);
             let Some((offset, length, to)) = found else {
                 break;
             };
@@ -88,12 +85,11 @@ impl ClientPaths {
             written.extend_from_slice(to);
             at = offset + length;
         }
-        let end = at.max(until);
         match written {
-            None => (Cow::Borrowed(&bytes[..end]), end),
+            None => Cow::Borrowed(bytes),
             Some(mut written) => {
-                written.extend_from_slice(&bytes[at..end]);
-                (Cow::Owned(written), end)
+                written.extend_from_slice(&bytes[at..]);
+                Cow::Owned(written)
             }
         }
     }
@@ -117,56 +113,8 @@ pub(super) fn rewrite_parts(stream: &mut Captured, rewrite: impl Fn(&[u8]) -> Co
     };
 }
 
-/// Replaces local paths in a stream that arrives in chunks.
-pub(super) struct Rewriter<'s> {
-    /// `None` for tests of a local run.
-    client: Option<&'s ClientPaths>,
-    /// The tail of the last chunk, held back because a path may start in it.
-    held: Vec<u8>,
-}
-
-impl<'s> Rewriter<'s> {
-    pub(super) fn new(client: Option<&'s ClientPaths>) -> Self {
-        Self {
-            client,
-            held: Vec::new(),
-        }
-    }
-
-    /// Consumes the next chunk, and passes everything that is fully rewritten to `reader`.
-    pub(super) fn read(&mut self, piece: &[u8], reader: impl FnOnce(&[u8])) {
-        let Some(client) = self.client else {
-            reader(piece);
-            return;
-        };
-        self.held.extend_from_slice(piece);
-        let longest = client
-            .rewrite
-            .iter()
-            .map(|(from, _)| from.len())
-            .max()
-            .unwrap_or_default();
-        let (text, end) = client.replaced(
-            &self.held,
-            (self.held.len() + 1).saturating_sub(longest.max(1)),
-        );
-        reader(&text);
-        self.held.drain(..end);
-    }
-
-    /// Flushes any held-back bytes to `reader`.
-    pub(super) fn finish(self, reader: impl FnOnce(&[u8])) {
-        if let Some(client) = self.client
-            && !self.held.is_empty()
-        {
-            reader(&client.replaced(&self.held, self.held.len()).0);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
 
     use super::*;
 
@@ -240,25 +188,5 @@ mod tests {
             (stream.parts(), stream.cut_bytes()),
             ((&b"$TMPDIR"[..], &b"/home/ada/v8"[..]), 87)
         );
-    }
-
-    proptest! {
-        #[test]
-        fn a_long_stream_is_rewritten_as_a_short_one(
-            text in "(/w/root|/w/tmp|/w/|r|/)*",
-            lengths in prop::collection::vec(1..9_usize, 0..20),
-        ) {
-            let client = client();
-            let mut rewriter = Rewriter::new(Some(&client));
-            let mut stream = Vec::new();
-            let mut rest = text.as_bytes();
-            for length in lengths.into_iter().chain([text.len()]) {
-                let (piece, more) = rest.split_at(rest.len().min(length));
-                rewriter.read(piece, |bytes| stream.extend_from_slice(bytes));
-                rest = more;
-            }
-            rewriter.finish(|bytes| stream.extend_from_slice(bytes));
-            prop_assert_eq!(String::from_utf8(stream).unwrap(), rewritten(&text));
-        }
     }
 }

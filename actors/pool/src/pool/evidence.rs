@@ -41,6 +41,8 @@ pub struct RunEvidence<'a> {
     pub client: Option<&'a ClientPaths>,
     /// The number of bytes to keep of each stream.
     pub cap: usize,
+    /// Whether output that may become the expected file is kept whole.
+    pub updates_expected: bool,
 }
 
 impl RunEvidence<'_> {
@@ -49,6 +51,10 @@ impl RunEvidence<'_> {
     /// for `--show-known`.
     pub fn complete(&self, mut output: Output, mut judgement: Judgement) -> JudgedRun {
         let case = self.case;
+        // Explaining endless output would take several times its memory, in every slot at once.
+        if output.timed_out || judgement.is_too_long() {
+            self.truncate(&mut output);
+        }
         flotilla_judge::strip_judge_markers(&case.judge, &mut output);
         self.map_to_source_locations(&mut output, &mut judgement);
         if let Some(why) = &mut judgement.why {
@@ -56,7 +62,10 @@ impl RunEvidence<'_> {
         }
         let difference = difference(case, &output, &judgement, self.expected);
         let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
-        if is_failure && let Some(why) = &judgement.why {
+        if is_failure
+            && !judgement.is_too_long()
+            && let Some(why) = &judgement.why
+        {
             let reason = match &output.subtests {
                 // Subtest results explain a file's failure better than its raw output does.
                 Some(subtests) if judgement.outcome == Outcome::Fail => Reason {
@@ -83,14 +92,20 @@ impl RunEvidence<'_> {
         {
             output.diagnosis_mut().lacks_known_message = true;
         }
-        output.stdout.cut_to(self.cap);
-        output.stderr.cut_to(self.cap);
+        if !(self.updates_expected && case.expected_file.is_some()) {
+            self.truncate(&mut output);
+        }
         JudgedRun {
             output,
             judgement,
             difference,
             warm_attempt: None,
         }
+    }
+
+    fn truncate(&self, output: &mut Output) {
+        output.stdout.cut_to(self.cap);
+        output.stderr.cut_to(self.cap);
     }
 
     /// Replaces locations such as `COMPILED:12` with the original file and line, both in the output

@@ -157,7 +157,7 @@ fn run_to_end(
     launch: Launch<'_>,
     switch: &StopSwitch,
 ) -> Result<String, ProcessError> {
-    let ended = worker.run_plain(launcher, launch, LIMITS, switch)?;
+    let ended = worker.run(launcher, launch, LIMITS, switch)?;
     let how = if ended.stopped {
         "was killed".to_owned()
     } else {

@@ -249,7 +249,7 @@ impl StackCollector<'_> {
                 abort: false,
                 cap: MAX_OUTPUT,
             };
-            match worker.run_plain(self.launcher, launch, limits, self.switch) {
+            match worker.run(self.launcher, launch, limits, self.switch) {
                 Err(ProcessError::NotInPath(_)) => {}
                 Err(error) => return Err(error.into()),
                 Ok(ended) if ended.stopped => return Err(DebuggerError::Stopped),

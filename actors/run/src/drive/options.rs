@@ -14,6 +14,7 @@ use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_pool::executor::SmokeTestFailure;
 use flotilla_pool::pool::Permits;
+use flotilla_scheduler::aggregator::FlakyPolicy;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{CheckPolicy, Reruns};
@@ -52,10 +53,8 @@ pub struct RunOptions {
     pub check_policy: CheckPolicy,
     /// Which tests with unexpected outcomes are run again.
     pub reruns: Reruns,
-    /// Whether a flaky test makes the run fail.
-    pub flaky_fails: bool,
-    /// Whether a flaky test that crashed makes the run fail, outside V8's and Node's suites.
-    pub flaky_crash_fails: bool,
+    /// Which flaky tests make the run fail.
+    pub flaky: FlakyPolicy,
     /// Whether the run fails if `total_timeout` cuts tests off.
     pub total_timeout_fails: bool,
     /// The parts of the selection that the run omits.
@@ -103,8 +102,7 @@ impl RunOptions {
             exit_after_failures: None,
             check_policy: CheckPolicy::default(),
             reruns: Reruns::default(),
-            flaky_fails: false,
-            flaky_crash_fails: false,
+            flaky: FlakyPolicy::Pass,
             total_timeout_fails: false,
             omissions: Vec::new(),
             total_timeout: None,

@@ -13,7 +13,7 @@ use flotilla_os::process::{Launcher, Orphans, RunId, keep_child_status, scratch}
 use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind};
 use flotilla_pool::pool::Setup;
 use flotilla_runtime::DeathWatch;
-use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator, VerdictPolicy};
+use flotilla_scheduler::aggregator::{AggregatorMsg, FlakyPolicy, ResultAggregator, VerdictPolicy};
 use flotilla_scheduler::changes::InputWatch;
 use flotilla_scheduler::peers::{LocalShare, RunParts, StopPeers};
 use flotilla_scheduler::{
@@ -211,8 +211,7 @@ fn start_actors(
 ) -> Result<(Addr<Scheduler>, Addr<ResultAggregator>), RunError> {
     let policy = VerdictPolicy {
         keep_passing_output: options.exec.keep_passing_output,
-        flaky_fails: options.flaky_fails,
-        flaky_crash_fails: options.flaky_crash_fails,
+        flaky: options.flaky,
         total_timeout_fails: options.total_timeout_fails,
         omissions: std::mem::take(&mut options.omissions),
     };
@@ -227,7 +226,7 @@ fn start_actors(
             .is_some_and(|baseline| baseline.tolerates_failures),
         failure_limit: FailureLimit {
             failures: options.exit_after_failures,
-            flaky_counts: options.flaky_fails,
+            flaky_counts: options.flaky == FlakyPolicy::Fail,
             local_slots: NonZeroUsize::new(options.jobs),
         },
         unsorted: options.unsorted,

@@ -18,6 +18,7 @@ mod snapshot;
 mod sparse;
 mod submodules;
 
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
@@ -25,7 +26,7 @@ use std::time::Instant;
 use flotilla_messages::{Baseline, CaseId, Cases, Entry};
 use flotilla_os::{PathExt, ReadRoot, repository_of};
 use flotilla_report::name_part;
-use flotilla_suites::{OpenError, Options, Products, TEST262};
+use flotilla_suites::{OpenError, Options, Products, TEST262, Tree};
 
 pub use self::baseline::BaselineError;
 use self::change::Change;
@@ -143,6 +144,20 @@ fn selects_tests(path: &Path, request: &Request) -> bool {
         ..request.clone()
     };
     plan(&as_tests, Intent::List).is_ok()
+}
+
+/// Points out each typed name that selects one test, but is also a directory of tests.
+fn print_hidden_directories(products: &Products, request: &Request) {
+    let typed = HashSet::<&String>::from_iter(&request.selection.tests);
+    let files = BTreeMap::from_iter(products.trees().flat_map(Tree::files_of_named_tests));
+    for (name, file) in files {
+        if typed.contains(&name)
+            && file.with_extension("").is_dir()
+            && selects_tests(format!("{name}/").as_ref(), request)
+        {
+            notice!("runner: {name} selects one test; add '/' for the directory of that name");
+        }
+    }
 }
 
 impl Plan {
@@ -287,6 +302,7 @@ impl Plan {
                 notice!("runner: {}", name_part(word));
             }
             omitted::print_skipped_by_name(products);
+            print_hidden_directories(products, request);
         }
         let selection = &request.selection;
         let selects_all =

@@ -29,8 +29,8 @@ option_group! {
         pub timeout: Option<Seconds>,
 
         /// Maximum number of bytes to keep from each output stream. Longer output is truncated in
-        /// the middle. Set to 0 to keep everything (up to 1.5 MiB on peers). Results are always
-        /// based on the full output [default: 1 MiB].
+        /// the middle. Set to 0 to keep everything (up to 1.5 MiB on peers). Results are based
+        /// on up to 16 MiB, or on this many bytes if that is more [default: 1 MiB].
         #[arg(long, value_name = "BYTES")]
         pub max_output: Option<usize>,
 

@@ -56,9 +56,8 @@ option_group! {
         #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
         pub rerun_failures_max: Option<u64>,
 
-        /// How to count flaky tests [default: fail for V8 12.0 and later, and after a crash outside
-        /// V8 and Node.js; otherwise pass].
-        #[arg(long, value_name = "fail|pass", help_heading = heading::REPEATS)]
+        /// How to count flaky tests [default: auto].
+        #[arg(long, value_name = "auto|fail|pass", help_heading = heading::REPEATS)]
         pub flaky: Option<Flaky>,
 
         /// Do not read or update the run history, and do not record this run.
@@ -148,6 +147,8 @@ impl Policy {
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Flaky {
+    /// Fail for V8 12.0 and later, and after a crash outside V8 and Node.js. Otherwise pass.
+    Auto,
     /// Count them as failures and exit with code 1.
     Fail,
     /// Count them as passes, but list them in reports.

@@ -12,6 +12,7 @@ use flotilla_os::process::preparation::check_isolation;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_report::{Console, Context, OutputForwarder, random_order};
 use flotilla_scheduler::Reruns;
+use flotilla_scheduler::aggregator::FlakyPolicy;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_suites::Conventions;
 
@@ -222,11 +223,13 @@ impl Execution<'_> {
             ..
         } = self.request;
         let max_heavy = machines.max_heavy_tests.map_or(1, NonZeroUsize::get);
+        let output_cap = match invocation.max_output {
+            Some(0) => usize::MAX,
+            cap => cap.unwrap_or(ExecSettings::DEFAULT_OUTPUT_CAP),
+        };
         ExecSettings {
-            output_cap: match invocation.max_output {
-                Some(0) => usize::MAX,
-                cap => cap.unwrap_or(ExecSettings::DEFAULT_OUTPUT_CAP),
-            },
+            capture_cap: output_cap.max(ExecSettings::DEFAULT_CAPTURE_CAP),
+            output_cap,
             // Keep the output when updating, because even a test with the expected outcome may have
             // a stale expected file.
             keep_passing_output: reporter_context.shows.passed
@@ -297,11 +300,13 @@ impl Execution<'_> {
                     .unwrap_or(DEFAULT_RERUN_FAILURES_MAX),
                 never_alone: policy.hunts_flaky_tests,
             },
-            flaky_fails: match policy.flaky {
-                Some(flaky) => flaky == Flaky::Fail,
-                None => products.follows(Conventions::FLAKY_FAILS),
+            flaky: match policy.flaky.unwrap_or(Flaky::Auto) {
+                Flaky::Auto if !products.follows(Conventions::FLAKY_FAILS) => {
+                    FlakyPolicy::FailCrashes
+                }
+                Flaky::Auto | Flaky::Fail => FlakyPolicy::Fail,
+                Flaky::Pass => FlakyPolicy::Pass,
             },
-            flaky_crash_fails: policy.flaky != Some(Flaky::Pass),
             total_timeout_fails: match policy.cut_off {
                 CutOff::AsInTree => !products.follows(Conventions::TOTAL_TIMEOUT_PASSES),
                 CutOff::Fails => true,

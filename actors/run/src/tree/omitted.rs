@@ -95,6 +95,13 @@ pub fn print_unused_options(products: &Products, request: &Request) {
     for key in typed {
         warn(key, format!("--{key}"), has_shell(typed));
     }
+    let suites = BTreeSet::from_iter(products.trees().flat_map(Tree::suites_with_own_timeout));
+    if typed.iter().any(|key| key == "timeout") && !suites.is_empty() {
+        request.warn(format!(
+            "--timeout is overridden by `timeout` in the suite.toml of {}",
+            Vec::from_iter(suites).join(", ")
+        ));
+    }
     // A profile may be meant for the suites that were left out.
     if !selection.may_omit_suites() {
         for key in profile_keys.iter().filter(|key| !typed.contains(key)) {

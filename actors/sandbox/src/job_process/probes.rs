@@ -122,7 +122,7 @@ fn run_command(
     };
     let never = StopSwitch::new()?;
     let ended = Worker::new()?
-        .run_plain(launcher, launch, limits, &never)
+        .run(launcher, launch, limits, &never)
         .map_err(io::Error::other)?;
     Ok(ended.output)
 }

@@ -11,15 +11,25 @@ use flotilla_pool::executor::LeaseResult;
 
 use super::{AggregatorMsg, Attempt};
 
+/// Which flaky tests make a run fail.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FlakyPolicy {
+    /// None of them.
+    #[default]
+    Pass,
+    /// Only [crashes](TestReport::is_flaky_crash).
+    FailCrashes,
+    /// All of them.
+    Fail,
+}
+
 /// What a run does with verdicts.
 #[derive(Clone, Debug, Default)]
 pub struct VerdictPolicy {
     /// Whether to keep the output of tests with expected results.
     pub keep_passing_output: bool,
-    /// Whether a flaky test makes the run fail.
-    pub flaky_fails: bool,
-    /// Whether a [flaky crash](TestReport::is_flaky_crash) makes the run fail.
-    pub flaky_crash_fails: bool,
+    /// Which flaky tests make the run fail.
+    pub flaky: FlakyPolicy,
     /// Whether the run fails if the total timeout cuts tests off.
     pub total_timeout_fails: bool,
     /// The parts of the selection that the run omits.
@@ -192,8 +202,11 @@ impl AggregatorCore {
 
     fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
         self.last_verdict_at = now.instant;
-        report.fails_as_flaky = (self.policy.flaky_fails && report.flaky())
-            || (self.policy.flaky_crash_fails && report.is_flaky_crash());
+        report.fails_as_flaky = match self.policy.flaky {
+            FlakyPolicy::Pass => false,
+            FlakyPolicy::FailCrashes => report.is_flaky_crash(),
+            FlakyPolicy::Fail => report.flaky(),
+        };
         if report.as_expected
             && !report.flaky()
             && !report
@@ -576,11 +589,10 @@ mod tests {
     #[test]
     fn a_test_that_passes_when_run_again_is_flaky_and_keeps_all_it_printed() {
         let fail = |number| attempt(number, judged(Outcome::Fail, Outcome::Pass));
-        for (flaky_fails, code) in [(false, 0), (true, 1)] {
+        for (flaky, code) in [(FlakyPolicy::FailCrashes, 0), (FlakyPolicy::Fail, 1)] {
             let mut core = AggregatorCore::new(
                 VerdictPolicy {
-                    flaky_fails,
-                    flaky_crash_fails: true,
+                    flaky,
                     ..VerdictPolicy::default()
                 },
                 Instant::now(),
@@ -629,7 +641,7 @@ mod tests {
                 Counts {
                     expected: 1,
                     flaky: 1,
-                    flaky_failures: flaky_fails.into(),
+                    flaky_failures: (flaky == FlakyPolicy::Fail).into(),
                     ..Counts::default()
                 }
             );

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use crate::RunEvent;
 
 pub use self::attempt::Attempt;
-pub use self::core::{AggregatorCore, VerdictPolicy, report};
+pub use self::core::{AggregatorCore, FlakyPolicy, VerdictPolicy, report};
 
 /// The time between two ticks.
 const TICK: Duration = Duration::from_millis(100);

@@ -49,7 +49,7 @@ impl Process<'_> {
             abort: false,
             cap: MAX_OUTPUT,
         };
-        let ended = Worker::new()?.run_plain(&launcher, launch, limits, switch)?;
+        let ended = Worker::new()?.run(&launcher, launch, limits, switch)?;
         Ok(ended.output)
     }
 }

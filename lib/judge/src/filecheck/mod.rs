@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use flotilla_messages::{Captured, Reason};
+use flotilla_messages::Reason;
 
 use self::directive::{Directive, DirectiveKind, Piece, SyntaxError, directives};
 use self::pattern::{Anchor, Budget, CheckError, Found, Pattern, Variables};
@@ -30,31 +30,14 @@ const NEXT_LINE: &str = r"\n?[^\n]*";
 /// The end of a range that extends to the end of the output, whatever its length.
 const OPEN_END: usize = usize::MAX;
 
-/// Returns the failure reason if the output does not satisfy the test's CHECK lines. If the output
-/// was truncated, only its beginning is checked.
-pub(crate) fn failure(stdout: &Captured, test: &[u8]) -> Option<Reason> {
+/// Returns the failure reason if the output does not satisfy the test's CHECK lines.
+pub(crate) fn failure(stdout: &[u8], test: &[u8]) -> Option<Reason> {
     let failure = check(stdout, test, Budget::FULL).err()?;
-    if stdout.cut_bytes() > 0
-        && matches!(
-            failure,
-            Failure::Mismatch { .. } | Failure::Unchecked { .. }
-        )
-    {
-        let (checked, _) = stdout.parts();
-        return Some(
-            format!(
-                "{failure} (only the first {} bytes were checked: --max-output=0 keeps all)",
-                checked.len()
-            )
-            .into(),
-        );
-    }
     Some(failure.to_string().into())
 }
 
-fn check(stdout: &Captured, test: &[u8], budget: Budget) -> Result<(), Failure> {
-    let (beginning, _) = stdout.parts();
-    let text = String::from_utf8_lossy(beginning);
+fn check(stdout: &[u8], test: &[u8], budget: Budget) -> Result<(), Failure> {
+    let text = String::from_utf8_lossy(stdout);
     let text = normalize_newlines(&text);
     if matches!(&*text, "" | "\n") {
         return Err(Failure::NoOutput);
@@ -69,7 +52,7 @@ fn check(stdout: &Captured, test: &[u8], budget: Budget) -> Result<(), Failure> 
     if directives.is_empty() {
         return Err(Failure::NoDirectives);
     }
-    Matcher::new(&text, budget).run(&directives, stdout.cut_bytes() > 0)
+    Matcher::new(&text, budget).run(&directives)
 }
 
 /// The reason why a test fails. Its `Display` output is shown to users.
@@ -138,22 +121,15 @@ impl<'t, 'd> Matcher<'t, 'd> {
         }
     }
 
-    /// Matches all directives. `is_truncated` indicates that the output was truncated.
-    fn run(mut self, directives: &'d [Directive], is_truncated: bool) -> Result<(), Failure> {
+    /// Matches all directives.
+    fn run(mut self, directives: &'d [Directive]) -> Result<(), Failure> {
         self.find_labels(directives)?;
         for directive in directives {
             self.apply(directive)?;
         }
-        // A CHECK-NOT that matches in the captured part is a definite failure, so report it before
-        // an inconclusive one.
-        let undecided = self.undecided(directives);
         // filecheck 1.0.1 ignores the last character.
         let last = self.text.char_indices().next_back().map_or(0, |(at, _)| at);
-        self.check_excluded(last)?;
-        if is_truncated && let Some(directive) = undecided {
-            return Err(Failure::unchecked(directive, CheckError::OutputCut));
-        }
-        Ok(())
+        self.check_excluded(last)
     }
 
     /// Splits the output at the labels. This happens before any other directive is matched, so no
@@ -321,15 +297,6 @@ impl<'t, 'd> Matcher<'t, 'd> {
             }
         }
         Ok(())
-    }
-
-    /// Returns a directive that is satisfied so far, but that more output could invalidate.
-    fn undecided(&self, directives: &'d [Directive]) -> Option<&'d Directive> {
-        let reached = self.dag_matches.last_end().unwrap_or(self.rest.start);
-        match self.excluded.first() {
-            None if reached >= self.text.len() => directives.last(),
-            first => first.copied(),
-        }
     }
 
     fn set_variables(

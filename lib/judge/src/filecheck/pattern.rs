@@ -45,8 +45,6 @@ pub(super) enum CheckError {
     NotANumber(String),
     #[error(transparent)]
     TooManySteps(#[from] TooManySteps),
-    #[error("the end of the output is missing")]
-    OutputCut,
     #[error("its regular expression is too large or ambiguous, which is not supported")]
     Unsupported,
 }

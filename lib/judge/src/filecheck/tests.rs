@@ -1,13 +1,12 @@
 //! Whole tests against whole outputs. Each passes or fails as in filecheck 1.0.1
 //! (tests/conformance/compare_filecheck.py).
 
-use flotilla_messages::Captured;
 use proptest::prelude::*;
 
 use super::{Budget, check, failure};
 
 fn why(test: &str, output: &str) -> Option<String> {
-    failure(&Captured::whole(output), test.as_bytes()).map(|why| why.message)
+    failure(output.as_ref(), test.as_bytes()).map(|why| why.message)
 }
 
 #[track_caller]
@@ -316,42 +315,18 @@ fn text_is_read_as_python_reads_it() {
         "\r\n",
         "the output is empty, so no CHECK line can match",
     );
-    let broken = failure(&Captured::whole("a\n"), b"CHECK: a\n\xff");
+    let broken = failure(b"a\n", b"CHECK: a\n\xff");
     assert_eq!(
         broken.map(|why| why.message).as_deref(),
         Some("line 2 of the test is not UTF-8")
     );
-    let output = Captured::whole(b"a\xffb\n");
-    assert_eq!(failure(&output, "CHECK: a\u{fffd}b".as_bytes()), None);
-}
-
-#[test]
-fn output_that_was_cut_passes_only_what_its_start_shows() {
-    let output = Captured {
-        bytes: b"a\nb\nc\n".to_vec(),
-        total: 100,
-        tail: 2,
-    };
-    assert_eq!(failure(&output, b"CHECK: a\n"), None);
-    let why = |test: &[u8]| failure(&output, test).unwrap().message;
-    assert_eq!(
-        why(b"CHECK: a\nCHECK-NOT: x\n"),
-        "CHECK-NOT in line 2 of the test cannot be checked: the end of the output is missing (only the first 4 bytes were checked: --max-output=0 keeps all)"
-    );
-    assert!(why(b"CHECK: a\nCHECK-NOT: b\n").contains("found \"b\" in line 2"));
-    assert!(
-        why(b"CHECK: b\nCHECK-EMPTY:\n")
-            .contains("CHECK-EMPTY in line 2 of the test cannot be checked")
-    );
-    assert!(
-        why(b"CHECK: c\n")
-            .ends_with("(only the first 4 bytes were checked: --max-output=0 keeps all)")
-    );
+    let output = b"a\xffb\n";
+    assert_eq!(failure(output, "CHECK: a\u{fffd}b".as_bytes()), None);
 }
 
 /// Like [`why`], with a thousandth of the work.
 fn why_soon(test: &str, output: &str) -> Option<String> {
-    let checked = check(&Captured::whole(output), test.as_bytes(), Budget(1_000_000));
+    let checked = check(output.as_ref(), test.as_bytes(), Budget(1_000_000));
     checked.err().map(|failure| failure.to_string())
 }
 
@@ -502,7 +477,7 @@ proptest! {
 
     #[test]
     fn no_bytes_make_it_panic(test in prop::collection::vec(any::<u8>(), 0..200), output in ".*") {
-        let _ = failure(&Captured::whole(output), &[b"CHECK: ", &*test].concat());
+        let _ = failure(output.as_ref(), &[b"CHECK: ", &*test].concat());
     }
 
     #[test]

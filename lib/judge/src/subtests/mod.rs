@@ -11,9 +11,8 @@ use flotilla_messages::{
 
 pub use self::driver::{DriverError, check_driver};
 pub(super) use self::records::{Records, remove as remove_records};
-pub(super) use self::rejections::Rejections;
 pub use self::unexpected::{UnexpectedSubtest, unexpected_subtests};
-use crate::judging::{PASS, because};
+use crate::outcome::{PASS, because};
 
 mod driver;
 mod records;

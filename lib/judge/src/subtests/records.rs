@@ -23,7 +23,6 @@ use memchr::memmem;
 
 use super::rejections::Rejections;
 use super::tap::TapReader;
-use crate::line_splitter::{Keep, LineSplitter};
 
 /// The prefix of the marker in the driver's first line.
 pub(super) const BEGIN: &[u8] = b"Flotilla:Subtests:";
@@ -65,7 +64,6 @@ pub struct Records {
     pub(super) mark: Vec<u8>,
     /// The server's ports in this run, each with its usual number.
     ports: Vec<(String, String)>,
-    lines: LineSplitter,
     /// The state of the reader, if the output is TAP.
     tap: Option<TapReader>,
     name_bytes: usize,
@@ -85,21 +83,21 @@ impl Records {
         }
     }
 
-    /// Processes the next bytes of stdout.
+    /// Processes stdout.
     pub fn read(&mut self, bytes: &[u8]) {
-        // For a long line, TAP only needs the beginning, whereas a driver record is at the end.
-        let keep = match self.tap {
-            Some(_) => Keep::Start,
-            None => Keep::End,
-        };
-        let mut lines = std::mem::take(&mut self.lines);
-        lines.split(bytes, keep, |line, _| self.read_line(line.trim_ascii_end()));
-        self.lines = lines;
+        let mut lines = bytes.split(|byte| *byte == b'\n');
+        // A record without its line end was interrupted, whereas TAP may end without one.
+        if self.tap.is_none() {
+            lines.next_back();
+        }
+        for line in lines {
+            self.read_line(line.trim_ascii_end());
+        }
     }
 
     /// Adds the rejections from stderr. Call this only if [`Self::checks_stderr`] is set.
-    pub fn add_rejections(&mut self, rejections: Rejections) {
-        self.rejections = rejections.finish();
+    pub fn add_rejections(&mut self, stderr: &str) {
+        self.rejections = Rejections::find(stderr);
         self.exceeds_limits |= self.rejections.len() > MAX_ERRORS;
     }
 
@@ -107,9 +105,6 @@ impl Records {
     /// them.
     pub fn finish(&mut self, exit: Exit) -> bool {
         let mut is_exit_consistent = exit.success();
-        if self.tap.is_some() {
-            self.read(b"\n");
-        }
         if let Some(tap) = self.tap.take() {
             is_exit_consistent = tap.finish(self, exit);
         }
@@ -288,10 +283,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_name_survives_in_pieces_of_any_size(name: String, size in 1..40_usize) {
+        fn any_name_survives(name: String) {
             let text = format!("Flotilla:Subtests:@7\nown words@7\tsubtest\t{}\n", quote(&name));
             let mut records = Records::default();
-            text.as_bytes().chunks(size).for_each(|piece| records.read(piece));
+            records.read(text.as_bytes());
             prop_assert_eq!(names(&records), [&name]);
 
             let mut stdout = Captured::whole(text.as_bytes());

@@ -4,7 +4,6 @@
 use flotilla_messages::Subtest;
 
 use super::records::MAX_ERRORS;
-use crate::line_splitter::{Keep, LineSplitter};
 
 /// How runtimes describe a rejected promise, in lower case.
 const PHRASES: [&str; 3] = [
@@ -29,23 +28,16 @@ pub struct Rejections {
     errors: Vec<Subtest>,
     /// How many more frames may be added to the last error.
     frames_left: usize,
-    lines: LineSplitter,
 }
 
 impl Rejections {
-    /// Processes the next bytes of stderr.
-    pub fn read(&mut self, bytes: &[u8]) {
-        let mut lines = std::mem::take(&mut self.lines);
-        lines.split(bytes, Keep::Start, |line, _| {
-            self.read_line(String::from_utf8_lossy(line).trim_end());
-        });
-        self.lines = lines;
-    }
-
-    /// Returns the errors. Their names may repeat.
-    pub(super) fn finish(mut self) -> Vec<Subtest> {
-        self.read(b"\n");
-        self.errors
+    /// Returns the errors in a process's stderr. Their names may repeat.
+    pub(super) fn find(stderr: &str) -> Vec<Subtest> {
+        let mut rejections = Self::default();
+        for line in stderr.lines() {
+            rejections.read_line(line.trim_end());
+        }
+        rejections.errors
     }
 
     fn read_line(&mut self, line: &str) {
@@ -87,7 +79,6 @@ fn position_in(frame: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
 
     use super::*;
 
@@ -101,19 +92,19 @@ mod tests {
   @a.js line 29 > eval:1:1
 Uncaught (in promise) Error: 12 is odd";
 
-    proptest! {
-        #[test]
-        fn a_rejection_is_named_by_its_message_and_stack(size in 1..200_usize) {
-            let mut rejections = Rejections::default();
-            for piece in GJS.as_bytes().chunks(size) {
-                rejections.read(piece);
-            }
-            let errors = rejections.finish();
-            let names: Vec<_> = errors.iter().filter_map(|error| error.name.as_deref()).collect();
-            prop_assert_eq!(names, [
+    #[test]
+    fn a_rejection_is_named_by_its_message_and_stack() {
+        let errors = Rejections::find(GJS);
+        let names: Vec<_> = errors
+            .iter()
+            .filter_map(|error| error.name.as_deref())
+            .collect();
+        assert_eq!(
+            names,
+            [
                 "harness: Unhandled promise rejection @98:37 @99:7",
                 "harness: Uncaught (in promise) Error: N is odd",
-            ]);
-        }
+            ]
+        );
     }
 }

@@ -48,9 +48,6 @@ pub fn program_path() -> io::Result<PathBuf> {
     })
 }
 
-#[cfg(test)]
-mod tests {}
-
 /// Returns this process's umask, if /proc exposes it. Querying with umask(2) would change it for all
 /// threads.
 pub fn umask() -> Option<u32> {

@@ -40,7 +40,7 @@ pub use backend::{HAS_FORK_SERVER, Orphans};
 pub use hang::{Hang, HangInspector, HungProcess, HungThread};
 pub use launch::{Launch, Launcher, ProcessError, Wiring};
 pub use marker::RunId;
-pub use output::{LiveOutput, LongOutputSink};
+pub use output::LiveOutput;
 pub use serial_lock::SerialLock;
 pub use switch::{StopStage, StopSwitch};
 #[cfg(unix)]

@@ -13,9 +13,6 @@ use rustix::io::{Errno, ioctl_fionbio, read};
 
 use crate::files::{deallocate_prefix, read_at};
 
-/// The maximum number of bytes beyond the cap that are read from a file in one go.
-const MAX_FILE_BACKLOG: u64 = 4 << 20;
-
 /// The result of reading from the pipe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg(unix)]
@@ -27,10 +24,6 @@ pub(super) enum PipeRead {
     /// The end of the stream.
     End,
 }
-
-/// A callback that receives all of a stream that exceeds the cap, chunk by chunk from the first
-/// byte. Never called for shorter streams.
-pub type LongOutputSink<'a> = &'a mut dyn FnMut(&[u8]);
 
 /// The captured part of a stream: everything if it fits the cap, otherwise half the cap from its
 /// start and half from its end.
@@ -52,19 +45,12 @@ impl KeptOutput {
         }
     }
 
-    fn add(&mut self, piece: &[u8], long: &mut dyn FnMut(&[u8])) {
-        let fitted_before = self.total <= self.cap as u64;
+    fn add(&mut self, piece: &[u8]) {
         self.total += piece.len() as u64;
         if self.total <= self.cap as u64 {
             self.bytes.extend_from_slice(piece);
             return;
         }
-        // The sink must see every byte, so first replay what was captured so far.
-        if fitted_before {
-            long(&self.bytes);
-        }
-        long(piece);
-
         // Fill the buffer up to the cap. After that, its second half is a ring buffer of the latest
         // bytes, so only the end of a longer chunk is retained.
         let (first, mut last) = piece.split_at(piece.len().min(self.cap - self.bytes.len()));
@@ -126,7 +112,6 @@ pub(super) enum OutputSource {
 pub(super) struct Stream<'a> {
     source: OutputSource,
     kept: KeptOutput,
-    long: LongOutputSink<'a>,
     /// Where to publish live output, and which stream this is.
     live: Option<(&'a LiveOutput, PrintedTo)>,
     #[cfg(unix)]
@@ -135,11 +120,10 @@ pub(super) struct Stream<'a> {
 
 impl<'a> Stream<'a> {
     /// Creates a stream that keeps at most `cap` bytes.
-    pub(super) fn new(source: OutputSource, cap: usize, long: LongOutputSink<'a>) -> Self {
+    pub(super) fn new(source: OutputSource, cap: usize) -> Self {
         Self {
             source,
             kept: KeptOutput::new(cap),
-            long,
             live: None,
             #[cfg(unix)]
             non_blocking: false,
@@ -157,7 +141,7 @@ impl<'a> Stream<'a> {
     /// Reads newly appended data from a file, and frees its disk space. Does nothing for a pipe.
     ///
     /// Unlike a pipe, a file applies no backpressure. If the writer is ahead by more than
-    /// [`MAX_FILE_BACKLOG`] plus the cap, the bytes in between are counted but not read, so that
+    /// the cap, the bytes in between are counted but not read, so that
     /// reading never delays the deadline for long.
     pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
         let OutputSource::File(file) = &self.source else {
@@ -170,10 +154,7 @@ impl<'a> Stream<'a> {
         let cap = self.kept.cap as u64;
         self.read_file_until(size.min(cap.saturating_add(1)), buffer);
         if self.kept.total > cap {
-            self.kept.total = self
-                .kept
-                .total
-                .max(size.saturating_sub(cap.saturating_add(MAX_FILE_BACKLOG)));
+            self.kept.total = self.kept.total.max(size.saturating_sub(cap));
             self.read_file_until(size, buffer);
         }
         if let OutputSource::File(file) = &self.source
@@ -198,7 +179,12 @@ impl<'a> Stream<'a> {
         if let Some((output, to)) = self.live {
             output.add(to, bytes);
         }
-        self.kept.add(bytes, self.long);
+        self.kept.add(bytes);
+    }
+
+    /// Whether the stream has exceeded its cap.
+    pub(super) fn is_cut(&self) -> bool {
+        self.kept.total > self.kept.cap as u64
     }
 
     /// Closes the source and returns what was captured.
@@ -341,9 +327,7 @@ mod tests {
     fn the_cap_keeps_both_ends_and_counts_all() {
         let (reader, mut writer) = io::pipe().unwrap();
         writer.write_all(b"abcdefgh").unwrap();
-        let mut long = Vec::new();
-        let mut read = |bytes: &[u8]| long.extend_from_slice(bytes);
-        let mut stream = Stream::new(OutputSource::Pipe(Arc::new(reader.into())), 5, &mut read);
+        let mut stream = Stream::new(OutputSource::Pipe(Arc::new(reader.into())), 5);
         let mut buffer = [0; 3];
         assert_eq!(
             [(); 4].map(|()| stream.read(&mut buffer)),
@@ -365,7 +349,6 @@ mod tests {
                 tail: 2
             }
         );
-        assert_eq!(long, b"abcdefgh");
     }
 
     /// Regression: a test that printed fast, or made its file huge, escaped its timeout.
@@ -373,20 +356,17 @@ mod tests {
     fn a_file_that_is_far_ahead_is_not_read_whole() {
         let file = tempfile::tempfile().unwrap();
         file.write_all_at(b"ab", 0).unwrap();
-        file.write_all_at(b"yz", 1 << 30).unwrap();
-        let mut count = 0;
-        let mut read = |bytes: &[u8]| count += bytes.len() as u64;
-        let mut stream = Stream::new(OutputSource::File(file), 4, &mut read);
+        file.write_all_at(b"yz", 1 << 40).unwrap();
+        let mut stream = Stream::new(OutputSource::File(file), 4);
         stream.read_file(&mut [0; 4096]);
         assert_eq!(
             stream.finish(),
             Captured {
                 bytes: b"abyz".to_vec(),
-                total: (1 << 30) + 2,
+                total: (1 << 40) + 2,
                 tail: 2
             }
         );
-        assert!(count < 2 * MAX_FILE_BACKLOG, "{count}");
     }
 
     proptest! {
@@ -397,14 +377,13 @@ mod tests {
         ) {
             let whole = pieces.concat();
             let mut kept = KeptOutput::new(cap);
-            let mut long = Vec::new();
-            pieces.iter().for_each(|piece| kept.add(piece, &mut |bytes| long.extend_from_slice(bytes)));
+            pieces.iter().for_each(|piece| kept.add(piece));
             let captured = kept.finish();
             if whole.len() <= cap {
-                prop_assert_eq!((captured, long), (Captured::whole(whole), Vec::new()));
+                prop_assert_eq!(captured, Captured::whole(whole));
             } else {
                 prop_assert_eq!(captured.parts(), (&whole[..cap - cap / 2], &whole[whole.len() - cap / 2..]));
-                prop_assert_eq!((captured.total, long), (whole.len() as u64, whole));
+                prop_assert_eq!(captured.total, whole.len() as u64);
             }
         }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_messages::Output;
 
-use super::{Launch, Launcher, ProcessError, StopSwitch, Worker};
+use super::Worker;
 
 /// How long to wait for a killed process before abandoning it. A process that survives this long is
 /// stuck in the kernel, or belongs to another user.
@@ -55,19 +55,5 @@ impl Worker {
     /// Sets whether the [viewer](StopSwitch::viewed_by) shows what the next processes print.
     pub fn set_viewed(&mut self, is_viewed: bool) {
         self.is_viewed = is_viewed;
-    }
-
-    /// Runs one command to completion, discarding any output beyond the cap.
-    ///
-    /// # Errors
-    /// As [`run`](Self::run).
-    pub fn run_plain(
-        &mut self,
-        launcher: &Launcher,
-        launch: Launch<'_>,
-        limits: Limits,
-        switch: &StopSwitch,
-    ) -> Result<Ended, ProcessError> {
-        self.run(launcher, launch, limits, [&mut |_| {}, &mut |_| {}], switch)
     }
 }

@@ -340,7 +340,8 @@ fn decide_update(
     if outcome == Outcome::Crash {
         return Update::Skipped("it crashed".into());
     }
-    if stream.cut_bytes() > 0 {
+    // The other stream may have lost a crash report.
+    if output.stdout.cut_bytes() > 0 || output.stderr.cut_bytes() > 0 {
         return Update::Skipped("its output is longer than --max-output".into());
     }
     let new = match &case.judge {

@@ -112,6 +112,7 @@ fn obstacle(attempt: &TestReport) -> Option<&'static str> {
         .is_some_and(|case| !case.expectation.allows(Outcome::Pass));
     match attempt.outcome {
         _ if attempt.output.is_none() => Some("did not run"),
+        _ if attempt.is_too_long() => Some("printed more than --max-output"),
         Outcome::Crash => Some("crashed"),
         Outcome::Timeout => Some("timed out"),
         _ if must_fail || attempt.is_fixed() || known_failure(attempt).is_some() => {

@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_causes_come_first_with_two_files_each() {
+    fn the_largest_causes_come_first_with_an_example() {
         let area = |area: u32, count: u32, why: &'static str| {
             (0..count).map(move |n| {
                 (

@@ -281,6 +281,7 @@ impl SuiteKind for Arc<CustomSuite> {
             has_setup: !self.setup_and_service_commands.is_empty(),
             keeps_lang: true,
             options: used_options(&self.config),
+            has_own_timeout: self.config.timeout.is_some(),
             overridden_without_flags: overridden_without(self, Placeholder::Flags),
             looks_in_path: true,
             omits_variant: self.run.rules.layout == Layout::Plain

@@ -454,41 +454,8 @@ pub struct Index {
     globs: Vec<(Glob, String, usize)>,
 }
 
-/// Expands a pattern into all spellings with and without each `**/`, so that `**/` also matches
-/// zero directories, as users expect. A pattern with more than 4 occurrences is returned unchanged.
-fn expand_globstars(name: &str) -> Vec<String> {
-    const DEEP: &str = "**/";
-    const MAX_GLOBSTARS: usize = 4;
-    let parts: Vec<&str> = name.split(DEEP).collect();
-    let globstar_count = parts.len() - 1;
-    if globstar_count == 0 || globstar_count > MAX_GLOBSTARS {
-        return vec![name.into()];
-    }
-    let spelling = |omitted_mask: usize| {
-        let mut text = String::with_capacity(name.len());
-        for (i, part) in parts.iter().enumerate() {
-            if i > 0 && omitted_mask >> (i - 1) & 1 == 0 {
-                text.push_str(DEEP);
-            }
-            text.push_str(part);
-        }
-        text
-    };
-    (0..1 << globstar_count).map(spelling).collect()
-}
-
 impl Index {
     fn add(&mut self, entry: usize, name: &str, trailing_wildcard_only: bool) {
-        if trailing_wildcard_only {
-            self.add_one(entry, name, trailing_wildcard_only);
-        } else {
-            for name in expand_globstars(name) {
-                self.add_one(entry, &name, trailing_wildcard_only);
-            }
-        }
-    }
-
-    fn add_one(&mut self, entry: usize, name: &str, trailing_wildcard_only: bool) {
         // A directory matches everything below it, and the bare suite name matches all of its
         // tests.
         let is_directory = name.is_empty() || !trailing_wildcard_only && name.ends_with('/');
@@ -514,8 +481,7 @@ impl Index {
     }
 
     /// Returns the entries that match a name: exact matches first, then prefixes, then globs, each
-    /// in file order. An entry that is indexed under several spellings can be returned more than
-    /// once.
+    /// in file order.
     fn find<'a>(&'a self, name: &'a str) -> impl Iterator<Item = usize> + 'a {
         let exact = self.exact.get(name).into_iter().flatten().copied();
         let prefixes = self
@@ -679,7 +645,6 @@ mod tests {
         ] {
             assert_eq!(!found(&layer, name).is_empty(), matches, "{name}");
         }
-        assert_eq!(expand_globstars(&"**/".repeat(9)).len(), 1);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::nearest::nearest;
+use flotilla_messages::subtests::name_without_variant;
 
 use crate::syntax::glob::Glob;
 use crate::syntax::path_pattern::PathPattern;
@@ -136,6 +137,7 @@ pub struct NameFilter {
 #[derive(Clone, Debug)]
 struct NameGlob {
     glob: Glob,
+    suite: String,
     /// The string prepended to each test's name before matching: the suite's name and a slash, or
     /// nothing.
     before: String,
@@ -143,6 +145,16 @@ struct NameGlob {
     start: String,
     /// The index of the selector.
     selector: usize,
+}
+
+impl NameGlob {
+    fn matches(&self, name: &str) -> bool {
+        let matches = |name: &str| {
+            self.glob
+                .matches_chars(self.before.chars().chain(name.chars()))
+        };
+        matches(name) || name_without_variant(&self.suite, name).is_some_and(matches)
+    }
 }
 
 impl NameFilter {
@@ -168,6 +180,7 @@ impl NameFilter {
                         .to_owned();
                     filter.globs.push(NameGlob {
                         glob: glob.clone(),
+                        suite: selector.suite.clone(),
                         before,
                         start,
                         selector: i,
@@ -205,15 +218,10 @@ impl NameFilter {
             .iter()
             .filter(|(dir, _)| name.starts_with(dir.as_str()))
             .map(|(_, i)| i);
-        let matches = |entry: &&NameGlob| {
-            entry
-                .glob
-                .matches_chars(entry.before.chars().chain(name.chars()))
-        };
         let globs = self
             .globs
             .iter()
-            .filter(matches)
+            .filter(|entry| entry.matches(name))
             .map(|entry| &entry.selector);
         let components = self.components.iter();
         let components = components

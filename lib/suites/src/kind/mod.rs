@@ -193,12 +193,15 @@ pub struct RunnerQuery {
     pub script: PythonScript,
     /// The runner's options and test arguments that are equivalent to this run's.
     pub args: Vec<OsString>,
+    /// Test arguments that may be too many for a command line. If there are any, the script's last
+    /// argument is a JSON file with them.
+    pub selections: Vec<String>,
     /// Whether the tree has a build, without which the runner lists nothing.
     pub is_built: bool,
     /// Whether the script's last line is `listed N`, which shows that its listing is complete.
     pub ends_with_count: bool,
-    /// The suites for which the runner lists all tests, because it cannot select just the requested
-    /// ones.
+    /// The suites for which the runner may list too many tests, because it cannot select just the
+    /// requested ones.
     pub widened: Vec<String>,
 }
 

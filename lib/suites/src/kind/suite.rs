@@ -129,6 +129,8 @@ pub struct SuiteInfo {
     pub is_partial: bool,
     /// Whether a program decides on the names, files and [`Modes`] of the tests.
     pub has_records: bool,
+    /// Whether the suite sets a timeout, which takes precedence over the run's.
+    pub has_own_timeout: bool,
     /// Whether any test has a setup command.
     pub has_setup: bool,
     /// Whether the tests are [serial](TestCase::serial).

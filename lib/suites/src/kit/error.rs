@@ -401,6 +401,9 @@ impl ReadError {
 /// tests of PATH: ".
 #[derive(Debug, thiserror::Error)]
 pub enum ListError {
+    /// The selected tests cannot be passed to the command.
+    #[error("cannot write the selection to a temporary file: {0}")]
+    SelectionFile(#[source] io::Error),
     /// The program could not be spawned.
     #[error("{0}")]
     Start(#[source] ListRunnerError),

@@ -116,6 +116,10 @@ pub fn selectors(
     {
         return Some(Vec::new());
     }
+    // Node's runner reads `**` as `*`. In a path, that would silently omit files.
+    if text.starts_with("test/") && text.contains("**/") {
+        return None;
+    }
     matching(text, test_root, suites, is_listed_upstream)
 }
 

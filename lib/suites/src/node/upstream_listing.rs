@@ -47,6 +47,7 @@ pub fn query(run: &RunFacts) -> RunnerQuery {
         runner: RUNNER,
         script: SCRIPT,
         args,
+        selections: Vec::new(),
         ends_with_count: false,
         is_built: is_built(run),
         widened: Vec::new(),

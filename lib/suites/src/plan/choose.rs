@@ -239,6 +239,7 @@ impl<'a> SelectionContext<'a> {
         text.contains('*')
             && !self.path_resolver().is_all(text)
             && self.run.group(text).is_none()
+            && self.selectors_without_expansion(text).is_empty()
             && self.selectors_of_text(text).is_empty()
     }
 
@@ -539,6 +540,28 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the selectors for one TESTS argument. A test is selected if any of them matches.
     pub fn selectors_of_text(&self, text: &str) -> Vec<Selector> {
+        let mut selectors = self.selectors_without_expansion(text);
+        if !text.contains('*') || self.kind_specific_selectors(text).is_some() {
+            return selectors;
+        }
+        let mut of_files = Vec::new();
+        for file in self.path_resolver().expand(text) {
+            of_files.extend(self.selectors_without_expansion(&file));
+        }
+        let is_in_suite = |selector: &Selector| self.known_suites.contains(&selector.suite);
+        if of_files.iter().any(is_in_suite) {
+            selectors.extend(
+                of_files
+                    .into_iter()
+                    .map(|selector| selector.with_text(text)),
+            );
+            selectors.retain(is_in_suite);
+        }
+        selectors
+    }
+
+    /// Like [`Self::selectors_of_text`], but matches globs only against names.
+    fn selectors_without_expansion(&self, text: &str) -> Vec<Selector> {
         let mut selectors = self.selectors_by_name_or_layout(text);
         let in_other_places = self
             .path_resolver()

@@ -2,14 +2,17 @@
 //! absolute path, or a path relative to the current directory. A directory selects everything under
 //! it.
 
-use std::path::{Path, PathBuf};
+use std::io::ErrorKind;
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
+use walkdir::WalkDir;
 
 use super::project::Project;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kind::{PathMatch, TypedPath};
+use crate::syntax::glob::{Glob, has_extension, split_directory};
 
 /// The directories that paths can be relative to, and the kinds that interpret paths.
 pub struct PathResolver<'a> {
@@ -48,6 +51,79 @@ impl PathResolver<'_> {
                 .find_map(|path| self.selector_for(&path, text))?,
         };
         Some(found.with_text(text))
+    }
+
+    /// Returns the absolute paths of the files that a glob matches. Without an extension, the glob is
+    /// matched against paths without theirs.
+    ///
+    /// Returns nothing for a glob that only needs to be matched against names, which is faster.
+    pub fn expand(&self, text: &str) -> Vec<String> {
+        let Some((dir, rest)) = split_directory(text) else {
+            return Vec::new();
+        };
+        let with_extension = has_extension(rest);
+        if !with_extension && (dir.is_empty() || self.is_named_like_its_tests(dir)) {
+            return Vec::new();
+        }
+        let bases = self
+            .here
+            .into_iter()
+            .chain([self.root])
+            .chain(with_extension.then_some(self.test_root));
+        let Some(dir) = bases
+            .map(|base| normalize(&base.join(dir)))
+            .find(|dir| dir.is_dir())
+        else {
+            return Vec::new();
+        };
+
+        let glob = Glob::new(&rest.replace(MAIN_SEPARATOR, "/"));
+        let mut files = Vec::new();
+        let entries = WalkDir::new(&dir).follow_links(true).sort_by_file_name();
+        for entry in entries {
+            let path = match entry {
+                Ok(entry) if entry.file_type().is_file() => entry.into_path(),
+                // Select what cannot be read, so that its suite reports the error.
+                Err(error)
+                    if error
+                        .io_error()
+                        .is_some_and(|error| error.kind() == ErrorKind::PermissionDenied) =>
+                {
+                    files.extend(error.path().and_then(Path::to_str).map(String::from));
+                    continue;
+                }
+                _ => continue,
+            };
+            let mut name = path.strip_prefix(&dir).unwrap_or(&path).to_owned();
+            if !with_extension {
+                name.set_extension("");
+            }
+            if name.to_slashed().is_some_and(|name| glob.matches(&name)) {
+                files.extend(path.to_str().map(String::from));
+            }
+        }
+        files
+    }
+
+    /// Whether the names of a directory's tests start with its path below the test root.
+    fn is_named_like_its_tests(&self, dir: &str) -> bool {
+        let prefix = match self.selector(dir) {
+            Some(Selector {
+                suite,
+                pattern: Pattern::All,
+                ..
+            }) => suite,
+            Some(Selector {
+                suite,
+                pattern: Pattern::Below(below),
+                ..
+            }) => format!("{suite}/{below}"),
+            _ => return false,
+        };
+        dir.ends_with('/')
+            && self
+                .candidates(dir)
+                .any(|path| path == self.test_root.join(&prefix))
     }
 
     /// Returns the selectors for an existing path in each of `suites` that has a `suite.toml`.

@@ -1,7 +1,8 @@
 //! Explains why a test is skipped, is expected to fail, has a flag or lacks a variant. Used only by
 //! `runner why`, never by a run.
 
-use std::path::Path;
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Arg, Expectation, Skip, TestCase};
 use serde::Serialize;
@@ -90,6 +91,29 @@ impl LackedVariants {
 }
 
 impl Tree {
+    /// Returns the full name and the file of each test that is selected by exactly that name.
+    pub fn files_of_named_tests(&self) -> Vec<(String, PathBuf)> {
+        let exact = self
+            .selectors
+            .iter()
+            .filter(|selector| matches!(selector.pattern, Pattern::Exact(_)));
+        let names = HashSet::<&String>::from_iter(exact.map(|selector| &selector.text));
+        let mut files = Vec::new();
+        // Most runs name no test, and should not wait for the listing.
+        if names.is_empty() {
+            return files;
+        }
+        for test in self
+            .tests()
+            .filter(|test| names.contains(&test.full_name()))
+        {
+            if let Source::File(file) = test.source() {
+                files.push((test.full_name(), file));
+            }
+        }
+        files
+    }
+
     /// Returns the full names (`suite/name`) of the selected tests, plus files that were requested
     /// by name but that their suite does not list.
     pub fn selected_names(&self) -> Vec<String> {

@@ -33,6 +33,15 @@ impl Tree {
         Some(reason.into())
     }
 
+    /// Returns the selected suites that ignore the run's timeout.
+    pub fn suites_with_own_timeout(&self) -> impl Iterator<Item = &str> {
+        let suites = self
+            .suites
+            .iter()
+            .filter(|suite| suite.info.has_own_timeout);
+        suites.map(|suite| suite.name.as_str())
+    }
+
     fn why_variants_are_unused(&self) -> Option<String> {
         let selected = names(&self.variants[..self.selected_variant_count]);
         // If `default` is not selected, each suite has its own warning.

@@ -227,9 +227,10 @@ impl UpstreamQuerier<'_> {
 
     /// Runs the upstream runner once.
     fn list(&self, query: &RunnerQuery) -> Result<Vec<UpstreamTest>, ListError> {
-        let output = query
-            .script
-            .run(query.args.clone(), &self.run.options.listings)?;
+        let mut args = query.args.clone();
+        let file = selection_file(&query.selections).map_err(ListError::SelectionFile)?;
+        args.extend(file.as_deref().map(Into::into));
+        let output = query.script.run(args, &self.run.options.listings)?;
         let tests = output.values().collect::<Result<Vec<_>, _>>()?;
         if query.ends_with_count && !output.ends_with_count(tests.len()) {
             return Err(ListError::Incomplete);
@@ -299,4 +300,14 @@ impl UpstreamQuerier<'_> {
         }
         upstream_suites
     }
+}
+
+/// Writes a query's [selections](RunnerQuery::selections), if it has any.
+fn selection_file(selections: &[String]) -> std::io::Result<Option<tempfile::TempPath>> {
+    if selections.is_empty() {
+        return Ok(None);
+    }
+    let file = tempfile::NamedTempFile::new()?;
+    flotilla_os::files::write_checked(file.as_file(), &serde_json::to_vec(selections)?)?;
+    Ok(Some(file.into_temp_path()))
 }

@@ -1,7 +1,9 @@
-//! Shell patterns with the rules of Python's `fnmatch`.
+//! Shell patterns with the rules of Python's `fnmatch`, and two more for directories.
 
 /// A glob pattern. `*` matches any string (including `/`), `?` any single character, and `[abc]`,
 /// `[a-z]` and `[!a]` one character of a set. A `[` without a closing bracket is literal.
+///
+/// A component `**/` matches zero or more directories, and a final `/` everything below.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Glob {
     text: String,
@@ -11,6 +13,7 @@ pub struct Glob {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum GlobPart {
     AnySequence,
+    AnyDirectories,
     AnyChar,
     Char(char),
     Set {
@@ -22,7 +25,7 @@ enum GlobPart {
 impl GlobPart {
     fn matches(&self, c: char) -> bool {
         match self {
-            Self::AnySequence => false,
+            Self::AnySequence | Self::AnyDirectories => false,
             Self::AnyChar => true,
             Self::Char(literal) => *literal == c,
             Self::Set { negated, ranges } => {
@@ -39,8 +42,13 @@ impl Glob {
         let mut parts = Vec::with_capacity(chars.len());
         let mut at = 0;
         while let Some(&c) = chars.get(at) {
+            let starts_component = at == 0 || chars[at - 1] == '/';
             at += 1;
             let part = match c {
+                '*' if starts_component && chars[at..].starts_with(&['*', '/']) => {
+                    at += 2;
+                    GlobPart::AnyDirectories
+                }
                 '*' if parts.last() == Some(&GlobPart::AnySequence) => continue,
                 '*' => GlobPart::AnySequence,
                 '?' => GlobPart::AnyChar,
@@ -55,6 +63,9 @@ impl Glob {
             };
             parts.push(part);
         }
+        if pattern.ends_with('/') {
+            parts.push(GlobPart::AnySequence);
+        }
         Self {
             text: pattern.to_owned(),
             parts,
@@ -68,14 +79,14 @@ impl Glob {
 
     /// Returns whether the whole character sequence matches.
     pub fn matches_chars(&self, mut rest: impl Iterator<Item = char> + Clone) -> bool {
-        // On a mismatch, backtrack only to the last `*` and let it consume one more character.
-        // Earlier ones never need to change.
+        // On a mismatch, backtrack only to the last `*` and let it consume one more character, or
+        // directory. Earlier ones never need to change.
         let mut part = 0;
         let mut retry = None;
         loop {
             let here = rest.clone();
             match (self.parts.get(part), rest.next()) {
-                (Some(GlobPart::AnySequence), _) => {
+                (Some(GlobPart::AnySequence | GlobPart::AnyDirectories), _) => {
                     part += 1;
                     rest = here;
                     retry = Some((part, rest.clone()));
@@ -91,7 +102,8 @@ impl Glob {
             let Some((from, start)) = &mut retry else {
                 return false;
             };
-            if start.next().is_none() {
+            let is_by_directory = self.parts[*from - 1] == GlobPart::AnyDirectories;
+            if !start.any(|c| c == '/' || !is_by_directory) {
                 return false;
             }
             part = *from;
@@ -99,16 +111,23 @@ impl Glob {
         }
     }
 
-    /// Returns the patterns for what may follow `prefix` in a match. For `*b*` and the prefix `a/`,
-    /// that is `*b*`.
-    pub fn remainders(&self, prefix: &str) -> Vec<&str> {
+    /// Returns a pattern for `fnmatch` that matches at least as much.
+    pub fn to_fnmatch(&self) -> String {
+        let below = if self.text.ends_with('/') { "*" } else { "" };
+        self.text.replace("**/", "*") + below
+    }
+
+    /// Returns patterns for `fnmatch` that cover what may follow `prefix` in a match. For `*b*` and the
+    /// prefix `a/`, that is `*b*`.
+    pub fn remainders(&self, prefix: &str) -> Vec<String> {
+        let text = self.to_fnmatch();
         let mut remainders = Vec::new();
-        for (index, last) in self.text.char_indices() {
+        for (index, last) in text.char_indices() {
             let end = index + last.len_utf8();
-            if Self::new(&self.text[..end]).matches(prefix) {
+            if Self::new(&text[..end]).matches(prefix) {
                 // A `*` can match on both sides of the prefix's end.
                 let start = if last == '*' { index } else { end };
-                remainders.push(&self.text[start..]);
+                remainders.push(text[start..].to_owned());
             }
         }
         remainders
@@ -124,6 +143,28 @@ impl Glob {
             })
             .collect()
     }
+}
+
+/// Spells the final `/` of a glob as `/*`, which is not lost when the glob is resolved as a path.
+pub fn without_final_slash(text: &str) -> String {
+    let below = if text.contains('*') && text.ends_with('/') {
+        "*"
+    } else {
+        ""
+    };
+    format!("{text}{below}")
+}
+
+/// Splits a glob before the first component with a `*`. Returns `None` if `text` is not a glob.
+pub fn split_directory(text: &str) -> Option<(&str, &str)> {
+    let slash = text[..text.find('*')?].rfind(std::path::is_separator);
+    Some(text.split_at(slash.map_or(0, |slash| slash + 1)))
+}
+
+/// Whether a glob ends in a file extension, as `*.js` does.
+pub fn has_extension(text: &str) -> bool {
+    text.rsplit_once('.')
+        .is_some_and(|(_, end)| !end.ends_with('*') && !end.contains(std::path::is_separator))
 }
 
 /// Parses the set after a `[`. Returns it with its length in characters, including the `]`.
@@ -215,15 +256,27 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn the_remainders_match_what_follows_the_prefix(
+        fn the_remainders_cover_what_follows_the_prefix(
             pattern in r"([ab/*?]|\[ab\]){0,5}",
             prefix in "[ab]{1,2}/",
             rest in "[ab/]{0,3}",
         ) {
             let glob = Glob::new(&pattern);
-            let mut remainders = glob.remainders(&prefix).into_iter().map(Glob::new);
-            let is_match = remainders.any(|remainder| remainder.matches(&rest));
-            assert_eq!(is_match, glob.matches(&(prefix + &rest)));
+            let mut remainders = glob.remainders(&prefix).into_iter();
+            let is_match = remainders.any(|remainder| Glob::new(&remainder).matches(&rest));
+            assert!(is_match || !glob.matches(&(prefix + &rest)));
+        }
+
+        #[test]
+        fn a_globstar_matches_zero_or_more_directories(
+            pattern in r"(#|[ab]?\*?[ab]/|\*/){0,4}[ab]?\*?",
+            text in "([ab]{1,2}/){0,4}[ab]{1,2}",
+        ) {
+            let below = if pattern.ends_with(['/', '#']) { ".*" } else { "" };
+            let model = pattern.replace('*', ".*").replace('#', "(.*/)?");
+            let model = regex::Regex::new(&format!("^{model}{below}$")).unwrap();
+            let glob = Glob::new(&pattern.replace('#', "**/"));
+            assert_eq!(glob.matches(&text), model.is_match(&text));
         }
     }
 }

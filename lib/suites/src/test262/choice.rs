@@ -11,7 +11,7 @@ use super::frontmatter::Frontmatter;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::files::{names_in, read_text};
 use crate::kit::error::OpenError;
-use crate::syntax::glob::Glob;
+use crate::syntax::glob::{Glob, split_directory, without_final_slash};
 
 /// The file that lists all features, relative to the checkout.
 const FEATURES_FILE: &str = "features.txt";
@@ -21,11 +21,12 @@ const FEATURES_FILE: &str = "features.txt";
 ///
 /// `here` is the current directory, if paths may be relative to it.
 pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
-    let path = Path::new(text)
+    let spelled = without_final_slash(text);
+    let path = Path::new(&spelled)
         .strip_prefix(root)
         .ok()
         .and_then(Path::to_str)
-        .unwrap_or(text);
+        .unwrap_or(&spelled);
     let path = path.strip_prefix("./").unwrap_or(path);
     let is_plain = !path.starts_with(['.', '/']);
     let is_in_tree =
@@ -78,7 +79,9 @@ fn resolve_from(here: &Path, root: &Path, path: &str) -> Option<String> {
         return Some("test".into());
     }
     let inside = &*resolved.strip_prefix(tests).ok()?.to_slashed()?;
-    (resolved.exists() || !here.starts_with(root)).then(|| format!("test/{inside}"))
+    let is_file_glob = path.ends_with(".js")
+        && split_directory(path).is_some_and(|(dir, _)| here.join(dir).is_dir());
+    (resolved.exists() || is_file_glob || !here.starts_with(root)).then(|| format!("test/{inside}"))
 }
 
 /// Returns whether a TESTS argument is a test262 name or path, whether or not such a test exists.

@@ -5,12 +5,14 @@ usage, in the root of a tree of V8 9.8 or later: python3 upstream_listing.py LEF
 The tree's own classes do all the work. Only the processor that would start the tests, and the progress, are replaced.
 
 --fast also patches V8's loading to avoid repeated work. `runner verify` omits it, and so checks those patches.
-It lists one of COUNT parts of the tests, numbered from 0. The last line has the number of lines of JSON.
+It lists one of COUNT parts of the tests, numbered from 0, and its last argument is a JSON file with the selections.
+The last line has the number of lines of JSON.
 """
 
 import collections
 import contextlib
 import copy
+import fnmatch
 import functools
 import gc
 import importlib.util
@@ -18,6 +20,7 @@ import inspect
 import json
 import os
 import pathlib
+import re
 import sys
 import types
 import zlib
@@ -27,7 +30,7 @@ sys.path[0] = os.path.join(ROOT, 'tools')
 LEFT_OUT = sys.argv[1].split(',')
 IS_FAST = sys.argv[2:3] == ['--fast']
 PART, PART_COUNT = map(int, sys.argv[3].split('/')) if IS_FAST else (0, 1)
-ARGUMENTS = sys.argv[4:] if IS_FAST else sys.argv[2:]
+ARGUMENTS = sys.argv[4:-1] + json.loads(pathlib.Path(sys.argv[-1]).read_bytes()) if IS_FAST else sys.argv[2:]
 INHERITED = dict(os.environ)
 ANSWERS = sys.stdout
 sys.stdout = sys.stderr
@@ -214,6 +217,67 @@ def skip_unselected(suite, selection):
   loader._should_filter_by_name = lambda file: is_excluded(file) or is_unselected(to_name(file))
 
 
+class NarrowWalk(object):
+  """Like `os.walk`, but omits what no selection can match, provided that tests are named after their paths from the top."""
+
+  # An invented file, which shows whether a loader names its tests in that way.
+  PROBE = os.path.join('flotilla', 'probe.js')
+
+  def __init__(self, patterns):
+    self.walk = os.walk
+    self.walk_count = 0
+    # fnmatch ignores case on Windows.
+    patterns = [os.path.normcase(pattern) for pattern in patterns]
+    self.globs = [pattern + '*' for pattern in patterns if '*' in pattern]
+    self.prefixes = tuple(re.split(r'[*?[]', glob)[0] for glob in self.globs)
+    # Extensions such as `.any.js` have several dots, so compare only up to the first.
+    self.stems = {pattern.split('.')[0] for pattern in patterns}
+    self.parents = {pattern[:end] for pattern in patterns for end, char in enumerate(pattern) if char == os.sep}
+
+  def has_file(self, path):
+    return path.split('.')[0] in self.stems or any(fnmatch.fnmatchcase(path, glob) for glob in self.globs)
+
+  def has_directory(self, path):
+    return path in self.parents or path.startswith(self.prefixes)
+
+  def __call__(self, top, **options):
+    self.walk_count += 1
+    yield str(top), [], [self.PROBE]
+    for parent, directories, files in self.walk(top, **options):
+      prefix = os.path.join(parent[len(str(top)):], '').lstrip(os.sep)
+      yield parent, directories, [name for name in files if self.has_file(os.path.normcase(prefix + name))]
+      directories[:] = [name for name in directories if self.has_directory(os.path.normcase(prefix + name))]
+
+
+def narrow_walks(selection):
+  """Makes the loaders of the two large suites list only files that may be selected. V8's filter still decides."""
+  generic_loader = sys.modules['testrunner.local.testsuite'].GenericTestLoader
+  list_all = generic_loader._list_test_filenames
+
+  def list_selected(loader):
+    prefix = loader.suite.name + '/'
+    walk = os.walk = NarrowWalk(text[len(prefix):] for text in selection if text.startswith(prefix))
+    try:
+      files = list(list_all(loader))
+    finally:
+      os.walk = walk.walk
+    names = [str(loader._filename_to_testname(file)) + '.js' for file in files if str(file) == walk.PROBE]
+    if names != [walk.PROBE] * walk.walk_count:
+      return list_all(loader)
+    return [file for file in files if str(file) != walk.PROBE]
+
+  def list_files(loader):
+    with contextlib.suppress(OSError, *CHANGED_INTERFACE):
+      overrides = vars(type(loader)).keys() & {'_list_test_filenames', '_to_relpath', '_filename_to_testname', 'list_tests'}
+      is_familiar = not overrides and loader._create_test.__qualname__ == 'TestLoader._create_test'
+      if is_familiar and loader.suite.name in ('mjsunit', 'test262') and loader.suite.name + '/*' not in selection:
+        return list_selected(loader)
+    return list_all(loader)
+
+  if len(inspect.signature(list_all).parameters) == 1:
+    generic_loader._list_test_filenames = list_files
+
+
 def speed_up_loading(selection):
   """Makes suites load only the selected tests, and only once. V8 loads all of them three times."""
   testsuite = sys.modules['testrunner.local.testsuite']
@@ -249,6 +313,7 @@ class Runner(standard_runner.StandardTestRunner):
     if IS_FAST:
       with contextlib.suppress(*CHANGED_INTERFACE):
         speed_up_loading(selection)
+        narrow_walks(selection)
     return [name for name in super()._args_to_suite_names(selection, *args) if name not in LEFT_OUT]
 
   def _create_progress_indicators(self, *_):

@@ -29,12 +29,11 @@ const CORE_MODULES: [&str; 7] = [
     "objects/testcase",
     "testproc/variant",
 ];
-/// The maximum number of selectors that [`listing_queries`] passes individually. With more, it lists
-/// their whole suites, since the length of a command line is limited.
-const MAX_NAMED: usize = 100;
+/// With more selections than this in a large suite, loading them takes longer than starting Python.
+const MAX_UNDIVIDED: usize = 500;
 /// The suites that are large enough to be queried in parts.
 const LARGE_SUITES: [&str; 2] = ["mjsunit", "test262"];
-/// The maximum number of parts. Each part walks the whole suite, so more would gain little.
+/// The maximum number of parts. Each part walks all selected directories, so more would gain little.
 const MAX_PARTS: usize = 16;
 
 /// Returns the query for `runner verify`, which lists the tests of these selectors with V8's
@@ -67,16 +66,21 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
         .iter()
         .filter(|selector| selector.is_typed() || !has_only_groups)
     {
-        let text = selection(selector).unwrap_or_else(|| {
+        let selections = selections(selector);
+        if !matches!(
+            selector.pattern,
+            Pattern::All | Pattern::Exact(_) | Pattern::Below(_)
+        ) && selections != [selector.text.as_str()]
+        {
             widened.push(selector.suite.clone());
-            format!("{}/*", selector.suite)
-        });
-        args.push(text.into());
+        }
+        args.extend(selections.into_iter().map(OsString::from));
     }
     RunnerQuery {
         runner: RUNNER,
         script: SCRIPT,
         args,
+        selections: Vec::new(),
         ends_with_count: true,
         is_built: tree.build.config.is_some(),
         widened,
@@ -89,19 +93,18 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
 pub fn listing_queries(tree: &V8Tree, selectors: &[&Selector], jobs: usize) -> Vec<RunnerQuery> {
     let mut by_suite: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for selector in selectors {
-        let selections = by_suite.entry(&selector.suite).or_default();
-        if selectors.len() > MAX_NAMED {
-            selections.insert(format!("{}/*", selector.suite));
-        } else {
-            selections.extend(covering_selections(selector));
-        }
+        by_suite
+            .entry(&selector.suite)
+            .or_default()
+            .extend(selections(selector));
     }
     let mut small = Vec::new();
     let mut large = Vec::new();
     for (suite, selections) in by_suite {
         // The whole suite, or one of its top-level directories.
         let is_broad = |text: &String| text.ends_with("/*") && text.matches('/').count() <= 2;
-        if jobs > 1 && LARGE_SUITES.contains(&suite) && selections.iter().any(is_broad) {
+        let are_many = selections.len() > MAX_UNDIVIDED || selections.iter().any(is_broad);
+        if jobs > 1 && LARGE_SUITES.contains(&suite) && are_many {
             large.extend(selections);
         } else {
             small.extend(selections);
@@ -120,8 +123,8 @@ pub fn listing_queries(tree: &V8Tree, selectors: &[&Selector], jobs: usize) -> V
                 format!("{part}/{part_count}").into(),
             ];
             args.extend(options(&tree.run));
-            args.extend(selections.iter().map(OsString::from));
             queries.push(RunnerQuery {
+                selections: selections.clone(),
                 args,
                 ..query(tree, &[])
             });
@@ -249,26 +252,8 @@ fn options(run: &RunFacts) -> Vec<OsString> {
     args
 }
 
-/// Returns the argument that makes V8's runner select the same tests as a selector, or `None` if
-/// there is no equivalent.
-fn selection(selector: &Selector) -> Option<String> {
-    let suite = &selector.suite;
-    match &selector.pattern {
-        Pattern::All => Some(format!("{suite}/*")),
-        Pattern::Exact(name) => Some(format!("{suite}/{name}")),
-        Pattern::Below(dir) => Some(format!("{suite}/{dir}/*")),
-        Pattern::Glob(_) if selector.text.starts_with(&format!("{suite}/")) => {
-            Some(selector.text.clone())
-        }
-        Pattern::Glob(_)
-        | Pattern::FullNameGlob(_)
-        | Pattern::Components(_)
-        | Pattern::Source(_) => None,
-    }
-}
-
 /// Returns arguments that make V8's runner select at least the tests of a selector.
-fn covering_selections(selector: &Selector) -> Vec<String> {
+fn selections(selector: &Selector) -> Vec<String> {
     let prefix = format!("{}/", selector.suite);
     match &selector.pattern {
         // V8 treats an argument as a pattern only if it contains `*`.
@@ -277,6 +262,9 @@ fn covering_selections(selector: &Selector) -> Vec<String> {
             .iter()
             .map(|rest| format!("{prefix}{rest}*"))
             .collect(),
-        _ => vec![selection(selector).unwrap_or(prefix + "*")],
+        Pattern::Glob(glob) => vec![prefix + &glob.to_fnmatch()],
+        Pattern::Exact(name) => vec![prefix + name],
+        Pattern::Below(dir) => vec![format!("{prefix}{dir}/*")],
+        Pattern::All | Pattern::Components(_) | Pattern::Source(_) => vec![prefix + "*"],
     }
 }

@@ -22,7 +22,7 @@ use crate::kind::{Candidate, Loader, OpenContext, Opened, RunFacts, TypedPath};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::plain;
-use crate::syntax::glob::Glob;
+use crate::syntax::glob::{Glob, without_final_slash};
 use crate::test262::{CheckResult, ShellProbe, host_of};
 
 mod case;
@@ -145,13 +145,13 @@ impl WptLoader {
 
     /// Returns the patterns for a path below the checkout. A file selects all of its variants.
     fn patterns(&self, path: &str) -> Vec<Pattern> {
-        let path = path.trim_end_matches('/');
         if matches!(path, "" | "*" | "**") {
             return vec![Pattern::All];
         }
         if path.contains('*') {
             return vec![Pattern::Glob(Glob::new(&path.replace(".js", "*")))];
         }
+        let path = path.trim_end_matches('/');
         if self.checkout.join(path).is_dir() {
             return vec![Pattern::Below(path.into())];
         }
@@ -178,7 +178,7 @@ impl Loader for WptLoader {
             pattern,
             origin: Origin::Named,
         };
-        let patterns = self.patterns(&self.inside(text)?);
+        let patterns = self.patterns(&self.inside(&without_final_slash(text))?);
         Some(patterns.into_iter().map(selector).collect())
     }
 

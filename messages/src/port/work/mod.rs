@@ -181,7 +181,8 @@ impl JudgedRun {
     /// Whether the result is the expected one.
     pub fn meets(&self, case: &TestCase) -> bool {
         let diagnosis = self.output.diagnosis.as_ref();
-        let is_other_failure = diagnosis.is_some_and(|found| found.lacks_known_message);
+        let is_other_failure = diagnosis.is_some_and(|found| found.lacks_known_message)
+            || self.judgement.is_too_long();
         let outcome = self.judgement.outcome;
         // With `FAIL TIMEOUT`, any pass is a fix: the line would accept the next regression.
         let is_slow_pass = outcome == Outcome::Pass

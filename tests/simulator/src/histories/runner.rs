@@ -20,7 +20,7 @@ use flotilla_proxy::daemon_client::{KnownPeers, PeerChange};
 use flotilla_proxy::launch::WorkerStart;
 use flotilla_proxy::peers;
 use flotilla_proxy::proxy::{self, PeerLimits, PeerNames, Reach, Target};
-use flotilla_scheduler::aggregator::{self, AggregatorMsg, VerdictPolicy};
+use flotilla_scheduler::aggregator::{self, AggregatorMsg, FlakyPolicy, VerdictPolicy};
 use flotilla_scheduler::{self as scheduler, FailureLimit, Reruns, SchedulerOptions};
 
 use super::audit::Audit;
@@ -145,7 +145,11 @@ impl Runner {
         let slots = plan.local_jobs;
         let local_jobs = NonZeroUsize::new(plan.local_jobs.into());
         let policy = VerdictPolicy {
-            flaky_fails: plan.flaky_fails,
+            flaky: if plan.flaky_fails {
+                FlakyPolicy::Fail
+            } else {
+                FlakyPolicy::Pass
+            },
             ..VerdictPolicy::default()
         };
         let mut peers = peers::PeersCore::new(slots == 0, INFRA_WAIT);
@@ -555,7 +559,7 @@ impl Proxy {
                 }
                 Effect::Waits { ahead } => tell(room, peers::Input::Waits { peer, ahead }),
                 Effect::Notice(text) | Effect::Caveat(text) => {
-                    tell(room, peers::Input::Notice { peer, text })
+                    tell(room, peers::Input::Notice { peer, text });
                 }
                 Effect::Draining => tell(room, peers::Input::Draining(peer)),
                 Effect::Worked => tell(room, peers::Input::Worked(peer)),

@@ -174,15 +174,7 @@ impl Rerun for Attempt<'_> {
             case,
             expected,
             self.limits(&process, case),
-            &mut |limits, long| {
-                worker.run(
-                    &setup.launcher,
-                    process.as_launch(),
-                    limits,
-                    long,
-                    self.switch,
-                )
-            },
+            &mut |limits| worker.run(&setup.launcher, process.as_launch(), limits, self.switch),
         );
         let evidence = RunEvidence {
             expected,

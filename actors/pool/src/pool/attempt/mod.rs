@@ -248,7 +248,7 @@ impl<'a> Attempt<'a> {
         };
         let ended = self
             .worker
-            .run_plain(&setup.launcher, launch, limits, self.switch);
+            .run(&setup.launcher, launch, limits, self.switch);
         // The test shares this lease, so it would be blamed for the command's leftover processes.
         self.end_orphans();
         if let Some(reason) = setup.unsent_reason(self.lease) {
@@ -310,6 +310,7 @@ impl<'a> Attempt<'a> {
             compiled: None,
             client: setup.client.as_ref(),
             cap: setup.exec.output_cap,
+            updates_expected: setup.exec.writes_expected,
         }
     }
 

@@ -7,19 +7,14 @@ use std::time::Duration;
 use flotilla_judge::{Judging, RegexCache};
 use flotilla_messages::{Judgement, Outcome, Output, TestCase};
 use flotilla_os::process::preparation::PrepareStep;
-use flotilla_os::process::{Ended, FORK_SERVER, Launch, Limits, LongOutputSink, ProcessError};
+use flotilla_os::process::{Ended, FORK_SERVER, Launch, Limits, ProcessError};
 
 use super::Attempt;
-use crate::pool::client_paths::Rewriter;
 use crate::pool::launch::{LaunchSite, TestLaunch};
 use crate::pool::persistent::{FORKS_PER_SERVER, SlotProcess, can_fork};
 use crate::pool::scratch_dir::ScratchError;
 use crate::pool::setup::Setup;
 use crate::pool::stacks::StackCollector;
-
-/// The minimum output cap, in bytes, for a judge that needs the whole output. Applies until the
-/// verdict is known.
-const WHOLE_OUTPUT_CAP: usize = 16 << 20;
 
 /// An output with its judgement; `None` if the test was stopped.
 type Ran = Option<(Output, Judgement)>;
@@ -40,10 +35,7 @@ impl<'a> Attempt<'a> {
     }
 
     pub(super) fn limits(&self, process: &TestLaunch<'_>, case: &TestCase) -> Limits {
-        let mut cap = self.setup().exec.output_cap;
-        if case.judge.needs_whole_output() {
-            cap = cap.max(WHOLE_OUTPUT_CAP);
-        }
+        let cap = self.setup().exec.capture_cap;
         process.limits(case.timeout, case.term_grace, cap)
     }
 
@@ -81,13 +73,12 @@ impl<'a> Attempt<'a> {
             let args = &launch.argv[setup.builtin.len()..];
             let slot = self.scratch_dir.slot();
             let in_forks = |server: &mut SlotProcess| {
-                let once = &mut |limits, long: [LongOutputSink<'_>; 2]| {
+                let once = &mut |limits| {
                     self.worker
                         .run_forked(
                             &mut server.process,
                             args,
                             limits,
-                            long,
                             self.switch,
                             launch.inspector,
                         )
@@ -113,17 +104,10 @@ impl<'a> Attempt<'a> {
                 return Ok(None);
             }
         }
-        until_judged(
-            setup,
-            regexes,
-            case,
-            expected,
-            limits,
-            &mut |limits, long| {
-                self.worker
-                    .run(&setup.launcher, launch, limits, long, self.switch)
-            },
-        )
+        until_judged(setup, regexes, case, expected, limits, &mut |limits| {
+            self.worker
+                .run(&setup.launcher, launch, limits, self.switch)
+        })
     }
 }
 
@@ -147,7 +131,7 @@ pub(super) fn until_judged<E>(
     case: &TestCase,
     expected: Option<&[u8]>,
     limits: Limits,
-    once: &mut impl FnMut(Limits, [LongOutputSink<'_>; 2]) -> Result<Ended, E>,
+    once: &mut impl FnMut(Limits) -> Result<Ended, E>,
 ) -> Result<Ran, E> {
     let mut judging = Judging::of_case(case, expected);
     let mut spent = Duration::ZERO;
@@ -157,21 +141,14 @@ pub(super) fn until_judged<E>(
             timeout: limits.timeout.saturating_sub(spent),
             ..limits
         };
-        // Output that exceeds the cap is truncated, so stream it to the judge as it arrives.
-        let [mut out, mut err] = [(); 2].map(|()| Rewriter::new(setup.client.as_ref()));
-        let mut read_out = |bytes: &[u8]| out.read(bytes, |bytes| judging.stdout.read(bytes));
-        let mut read_err = |bytes: &[u8]| err.read(bytes, |bytes| judging.stderr.read(bytes));
-        let long: [LongOutputSink<'_>; 2] = [&mut read_out, &mut read_err];
         let Ended {
             mut output,
             stopped,
             suspended,
-        } = once(limits, long)?;
+        } = once(limits)?;
         if stopped {
             return Ok(None);
         }
-        out.finish(|bytes| judging.stdout.read(bytes));
-        err.finish(|bytes| judging.stderr.read(bytes));
         if let Some(client) = &setup.client {
             client.rewrite(&mut output);
         }

@@ -12,7 +12,7 @@ use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::warm::{WarmError, describe_end, exit_problem};
 use flotilla_messages::{Captured, Judgement, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
-use flotilla_os::process::{Ended, Launch, Limits, LongOutputSink, PersistentProcess};
+use flotilla_os::process::{Ended, Launch, Limits, PersistentProcess};
 
 use super::Attempt;
 use super::process::until_judged;
@@ -259,10 +259,10 @@ impl Attempt<'_> {
         }
         let mut earlier = Vec::new();
         let run = |engine: &mut SlotProcess| {
-            let mut once = |limits, long: [LongOutputSink<'_>; 2]| {
+            let mut once = |limits| {
                 let output =
                     self.worker
-                        .run_warm(&mut engine.process, &file, limits, long, self.switch)?;
+                        .run_warm(&mut engine.process, &file, limits, self.switch)?;
                 if engine.report.is_empty()
                     && flotilla_judge::has_sanitizer_report(&output.stderr.text())
                 {
@@ -347,9 +347,7 @@ impl Attempt<'_> {
                 Some(engine) => engine,
                 None => engine.insert(PersistentProcess::start(launcher, launch, self.switch)?),
             };
-            let long: [LongOutputSink<'_>; 2] = [&mut |_| {}, &mut |_| {}];
-            self.worker
-                .run_warm(engine, &file, LIMITS, long, self.switch)?;
+            self.worker.run_warm(engine, &file, LIMITS, self.switch)?;
         }
         Ok(engine)
     }

@@ -118,14 +118,11 @@ fn a_known_failure_tolerates_the_exit_code_and_nothing_else() {
 }
 
 #[test]
-fn a_long_output_is_read_while_it_goes_by() {
+fn all_of_a_long_output_is_read() {
     let judge = judge(&[]);
     let mut judging = Judging::new(&judge, None);
     let tap = format!("1..100000\n{}not ok last\n", "ok same\n".repeat(99_999));
-    for piece in tap.as_bytes().chunks(4093) {
-        judging.stdout.read(piece);
-    }
-    let output = Output::for_tests("", Exit::Code(1));
+    let output = Output::for_tests(&tap, Exit::Code(1));
     let judgement = judging.judge(&output, &RegexCache::default()).unwrap();
     assert_eq!(judgement.explanation().unwrap(), "\"last\" is FAIL");
     assert_eq!(judging.subtests.unwrap().without_harness().count(), 100_000);

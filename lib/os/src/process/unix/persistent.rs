@@ -22,7 +22,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::worker::{Worker, drain, exit_from_status, read_ready, wait};
 use crate::process::output::{OutputSource, Stream};
-use crate::process::{Launch, Launcher, Limits, LongOutputSink, StopStage, StopSwitch};
+use crate::process::{Launch, Launcher, Limits, StopStage, StopSwitch};
 
 /// The timeout for reads and writes on the process's socket.
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(10);
@@ -122,7 +122,7 @@ impl Drop for PersistentProcess {
 }
 
 impl Worker {
-    /// Runs a file in a warm engine. `long` receives the output streams that exceed the cap.
+    /// Runs a file in a warm engine.
     ///
     /// # Errors
     /// [`WarmError`]
@@ -131,11 +131,10 @@ impl Worker {
         engine: &mut PersistentProcess,
         file: &Path,
         limits: Limits,
-        long: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
         engine.test_count += 1;
-        let output = self.request_and_wait(engine, file, limits, long, switch);
+        let output = self.request_and_wait(engine, file, limits, switch);
         switch.clock.forget();
         output
     }
@@ -149,12 +148,7 @@ impl Worker {
         switch: &StopSwitch,
     ) -> Option<Output> {
         let [out, err] = engine.sources();
-        let mut long_out = |_: &[u8]| {};
-        let mut long_err = |_: &[u8]| {};
-        let streams = [
-            Stream::new(out, limits.cap, &mut long_out),
-            Stream::new(err, limits.cap, &mut long_err),
-        ];
+        let streams = [Stream::new(out, limits.cap), Stream::new(err, limits.cap)];
         self.close_input_and_wait(&mut engine, streams, limits, switch)
     }
 
@@ -198,14 +192,10 @@ impl Worker {
         engine: &mut PersistentProcess,
         file: &Path,
         limits: Limits,
-        [long_out, long_err]: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
         let [out, err] = engine.sources();
-        let mut streams = [
-            Stream::new(out, limits.cap, long_out),
-            Stream::new(err, limits.cap, long_err),
-        ];
+        let mut streams = [Stream::new(out, limits.cap), Stream::new(err, limits.cap)];
         let end = engine.socket.as_fd();
         // Reject output printed between two tests, which could be mistaken for the next test's
         // proof of success.

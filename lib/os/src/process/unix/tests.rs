@@ -53,7 +53,6 @@ fn run_words(
             dir: None,
         },
         limits,
-        [&mut |_| {}, &mut |_| {}],
         switch,
     )
 }

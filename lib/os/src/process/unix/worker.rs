@@ -20,7 +20,7 @@ use super::forks::ForkEnd;
 use super::pause::{self, ProcessClock, SuspensionWatch};
 use super::persistent::PersistentProcess;
 use super::spawn::{Spawner, Starter, reap};
-use crate::process::output::{LongOutputSink, OutputSource, PipeRead, Stream};
+use crate::process::output::{OutputSource, PipeRead, Stream};
 use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     Ended, Hang, HangInspector, Launch, Launcher, Limits, Orphans, ProcessError, StopStage,
@@ -39,6 +39,8 @@ pub struct Worker {
     watch: Option<Box<dyn EndWatch>>,
     /// Whether process output is published live.
     pub(crate) is_viewed: bool,
+    /// Whether a process is killed as soon as its output exceeds the cap.
+    pub stops_at_cap: bool,
     null: File,
     pub(super) buffer: Box<[u8]>,
     /// Processes that were killed but did not exit within `KILL_TIMEOUT`.
@@ -58,14 +60,14 @@ impl Worker {
         Ok(Self {
             watch: Some(watch),
             is_viewed: true,
+            stops_at_cap: false,
             null: File::open("/dev/null")?,
             buffer: vec![0; BUFFER_SIZE].into_boxed_slice(),
             lingering: Vec::new(),
         })
     }
 
-    /// Runs one command to completion. `long` receives standard output and standard error if they
-    /// exceed the cap.
+    /// Runs one command to completion.
     ///
     /// # Errors
     /// [`ProcessError`] if the command cannot be started or monitored.
@@ -74,7 +76,6 @@ impl Worker {
         launcher: &Launcher,
         launch: Launch<'_>,
         limits: Limits,
-        long: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Ended, ProcessError> {
         self.lingering
@@ -101,7 +102,6 @@ impl Worker {
             &mut starter,
             &mut *watch,
             limits,
-            long,
             switch,
             Observers {
                 orphans: launch.orphans,
@@ -144,7 +144,6 @@ impl Worker {
         server: &mut PersistentProcess,
         args: &[OsString],
         limits: Limits,
-        long: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
         inspector: Option<&dyn HangInspector>,
     ) -> Option<Ended> {
@@ -154,7 +153,6 @@ impl Worker {
             &mut starter,
             &mut ForkEnd(server),
             limits,
-            long,
             switch,
             Observers {
                 orphans: None,
@@ -173,7 +171,6 @@ impl Worker {
         starter: &mut Starter<'_, '_>,
         watch: &mut dyn EndWatch,
         limits: Limits,
-        [long_out, long_err]: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
         Observers { orphans, inspector }: Observers<'_>,
     ) -> Result<Supervised, SuperviseError> {
@@ -198,8 +195,8 @@ impl Worker {
         let mut suspension = SuspensionWatch::new(begun);
         let live = self.is_viewed.then_some(&switch.output);
         let mut streams = [
-            Stream::new(out, limits.cap, long_out).live(live, PrintedTo::Stdout),
-            Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
+            Stream::new(out, limits.cap).live(live, PrintedTo::Stdout),
+            Stream::new(err, limits.cap).live(live, PrintedTo::Stderr),
         ];
         let has_files = streams.iter().any(Stream::is_file);
         let file_poll_interval = has_files.then_some(FILE_POLL_INTERVAL);
@@ -282,6 +279,9 @@ impl Worker {
                 }
             }
             read_ready(&mut streams, ready.streams, &mut self.buffer);
+            if self.stops_at_cap && !stopped && streams.iter().any(Stream::is_cut) {
+                switch.stop(StopStage::Kill);
+            }
         }
 
         let duration = clock

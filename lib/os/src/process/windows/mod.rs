@@ -17,8 +17,7 @@ use flotilla_messages::Output;
 pub use self::job::starting_detached;
 pub use self::worker::Worker;
 use super::{
-    Ended, Hang, HangInspector, HungProcess, Launch, Launcher, Limits, LongOutputSink, StopSwitch,
-    Wiring,
+    Ended, Hang, HangInspector, HungProcess, Launch, Launcher, Limits, StopSwitch, Wiring,
 };
 
 /// Leaves a command as it is: its [job](job::Job) gives it a group.
@@ -77,7 +76,6 @@ mod absent {
             engine: &mut PersistentProcess,
             _: &Path,
             _: Limits,
-            _: [LongOutputSink<'_>; 2],
             _: &StopSwitch,
         ) -> Result<Output, flotilla_messages::warm::WarmError> {
             match *engine {}
@@ -97,7 +95,6 @@ mod absent {
             server: &mut PersistentProcess,
             _: &[OsString],
             _: Limits,
-            _: [LongOutputSink<'_>; 2],
             _: &StopSwitch,
             _: Option<&dyn HangInspector>,
         ) -> Option<Ended> {

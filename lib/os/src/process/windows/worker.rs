@@ -12,7 +12,7 @@ use flotilla_messages::{Exit, Output, PrintedTo};
 use tempfile::NamedTempFile;
 
 use super::job::{Job, KILLED_EXIT_CODE, forbid_dialogs};
-use crate::process::output::{LongOutputSink, OutputSource, Stream};
+use crate::process::output::{OutputSource, Stream};
 use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     Ended, Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Wiring,
@@ -30,6 +30,8 @@ enum ThreadEvent {
 pub struct Worker {
     /// Whether process output is published live.
     pub(crate) is_viewed: bool,
+    /// Whether a process is killed as soon as its output exceeds the cap.
+    pub stops_at_cap: bool,
     buffer: Box<[u8]>,
 }
 
@@ -42,12 +44,12 @@ impl Worker {
         forbid_dialogs();
         Ok(Self {
             is_viewed: true,
+            stops_at_cap: false,
             buffer: vec![0; BUFFER_SIZE].into_boxed_slice(),
         })
     }
 
-    /// Runs one command to completion. `long` receives standard output and standard error if they
-    /// exceed the cap.
+    /// Runs one command to completion.
     ///
     /// # Errors
     /// [`ProcessError`] if the command cannot be started or monitored.
@@ -56,7 +58,6 @@ impl Worker {
         launcher: &Launcher,
         launch: Launch<'_>,
         limits: Limits,
-        [long_out, long_err]: [LongOutputSink<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Ended, ProcessError> {
         let mut command = launcher.command(launch)?;
@@ -73,8 +74,8 @@ impl Worker {
         })?;
         let live = self.is_viewed.then_some(&switch.output);
         let streams = [
-            Stream::new(out, limits.cap, long_out).live(live, PrintedTo::Stdout),
-            Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
+            Stream::new(out, limits.cap).live(live, PrintedTo::Stdout),
+            Stream::new(err, limits.cap).live(live, PrintedTo::Stderr),
         ];
         let job = Job::spawn(&mut command)
             .map_err(|source| launcher.explain(launch, &program, source))?;
@@ -116,6 +117,9 @@ impl Worker {
         // request.
         let mut age_at_kill = None;
         loop {
+            if self.stops_at_cap && !stopped && streams.iter().any(Stream::is_cut) {
+                switch.stop(StopStage::Kill);
+            }
             let rest = match age_at_kill {
                 None => limits.timeout.saturating_sub(begun.elapsed()),
                 Some(_) => FILE_POLL_INTERVAL,

@@ -278,7 +278,7 @@ impl Block {
             let judge = attempt.case.as_ref().map(|case| &case.judge);
             printed.drop_diffed_streams(
                 difference.stream == Stream::Stderr,
-                judge.is_some_and(Judge::needs_whole_output),
+                judge.is_some_and(Judge::compares_both_streams),
             );
         }
 

@@ -159,8 +159,12 @@ impl Blocks {
         console: &Console,
     ) -> String {
         // With `BlockCount::None`, failures go to the list of known failures instead of being
-        // shown. A test that could not run is not added to that list, so it still needs a block.
-        if self.context.shows.blocks == BlockCount::None && attempt.output.is_some() {
+        // shown. A test that could not be run or judged is not added to that list, so it still needs
+        // a block.
+        if self.context.shows.blocks == BlockCount::None
+            && attempt.output.is_some()
+            && !attempt.is_too_long()
+        {
             return String::new();
         }
         if report.is_fixed() && attempt.is_fixed() {

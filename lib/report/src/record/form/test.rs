@@ -327,8 +327,8 @@ forms! {
         /// not run.
         message: String,
     } optional {
-        /// `bare_exit` (only the exit status is known), `exit`, `output_differs`, `error_in_diff` or
-        /// `uncaught`. Omitted for other reasons.
+        /// `bare_exit` (only the exit status is known), `exit`, `output_differs`, `error_in_diff`,
+        /// `uncaught` or `too_long`. Omitted for other reasons.
         #[cfg_attr(feature = "schemas", schemars(with = "String"))]
         kind: ReasonKind,
         /// The file of the assertion or error, relative to the root if it is inside it.

@@ -173,7 +173,10 @@ impl Results {
 /// Whether a verdict says something about the engine that a line can express.
 fn is_recordable(report: &TestReport, case: &TestCase) -> bool {
     // If a test could not run, the machine may be at fault, and a line would outlive the problem.
-    if report.output.is_none() || report.outcome == Outcome::Skip {
+    if report.output.is_none()
+        || report.attempts().any(TestReport::is_too_long)
+        || report.outcome == Outcome::Skip
+    {
         return false;
     }
     if !report.counts_as_failure() {

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use flotilla_messages::name::quote;
+use flotilla_messages::subtests::name_without_variant;
 use regex::Regex;
 
 use crate::syntax::glob::Glob;
@@ -55,6 +56,11 @@ impl NamePattern {
 
     /// Returns whether a test's name matches, with or without its suite.
     pub fn matches_test(&self, suite: &str, name: &str) -> bool {
+        if let (Self::Glob { .. }, Some(file)) = (self, name_without_variant(suite, name))
+            && self.matches_test(suite, file)
+        {
+            return true;
+        }
         let with_suite = || suite.chars().chain(['/']).chain(name.chars());
         self.matches(name)
             || match self {

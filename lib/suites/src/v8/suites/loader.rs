@@ -11,7 +11,7 @@ use super::wasm::FlagTables;
 use super::{V8Suite, walk_rules};
 use crate::expectations::StatusFile;
 use crate::files::read_text;
-use crate::files::select::Pattern;
+use crate::files::select::{Origin, Pattern, Selector};
 use crate::kind::{
     Candidate, DEFAULT, Loader, Missing, OpenContext, Opened, RunFacts, TypedPath, UnknownCode,
     VariantChoice,
@@ -20,6 +20,7 @@ use crate::kit::error::OpenError;
 use crate::kit::options::Shell;
 use crate::kit::owned;
 use crate::kit::place::ArgDir;
+use crate::syntax::glob::has_extension;
 use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, SuiteVariants};
 use crate::v8::runner_source::SuiteConfig;
 use crate::v8::tables::{feature_flags, skipped_features};
@@ -51,6 +52,20 @@ impl V8Tree {
 impl Loader for Arc<V8Tree> {
     fn recognizes(&self, _: &Path, name: &str) -> bool {
         self.rules(name).is_some()
+    }
+
+    /// In `SUITE/PATTERN`, V8's runner reads `**` as `*`. It has no patterns for files.
+    fn selectors(&self, text: &str, _: &[String]) -> Option<Vec<Selector>> {
+        let (suite, pattern) = text.split_once('/')?;
+        let dir = self.run.test_root.join(suite);
+        let is_own =
+            dir.join(format!("{suite}.status")).exists() && !dir.join("suite.toml").exists();
+        if !pattern.contains("**/") || has_extension(pattern) || !is_own {
+            return None;
+        }
+        Some(vec![
+            Selector::new(&text.replace("**/", "*/"), Origin::Named).with_text(text),
+        ])
     }
 
     fn pattern(&self, dir: &Path, name: &str, typed: TypedPath<'_>) -> Option<Pattern> {

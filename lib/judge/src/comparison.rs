@@ -1,62 +1,11 @@
-//! Splits output into lines for a judge, and compares them with the expected lines. The output may
-//! arrive in chunks, so it need not fit in memory.
+//! Compares the lines of an output with the expected ones.
+
+use std::convert::Infallible;
+use std::fmt::Display;
 
 use flotilla_messages::{Reason, ReasonKind};
 
-use crate::line_splitter::{Keep, LineEnds, LineSplitter, MAX_LINE_SIZE};
-use crate::printed::CheckResult;
-use crate::template::TemplateError;
 use crate::text::quoted_bytes;
-
-/// Judges an output line by line.
-pub(super) trait LineJudge {
-    /// Processes the next line, without its terminator. If `whole` is false, the line was too long
-    /// to buffer: it consists of its beginning and its last non-whitespace byte, and is longer than
-    /// any expected line.
-    fn line(&mut self, line: &[u8], whole: bool);
-
-    /// Returns the failure reason, if any.
-    fn finish(self: Box<Self>) -> CheckResult;
-}
-
-/// Splits output into lines and feeds them to a [`LineJudge`].
-pub(super) struct LineReader<'a> {
-    judge: Box<dyn LineJudge + 'a>,
-    lines: LineSplitter,
-}
-
-impl<'a> LineReader<'a> {
-    /// Creates a reader. `expected` is the expected output: any line that could match it is kept
-    /// whole.
-    pub(super) fn new(judge: Box<dyn LineJudge + 'a>, ends: LineEnds, expected: &[u8]) -> Self {
-        let limit = MAX_LINE_SIZE.max(expected.len() + 1);
-        Self {
-            judge,
-            lines: LineSplitter::new(ends, limit),
-        }
-    }
-
-    /// Processes the next chunk of output.
-    pub(super) fn read(&mut self, piece: &[u8]) {
-        self.lines.split(piece, Keep::Start, |line, whole| {
-            self.judge.line(line, whole);
-        });
-    }
-
-    /// Flushes the last line and returns the result.
-    pub(super) fn finish(mut self) -> CheckResult {
-        self.lines
-            .finish(|line, whole| self.judge.line(line, whole));
-        self.judge.finish()
-    }
-
-    /// Judges an output that is in memory.
-    pub(super) fn judge(mut self, output: &[u8]) -> CheckResult {
-        self.lines.remove_limit();
-        self.read(output);
-        self.finish()
-    }
-}
 
 /// How messages refer to the stream when only one is compared.
 pub(super) const OUTPUT_LABEL: &str = "the output";
@@ -83,22 +32,31 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// The number of lines compared so far.
-    pub(super) fn number(&self) -> usize {
-        self.number
+    /// Whether a difference has been found.
+    fn differs(&self) -> bool {
+        self.difference.is_some()
     }
 
-    /// Whether a difference has been found.
-    pub(super) fn differs(&self) -> bool {
-        self.difference.is_some()
+    /// Compares all `lines`, and returns the first difference. `is_same` gets a line and the expected one.
+    pub(super) fn all<'l>(
+        mut self,
+        lines: impl Iterator<Item = &'l [u8]>,
+        is_same: fn(&[u8], &[u8]) -> bool,
+    ) -> Option<Reason> {
+        for line in lines {
+            self.line(line, |expected| {
+                Ok::<_, Infallible>(is_same(line, expected))
+            });
+        }
+        self.finish()
     }
 
     /// Compares the next line. `matches` returns whether it matches the given expected line, or an
     /// error if that line is invalid.
-    pub(super) fn line(
+    pub(super) fn line<E: Display>(
         &mut self,
         line: &[u8],
-        matches: impl FnOnce(&[u8]) -> Result<bool, TemplateError>,
+        matches: impl FnOnce(&[u8]) -> Result<bool, E>,
     ) {
         self.expected_if_no_output = None;
         if self.differs() {

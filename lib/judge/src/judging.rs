@@ -10,62 +10,24 @@ use flotilla_messages::{Exit, Outcome, Output, Reason, Subtests, TestCase};
 
 use crate::allocations::Allocations;
 use crate::golden::Golden;
-use crate::printed::{CheckResult, Printed, TooLong, Watcher, line_reader};
+use crate::outcome::{PASS, because, exit_failure};
 use crate::regexes::RegexCache;
-use crate::subtests::{self, Records, Rejections};
+use crate::subtests::{self, Records};
 use crate::test262::HostPatterns;
-use crate::text::quoted;
-use crate::{checks, crash, exception, filecheck, grokdump, node, template, test262};
+use crate::text::{quoted, strip};
+use crate::{
+    checks, crash, exception, filecheck, grokdump, lines, node, template, test262, truncation,
+};
 
-/// Judges a test by its complete output, even if only part of it is captured.
-///
-/// A fully captured stream is judged after the process exits. A longer stream must be fed to
-/// [`LongStream::read`] as it arrives.
+/// Judges the output of a test, which may have to run several times.
 pub struct Judging<'a> {
     case: Option<&'a TestCase>,
     judge: &'a Judge,
     expected: &'a [u8],
     allocations: Allocations,
-    /// Standard output.
-    pub stdout: LongStream<'a>,
-    /// Standard error.
-    pub stderr: LongStream<'a>,
     /// The subtest results, if the judge supports them. Set by judging; the caller should move them
     /// into the test's output.
     pub subtests: Option<Box<Subtests>>,
-}
-
-/// Incremental state for a stream that may be too long to capture in full.
-pub struct LongStream<'a> {
-    judge: &'a Judge,
-    expected: &'a [u8],
-    stream: Stream,
-    watcher: Option<Box<Watcher<'a>>>,
-    /// For stdout, the subtest records read so far.
-    records: Option<Box<Records>>,
-    /// For stderr, the unhandled rejections read so far.
-    rejections: Option<Rejections>,
-}
-
-impl LongStream<'_> {
-    /// Feeds the next bytes of a stream that is being truncated. The caller must pass every byte,
-    /// starting from the first.
-    pub fn read(&mut self, bytes: &[u8]) {
-        /// The chunk size, which bounds the copies that the watcher makes.
-        const PIECE_BYTES: usize = 64 << 10;
-        let new = || Box::new(Watcher::new(self.judge, self.expected, self.stream));
-        let watcher = self.watcher.get_or_insert_with(new);
-        for piece in bytes.chunks(PIECE_BYTES) {
-            watcher.read(piece);
-        }
-        if self.stream == Stream::Stdout && self.judge.subtests().is_some() {
-            let new = || Box::new(Records::new(self.judge));
-            self.records.get_or_insert_with(new).read(bytes);
-        }
-        if self.stream == Stream::Stderr && matches!(self.judge, Judge::Subtests(_)) {
-            self.rejections.get_or_insert_default().read(bytes);
-        }
-    }
 }
 
 impl<'a> Judging<'a> {
@@ -84,21 +46,11 @@ impl<'a> Judging<'a> {
         // A missing expected file is detected before the test starts, so `None` is not an error
         // here.
         let expected = expected.unwrap_or_default();
-        let long = |stream| LongStream {
-            judge,
-            expected,
-            stream,
-            watcher: None,
-            records: None,
-            rejections: None,
-        };
         let allocations = Allocations::new(matches!(judge, Judge::Allocations { required: true }));
         Self {
             judge,
             expected,
             allocations,
-            stdout: long(Stream::Stdout),
-            stderr: long(Stream::Stderr),
             subtests: None,
             case: None,
         }
@@ -106,19 +58,14 @@ impl<'a> Judging<'a> {
 
     /// Judges a finished run. Returns `None` if the test must run again ([`Judge::Allocations`]).
     pub fn judge(&mut self, output: &Output, regexes: &RegexCache) -> Option<Judgement> {
-        let watched =
-            |stream: &mut LongStream<'_>| stream.watcher.take().map(|watcher| watcher.finish());
-        let stdout = Printed::new(&output.stdout, watched(&mut self.stdout));
-        let stderr = Printed::new(&output.stderr, watched(&mut self.stderr));
         if let Judge::Allocations { .. } = self.judge {
-            let hash = || judge_lines(self.judge, self.expected, &stdout);
-            return self.allocations.record_run(output, hash);
+            return self.allocations.record_run(output);
         }
-        let judgement = self.judge_streams(output, &stdout, &stderr, regexes);
-        // Output that cannot be judged is a failure, even for a negative test.
-        let judgement =
-            judgement.unwrap_or_else(|too_long| because(Outcome::Fail, too_long.to_string()));
+        let judgement = self.judge_streams(output, regexes);
         let judgement = self.with_alternatives(output, judgement, regexes);
+        if judgement.is_too_long() || output.stdout.cut_bytes() > 0 {
+            return Some(judgement);
+        }
         Some(self.with_subtests(output, judgement))
     }
 
@@ -140,17 +87,15 @@ impl<'a> Judging<'a> {
                 let mut alternative = Judging::new(&judge, Some(self.expected));
                 alternative.case = self.case;
                 let judgement = alternative.judge(output, regexes);
-                if let Some(accepted) = judgement.filter(accepts) {
-                    return accepted;
+                match judgement {
+                    Some(judgement) if accepts(&judgement) => return judgement,
+                    Some(judgement)
+                        if judgement.is_too_long() && first.outcome == Outcome::Fail =>
+                    {
+                        first = judgement;
+                    }
+                    _ => {}
                 }
-            }
-            if let Some(why) = &mut first.why
-                && !checks.alternatives.is_empty()
-                && output.stdout.cut_bytes() + output.stderr.cut_bytes() > 0
-            {
-                why.append(
-                    "; the other judges cannot read output that is longer than --max-output",
-                );
             }
         }
         first
@@ -162,17 +107,9 @@ impl<'a> Judging<'a> {
             return of_process;
         };
         let mut records = Records::new(self.judge);
-        match self.stdout.records.take() {
-            Some(watched) => records = *watched,
-            None => records.read(output.stdout.parts().0),
-        }
+        records.read(&output.stdout.bytes);
         if records.checks_stderr {
-            let mut rejections = Rejections::default();
-            match self.stderr.rejections.take() {
-                Some(watched) => rejections = watched,
-                None => rejections.read(&output.stderr.bytes),
-            }
-            records.add_rejections(rejections);
+            records.add_rejections(&output.stderr.text());
         }
         let mut expected = Cow::Borrowed(expected);
         // A crash leaves subtests unfinished too, so their lines must show where it happens.
@@ -186,51 +123,36 @@ impl<'a> Judging<'a> {
         judgement
     }
 
-    fn judge_streams<'t>(
-        &self,
-        output: &'t Output,
-        stdout: &Printed<'t>,
-        stderr: &Printed<'t>,
-        regexes: &RegexCache,
-    ) -> Result<Judgement, TooLong> {
+    fn judge_streams(&self, output: &Output, regexes: &RegexCache) -> Judgement {
         // The order matters. A crash or timeout takes precedence over any output, even for a
         // negative test. A skipped test has not printed its expected output, so detect skips before
         // comparing.
         let prefix = self.case.map_or(&[][..], |case| &case.prefix);
-        if crash::is_crash(self.judge, prefix, output, [stdout, stderr]) {
-            return Ok(because(Outcome::Crash, output.exit.reason()));
+        if crash::is_crash(self.judge, prefix, output) {
+            return because(Outcome::Crash, output.exit.reason());
         }
         if output.timed_out {
-            return Ok(because(Outcome::Timeout, "timed out"));
+            return because(Outcome::Timeout, "timed out");
         }
+        if let Some(failure) = truncation::failure(self.judge, prefix, output) {
+            return failure;
+        }
+        let stdout = &output.stdout.text();
+        let stderr = &output.stderr.text();
         let skip_reason = match self.judge {
-            Judge::Checks(checks) => checks::skip_reason(output, stdout, stderr, checks, regexes)?,
+            Judge::Checks(checks) => checks::skip_reason(output, stdout, stderr, checks, regexes),
             Judge::Node(node) => node::skip_reason(node, output.exit, stdout),
             _ => None,
         };
         if let Some(reason) = skip_reason {
-            return Ok(because(Outcome::Skip, reason));
+            return because(Outcome::Skip, reason);
         }
-        let failure = failure(self.judge, self.expected, output, stdout, stderr, regexes)?;
-        Ok(match (failure, reason_if_passes(self.judge)) {
+        let failure = failure(self.judge, self.expected, output, stdout, stderr, regexes);
+        match (failure, reason_if_passes(self.judge)) {
             (None, None) | (Some(_), Some(_)) => PASS,
             (Some(why), None) => because(Outcome::Fail, why),
             (None, Some(why)) => because(Outcome::Fail, why),
-        })
-    }
-}
-
-/// The judgement of a plain pass.
-pub(super) const PASS: Judgement = Judgement {
-    outcome: Outcome::Pass,
-    why: None,
-};
-
-/// A judgement with its explanation.
-pub(super) fn because(outcome: Outcome, why: impl Into<Reason>) -> Judgement {
-    Judgement {
-        outcome,
-        why: Some(why.into()),
+        }
     }
 }
 
@@ -247,7 +169,7 @@ fn reason_if_passes(judge: &Judge) -> Option<&'static str> {
     }
 }
 
-/// Judges a fully captured output. `expected` is the contents of the expected file, if the judge
+/// Judges one output. `expected` is the contents of the expected file, if the judge
 /// uses one.
 pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgement {
     // `Judge::Allocations` needs a second output to compare with, so a single one passes.
@@ -276,48 +198,46 @@ pub fn strip_judge_markers(judge: &Judge, output: &mut Output) {
 }
 
 /// Returns the failure reason, if any. The caller inverts the result for negative tests.
-fn failure<'t>(
+fn failure(
     judge: &Judge,
     expected: &[u8],
-    output: &'t Output,
-    stdout: &Printed<'t>,
-    stderr: &Printed<'t>,
+    output: &Output,
+    stdout: &str,
+    stderr: &str,
     regexes: &RegexCache,
-) -> CheckResult {
+) -> Option<Reason> {
     let exit = output.exit;
-    let judge_stdout_lines = || judge_lines(judge, expected, stdout);
+    let bytes = &output.stdout.bytes;
     match judge {
-        Judge::ExitCode => Ok(exit_failure(exit)),
+        Judge::ExitCode => exit_failure(exit),
         Judge::ZeroOrExitCodes(codes) => match exit {
-            Exit::Code(code) if codes.contains(&code) => Ok(None),
-            _ => Ok(exit_failure(exit)),
+            Exit::Code(code) if codes.contains(&code) => None,
+            _ => exit_failure(exit),
         },
         Judge::Template {
             fails,
             exit_code_counts,
-            ..
+            basename,
+            rules,
         } => match template::wrong_exit(exit, *fails) {
-            Some(why) if *exit_code_counts => Ok(Some(why)),
-            _ => judge_stdout_lines(),
+            Some(why) if *exit_code_counts => Some(why),
+            _ => template::failure(bytes, expected, basename, rules),
         },
-        Judge::Lines(rules) if rules.blank_passes && exit.success() && stdout.is_blank()? => {
-            Ok(None)
+        Judge::Lines(rules) if rules.blank_passes && exit.success() && strip(bytes).is_empty() => {
+            None
         }
         Judge::Lines(rules) => match exit_failure(exit) {
-            Some(why) if rules.exit_code_counts => Ok(Some(why)),
-            _ => judge_stdout_lines(),
+            Some(why) if rules.exit_code_counts => Some(why),
+            _ => lines::failure(bytes, expected, *rules),
         },
         Judge::FileCheck { fails, with_stderr } => {
             if let Some(why) = fails.and_then(|fails| template::wrong_exit(exit, fails)) {
-                return Ok(Some(why));
+                return Some(why);
             }
             if *with_stderr {
-                Ok(filecheck::failure(
-                    &output.stdout.followed_by(&output.stderr),
-                    expected,
-                ))
+                filecheck::failure(&output.stdout.followed_by(&output.stderr).bytes, expected)
             } else {
-                Ok(filecheck::failure(&output.stdout, expected))
+                filecheck::failure(bytes, expected)
             }
         }
         Judge::Exception {
@@ -331,15 +251,13 @@ fn failure<'t>(
             ..
         } => phrase_failure(exit, stdout, required, forbidden),
         Judge::Checks(checks) => {
-            let difference = || golden_failure(checks, expected, stdout, stderr);
+            let difference = || golden_failure(checks, expected, output);
             checks::failure(output, stdout, stderr, difference, checks, regexes)
         }
-        Judge::GrokDump => grokdump::failure(stdout, judge_stdout_lines()?),
-        Judge::PlausibleGrokDump => match judge_stdout_lines()? {
-            None => grokdump::missing(stdout),
-            why => Ok(why),
-        },
+        Judge::GrokDump => grokdump::failure(stdout, expected),
+        Judge::PlausibleGrokDump => grokdump::implausibility(stdout),
         Judge::Test262 {
+            asynchronous,
             negative,
             uncaught,
             harness,
@@ -348,7 +266,8 @@ fn failure<'t>(
         } => {
             let completion = || match marks_end {
                 true => test262::early_end(exit, stdout),
-                false => judge_stdout_lines(),
+                false if *asynchronous => test262::async_failure(bytes),
+                false => None,
             };
             let host = HostPatterns { uncaught, regexes };
             test262::failure(
@@ -363,78 +282,54 @@ fn failure<'t>(
         }
         Judge::Node(node) => node::failure(node, output, stdout, expected),
         // These are judged separately: by their subtests, or against the output of other runs.
-        Judge::Subtests(_) | Judge::Allocations { .. } => Ok(None),
+        Judge::Subtests(_) | Judge::Allocations { .. } => None,
     }
 }
 
 /// Describes the difference in the first stream that does not match its expected output.
-fn golden_failure<'t>(
-    checks: &Checks,
-    expected: &[u8],
-    stdout: &Printed<'t>,
-    stderr: &Printed<'t>,
-) -> CheckResult {
-    for (stream, printed) in [(Stream::Stdout, stdout), (Stream::Stderr, stderr)] {
+fn golden_failure(checks: &Checks, expected: &[u8], output: &Output) -> Option<Reason> {
+    for (stream, printed) in [
+        (Stream::Stdout, &output.stdout),
+        (Stream::Stderr, &output.stderr),
+    ] {
         if let Some(golden) = Golden::new(checks, expected, stream)
-            && let Some(why) = golden.failure(checks, printed)?
+            && let Some(why) = golden.failure(checks, &printed.bytes)
         {
-            return Ok(Some(why));
+            return Some(why);
         }
     }
-    Ok(None)
-}
-
-/// Judges stdout line by line. Returns `None` if the lines are correct or the judge does not
-/// check them.
-fn judge_lines(judge: &Judge, expected: &[u8], printed: &Printed<'_>) -> CheckResult {
-    match (
-        printed.watched(),
-        line_reader(judge, expected, Stream::Stdout),
-    ) {
-        (Some(watched), _) => watched.lines_result.clone(),
-        (None, Some(reader)) => reader.judge(printed.bytes()?),
-        (None, None) => Ok(None),
-    }
+    None
 }
 
 /// Checks stdout for required and forbidden strings (V8 5.4 `test/promises-aplus/testcfg.py`).
 fn phrase_failure(
     exit: Exit,
-    stdout: &Printed<'_>,
+    stdout: &str,
     required: &[String],
     forbidden: &[String],
-) -> CheckResult {
+) -> Option<Reason> {
     if let Some(why) = exit_failure(exit) {
-        return Ok(Some(why));
+        return Some(why);
     }
     for phrase in required {
-        if !stdout.contains(phrase)? {
-            return Ok(Some(format!("the output lacks {}", quoted(phrase)).into()));
+        if !stdout.contains(phrase) {
+            return Some(format!("the output lacks {}", quoted(phrase)).into());
         }
     }
     for phrase in forbidden {
-        if stdout.contains(phrase)? {
-            return Ok(Some(format!("the output says {}", quoted(phrase)).into()));
+        if stdout.contains(phrase) {
+            return Some(format!("the output says {}", quoted(phrase)).into());
         }
     }
-    Ok(None)
+    None
 }
-
-/// Describes how the process exited, unless it succeeded.
-pub(super) fn exit_failure(exit: Exit) -> Option<Reason> {
-    (!exit.success()).then(|| exit.reason())
-}
-
-#[cfg(test)]
-mod long_stream_tests;
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
     use flotilla_messages::{
-        Captured, Exit, ExitRule, LineRules, SubtestExpectation, SubtestRule, SubtestStatus,
-        TemplateRules,
+        Exit, ExitRule, LineRules, SubtestExpectation, SubtestRule, SubtestStatus, TemplateRules,
     };
 
     use super::*;
@@ -646,17 +541,9 @@ mod tests {
     #[test]
     fn what_is_said_decides() {
         let why = |stdout: &str, code| {
-            let stdout = Captured::whole(stdout);
             let required = ["All run.".into()];
             let forbidden = ["FAIL:".into()];
-            phrase_failure(
-                Exit::Code(code),
-                &Printed::new(&stdout, None),
-                &required,
-                &forbidden,
-            )
-            .unwrap()
-            .map(|why| why.message)
+            phrase_failure(Exit::Code(code), stdout, &required, &forbidden).map(|why| why.message)
         };
         assert_eq!(why("x\nAll run.\n", 0), None);
         assert_eq!(why("x\n", 0).unwrap(), "the output lacks \"All run.\"");
