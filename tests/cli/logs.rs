@@ -7,7 +7,7 @@ use support::{Fixture, Ran, says};
 /// Returns a project with the test `s/good`, and this many that fail in the same way.
 fn project(failures: usize) -> Fixture {
     let tree = Fixture::empty();
-    tree.file("runner.toml", "shell = '/bin/sh'");
+    tree.file("runner.toml", "shell = '/bin/sh'\nmax-fail = 0");
     tree.file("test/s/suite.toml", "files = '*.sh'");
     tree.file("test/s/good.sh", "");
     tree.file("build/.keep", "");

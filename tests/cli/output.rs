@@ -244,7 +244,7 @@ fn the_bar_lets_no_test_control_the_terminal() {
 /// Regression: in long output that is not ASCII, a long match of a pattern with `\b` was missed,
 /// and the test passed.
 #[test]
-fn a_match_that_may_be_too_long_to_be_found_is_no_pass() {
+fn a_match_may_be_longer_than_what_a_result_keeps() {
     let tree = Fixture::new();
     tree.file("test/own/a.sh", "echo é BEGIN; seq 50000; echo ERROR");
     for (pattern, code) in [(r"(?s)\bBEGIN\b.*ERROR", 1), (r"\bBEGIN\b.*ERROR", 0)] {
@@ -252,7 +252,7 @@ fn a_match_that_may_be_too_long_to_be_found_is_no_pass() {
         tree.file("test/own/suite.toml", format!("{suite} = '{pattern}'\n"));
         let ran = tree.run(&["own", "--max-output=1000"]);
         assert_eq!(
-            (ran.code(), ran.stdout().contains("needs the full output")),
+            (ran.code(), ran.stdout().contains("forbids")),
             (Some(code), code == 1),
             "{}",
             ran.all()
