@@ -80,6 +80,8 @@ const modules = new Map();
 let linking = Promise.resolve();
 
 function moduleAt(file, type) {
+  // Windows has two spellings of a path, but a module must only be evaluated once.
+  file = path.resolve(file);
   const key = `${type ?? ""}:${file}`;
   const known = modules.get(key);
   if (known) return known;

@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::system::System;
+
 /// How to generate one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recipe {
@@ -158,7 +160,9 @@ fn join(
             Part::QuotedFile(path) => bytes.extend_from_slice(&escape_js_string(&file(path)?)),
             Part::QuotedPath(path) => {
                 bytes.extend_from_slice(&escape_js_string(
-                    root.join(path).as_os_str().as_encoded_bytes(),
+                    System::slashed_path(&root.join(path))
+                        .as_os_str()
+                        .as_encoded_bytes(),
                 ));
             }
         }

@@ -95,8 +95,8 @@ impl System {
         path.into()
     }
 
-    /// Returns the command that starts Python 3. On Windows, `python3` only opens the app store.
-    pub fn python(self) -> &'static str {
+    /// Returns the usual name of Python 3. On Windows, `python3` often only opens the app store.
+    pub const fn python(self) -> &'static str {
         match self {
             Self::Windows => "python",
             _ => "python3",
@@ -130,6 +130,17 @@ impl System {
     pub fn with_slashes(self, path: &str) -> Cow<'_, str> {
         match self {
             Self::Windows => path.replace('\\', "/").into(),
+            _ => path.into(),
+        }
+    }
+
+    /// Spells an absolute path with `/`, because engines such as QuickJS resolve imports at the last one.
+    /// Paths that start with `\\` would stop working, and so don't change.
+    pub fn slashed_path(path: &Path) -> PathBuf {
+        match path.to_str() {
+            Some(text) if !text.starts_with(r"\\") => {
+                (*Self::of_path(path).with_slashes(text)).into()
+            }
             _ => path.into(),
         }
     }

@@ -120,3 +120,74 @@ fn a_printed_command_is_written_for_powershell() {
     ];
     crate::tree::has(printed_command(&ran), &parts);
 }
+
+#[test]
+fn the_metadata_files_of_macos_are_not_tests() {
+    let tree = Tree::own("", &[("a", ""), ("._a", "exit 1")]);
+    tree.run(&[]).says(0, &["1 test: 1 passed"]);
+}
+
+#[test]
+fn a_list_may_have_a_byte_order_mark_but_must_be_utf8() {
+    let tree = Tree::own("", &[("a", ""), ("b", "exit 1")]);
+    tree.file("list.txt", "\u{feff}own/a\r\n");
+    tree.run(&["--test-list=list.txt"]).says(0, &["1 passed"]);
+    std::fs::write(tree.path("list.txt"), b"\xff\xfea\0").unwrap();
+    for option in ["--test-list", "--expectations", "--skip-list"] {
+        tree.run(&[option, "list.txt"])
+            .says(2, &["save it as UTF-8"]);
+    }
+}
+
+#[test]
+fn only_the_engine_gets_its_file_with_slashes() {
+    let tree = Tree::own("", &[("a", "arguments")]);
+    let native = ["test", "own", "a.js]"].join(std::path::MAIN_SEPARATOR_STR);
+    tree.run(&["--show-output=all"]).says(0, &[&native]);
+    tree.file("test/own/suite.toml", "files = '*.js'");
+    tree.run(&["--show-output=all", "--shell=bin/stub"])
+        .says(0, &["/test/own/a.js]"]);
+}
+
+#[cfg(windows)]
+#[test]
+fn a_command_finds_a_batch_file_with_either_separator() {
+    let tree = Tree::own("", &[("a", "")]);
+    tree.file("tools/js", "#!/bin/sh");
+    tree.file("tools/js.cmd", "@exit /b 7\r\n");
+    for program in ["tools/js", r"tools\js"] {
+        tree.file(
+            "test/own/suite.toml",
+            &format!("files = '*.js'\ncommand = '{program} {{file}}'"),
+        );
+        tree.run(&[]).says(1, &["exited with code 7"]);
+    }
+}
+
+#[cfg(unix)]
+#[test]
+#[ignore = "needs usable-lldb"]
+fn lldb_launches_a_native_engine_directly_and_with_its_variables() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let tree = Tree::own(
+        "env = { DYLD_A = \"it's $a b\", DYLD_B = 'c' }",
+        &[("a", "variable DYLD_A\nvariable DYLD_B\ncrash")],
+    );
+    // As on macOS, lldb does not inherit the variables.
+    let script = format!(
+        "#!/bin/sh\nunset DYLD_A DYLD_B\nPATH=/usr/bin:/bin\n'{}' \"$@\" | tee lldb.log\n",
+        which::which("lldb").unwrap().display()
+    );
+    tree.file("bin/lldb", &script);
+    std::fs::set_permissions(tree.path("bin/lldb"), PermissionsExt::from_mode(0o755)).unwrap();
+    let mut runner = tree.command(&["--stacks=1", "--show-output=failed"]);
+    let output = runner.env("PATH", tree.path("bin")).output().unwrap();
+    crate::tree::has(
+        &String::from_utf8_lossy(&output.stdout),
+        &["rerun in lldb and crashed here"],
+    );
+    let log = tree.text("lldb.log");
+    crate::tree::has(&log, &["DYLD_A=it's $a b", "DYLD_B=c\r"]);
+    assert!(!log.contains("/usr/bin/env"), "{log}");
+}

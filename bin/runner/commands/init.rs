@@ -533,6 +533,7 @@ impl Project {
             "the command for CI: green until a result changes".into(),
         ));
         if self.wants_test262()
+            && System::HOST != System::Windows
             && self.has_host
             && Host::load(HOST_FILE).is_ok_and(|host| host.warm.is_some())
         {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::System;
 use walkdir::WalkDir;
 
 /// The extensions of JavaScript files, as a glob. One folder often has several of them.
@@ -12,7 +13,7 @@ const INTERPRETERS: [(&str, &str); 6] = [
     (JAVASCRIPT, "node"),
     ("lua", "lua"),
     ("pl", "perl"),
-    ("py", "python3"),
+    ("py", System::HOST.python()),
     ("rb", "ruby"),
     ("sh", "bash"),
 ];

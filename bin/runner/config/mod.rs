@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
-use flotilla_messages::{System, with_bytes_shown};
+use flotilla_messages::with_bytes_shown;
 use flotilla_options::{Declares, all};
 use flotilla_os::PathExt;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
@@ -458,7 +458,7 @@ fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
 /// Whether a `shell` value is a bare name that no file in `dir` has.
 pub fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
     let path = dir.join(name);
-    let file = System::HOST.program(&path);
+    let file = flotilla_os::files::program_file(&path);
     name != BUILTIN && !name.contains(std::path::is_separator) && !file.exists()
 }
 

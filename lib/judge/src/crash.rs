@@ -13,6 +13,9 @@ use crate::valgrind;
 /// The exit codes that a POSIX shell uses when its child is killed by a signal: 128 plus the signal
 /// number.
 const CHILD_SIGNALLED: RangeInclusive<i32> = 129..=159;
+/// Windows' error statuses. V8's rule for [exceptions](Exit::is_exception) misses most, such as heap
+/// corruption.
+const WINDOWS_ERRORS: RangeInclusive<u32> = 0xC000_0000..=0xC000_FFFF;
 /// The exit statuses that `abort` produces: SIGABRT, SIGABRT as reported by a wrapper script, and
 /// Windows' STATUS_STACK_BUFFER_OVERRUN.
 const ABORTS: [Exit; 3] = [
@@ -143,7 +146,9 @@ pub(super) fn is_abnormal_exit(exit: Exit) -> bool {
     match exit {
         Exit::Signal(_) => true,
         Exit::Code(code) => {
-            exit.is_exception() || is_abort(exit) || CHILD_SIGNALLED.contains(&code)
+            exit.is_exception()
+                || WINDOWS_ERRORS.contains(&code.cast_unsigned())
+                || CHILD_SIGNALLED.contains(&code)
         }
     }
 }
@@ -294,5 +299,17 @@ mod tests {
             output.stderr.cut_to(100);
             assert!(crate::judge(&judge, &output, None).is_too_long());
         }
+    }
+
+    #[test]
+    fn heap_corruption_is_a_crash_except_by_v8s_rule() {
+        let output = Output::for_tests("", Exit::Code(0xC000_0374_u32.cast_signed()));
+        let negative = Judge::Checks(Checks {
+            exit: ExitRule::Failure,
+            crashes: CrashRule::AbortFails,
+            ..Checks::default()
+        });
+        assert!(is_crash(&negative, &[], &output));
+        assert!(!is_crash(&Judge::ExitCode, &[], &output));
     }
 }

@@ -129,7 +129,10 @@ impl Masks {
 
         let mut patterns = Vec::new();
         for (path, after, replacement) in paths {
-            let path = regex::escape(path.to_string_lossy().trim_end_matches('/'));
+            // On Windows, engines print either separator.
+            let text = path.to_string_lossy();
+            let components = text.trim_end_matches('/').split(['/', '\\']);
+            let path = Vec::from_iter(components.map(regex::escape)).join(r"[/\\]");
             patterns.push((format!("{path}{after}"), replacement));
         }
         // Programs prefix their messages with their name, and sometimes a process id or line

@@ -60,47 +60,54 @@ pub(super) fn is_from_valgrind_or_android(line: &[u8]) -> bool {
     line.starts_with(b"==") || line.starts_with(b"**") || line.starts_with(b"ANDROID")
 }
 
-/// The replacement for `$` in patterns that match output.
-const ANY_LINE_END: &str = "(?:(?R:$)|$)";
-
-/// Returns a regex builder for matching output, in which `$` matches before CR LF as well as LF.
+/// Returns a regex builder for matching output, in which a line may end with CR LF as well as LF.
 pub(super) fn output_regex(pattern: &str) -> regex::RegexBuilder {
     regex::RegexBuilder::new(&with_any_line_end(pattern))
 }
 
-/// Rewrites each `$` to also match before CR LF. Setting the `R` flag for the whole pattern would
+/// Rewrites each `$` and `\n` to also match at CR LF. Setting the `R` flag for the whole pattern would
 /// stop `.` from matching CR, so error patterns would miss an error in a progress line. An invalid
 /// pattern is returned unchanged.
 pub(super) fn with_any_line_end(pattern: &str) -> String {
-    /// The offsets of the anchors `$`.
-    struct DollarOffsets(Vec<usize>);
-
-    impl ast::Visitor for DollarOffsets {
-        type Output = Vec<usize>;
-        type Err = Infallible;
-
-        fn visit_pre(&mut self, node: &Ast) -> Result<(), Infallible> {
-            if let Ast::Assertion(anchor) = node
-                && anchor.kind == AssertionKind::EndLine
-            {
-                self.0.push(anchor.span.start.offset);
-            }
-            Ok(())
-        }
-
-        fn finish(self) -> Result<Vec<usize>, Infallible> {
-            Ok(self.0)
-        }
-    }
-
     let mut changed = pattern.to_owned();
     if let Ok(tree) = ast::parse::Parser::new().parse(pattern) {
-        let Ok(offsets) = ast::visit(&tree, DollarOffsets(Vec::new()));
-        for at in offsets.into_iter().rev() {
-            changed.replace_range(at..=at, ANY_LINE_END);
+        let Ok(edits) = ast::visit(&tree, LineEndEdits::default());
+        for (span, replacement) in edits.into_iter().rev() {
+            // In `\r\n` or `[^\r]\n`, the author means exactly one byte.
+            let before = pattern[..span.start.offset].trim_end_matches(']');
+            if replacement != ANY_NEWLINE || !(before.ends_with(r"\r") || before.ends_with('\r')) {
+                changed.replace_range(span.start.offset..span.end.offset, replacement);
+            }
         }
     }
     changed
+}
+
+const ANY_LINE_END: &str = "(?:(?R:$)|$)";
+const ANY_NEWLINE: &str = r"(?:\r?\n)";
+
+/// The line ends in a pattern, outside character classes, with their replacements.
+#[derive(Default)]
+struct LineEndEdits(Vec<(ast::Span, &'static str)>);
+
+impl ast::Visitor for LineEndEdits {
+    type Output = Vec<(ast::Span, &'static str)>;
+    type Err = Infallible;
+
+    fn visit_pre(&mut self, node: &Ast) -> Result<(), Infallible> {
+        match node {
+            Ast::Assertion(anchor) if anchor.kind == AssertionKind::EndLine => {
+                self.0.push((anchor.span, ANY_LINE_END))
+            }
+            Ast::Literal(literal) if literal.c == '\n' => self.0.push((literal.span, ANY_NEWLINE)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Result<Self::Output, Infallible> {
+        Ok(self.0)
+    }
 }
 
 /// Compiles a hard-coded regular expression.
@@ -180,5 +187,23 @@ mod tests {
         assert!(matches("^a$", "a\r\nb") && matches("^a$", "a\nb") && matches("a\r$", "a\r\n"));
         assert!(matches("ERROR.*failed", "ERROR 10%\r failed") && matches("a.*\nb", "a\r\nb"));
         assert!(matches(r"\$[$]", "$$") && !matches("^a$", "ab\r\n"));
+    }
+
+    #[test]
+    fn a_newline_matches_either_line_end_unless_it_follows_a_return() {
+        for (pattern, on_lf, on_crlf) in [
+            (r"a\nb", true, true),
+            ("a\n+b", true, true),
+            (r"a\r\nb", false, true),
+            (r"[^\r]\n", true, false),
+            (r"a\\nb", false, false),
+        ] {
+            let regex = constant_regex(pattern);
+            assert_eq!(
+                [regex.is_match("a\nb"), regex.is_match("a\r\nb")],
+                [on_lf, on_crlf],
+                "{pattern}"
+            );
+        }
     }
 }

@@ -143,6 +143,9 @@ pub struct TestCase {
     /// directory (V8 15.6).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub relative_paths: bool,
+    /// Whether the paths in the arguments are [spelled with `/`](System::slashed_path). Only set on Windows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub slashed_paths: bool,
     /// How to generate the file to run, if it does not exist in the tree. [`Arg::Compiled`] refers
     /// to that file, and [`Arg::Harness`] to the one loaded before it.
     pub recipe: Option<Box<Recipe>>,
@@ -253,6 +256,7 @@ impl TestCase {
             update: None,
             source: None,
             relative_paths: false,
+            slashed_paths: false,
             variant_flags: Vec::new(),
             random_seed: None,
             reason_patterns: Vec::new(),
@@ -285,13 +289,20 @@ impl TestCase {
     ) -> Vec<OsString> {
         let mut argv: Vec<OsString> = self.prefix.iter().map(OsString::from).collect();
         argv.extend(self.program.argv_prefix(root, builtin));
+        let spell = |path: PathBuf| {
+            if self.slashed_paths {
+                System::slashed_path(&path)
+            } else {
+                path
+            }
+        };
         argv.extend(args.iter().map(|arg| match (arg, compiled) {
-            (Arg::Compiled, Some(path)) => path.into(),
-            (Arg::Harness, Some(path)) => harness_path(path).into(),
+            (Arg::Compiled, Some(path)) => spell(path.into()).into(),
+            (Arg::Harness, Some(path)) => spell(harness_path(path)).into(),
             (Arg::Path(path), _) if self.relative_paths => {
                 (*System::of_path(root).with_separators(path)).into()
             }
-            _ => arg.resolve(root),
+            _ => arg.resolve_with(root, spell),
         }));
         argv
     }
@@ -551,17 +562,22 @@ impl Arg {
 
     /// The argument as it is passed to the process on a machine whose root is `root`.
     pub fn resolve(&self, root: &Path) -> OsString {
+        self.resolve_with(root, |path| path)
+    }
+
+    /// Like [`Self::resolve`], but applies `spell` to each absolute path.
+    fn resolve_with(&self, root: &Path, spell: impl Fn(PathBuf) -> PathBuf) -> OsString {
         match self {
-            Self::Text(text) if text.contains(ROOT) => with_root(text, root).into(),
+            Self::Text(text) if text.contains(ROOT) => with_root(text, &spell(root.into())).into(),
             Self::Text(text) => text.into(),
-            Self::Path(path) => System::join(root, path).into_os_string(),
+            Self::Path(path) => spell(System::join(root, path)).into_os_string(),
             Self::Embedded {
                 before,
                 path,
                 after,
             } => {
                 let mut text = OsString::from(before);
-                let path = System::join(root, path);
+                let path = spell(System::join(root, path));
                 match path.to_str() {
                     Some(path) => text.push(&*embedded_path(before, path)),
                     None => text.push(path),
@@ -798,5 +814,23 @@ mod tests {
     fn backslashes_are_doubled_only_in_a_string() {
         assert_eq!(embedded_path("NAME=\"", r"C:\v8\a.js"), r"C:\\v8\\a.js");
         assert_eq!(embedded_path("--file=", r"C:\v8\a.js"), r"C:\v8\a.js");
+    }
+
+    #[test]
+    fn only_file_arguments_get_slashes_and_not_on_a_share() {
+        let case = TestCase {
+            program: Program::Shell(Arg::Path("out/js.exe".into())),
+            args: vec![Arg::Text(r"a\b".into()), Arg::Path("t/a.js".into())],
+            slashed_paths: true,
+            ..TestCase::for_tests("a")
+        };
+        assert_eq!(
+            case.argv(r"C:\p".as_ref(), &[], None),
+            [r"C:\p\out\js.exe", r"a\b", "C:/p/t/a.js"]
+        );
+        assert_eq!(
+            case.argv(r"\\host\p".as_ref(), &[], None)[2],
+            r"\\host\p\t\a.js"
+        );
     }
 }

@@ -255,6 +255,7 @@ mod tests {
             service: None,
             process: None,
             relative_paths: false,
+            slashed_paths: false,
             variant_flags: vec!["--stress-opt".into()],
             random_seed: Some(-7),
         }

@@ -14,7 +14,7 @@ use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
     Arg, Diff, Exit, Judgement, Outcome, Output, Part, Reason, SourceExcerpt, SourceLine, Subtests,
-    TestCase,
+    System, TestCase,
 };
 use flotilla_os::machine::oom_kills;
 use flotilla_os::{PathExt, ReadRoot};
@@ -127,15 +127,20 @@ impl RunEvidence<'_> {
             };
             Some(self.shown(&root.join(file)) + &line)
         };
-        let name = self.shown(&compiled.with_extension(""));
-        if let Some(why) = &mut judgement.why {
-            let named = replace_locations(why.message.as_bytes(), name.as_bytes(), origin);
-            why.message = String::from_utf8_lossy(&named).into_owned();
-        }
-        for stream in [&mut output.stdout, &mut output.stderr] {
-            rewrite_parts(stream, |part| {
-                replace_locations(part, name.as_bytes(), origin)
-            });
+        let stem = compiled.with_extension("");
+        // An engine may print its argument as it is, or in the system's spelling.
+        let mut names = vec![self.shown(&stem), self.shown(&System::slashed_path(&stem))];
+        names.dedup();
+        for name in names {
+            if let Some(why) = &mut judgement.why {
+                let named = replace_locations(why.message.as_bytes(), name.as_bytes(), origin);
+                why.message = String::from_utf8_lossy(&named).into_owned();
+            }
+            for stream in [&mut output.stdout, &mut output.stderr] {
+                rewrite_parts(stream, |part| {
+                    replace_locations(part, name.as_bytes(), origin)
+                });
+            }
         }
     }
 

@@ -7,7 +7,10 @@
 use std::cell::Cell;
 use std::ffi::OsString;
 use std::fmt::{self, Write};
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
+use std::process::Command;
 use std::time::Instant;
 
 use flotilla_messages::diagnosis::MAX_STACKS_CHARS;
@@ -49,6 +52,9 @@ const LLDB: &[&str] = &[
     "-O",
     "settings set symbols.enable-external-lookup false",
 ];
+
+/// Debuggers cannot launch scripts, but they follow this program into whatever it executes.
+const ENV: &str = "/usr/bin/env";
 
 /// The marker line that the debugger prints before each stack of a crash.
 const STACK_BEGINS: &str = "Flotilla:Stack";
@@ -172,14 +178,9 @@ impl StackCollector<'_> {
     ) -> Result<(&'static str, Option<String>), DebuggerError> {
         flotilla_os::replace(script, gdb_script(exit).as_bytes())?;
         let mut for_gdb = vec!["-x".into(), script.into(), "--args".into()];
-        let mut for_lldb = os_args(&["-o", "settings set target.process.stop-on-exec false"]);
-        for_lldb.extend(os_args(&["-o", "run", "-k", "thread backtrace -c 40"]));
-        for_lldb.extend(os_args(&["-k", "kill", "-k", "quit", "--"]));
-        for args in [&mut for_gdb, &mut for_lldb] {
-            // Debuggers cannot launch scripts, but they follow `env` into whatever it executes.
-            args.push("/usr/bin/env".into());
-            args.extend_from_slice(self.launch.argv);
-        }
+        for_gdb.push(ENV.into());
+        for_gdb.extend_from_slice(self.launch.argv);
+        let for_lldb = lldb_args(&self.launcher.command(self.launch)?);
         let deadline = Instant::now() + Stacks::MAX_TIME;
         let (debugger, output) = self.run_first([(GDB, for_gdb), (LLDB, for_lldb)], deadline)?;
         let printed = output.stdout.text();
@@ -265,6 +266,42 @@ impl fmt::Debug for StackCollector<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("StackCollector").finish_non_exhaustive()
     }
+}
+
+/// Returns the arguments with which lldb runs a test until it crashes.
+///
+/// macOS forbids debugging system programs such as [`ENV`], so a native program is launched directly.
+/// It also hides `DYLD_*` from lldb, so the test cannot inherit those variables.
+fn lldb_args(test: &Command) -> Vec<OsString> {
+    let mut args = os_args(&["-o", "settings set target.process.stop-on-exec false"]);
+    let is_native = is_native(test.get_program().as_ref());
+    for (name, value) in test.get_envs() {
+        if let Some(value) = value
+            && is_native
+            && name.as_encoded_bytes().starts_with(b"DYLD_")
+        {
+            let variable =
+                format!("{}={}", name.display(), value.display()).replace('\'', "'\"'\"'");
+            args.extend(os_args(&[
+                "-o",
+                &format!("settings set target.env-vars '{variable}'"),
+            ]));
+        }
+    }
+    args.extend(os_args(&["-o", "run", "-k", "thread backtrace -c 40"]));
+    args.extend(os_args(&["-k", "kill", "-k", "quit", "--"]));
+    if !is_native {
+        args.push(ENV.into());
+    }
+    args.push(test.get_program().into());
+    args.extend(test.get_args().map(OsString::from));
+    args
+}
+
+fn is_native(program: &Path) -> bool {
+    let mut start = [0; 2];
+    let read = File::open(program).and_then(|mut file| file.read_exact(&mut start));
+    read.is_ok() && start != *b"#!"
 }
 
 /// Returns a gdb script that prints a stack each time the program receives the fatal signal, until

@@ -106,11 +106,14 @@ impl TestList {
     /// Fails if the file cannot be read, or if it is empty and there are no other TESTS
     /// (`is_alone`). V8's runner would run all tests in that case.
     pub fn read(path: &Path, is_alone: bool, warnings: &Warnings) -> Result<Self, TestListError> {
-        let text = std::fs::read_to_string(path).map_err(|source| TestListError::Read {
+        let bytes = std::fs::read(path).and_then(flotilla_os::files::reject_utf16);
+        let text = bytes.and_then(|bytes| io::read_to_string(&*bytes));
+        let text = text.map_err(|source| TestListError::Read {
             path: path.into(),
             source,
         })?;
         let lines = text
+            .trim_start_matches('\u{feff}')
             .lines()
             .map(|line| line.split('#').next().unwrap_or_default().trim().to_owned());
         let tests: Vec<(usize, String)> = (1..)

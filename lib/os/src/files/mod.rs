@@ -6,9 +6,9 @@ mod system;
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use flotilla_messages::file_times;
+use flotilla_messages::{System, file_times};
 
 pub use self::system::*;
 use crate::errors::errno;
@@ -149,6 +149,34 @@ impl DiskSpace {
         }
         let floor = keep_free.min(total / 20);
         Some(Self { free, floor })
+    }
+}
+
+/// Returns the file that starts the program at `path`. On Windows, that is `js.exe` for `js`, unless
+/// only a script such as `js.cmd` exists.
+pub fn program_file(path: &Path) -> PathBuf {
+    let usual = System::HOST.program(path);
+    if usual != path && !usual.exists() {
+        for extension in ["cmd", "bat"] {
+            let script = usual.with_extension(extension);
+            if script.is_file() {
+                return script;
+            }
+        }
+    }
+    usual.into_owned()
+}
+
+/// Passes on the contents of a text file, unless they are UTF-16, as Windows PowerShell's `>` writes.
+///
+/// # Errors
+/// They start with a UTF-16 byte order mark.
+pub fn reject_utf16(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+    match bytes[..] {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            Err(io::Error::other("it is UTF-16; save it as UTF-8"))
+        }
+        _ => Ok(bytes),
     }
 }
 

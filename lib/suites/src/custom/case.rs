@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flotilla_messages::judge::strict_sanitizer_options;
 use flotilla_messages::{
     Arg, Checks, CrashRule, ExitRule, Expectation, InlineOutput, Judge, ProcessSetup, Program,
-    Replacement, SetupCommand, Tap, TestCase,
+    Replacement, SetupCommand, System, Tap, TestCase,
 };
 
 use super::config::JudgeConfig;
@@ -495,6 +495,10 @@ impl PreparedTest for CustomPrepared {
         );
         Ok(TestCase {
             timeout: start.timeout.or(suite_timeout).unwrap_or(case.timeout),
+            // Other programs, such as cmd, may take `/` for an option.
+            slashed_paths: System::HOST == System::Windows
+                && config.uses(Placeholder::Shell)
+                && case.program == suite.run.engine(),
             env: start.env,
             unset_env: config.unset_env.clone(),
             expected_file: values.expected_file(judge_config)?,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flotilla_messages::{
     Compare, CompareBy, CrashRule, ExitRule, Patterns, Replacement, Service, SkipRule, Stream,
-    Streams,
+    Streams, System,
 };
 use toml::Spanned;
 
@@ -882,8 +882,8 @@ pub fn parse_command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<
                 message,
             ));
         } else {
-            let split =
-                shlex::split(whole).map_err(|error| Problem::new(start, error.to_string()))?;
+            let split = shlex::split_command(System::HOST, whole)
+                .map_err(|error| Problem::new(start, error.to_string()))?;
             words.extend(
                 split
                     .into_iter()

@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{ListCommand, ListOutput, System, shell_words};
+use flotilla_messages::{ListCommand, ListOutput, shell_words};
 use serde::de::DeserializeOwned;
 
 use crate::kit::error::ListError;
@@ -57,7 +57,7 @@ impl PythonScript {
             "import os; exec(os.environ.pop(\"{SOURCE_VARIABLE}\"))  # {}",
             self.purpose
         );
-        let mut argv = [System::HOST.python(), "-B", "-c", &code]
+        let mut argv = [crate::kit::python(), "-B", "-c", &code]
             .map(OsString::from)
             .to_vec();
         argv.extend(args);

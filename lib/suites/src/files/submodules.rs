@@ -132,6 +132,10 @@ pub fn fetch_command(root: &Path, dir: &Path, url: &str) -> String {
         .find(|submodule| submodule.path == dir)
     {
         Some(submodule) => submodule.command(UPDATE_SUBMODULE, root),
-        None => format!("git clone --depth 1 {url} {}", word(&dir, root)),
+        // Some tests depend on their line ends, which Git for Windows converts by default.
+        None => format!(
+            "git clone -c core.autocrlf=false --depth 1 {url} {}",
+            word(&dir, root)
+        ),
     }
 }

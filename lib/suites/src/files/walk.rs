@@ -13,6 +13,8 @@ use crate::kit::error::ReadError;
 /// Rules that determine which of a suite's files are tests.
 #[derive(Clone, Debug, Default)]
 pub struct WalkRules {
+    /// Whether the files in which macOS keeps metadata may be tests, as they are to V8's runner.
+    pub includes_metadata: bool,
     /// Extensions of tests, with the dot. If a test exists with several, the first one wins.
     pub extensions: Vec<String>,
     /// Names of files that are not tests, at any depth.
@@ -310,7 +312,9 @@ fn test_name<'a>(file: &'a str, rules: &WalkRules) -> Option<(&'a str, usize)> {
         .iter()
         .enumerate()
         .find_map(|(i, extension)| file.strip_suffix(extension.as_str()).map(|stem| (stem, i)))?;
-    let excluded = rules.excluded_files.iter().any(|excluded| excluded == file)
+    let is_metadata = file == ".DS_Store" || file.starts_with("._");
+    let excluded = (is_metadata && !rules.includes_metadata)
+        || rules.excluded_files.iter().any(|excluded| excluded == file)
         || rules
             .excluded_suffixes
             .iter()

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::case::normalize;
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::untrusted::is_harmful;
-use flotilla_messages::{Arg, CrashRule, Program, System};
+use flotilla_messages::{Arg, CrashRule, Program};
 use flotilla_os::ReadRoot;
 
 use super::LocalOnly;
@@ -225,11 +225,11 @@ impl RunFacts {
     }
 }
 
-/// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` may
-/// be omitted.
+/// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` or
+/// `.cmd` may be omitted.
 pub fn program_at(root: &Path, path: &Path) -> Program {
     let path = normalize(&root.join(path));
-    let completed = System::HOST.program(&path);
+    let completed = flotilla_os::files::program_file(&path);
     // Do not append `.exe` to a script such as `engine.js`, which `--command-prefix` may run.
     let is_exact = path.extension().is_some() && path.is_file();
     Program::Shell(Arg::below(root, if is_exact { &path } else { &completed }))

@@ -546,6 +546,7 @@ impl CaseContext<'_> {
             program,
             args,
             relative_paths: false,
+            slashed_paths: false,
             env: BTreeMap::new(),
             unset_env: Vec::new(),
             timeout: Duration::try_from_secs_f64(self.run.timeout() * timeout_factor)

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use flotilla_messages::Arg;
+use flotilla_messages::{Arg, System};
 
 pub mod cause;
 pub mod error;
@@ -64,6 +64,18 @@ pub fn map_in_parallel<I: Sync, T: Send>(
     });
     all.sort_unstable_by_key(|(index, _)| *index);
     all.into_iter().map(|(_, result)| result).collect()
+}
+
+/// Returns the name of Python 3 in PATH. On Windows, depot_tools only provides `python3.bat`.
+pub fn python() -> &'static str {
+    let usual = System::HOST.python();
+    // The programs in this directory may only open the app store.
+    let is_installed =
+        |name| which::which(name).is_ok_and(|path| !path.iter().any(|part| part == "WindowsApps"));
+    if System::HOST == System::Windows && !is_installed(usual) && is_installed("python3") {
+        return "python3";
+    }
+    usual
 }
 
 /// Returns the path of a program in PATH, or its bare name if it is not found or its path is not

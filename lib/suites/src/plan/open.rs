@@ -470,7 +470,10 @@ fn expectations(
         let bytes = if is_updated && !path.exists() {
             Vec::new()
         } else {
-            run.root().read(&path).map_err(unreadable)?
+            run.root()
+                .read(&path)
+                .and_then(flotilla_os::files::reject_utf16)
+                .map_err(unreadable)?
         };
         let mut file = read_user_file(
             run.relative(&path),

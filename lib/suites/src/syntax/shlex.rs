@@ -32,7 +32,22 @@ pub fn split(text: &str) -> Result<Vec<String>, SplitError> {
 /// # Errors
 /// As for [`split`].
 pub fn split_for(system: System, text: &str) -> Result<Vec<String>, SplitError> {
-    let has_escapes = system != System::Windows;
+    split_with(text, |_| system != System::Windows)
+}
+
+/// Splits a suite's command like [`split`], except that on Windows a backslash only escapes a quote, a
+/// space or a backslash. A command that is shared with other systems then keeps its meaning.
+///
+/// # Errors
+/// As for [`split`].
+pub fn split_command(system: System, text: &str) -> Result<Vec<String>, SplitError> {
+    split_with(text, |rest| {
+        system != System::Windows || rest.starts_with(['"', '\'', ' ', '\\'])
+    })
+}
+
+/// `is_escape` gets the text after a backslash.
+fn split_with(text: &str, is_escape: impl Fn(&str) -> bool) -> Result<Vec<String>, SplitError> {
     let mut words = Vec::new();
     // `None` between arguments. This distinguishes an empty pair of quotes, which is an argument,
     // from no argument at all.
@@ -41,7 +56,7 @@ pub fn split_for(system: System, text: &str) -> Result<Vec<String>, SplitError> 
     while let Some(c) = chars.next() {
         match c {
             ' ' | '\t' | '\r' | '\n' => words.extend(word.take()),
-            '\\' if has_escapes => {
+            '\\' if is_escape(chars.as_str()) => {
                 let next = chars.next().ok_or(SplitError::OpenEscape)?;
                 word.get_or_insert_default().push(next);
             }
@@ -60,10 +75,12 @@ pub fn split_for(system: System, text: &str) -> Result<Vec<String>, SplitError> 
                     match chars.next().ok_or(SplitError::OpenQuote)? {
                         '"' => break,
                         // Within double quotes, a backslash is special only before `"` and itself.
-                        '\\' if has_escapes => match chars.next().ok_or(SplitError::OpenEscape)? {
-                            c @ ('"' | '\\') => word.push(c),
-                            c => word.extend(['\\', c]),
-                        },
+                        '\\' if is_escape(chars.as_str()) => {
+                            match chars.next().ok_or(SplitError::OpenEscape)? {
+                                c @ ('"' | '\\') => word.push(c),
+                                c => word.extend(['\\', c]),
+                            }
+                        }
                         c => word.push(c),
                     }
                 }
@@ -132,5 +149,15 @@ mod tests {
         fn any_text_is_split_or_refused(text in any::<String>()) {
             let _ = split(&text);
         }
+    }
+
+    #[test]
+    fn a_command_on_windows_keeps_the_backslashes_of_its_paths() {
+        let command = r#"out\js a\ b \"c\\"#;
+        assert_eq!(
+            split_command(System::Windows, command).unwrap(),
+            [r"out\js", "a b", "\"c\\"]
+        );
+        assert_eq!(split_command(System::Linux, command), split(command));
     }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::judge::HarnessReport;
-use flotilla_messages::{Arg, Judge, Labels, Phase, Recipe, TestCase, Uncaught, WarmRun};
+use flotilla_messages::{Arg, Judge, Labels, Phase, Recipe, System, TestCase, Uncaught, WarmRun};
 use flotilla_os::{PathExt, ReadRoot};
 
 use super::TIMEOUT;
@@ -388,6 +388,7 @@ impl Test262Prepared {
         }
         let expectation = context.expectation(None);
         Ok(TestCase {
+            slashed_paths: System::HOST == System::Windows,
             warm: self.warm(&context),
             env: run.build.env.clone(),
             reason_patterns: self.suite.host.reason_patterns.clone(),

@@ -115,7 +115,7 @@ impl V8Tree {
     /// Resolves a shell's name to a program.
     pub(super) fn program(&self, shell: &str) -> Program {
         if shell == PYTHON {
-            Program::Shell(Arg::Text(resolve_in_path(System::HOST.python())))
+            Program::Shell(Arg::Text(resolve_in_path(crate::kit::python())))
         } else {
             self.run.program(shell)
         }

@@ -8,7 +8,9 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::hash::hash;
 use flotilla_messages::recipe::escape_js_string;
 use flotilla_messages::subtests::split_variant;
-use flotilla_messages::{Arg, Judge, Labels, Part, Recipe, SmokeTest, SmokeTestKind, TestCase};
+use flotilla_messages::{
+    Arg, Judge, Labels, Part, Recipe, SmokeTest, SmokeTestKind, System, TestCase,
+};
 use flotilla_os::PathExt;
 
 use super::HARNESS;
@@ -386,6 +388,7 @@ impl PreparedTest for WptPrepared {
         let flags = [&context.variant_flags[..], &context.status_flags].concat();
         let args = args(suite, &flags, &url);
         Ok(TestCase {
+            slashed_paths: System::HOST == System::Windows,
             env,
             recipe: self.scope.is_some().then(|| Box::new(self.recipe(&url))),
             service: self.server().map(|server| Box::new(server.service.clone())),

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use flotilla_messages::service::{CERTIFICATE, KEY_SUFFIX, port_placeholder};
-use flotilla_messages::{Arg, Program, Service, SetupCommand, System};
+use flotilla_messages::{Arg, Program, Service, SetupCommand};
 use flotilla_os::ReadRoot;
 
 use crate::kit::text_arg;
@@ -65,7 +65,7 @@ impl Server {
         ];
         let service = Service {
             command: SetupCommand {
-                program: Program::Shell(text_arg(System::HOST.python())),
+                program: Program::Shell(text_arg(crate::kit::python())),
                 args: args.into(),
                 env: [("PYTHONDONTWRITEBYTECODE".into(), "1".into())].into(),
                 unset_env: Vec::new(),

@@ -51,6 +51,7 @@ fn messages() -> Vec<WorkMessage> {
         process: None,
         setup: None,
         relative_paths: false,
+        slashed_paths: false,
         variant_flags: vec!["--stress".into()],
         random_seed: Some(-7),
     };

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use flotilla_judge::{NativeFrame, has_sanitizer_report, without_scratch_paths};
 use flotilla_messages::output::cut_note;
-use flotilla_messages::{Captured, Output, SourceLine};
+use flotilla_messages::{Captured, Output, SourceLine, System};
 use regex::Regex;
 
 use crate::text::constant_regex;
@@ -252,9 +252,12 @@ pub(super) fn relative(text: &str, root: &Path) -> String {
     if root.parent().is_none() {
         return text.into_owned();
     }
-    let root = root.join("").display().to_string();
-    text.replace(&format!("file://{root}"), "")
-        .replace(&root, "")
+    let native = System::join(root, "").display().to_string();
+    let slashed = System::slashed_path(native.as_ref()).display().to_string();
+    let url = format!("file:///{}", slashed.trim_start_matches('/'));
+    text.replace(&url, "")
+        .replace(&slashed, "")
+        .replace(&native, "")
 }
 
 /// Returns a pattern that matches the lines containing `message`, which may span several lines.

@@ -728,6 +728,8 @@ forms! {
         embedded_paths: Vec<(usize, usize, usize)>,
         /// Whether `paths` were passed to the test as relative rather than absolute paths.
         relative_paths: bool,
+        /// Whether a run on Windows spells the paths in the arguments with `/`.
+        slashed_paths: bool,
         /// The number of arguments before the program (`--command-prefix`).
         prefix_words: usize,
         /// Whether the program is the built-in shell, which takes up two arguments.
@@ -864,6 +866,7 @@ impl From<TestCase> for CaseForm {
             program,
             args,
             relative_paths,
+            slashed_paths,
             recipe,
             env,
             unset_env,
@@ -892,6 +895,7 @@ impl From<TestCase> for CaseForm {
             list_context: (*list_context).into(),
             argv: prefix,
             relative_paths,
+            slashed_paths,
             outcomes: outcomes.into_iter().map(outcome_word).collect(),
             timeout_ns: nanos(timeout),
             serial,
@@ -1011,6 +1015,7 @@ impl CaseForm {
             prefix,
             args,
             relative_paths: self.relative_paths,
+            slashed_paths: self.slashed_paths,
             recipe,
             env: env
                 .map(|(name, value)| (name.into(), value.into()))

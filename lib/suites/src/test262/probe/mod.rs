@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_lines, untrusted_text};
 use flotilla_messages::{
-    Arg, Exit, Judge, ListCommand, Outcome, Output, Program, Recipe, SmokeTest, shell_words,
+    Arg, Exit, Judge, ListCommand, Outcome, Output, Program, Recipe, SmokeTest, System, shell_words,
 };
 use flotilla_os::{ReadRoot, WriteRoot};
 use tempfile::TempDir;
@@ -788,8 +788,9 @@ impl ShellProbe {
         let compiled = self.dir.path().join(COMPILED);
         let mut argv = self.command.clone();
         argv.extend(args.iter().map(|arg| match arg {
-            Arg::Compiled => compiled.clone().into(),
-            Arg::Harness => harness_path(&compiled).into(),
+            Arg::Compiled => System::slashed_path(&compiled).into(),
+            Arg::Harness => System::slashed_path(&harness_path(&compiled)).into(),
+            Arg::Path(_) => System::slashed_path(arg.resolve(self.dir.path()).as_ref()).into(),
             arg => arg.resolve(self.dir.path()),
         }));
         ListCommand {

@@ -174,14 +174,13 @@ fn line(rest: &[u8], skip: usize) -> &[u8] {
     &rest[..memchr::memchr(b'\n', rest).unwrap_or(rest.len())]
 }
 
-/// Returns whether `text` occupies a whole line starting at `at`. A `\r` before the `\n` is treated
-/// as part of the line.
+/// Returns whether `text` occupies a whole line starting at `at`. Python reads any line end as `\n`.
 fn is_line(source: &[u8], at: usize, text: &[u8]) -> bool {
     let begins = at == 0 || source[at - 1] == b'\n';
     begins
         && source[at..]
             .strip_prefix(text)
-            .is_some_and(|rest| matches!(rest.first(), None | Some(b'\n')))
+            .is_some_and(|rest| matches!(rest.first(), None | Some(b'\n' | b'\r')))
 }
 
 /// Decodes the bytes, trimming leading and trailing whitespace.
@@ -242,7 +241,7 @@ mod tests {
     #[test]
     fn what_is_nearly_a_directive_is_none() {
         let found = read(
-            "//Flags: --a\n// flags: --b\n/ / Flags: --c\n// Flags --d\n // NO HARNESS\n// NO HARNESS x\n// MODULE\r\n",
+            "//Flags: --a\n// flags: --b\n/ / Flags: --c\n// Flags --d\n // NO HARNESS\n// NO HARNESS x\n// MODULE \n",
         );
         assert_eq!(found, FoundDirectives::default());
     }

@@ -390,6 +390,7 @@ pub fn walk_rules(rules: &SuiteRules, config: &SuiteConfig, without_i18n: bool) 
         excluded_dirs,
         top_dirs: owned(rules.top_dirs),
         walked_hidden_dirs: Vec::new(),
+        includes_metadata: true,
     }
 }
 
