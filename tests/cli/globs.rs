@@ -100,6 +100,7 @@ fn names_follow_the_rules_of_their_suite() {
     assert_eq!(count(0, &["-E", "name(top/**/*)"]), 6);
     assert_eq!(count(0, &["test/mjsunit/top/*.mjs"]), 0);
     assert_eq!(count(2, &["s/top/**/*", "--exclude=test/s/top/a/*.js"]), 4);
+    assert_eq!(count(2, &["test/s/*.*", "--exclude=**/test-b.js"]), 4);
     assert_eq!(count(4, &["top/*-a.any"]), 3);
 }
 

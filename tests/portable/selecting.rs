@@ -69,3 +69,9 @@ fn the_root_and_its_settings_are_found_from_within_the_tree() {
     Ran::from(&mut command).says(0, &["1 test: 1 passed"]);
     assert!(tree.path("results.xml").exists());
 }
+
+#[test]
+fn a_globstar_in_a_path_of_nodes_tests_matches_zero_directories() {
+    let tree = Tree::node(&[("parallel/test-a", ""), ("parallel/test-b", "")]);
+    assert_eq!(selected(&tree, &["test/parallel/**/*a.js"]), ["test-a"]);
+}

@@ -210,7 +210,9 @@ impl<'a> SelectionContext<'a> {
                         && self.is_pattern_of_names(text)
                         && !is_kind_specific =>
                 {
-                    self.selectors_of_pattern(text, &self.known_suites)
+                    let mut selectors = self.selectors_of_pattern(text, &self.known_suites);
+                    selectors.extend(self.selectors_of_file_glob(text));
+                    selectors
                 }
                 _ => self.selectors_of_text(text),
             };
@@ -240,7 +242,7 @@ impl<'a> SelectionContext<'a> {
             && !self.path_resolver().is_all(text)
             && self.run.group(text).is_none()
             && self.selectors_without_expansion(text).is_empty()
-            && self.selectors_of_text(text).is_empty()
+            && self.selectors_of_file_glob(text).is_empty()
     }
 
     /// Checks that the suite of a selector exists, if the user named it.
@@ -541,21 +543,26 @@ impl<'a> SelectionContext<'a> {
     /// Returns the selectors for one TESTS argument. A test is selected if any of them matches.
     pub fn selectors_of_text(&self, text: &str) -> Vec<Selector> {
         let mut selectors = self.selectors_without_expansion(text);
+        let of_files = self.selectors_of_file_glob(text);
+        if !of_files.is_empty() {
+            selectors.retain(|selector| self.known_suites.contains(&selector.suite));
+            selectors.extend(of_files);
+        }
+        selectors
+    }
+
+    /// Returns the selectors for the files that `text` matches, if it is a glob of paths.
+    fn selectors_of_file_glob(&self, text: &str) -> Vec<Selector> {
+        let mut selectors = Vec::new();
         if !text.contains('*') || self.kind_specific_selectors(text).is_some() {
             return selectors;
         }
-        let mut of_files = Vec::new();
         for file in self.path_resolver().expand(text) {
-            of_files.extend(self.selectors_without_expansion(&file));
-        }
-        let is_in_suite = |selector: &Selector| self.known_suites.contains(&selector.suite);
-        if of_files.iter().any(is_in_suite) {
-            selectors.extend(
-                of_files
-                    .into_iter()
-                    .map(|selector| selector.with_text(text)),
-            );
-            selectors.retain(is_in_suite);
+            for selector in self.selectors_without_expansion(&file) {
+                if self.known_suites.contains(&selector.suite) {
+                    selectors.push(selector.with_text(text));
+                }
+            }
         }
         selectors
     }

@@ -61,7 +61,7 @@ impl PathResolver<'_> {
         let Some((dir, rest)) = split_directory(text) else {
             return Vec::new();
         };
-        let with_extension = has_extension(rest);
+        let with_extension = has_extension(rest) || (rest.ends_with(".*") && !dir.is_empty());
         if !with_extension && (dir.is_empty() || self.is_named_like_its_tests(dir)) {
             return Vec::new();
         }
@@ -69,7 +69,7 @@ impl PathResolver<'_> {
             .here
             .into_iter()
             .chain([self.root])
-            .chain(with_extension.then_some(self.test_root));
+            .chain(has_extension(rest).then_some(self.test_root));
         let Some(dir) = bases
             .map(|base| normalize(&base.join(dir)))
             .find(|dir| dir.is_dir())
