@@ -70,9 +70,12 @@ pub fn replace<'a>(
 ) -> Result<Cow<'a, [u8]>, ReplaceError> {
     let limit = stream.len() + MAX_GROWTH;
     let mut text = Cow::Borrowed(stream);
+    // If every CR belongs to a line end, `(.*)` must not capture it.
+    let is_crlf = memchr::memchr_iter(b'\r', stream).all(|at| stream.get(at + 1) == Some(&b'\n'));
     for Replacement { pattern, with } in replacements {
         let regex = RegexBuilder::new(&with_any_line_end(pattern))
             .multi_line(true)
+            .crlf(is_crlf)
             .size_limit(MAX_COMPILED_BYTES)
             .build()?;
         text = Cow::Owned(replace_all(&regex, &text, with, limit)?);
@@ -123,6 +126,13 @@ mod tests {
             replacements.push(Replacement { pattern, with });
         }
         replace(&replacements, stream).map(Cow::into_owned)
+    }
+
+    #[test]
+    fn a_group_captures_a_lone_return_but_no_line_end() {
+        let pairs = [(r"^time (.*)\n", "[$1]")];
+        assert_eq!(replaced(&pairs, b"time 3\r\n").unwrap(), b"[3]");
+        assert_eq!(replaced(&pairs, b"time 2\r3\n").unwrap(), b"[2\r3]");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Baseline, Program};
-use flotilla_os::files::has_execute_bit;
+use flotilla_os::files::{has_execute_bit, program_file};
 use flotilla_pool::pool::BUILTIN_ENGINE;
 use flotilla_suites::Products;
 
@@ -36,7 +36,10 @@ pub fn find(policy: &BaselinePolicy, products: &Products) -> Result<Baseline, Ba
     let missing = |source| BaselineError::Missing(policy.path.clone(), source);
     // Symlinks are not resolved, because an engine may look for its snapshot next to the path it
     // was started with.
-    let path = std::path::absolute(&policy.path).map_err(missing)?;
+    let mut path = std::path::absolute(&policy.path).map_err(missing)?;
+    if !path.is_dir() {
+        path = program_file(&path);
+    }
     let is_dir = path.metadata().map_err(missing)?.is_dir();
     let text = path
         .to_str()

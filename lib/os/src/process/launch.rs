@@ -272,7 +272,7 @@ impl Launcher {
             return Ok(path.to_owned());
         }
         if path.file_name() != Some(word) {
-            return Ok(self.root.join(path));
+            return Ok(crate::files::program_file(&self.root.join(path)));
         }
         let found = self
             .search_path

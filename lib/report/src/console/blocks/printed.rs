@@ -99,8 +99,9 @@ impl<'a> Printed<'a> {
 
     /// Returns the column that the engine reported for `place`, if any.
     pub(super) fn column(&self, place: &SourceLine) -> Option<usize> {
+        let file = regex::escape(&place.file).replace('/', r"[/\\]");
         // The mjsunit harness separates the file and the line number with a space.
-        let pattern = format!(r"{}[: ]{}:(\d+)", regex::escape(&place.file), place.line);
+        let pattern = format!(r"{file}[: ]{}:(\d+)", place.line);
         let pattern = Regex::new(&pattern).ok()?;
         let found = pattern
             .captures(&self.stderr)
@@ -288,6 +289,7 @@ fn adds_to(line: &str, message: &str, place: Option<&SourceLine>) -> bool {
     }
     let is_script_frame = line.trim_start().starts_with("at ") || line.contains('@');
     let names_place = place.is_some_and(|place| {
+        let line = line.replace('\\', "/");
         // The mjsunit harness separates the file and the line number with a space.
         let line = line.replace(&format!("{} ", place.file), &format!("{}:", place.file));
         let after = line.split_once(&place.to_string()).map(|(_, after)| after);
