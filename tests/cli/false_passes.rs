@@ -117,7 +117,7 @@ fn a_missing_expected_file_hides_no_crash() {
     says(
         &tree.run(&["s/ends"]),
         1,
-        &["FAIL  s/ends\n  cannot read the expected output"],
+        &["ends.sh:1: error: cannot read the expected output"],
     );
     tree.file("known.txt", "s/ends FAIL\n");
     let known = format!("--expectations={}", tree.path("known.txt").display());

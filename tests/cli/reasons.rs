@@ -77,7 +77,7 @@ fn a_suite_adds_patterns_and_no_hidden_file_is_quoted() {
     says(
         &tree.subcommand(&["--events=events.ndjson"]),
         1,
-        &["  too big\n  link:1\n"],
+        &["link:1: error: too big\n"],
     );
     assert!(!text(&tree, "events.ndjson").contains("secret"));
     tree.file("test/own/suite.toml", format!("{suite}reasons = '('"));

@@ -97,7 +97,7 @@ impl ast::Visitor for LineEndEdits {
     fn visit_pre(&mut self, node: &Ast) -> Result<(), Infallible> {
         match node {
             Ast::Assertion(anchor) if anchor.kind == AssertionKind::EndLine => {
-                self.0.push((anchor.span, ANY_LINE_END))
+                self.0.push((anchor.span, ANY_LINE_END));
             }
             Ast::Literal(literal) if literal.c == '\n' => self.0.push((literal.span, ANY_NEWLINE)),
             _ => {}

@@ -154,7 +154,7 @@ fn a_query_is_shown_on_request_and_its_error_names_the_version_of_python() {
     says(
         &tree.run(&["--list", "-v", "mjsunit"]),
         0,
-        &[query, "'mjsunit/*'"],
+        &[query, "--outdir="],
     );
     assert!(!tree.run(&["--list", "mjsunit"]).all().contains(query));
 

@@ -7,7 +7,6 @@
 use std::cell::Cell;
 use std::ffi::OsString;
 use std::fmt::{self, Write};
-use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 use std::process::Command;
@@ -300,7 +299,7 @@ fn lldb_args(test: &Command) -> Vec<OsString> {
 
 fn is_native(program: &Path) -> bool {
     let mut start = [0; 2];
-    let read = File::open(program).and_then(|mut file| file.read_exact(&mut start));
+    let read = flotilla_os::open(program).and_then(|mut file| file.read_exact(&mut start));
     read.is_ok() && start != *b"#!"
 }
 

@@ -68,15 +68,20 @@ impl KeptOutput {
         }
     }
 
-    /// Returns all bytes if they fit, and otherwise the second half of the buffer, in order.
+    /// Returns the last bytes, in order. There are few enough to search them after every read.
     #[cfg(unix)]
     fn latest(&self) -> Cow<'_, [u8]> {
+        const MAX_BYTES: usize = 64 << 10;
+        fn last(bytes: &[u8], count: usize) -> &[u8] {
+            &bytes[bytes.len().saturating_sub(count)..]
+        }
+
         if self.total <= self.cap as u64 {
-            return Cow::Borrowed(&self.bytes);
+            return Cow::Borrowed(last(&self.bytes, MAX_BYTES));
         }
         let ring_start = self.cap - self.cap / 2;
-        let older = &self.bytes[self.next..];
-        let newer = &self.bytes[ring_start..self.next];
+        let newer = last(&self.bytes[ring_start..self.next], MAX_BYTES);
+        let older = last(&self.bytes[self.next..], MAX_BYTES - newer.len());
         Cow::Owned([older, newer].concat())
     }
 
@@ -208,7 +213,7 @@ impl Stream<'_> {
         matches!(self.source, OutputSource::File(_))
     }
 
-    /// Returns everything that was read, or only its end if it exceeds the cap.
+    /// Returns the end of what was read.
     pub(super) fn latest(&self) -> Cow<'_, [u8]> {
         self.kept.latest()
     }

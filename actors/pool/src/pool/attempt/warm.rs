@@ -19,7 +19,7 @@ use super::process::until_judged;
 use crate::executor::{Judged, LeaseResult};
 use crate::pool::persistent::SlotProcess;
 
-/// A test that exceeds these limits in a warm engine is rerun cold. Using the test's full timeout
+/// A test that exceeds this timeout in a warm engine is rerun cold. Using the test's full timeout
 /// here would make a hang cost that time twice.
 const LIMITS: Limits = Limits {
     timeout: Duration::from_secs(10),
@@ -232,6 +232,7 @@ impl Attempt<'_> {
         let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
         let limits = Limits {
             timeout: case.timeout.min(LIMITS.timeout),
+            cap: setup.exec.capture_cap,
             ..LIMITS
         };
         let slot = self.scratch_dir.slot();
