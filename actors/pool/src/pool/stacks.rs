@@ -15,6 +15,7 @@ use std::time::Instant;
 use flotilla_messages::diagnosis::MAX_STACKS_CHARS;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines, untrusted_text};
 use flotilla_messages::{Exit, Output, Stacks};
+use flotilla_os::ReadRoot;
 use flotilla_os::process::{
     Hang, HangInspector, HungProcess, Launch, Launcher, Limits, ProcessError, StopSwitch, Wiring,
     Worker,
@@ -179,7 +180,7 @@ impl StackCollector<'_> {
         let mut for_gdb = vec!["-x".into(), script.into(), "--args".into()];
         for_gdb.push(ENV.into());
         for_gdb.extend_from_slice(self.launch.argv);
-        let for_lldb = lldb_args(&self.launcher.command(self.launch)?);
+        let for_lldb = lldb_args(&self.launcher.command(self.launch)?, self.launcher.root());
         let deadline = Instant::now() + Stacks::MAX_TIME;
         let (debugger, output) = self.run_first([(GDB, for_gdb), (LLDB, for_lldb)], deadline)?;
         let printed = output.stdout.text();
@@ -271,9 +272,9 @@ impl fmt::Debug for StackCollector<'_> {
 ///
 /// macOS forbids debugging system programs such as [`ENV`], so a native program is launched directly.
 /// It also hides `DYLD_*` from lldb, so the test cannot inherit those variables.
-fn lldb_args(test: &Command) -> Vec<OsString> {
+fn lldb_args(test: &Command, root: &ReadRoot) -> Vec<OsString> {
     let mut args = os_args(&["-o", "settings set target.process.stop-on-exec false"]);
-    let is_native = is_native(test.get_program().as_ref());
+    let is_native = is_native(test.get_program().as_ref(), root);
     for (name, value) in test.get_envs() {
         if let Some(value) = value
             && is_native
@@ -297,9 +298,11 @@ fn lldb_args(test: &Command) -> Vec<OsString> {
     args
 }
 
-fn is_native(program: &Path) -> bool {
+fn is_native(program: &Path, root: &ReadRoot) -> bool {
     let mut start = [0; 2];
-    let read = flotilla_os::open(program).and_then(|mut file| file.read_exact(&mut start));
+    let read = root
+        .open(program)
+        .and_then(|mut file| file.read_exact(&mut start));
     read.is_ok() && start != *b"#!"
 }
 
