@@ -52,7 +52,7 @@ struct Guest<'a> {
     name: Option<&'a str>,
     /// The number of its tests that are running.
     slots: u32,
-    /// Its checkout and its latest suite.
+    /// The run's checkout and latest suite.
     subject: String,
 }
 

@@ -134,11 +134,11 @@ pub struct ProjectPath {
 /// Whether a program may work on another machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Portability {
-    /// It may, provided that it was sent or that a setup creates it.
+    /// The program may work, provided that it was sent or that a setup creates it.
     Portable,
-    /// It is a script that contains the project's path on the client.
+    /// The program is a script that contains the project's path on the client.
     HasAbsolutePath,
-    /// It would not load the same libraries as on the client.
+    /// The program would not load the same libraries as on the client.
     LacksLibraries,
 }
 

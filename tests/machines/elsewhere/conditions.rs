@@ -46,7 +46,7 @@ impl Project {
         self.command_behind("", worker_options)
     }
 
-    /// The same, for a worker whose shell command starts with `prefix`.
+    /// Returns the command for a run on a worker whose shell command starts with `prefix`.
     pub fn command_behind(&self, prefix: &str, worker_options: &str) -> Command {
         let store = self.home.path("store");
         let launch = format!(

@@ -271,7 +271,7 @@ impl fmt::Debug for StackCollector<'_> {
 /// Returns the arguments with which lldb runs a test until it crashes.
 ///
 /// macOS forbids debugging system programs such as [`ENV`], so a native program is launched directly.
-/// It also hides `DYLD_*` from lldb, so the test cannot inherit those variables.
+/// macOS also hides `DYLD_*` from lldb, so the test cannot inherit those variables.
 fn lldb_args(test: &Command, root: &ReadRoot) -> Vec<OsString> {
     let mut args = os_args(&["-o", "settings set target.process.stop-on-exec false"]);
     let is_native = is_native(test.get_program().as_ref(), root);

@@ -37,10 +37,10 @@ pub fn project_path(request: &Request) -> ProjectPath {
             };
             for entry in dir.read_dir().into_iter().flatten().flatten() {
                 let name = entry.file_name();
-                if is_program(&entry.path())
+                if has_execute_bit(&entry.path())
                     && !searched
                         .iter()
-                        .any(|earlier| is_program(&earlier.join(&name)))
+                        .any(|earlier| has_execute_bit(&earlier.join(&name)))
                 {
                     path.programs
                         .insert(format!("{place}/{}", name.display()), Portability::Portable);
@@ -51,10 +51,6 @@ pub fn project_path(request: &Request) -> ProjectPath {
         searched.push(dir);
     }
     path
-}
-
-fn is_program(path: &Path) -> bool {
-    path.is_file() && has_execute_bit(path)
 }
 
 /// Sends what the programs in `PATH` need, as far as that is harmless. No test may use them, so they

@@ -82,7 +82,7 @@ pub(crate) fn print_crash(failure: &SmokeTestFailure, console: &ConsoleOutput, c
         times: Times::default(),
     };
     if let Some(mut report) = aggregator::report(CaseId(0), attempt) {
-        // No list excuses this crash.
+        // The crash fails the run even if a list expects it.
         report.as_expected = false;
         let mut out = console_of_style(console);
         out.write(Blocks::single(&report, context, &out).as_bytes());

@@ -16,11 +16,11 @@ const MAX_COLUMNS: usize = 200;
 /// How much a failure matters, most important first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
-    /// It fails the run.
+    /// The failure fails the run.
     Error,
-    /// It is tolerated, for example because a retry passed.
+    /// The failure is tolerated, for example because a retry passed.
     Warning,
-    /// It is known, or the run accepts it.
+    /// The failure is known, or the run accepts it.
     Note,
 }
 

@@ -57,10 +57,13 @@ impl Loader for Arc<V8Tree> {
     /// In `SUITE/PATTERN`, V8's runner reads `**` as `*`. It has no patterns for files.
     fn selectors(&self, text: &str, _: &[String]) -> Option<Vec<Selector>> {
         let (suite, pattern) = text.split_once('/')?;
+        if !pattern.contains("**/") || has_extension(pattern) {
+            return None;
+        }
         let dir = self.run.test_root.join(suite);
         let is_own =
             dir.join(format!("{suite}.status")).exists() && !dir.join("suite.toml").exists();
-        if !pattern.contains("**/") || has_extension(pattern) || !is_own {
+        if !is_own {
             return None;
         }
         Some(vec![
