@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 from engines import write_sample
-from everyday import everyday
+from everyday import everyday, history
 from local import RUN_ALL, SOME_FAIL, install_marking_engine, link_test262, on_tree, queried_copy, stub_build, until_marked, v8_name
 from measuring import Failed, Row, need, ratio, run, seconds
 
@@ -126,4 +126,4 @@ def warm(options, work):
                 lambda: own_cpu_time([*new, "--warm"]), lambda: own_cpu_time([*old, "--warm"]), MAX_SLOWDOWN)
 
 
-BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, warm]
+BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, history, warm]

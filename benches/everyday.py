@@ -10,7 +10,7 @@ import time
 from subprocess import DEVNULL
 
 from local import PEAK_MEMORY, RUN_ALL, on_tree
-from measuring import Failed, Row, compile_c, median, need, ratio, run, seconds
+from measuring import Failed, Row, compile_c, cpu_time, median, need, ratio, run, seconds
 
 RECORDS = 10
 INTERRUPT_SECONDS = 5
@@ -95,6 +95,15 @@ class Project:
             raise Failed(f"an interrupted run exited with code {runner.returncode}")
         return time.perf_counter() - interrupted
 
+    def beside_full_run(self, *words):
+        """Returns the slowest time of a command that is repeated for as long as a full run lasts."""
+        times = []
+        with subprocess.Popen(self.command(), stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL) as runner:
+            while runner.poll() is None:
+                times.append(seconds(self.command(*words)))
+                time.sleep(1)
+        return max(times)
+
     def first_starts(self):
         """Returns the events of the tests that a full run starts first."""
         self.interrupt("--events", self.events)
@@ -156,3 +165,19 @@ def everyday(options, work):
     append(new.root, EDITED, "// Edited.")
     names = [start["test"]["name"] for start in new.first_starts()]
     yield Row("tests that start before an edited one in `language/`", [*names, EDITED].index(EDITED), target=99)
+
+
+def history(options, work):
+    """what writing the history of all of test262 costs the run, and other commands meanwhile"""
+    need(options.test262, "--test262")
+    write_checkout(options, work)
+    new = Project(options.runner, work, work / "new")
+    old = Project(options.against, work, work / "old")
+    run(new.command("--no-history", "--write-expectations", work / "known.txt"))
+    yield ratio("CPU time of a full run: new against old", options.runs(4),
+                lambda: cpu_time(new.command()), lambda: cpu_time(old.command()), target=1.03)
+    for what, words in ("one test", [PASSING]), ("`history`", ["history", PASSING]):
+        new_time = new.beside_full_run(*words)
+        old_time = old.beside_full_run(*words)
+        yield Row(f"{what} during a full run, at worst: new minus old", new_time - old_time, "s", target=0.5,
+                  detail=f"{new_time:.2f} s against {old_time:.2f} s")

@@ -2,8 +2,8 @@
 
 import heapq
 import random
-import shlex
 
+from latency import Latency
 from measuring import Row, ratio, seconds
 
 LOCAL_SLOTS = 2
@@ -20,9 +20,10 @@ def make_tree(directory, scripts):
 def command(options, directory, workers, remote_slots):
     """Returns the command that runs the tree. Its time includes starting the workers."""
     words = [options.runner, "--root", directory / "tree", "--no-config", "--no-history", "--order=listed", "--max-fail=0"]
+    latency = Latency(options.latency, directory)
     for number in range(workers):
         worker = [options.runner, "worker", f"-j{remote_slots // workers}", "--store", directory / f"store{number}"]
-        words += ["--launch", shlex.join(map(str, worker))]
+        words += ["--launch", latency.launch(worker)]
     return [*words, f"--local-jobs={LOCAL_SLOTS}"]
 
 

@@ -13,6 +13,7 @@ import tempfile
 import time
 from pathlib import Path
 
+from latency import Latency
 from measuring import Failed, Row, compile_c, median, need, ratio, run, seconds
 
 # The keys that V8 9.2 writes.
@@ -50,6 +51,7 @@ class Cluster:
         self.program = options.peerd
         need(self.program.exists(), self.program)
         self.dir = Path(tempfile.mkdtemp(dir=work))
+        self.latency = Latency(options.latency, self.dir)
         self.running = []
         self.addresses = []
         self.client = self.dir / "client"
@@ -83,7 +85,7 @@ class Cluster:
             self.peerd(home, "approve", self.key(self.client))
             self.peerd(self.client, "approve", self.key(home))
             status = self.start(home, f"work.jobs={slots}", *discovery)
-            self.addresses += [port["address"] for port in status["ports"] if port["name"] == "Work"]
+            self.addresses += [self.latency.address(port["address"]) for port in status["ports"] if port["name"] == "Work"]
 
     def command(self, root, *words, home=None):
         return [self.runner, "--home", home or self.client, "--root", root, "--no-config", "--variants=default", *words]

@@ -48,6 +48,7 @@ def parse_options():
     add("--runner", type=path, default=HERE.parent / "target/release/runner", help="default: target/release/runner")
     add("--peerd", type=path, help="default: beside the runner")
     add("--against", type=path, metavar="OLD_RUNNER", help="measure side by side with another build, and compare the listings")
+    add("--latency", type=int, default=0, metavar="MS", help="add this to each round trip to a worker or a named peer; the targets assume 0")
     add("--quick", action="store_true", help="few tests and one run of each, to try the benchmarks; the figures mean nothing")
     add("--write", action="store_true", help="also put the table into benches/README.md")
     options = parser.parse_args()
@@ -65,7 +66,7 @@ def parse_options():
         for program in ("run-test262", "quickjs-warm"):
             if not (options.quickjs[1] / program).exists():
                 parser.error(f"there is no {program} in {options.quickjs[1]}")
-    if options.write and (options.against or options.quick or options.names):
+    if options.write and (options.against or options.quick or options.latency or options.names):
         parser.error("--write takes all benchmarks in full, of one build")
     return options
 

@@ -10,8 +10,6 @@ use flotilla_messages::port::work::MAX_UPDATE_DELAY;
 
 use super::*;
 
-/// The latency of the network, one way.
-const LATENCY: Duration = Duration::from_millis(1);
 /// The time that it takes to start a process.
 const SPAWN: Duration = Duration::from_millis(1);
 const TICK: Duration = Duration::from_millis(100);
@@ -89,6 +87,8 @@ struct World {
     order: u64,
     machines: BTreeMap<u32, Machine>,
     length: fn(u64) -> Duration,
+    /// The latency of the network, one way.
+    latency: Duration,
     verdicts: BTreeSet<u64>,
     by_place: BTreeMap<String, u64>,
     last_verdict: Duration,
@@ -106,6 +106,7 @@ impl World {
             order: 0,
             machines: (0..).zip(machines).collect(),
             length,
+            latency: Duration::from_millis(1),
             verdicts: BTreeSet::new(),
             by_place: BTreeMap::new(),
             last_verdict: Duration::ZERO,
@@ -201,7 +202,7 @@ impl World {
             }
             Event::Batch(of) => {
                 for (lease, report) in std::mem::take(&mut self.machine(of).report) {
-                    self.at(LATENCY, Event::Report(of, lease, report));
+                    self.at(self.latency, Event::Report(of, lease, report));
                 }
             }
             Event::Report(of, lease, report) => {
@@ -329,11 +330,11 @@ impl World {
                         .iter()
                         .map(|Lease { id, test, .. }| (id.0, test.0))
                         .collect();
-                    self.at(LATENCY, Event::Assigned(executor.0, leases));
+                    self.at(self.latency, Event::Assigned(executor.0, leases));
                 }
                 Effect::Withdraw { executor, leases } => {
                     let leases = leases.iter().map(|lease| lease.0).collect();
-                    self.at(LATENCY, Event::Withdrawn(executor.0, leases));
+                    self.at(self.latency, Event::Withdrawn(executor.0, leases));
                 }
                 Effect::Tell(AggregatorMsg::Verdict {
                     test,
@@ -397,6 +398,25 @@ fn many_peers_end_together_although_few_inputs_are_followed_by_a_sweep() {
         (1000.0 - 12.0) / 153.0,
         1.08,
     );
+}
+
+#[test]
+fn a_thousand_slots_stay_busy_despite_latency() {
+    let length = |test| Duration::from_millis(fastrand::Rng::with_seed(test).u64(4000..12_000));
+    for millis in [1, 50] {
+        let mut machines = vec![Machine::new(Place::Local, 2, 1.0)];
+        machines.extend(peers(32, 32));
+        let mut world = World::new(machines, length);
+        world.latency = Duration::from_millis(millis);
+        // The tests' lengths are unknown, so one of the longest may start last.
+        let ideal = 8192.0 * 8.0 / 1026.0 + 8.0;
+        check(
+            &format!("1,024 slots, {millis} ms away"),
+            world.run(8192),
+            ideal,
+            1.10,
+        );
+    }
 }
 
 #[test]
