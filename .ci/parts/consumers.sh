@@ -7,4 +7,4 @@ python3 -m venv "$tools" || skip "python3 with venv"
 npm install --silent --prefix "$tools" node@22 tap-parser@18.3 gitlab-ci-local@4.75 || skip "npm's tap-parser and gitlab-ci-local"
 [ "$RUNNER" != "$target/release/runner" ] || build_runner
 PATH=$tools/node_modules/.bin:$PATH "$tools/bin/python" tests/conformance/consumers.py "$RUNNER"
-PATH=$tools/node_modules/.bin:$PATH python3 tests/conformance/editors.py "$RUNNER"
+PATH=$tools/node_modules/.bin:$PATH python3 tests/conformance/editors.py "$RUNNER" ${FLOTILLA_D8:+"$FLOTILLA_D8"}
