@@ -125,6 +125,8 @@ fn a_printed_command_is_written_for_powershell() {
 fn the_metadata_files_of_macos_are_not_tests() {
     let tree = Tree::own("", &[("a", ""), ("._a", "exit 1")]);
     tree.run(&[]).says(0, &["1 test: 1 passed"]);
+    let similar = Tree::own("", &[("_a", "exit 1"), ("a._b", "exit 1"), ("._a", "")]);
+    similar.run(&[]).says(1, &["2 tests: 2 failed"]);
 }
 
 #[test]

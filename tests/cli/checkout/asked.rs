@@ -103,6 +103,35 @@ fn only_the_selected_tests_are_loaded_and_only_once() {
 
 #[test]
 #[ignore = "needs python3"]
+fn a_narrow_walk_finds_every_selected_failure() {
+    let tree = with_own_config();
+    for name in ["es6/a", "es6/deep/b.c", "es7/d"] {
+        tree.test(name, "exit 1");
+    }
+    // Like V8's, this loader walks subdirectories. It also logs the files that it sees.
+    append(&tree, TEST_SUITE, "def walk(self):
+  return [os.path.relpath(f'{top}/{file}', self.test_root) for top, _, files in os.walk(self.test_root) for file in files]
+GenericTestLoader._list_test_filenames = walk
+class JSTestLoader(GenericTestLoader):
+  suite = TestSuite
+  def _should_filter_by_name(self, file):
+    print(file, file=open('walked', 'a'))");
+    replace(&tree, TEST_SUITE, "= GenericTestLoader(", "= JSTestLoader(");
+    for (selector, summary) in [
+        ("mjsunit/es6/deep/b.c", "1 test: 1 failed"),
+        ("mjsunit/e*/b.?", "1 test: 1 failed"),
+        ("mjsunit/es6/*", "2 tests: 2 failed"),
+        ("test/mjsunit/es6/**/*.js", "2 tests: 2 failed"),
+    ] {
+        tree.file("walked", "");
+        says(&tree.subcommand(&[selector]), 1, &[summary]);
+        let walked = std::fs::read_to_string(tree.path("walked")).unwrap();
+        assert!(!walked.contains("es7"), "{selector}: {walked}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
 fn verify_detects_a_speed_up_that_changes_the_listing() {
     let tree = with_own_config();
     let verify = || tree.subcommand(&["verify", "mjsunit"]);

@@ -39,6 +39,23 @@ fn an_idle_local_slot_takes_a_test_back_after_a_round_trip() {
 }
 
 #[test]
+fn a_test_that_was_taken_back_still_fails() {
+    for late_answer in [
+        LeaseResult::Withdrawn,
+        LeaseResult::Judged(judged(Outcome::Pass, 1)),
+    ] {
+        let mut run = Run::new();
+        run.join(BOB, 3);
+        run.find_last(plain([1]));
+        run.join(HERE, 3);
+        assert_eq!(run.at(300).tick().given(), [(HERE, 1, 1)]);
+        run.start(HERE, 2);
+        assert_eq!(run.answer(BOB, 1, late_answer).verdicts(), []);
+        assert_eq!(run.end(HERE, 2, Outcome::Fail).verdicts(), [failed(1)]);
+    }
+}
+
+#[test]
 fn a_heavy_test_is_taken_back_before_this_machine_runs_out_of_tests() {
     let mut run = Run::new();
     run.join(BOB, 1);
