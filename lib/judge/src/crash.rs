@@ -1,6 +1,7 @@
 //! Distinguishes crashes from ordinary failures. A crash never satisfies a test that must fail, and
 //! is unexpected even in a known failure.
 
+use std::cell::LazyCell;
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
@@ -81,9 +82,8 @@ pub(super) fn is_crash(judge: &Judge, prefix: &[String], output: &Output) -> boo
         return false;
     }
     let rule = judge.crash_rule();
-    let reports = |pattern: &Regex| {
-        pattern.is_match(&output.stdout.text()) || pattern.is_match(&output.stderr.text())
-    };
+    let texts = LazyCell::new(|| [output.stdout.text(), output.stderr.text()]);
+    let reports = |pattern: &Regex| texts.iter().any(|text| pattern.is_match(text));
     // A test that exits successfully may print anything, such as the crash messages that it is
     // testing. But Valgrind also checks children, whose exit codes may be lost.
     if output.exit.success() {
