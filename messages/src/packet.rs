@@ -57,6 +57,9 @@ pub struct WorkPacket {
     pub conditions: Conditions,
     /// Whether the peer may answer with [`WantAll`](crate::port::work::WorkMessage::WantAll).
     pub offers_all: bool,
+    /// Whether the run can finish without peers. If so, a peer whose owner is using all slots asks for
+    /// no inputs until one is free.
+    pub is_optional: bool,
     /// The blobs that the client can use as bases for differences. A peer only considers the first
     /// [`MAX_BASES`](crate::inputs::MAX_BASES).
     pub bases: Vec<Base>,
@@ -342,6 +345,7 @@ impl WorkPacket {
             env: Vec::new(),
             conditions: Conditions::default(),
             offers_all: false,
+            is_optional: false,
             bases: Vec::new(),
             tests: 0,
             issued: 0,
@@ -426,6 +430,7 @@ mod tests {
             conditions: Conditions::default(),
             bases: Vec::new(),
             offers_all: false,
+            is_optional: false,
             recipient: Fingerprint([7; 32]),
             exporter: [9; 32],
             root: Digest::from_content(b"root"),

@@ -12,7 +12,7 @@
 //! A job that has the machine to itself may queue leases in its job process, because short tests
 //! must cross the pipes in batches. That queue is reclaimed as soon as anyone else needs a slot.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
 
@@ -32,6 +32,8 @@ const TURN: Duration = Duration::from_millis(100);
 /// An update from a session about its job. Leases are identified by the client's numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Demand {
+    /// The job will not be prepared until it is told of a [`Share`] with a slot.
+    Deferred,
     /// The job is ready for tests; its run has about this many.
     Ready(u64),
     /// A lease has arrived.
@@ -99,6 +101,8 @@ pub struct Sharing {
     /// with other jobs.
     isolated: bool,
     jobs: BTreeMap<LinkId, JobState>,
+    /// The jobs that are [deferred](Demand::Deferred).
+    deferred: BTreeSet<LinkId>,
     permit_queue: PermitQueue,
     /// The lease that occupies the extra slot.
     extra: Option<(LinkId, u64)>,
@@ -198,8 +202,12 @@ impl Sharing {
         self.count_time(now);
         let before = self.share();
         match input {
+            Input::Job(link, Demand::Deferred) => {
+                self.deferred.insert(link);
+            }
             Input::Job(link, demand) => self.demand(link, demand),
             Input::JobEnded(link) => {
+                self.deferred.remove(&link);
                 self.jobs.remove(&link);
                 self.permit_queue.leave(Party::Client(link), |_| true);
             }
@@ -222,6 +230,11 @@ impl Sharing {
                     .keys()
                     .map(|link| (*link, Allotment::Share(share))),
             );
+        }
+        if share.slots > 0 {
+            for link in mem::take(&mut self.deferred) {
+                effects.push((link, Allotment::Share(share)));
+            }
         }
         self.allot(effects);
     }
@@ -263,7 +276,7 @@ impl Sharing {
         };
         let party = Party::Client(link);
         match demand {
-            Demand::Ready(_) => {}
+            Demand::Deferred | Demand::Ready(_) => {}
             Demand::Waits(lease, mut needs) => {
                 if self.isolated
                     && let Some(exclusion) = &mut needs.exclusion

@@ -138,6 +138,7 @@ impl Peers {
         // Each proxy fills in the peer-specific fields. The number of tests is set later.
         let packet = WorkPacket {
             offers_all: true,
+            is_optional: local_share == LocalShare::All,
             client_root: root.to_string_lossy().into_owned(),
             env: options.env.clone(),
             conditions: options.conditions.clone(),
@@ -531,7 +532,7 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEventKind::Notice(text) => self.handle(Input::Notice { peer, text }, context),
             ProxyEventKind::Connected => self.handle(Input::Connected(peer), context),
             ProxyEventKind::Worked => self.handle(Input::Worked(peer), context),
-            ProxyEventKind::Waits { ahead } => self.handle(Input::Waits { peer, ahead }, context),
+            ProxyEventKind::Waits { reason } => self.handle(Input::Waits { peer, reason }, context),
             ProxyEventKind::Joined { slots, sent, after } => {
                 let joined = Input::Joined {
                     peer,

@@ -392,7 +392,7 @@ impl CoreActor for PeerProxy {
                 self.send(message);
             }
             Effect::Join { credit } => self.join(credit, context),
-            Effect::Waits { ahead } => self.report(ProxyEventKind::Waits { ahead }),
+            Effect::Waits { reason } => self.report(ProxyEventKind::Waits { reason }),
             Effect::Worked => {
                 self.report_service(None);
                 self.report(ProxyEventKind::Worked);

@@ -47,8 +47,11 @@ pub enum ProxyEventKind {
     Connected,
     /// The peer has sent its first result since it joined.
     Worked,
-    /// The peer is busy, with this many other clients ahead of us.
-    Waits { ahead: u16 },
+    /// The peer is busy with other clients, or with its owner's run.
+    Waits {
+        /// What it is doing, as a phrase that follows "is".
+        reason: String,
+    },
     /// The proxy has ended: the peer did not join the run, or has left it.
     Over {
         key: Option<Fingerprint>,

@@ -45,6 +45,8 @@ const LIMITS: PeerLimits = PeerLimits {
 const BLOBS: usize = 10;
 
 struct Proxy {
+    /// Whether the run has no local slots.
+    is_needed: bool,
     core: proxy::ProxyCore,
     peer: usize,
     target: Target,
@@ -460,11 +462,21 @@ impl Runner {
             Admission::TrustedKeys(keys),
             Hello::for_this_build(0),
         );
-        let core = proxy::ProxyCore::new(BLOBS, false, WORK_PORT, LIMITS);
+        let is_needed = room.plan.runs[self.run].local_jobs == 0;
+        let core = proxy::ProxyCore::new(
+            BLOBS,
+            false,
+            WORK_PORT,
+            PeerLimits {
+                is_needed,
+                ..LIMITS
+            },
+        );
         self.proxies.insert(
             executor,
             Proxy {
                 core,
+                is_needed,
                 peer,
                 target,
                 socket,
@@ -511,7 +523,10 @@ impl Proxy {
         for effect in effects(|out| self.core.handle(input, out)) {
             match effect {
                 Effect::SendPacket => {
-                    room.send(socket, SocketEvent::Work(packet(room, socket, machine)));
+                    room.send(
+                        socket,
+                        SocketEvent::Work(packet(room, socket, machine, self.is_needed)),
+                    );
                 }
                 Effect::SendBlobs(_) | Effect::SendAll => {
                     room.send(
@@ -557,7 +572,7 @@ impl Proxy {
                         },
                     );
                 }
-                Effect::Waits { ahead } => tell(room, peers::Input::Waits { peer, ahead }),
+                Effect::Waits { reason } => tell(room, peers::Input::Waits { peer, reason }),
                 Effect::Notice(text) | Effect::Caveat(text) => {
                     tell(room, peers::Input::Notice { peer, text });
                 }
@@ -583,13 +598,14 @@ impl Proxy {
     }
 }
 
-fn packet(room: &Room, socket: Socket, machine: usize) -> WorkMessage {
+fn packet(room: &Room, socket: Socket, machine: usize, is_needed: bool) -> WorkMessage {
     let packet = WorkPacket {
         recipient: key(machine),
         exporter: exporter(socket),
         issued: room.date(),
         client_root: "/".into(),
         tests: room.plan.tests.len() as u64,
+        is_optional: !is_needed,
         ..WorkPacket::new(Engine::Builtin)
     };
     WorkMessage::Packet(

@@ -182,7 +182,11 @@ impl World {
                     room.enter(daemon.pid);
                     daemon.step(room, Step::Trust(trust::Input::Tick));
                 }
-                let daemon = daemon.as_ref().filter(|_| room.plan.has_network);
+                let daemon = if room.plan.has_network {
+                    daemon.as_ref()
+                } else {
+                    None
+                };
                 self.runners.insert(run, Runner::start(room, run, daemon));
                 if room.plan.mode == Mode::Safety {
                     room.at(PATIENCE, room.pid, interrupt());

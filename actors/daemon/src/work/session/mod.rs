@@ -103,7 +103,7 @@ pub enum Input {
 pub enum Effect {
     /// Send a message to the client.
     Send(WorkMessage),
-    /// The packet, which describes the job, was accepted. A scan for missing inputs follows.
+    /// The packet, which describes the job, was accepted.
     Admitted(Box<WorkPacket>),
     /// Find out which inputs are missing.
     Scan,
@@ -130,6 +130,8 @@ pub enum Effect {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SessionState {
     AwaitingPacket,
+    /// The owner is using all slots, and the client can do without this machine.
+    Deferred,
     Scanning,
     Receiving,
     Preparing,
@@ -266,7 +268,7 @@ impl Session {
             SessionState::AwaitingPacket | SessionState::Scanning | SessionState::Receiving => {
                 JobStage::Receiving
             }
-            SessionState::Preparing => JobStage::Preparing,
+            SessionState::Deferred | SessionState::Preparing => JobStage::Preparing,
             SessionState::Working => JobStage::Working,
             SessionState::Over => JobStage::Ending,
         }
@@ -335,6 +337,11 @@ impl Session {
             (Input::Allotted(allotment), SessionState::Working) => {
                 self.allotted(allotment, effects);
             }
+            (Input::Allotted(Allotment::Share(share)), SessionState::Deferred) => {
+                self.share = share;
+                effects.push(Effect::Send(WorkMessage::Share(share)));
+                self.scan(effects);
+            }
             (Input::OthersWaiting(others), _) => self.others_waiting = others,
             (Input::Drain(on), _) => self.drain(on, effects),
             (Input::Reclaimed { lease, case }, _) => self.reclaimed(now, lease, *case, effects),
@@ -364,8 +371,13 @@ impl Session {
                     Ok(packet) => {
                         self.test_count = packet.tests;
                         self.max_heavy = packet.exec.max_heavy;
+                        let is_optional = packet.is_optional;
                         effects.push(Effect::Admitted(Box::new(packet)));
-                        self.scan(effects);
+                        if is_optional && self.slots() == 0 {
+                            self.defer(effects);
+                        } else {
+                            self.scan(effects);
+                        }
                     }
                     Err(error) => self.refuse(CloseReason::Unfit(error.to_string()), effects),
                 }
@@ -409,6 +421,16 @@ impl Session {
                 _,
             ) => self.refuse("a message that clients may not send".into(), effects),
         }
+    }
+
+    /// Waits for a free slot. Transferring and laying out the inputs now would slow both owners down,
+    /// for a job that may never run a test.
+    fn defer(&mut self, effects: &mut Vec<Effect>) {
+        self.state = SessionState::Deferred;
+        self.until = None;
+        self.share.local_run = true;
+        effects.push(Effect::Send(WorkMessage::Share(self.share)));
+        effects.push(Effect::Demand(Demand::Deferred));
     }
 
     /// Continues after blobs were stored. `left` blobs are still missing.

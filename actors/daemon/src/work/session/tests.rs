@@ -197,6 +197,43 @@ impl Bench {
     }
 }
 
+/// Returns a session on a full machine, and the effects of its packet.
+fn on_full_machine(is_optional: bool) -> (Bench, Vec<Effect>) {
+    let mut bench = Bench::new();
+    bench.claim(SLOTS);
+    bench.core = Session::new(bench.now, policy(), ClientTimeouts::default(), 0);
+    let mut packet = packet();
+    packet.is_optional = is_optional;
+    let signed = packet.sign(&key(1)).unwrap().into();
+    let effects = bench.input(Input::ClientMessage(WorkMessage::Packet(signed)));
+    (bench, effects)
+}
+
+#[test]
+fn a_full_machine_only_asks_for_the_inputs_of_a_run_that_needs_it() {
+    let (_, effects) = on_full_machine(false);
+    assert!(matches!(effects[..], [.., Effect::Scan]));
+
+    let (mut bench, effects) = on_full_machine(true);
+    assert!(
+        matches!(effects[..], [Effect::Admitted(_), Effect::Send(WorkMessage::Share(share))] if share.slots == 0)
+    );
+    assert_eq!(bench.core.deadline(), None);
+    assert!(
+        matches!(bench.claim(1)[..], [Effect::Send(WorkMessage::Share(share)), Effect::Scan] if share.slots == 1)
+    );
+}
+
+#[test]
+fn a_deferred_job_does_not_delay_a_drain() {
+    let (mut bench, _) = on_full_machine(true);
+    let effects = bench.input(Input::Drain(true));
+    assert!(matches!(
+        effects[..],
+        [.., Effect::Close(CloseReason::Drained), Effect::Over(_)]
+    ));
+}
+
 #[test]
 fn blobs_are_wanted_until_none_is_missing() {
     let mut bench = Bench::new();

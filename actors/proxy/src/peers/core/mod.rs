@@ -85,12 +85,12 @@ pub enum Input {
     },
     /// This peer has stopped starting tests for now.
     Draining(usize),
-    /// The peer is busy with other clients.
+    /// The peer is busy with other clients, or with its owner's run.
     Waits {
         /// The peer's number.
         peer: usize,
-        /// Number of clients ahead of this run.
-        ahead: u16,
+        /// What it is doing, as a phrase that follows "is".
+        reason: String,
     },
     /// A proxy has ended.
     Over {
@@ -409,12 +409,11 @@ impl PeersCore {
             Input::Notice { peer, text } => self.notice(peer, &text, effects),
             Input::Draining(peer) => self.draining(peer, effects),
             // Explain to the user why most tests are running locally.
-            Input::Waits { peer, ahead } => {
+            Input::Waits { peer, reason } => {
                 self.known_connected.insert(peer);
                 if let Some(peer) = self.peers.get(peer) {
-                    let busy = format!("busy with other clients: {ahead} ahead of this run");
-                    effects.push(Effect::Notice(format!("{} is {busy}", peer.target.name)));
-                    effects.push(peer.idle(format!("it was {busy}")));
+                    effects.push(Effect::Notice(format!("{} is {reason}", peer.target.name)));
+                    effects.push(peer.idle(format!("it was {reason}")));
                 }
             }
             Input::Over { peer, key, end } => self.proxy_ended(now, peer, key, end, effects),

@@ -218,7 +218,10 @@ fn only_the_peers_that_are_wanted_are_dialed() {
         [10, 10].map(|peers| dials(&world.handle(Input::Wanted(peers)))),
         [6, 0]
     );
-    world.handle(Input::Waits { peer: 0, ahead: 1 });
+    world.handle(Input::Waits {
+        peer: 0,
+        reason: "busy".into(),
+    });
     assert_eq!(
         dials(&world.handle(Input::Wanted(10))),
         1,

@@ -127,10 +127,10 @@ pub enum Effect {
         /// Maximum number of outstanding leases.
         credit: usize,
     },
-    /// The peer is busy with other clients.
+    /// The peer is busy with other clients, or with its owner's run.
     Waits {
-        /// Number of clients ahead of this run.
-        ahead: u16,
+        /// What it is doing, as a phrase that follows "is".
+        reason: String,
     },
     /// Show this message to the user, after the peer's name.
     Notice(String),
@@ -342,6 +342,11 @@ impl ProxyCore {
         matches!(self.state, ProxyState::Stopped | ProxyState::Failed)
     }
 
+    /// Whether the peer will only prepare this run's job once its owner leaves a slot free.
+    fn is_deferred(&self) -> bool {
+        self.share.is_empty() && !self.is_needed && !self.has_asked
+    }
+
     /// Abandons the peer if it has stalled for too long.
     fn tick(&mut self, effects: &mut Vec<Effect>) {
         self.share.tick(effects);
@@ -355,6 +360,7 @@ impl ProxyCore {
         let awaited = match self.state {
             ProxyState::Queued if self.reported_draining => Awaited::Drain,
             ProxyState::Queued if self.reported_busy => Awaited::Turn,
+            ProxyState::Preparing if self.is_deferred() => return,
             ProxyState::Queued | ProxyState::Preparing => Awaited::Ready,
             ProxyState::Serving if self.share.is_empty() && self.is_needed => Awaited::Owner,
             ProxyState::Serving if has_tests && self.share.is_partial() => Awaited::Slot,
@@ -386,12 +392,20 @@ impl ProxyCore {
             }
             (WorkMessage::Queue { ahead }, ProxyState::Queued) if !self.reported_busy => {
                 self.reported_busy = true;
-                effects.push(Effect::Waits { ahead });
+                let reason = format!("busy with other clients: {ahead} ahead of this run");
+                effects.push(Effect::Waits { reason });
             }
             // The queue position changes as other clients connect and leave, so only the first one
             // is reported.
             (WorkMessage::Queue { .. }, _) => {}
-            (WorkMessage::Share(share), ProxyState::Preparing) => self.share.set(share),
+            (WorkMessage::Share(share), ProxyState::Preparing) => {
+                self.share.set(share);
+                if self.is_deferred() && self.share.reported != self.share.current {
+                    self.share.reported = self.share.current;
+                    let reason = "busy with its owner's run".into();
+                    effects.push(Effect::Waits { reason });
+                }
+            }
             (WorkMessage::Share(share), ProxyState::Serving) => {
                 effects.push(Effect::ToScheduler(ExecutorEventKind::Slots(
                     share.slots.into(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flotilla_messages::inputs::{Digest, Pack};
-use flotilla_messages::port::work::{LeaseUpdate, MAX_LEASES, RemoteEnding, WorkMessage};
+use flotilla_messages::port::work::{LeaseUpdate, MAX_LEASES, RemoteEnding, Share, WorkMessage};
 use flotilla_messages::wire::{Codec, Limits};
 use flotilla_messages::{CaseId, Diff, Exit, Judgement, Outcome, Output};
 use flotilla_net::link::End;
@@ -153,7 +153,7 @@ fn a_dead_job_calls_for_a_retry_and_a_changed_file_for_a_new_scan() {
 #[test]
 fn a_shared_peer_has_more_time_but_not_for_ever_and_cannot_flood_the_terminal() {
     let share = |clients| {
-        WorkMessage::Share(flotilla_messages::port::work::Share {
+        WorkMessage::Share(Share {
             clients,
             slots: 4,
             local_run: false,
@@ -184,7 +184,7 @@ fn a_shared_peer_has_more_time_but_not_for_ever_and_cannot_flood_the_terminal() 
 #[test]
 fn a_full_peer_is_waited_for_as_long_as_a_busy_one() {
     let mut bench = Bench::serving();
-    let told = bench.say(WorkMessage::Share(flotilla_messages::port::work::Share {
+    let told = bench.say(WorkMessage::Share(Share {
         clients: 1,
         slots: 0,
         local_run: true,
@@ -195,6 +195,25 @@ fn a_full_peer_is_waited_for_as_long_as_a_busy_one() {
             if text.starts_with("is busy with its owner")
     ));
     assert_eq!(bench.lasts(|_, _| {}), Some(300));
+}
+
+#[test]
+fn a_peer_that_defers_the_job_is_only_timed_once_it_has_a_slot() {
+    let mut bench = Bench::new();
+    bench.core.is_needed = false;
+    bench.take(Input::Up);
+    bench.say(WorkMessage::Queue { ahead: 0 });
+    let share = |slots| {
+        WorkMessage::Share(Share {
+            clients: 1,
+            slots,
+            local_run: true,
+        })
+    };
+    assert!(matches!(bench.say(share(0)), [Effect::Waits { .. }]));
+    assert_eq!(bench.lasts(|_, _| {}), None);
+    bench.say(share(1));
+    assert_eq!(bench.lasts(|_, _| {}), Some(10));
 }
 
 #[test]
@@ -223,7 +242,7 @@ fn the_packet_is_sent_when_it_is_our_turn_and_once() {
     bench.take(Input::Up);
     assert!(matches!(
         bench.say(WorkMessage::Queue { ahead: 2 }),
-        [Effect::Waits { ahead: 2 }]
+        [Effect::Waits { reason }] if reason.contains("2 ahead")
     ));
     assert!(
         bench.say(WorkMessage::Queue { ahead: 1 }).is_empty(),
