@@ -123,6 +123,9 @@ pub struct Native {
     pub path: ProjectPath,
 }
 
+/// The directory beside a program that is searched for its libraries before [`Native::libraries`].
+pub const PRIVATE_LIBRARIES: &str = ".flotilla/private-lib";
+
 /// Directories to add to a machine's `PATH`, relative to the root and in search order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProjectPath {

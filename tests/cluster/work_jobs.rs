@@ -572,11 +572,12 @@ async fn a_test_whose_workspace_was_deleted_has_no_verdict() {
     let mut client = connect(&cluster, 1).await;
     client.ready(&Files::new(&[("passes", "true")])).await;
     std::fs::remove_dir_all(workspace(&cluster, 1)).unwrap();
-    client.say(WorkMessage::Assign(vec![lease(1, "passes")]));
-    let reason = "its workspace was deleted".into();
-    assert_eq!(
-        client.endings(1).await[&1],
-        RemoteEnding::ExecutorError { reason }
-    );
+    let mut known = lease(2, "passes");
+    known.case.expectation.outcomes = vec![Outcome::Fail];
+    client.say(WorkMessage::Assign(vec![lease(1, "passes"), known]));
+    for ending in client.endings(2).await.into_values() {
+        let reason = "its workspace was deleted".into();
+        assert_eq!(ending, RemoteEnding::ExecutorError { reason });
+    }
     cluster.end().await;
 }

@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use flotilla_messages::case::{is_passed_on, with_root};
-use flotilla_messages::packet::Engine;
+use flotilla_messages::packet::{Engine, PRIVATE_LIBRARIES};
 
 /// Builds the environment for a job's tests from three layers, where later ones take precedence:
 /// minimal defaults, the client's forwardable variables, and the variables configured by this
@@ -30,10 +30,10 @@ pub fn guest_environment(
     if let Engine::Native(native) = engine
         && !native.libraries.is_empty()
     {
-        env.push((
-            "LD_LIBRARY_PATH".into(),
-            in_root(&native.libraries).join(separator),
-        ));
+        // glibc's loader expands `$ORIGIN` to the directory of the program that it is starting.
+        let mut dirs = vec![format!("$ORIGIN/{PRIVATE_LIBRARIES}").into()];
+        dirs.extend(in_root(&native.libraries));
+        env.push(("LD_LIBRARY_PATH".into(), dirs.join(separator)));
     }
     let mut dropped = Vec::new();
     for (name, value) in client {
@@ -133,7 +133,10 @@ mod tests {
             (Some("/t"), Some("/t"), Some("4"))
         );
         assert_eq!((get("LD_PRELOAD"), get("FLOTILLA_RUN")), (None, None));
-        assert_eq!(get("LD_LIBRARY_PATH"), Some("/w/lib:/w/out"));
+        assert_eq!(
+            get("LD_LIBRARY_PATH"),
+            Some("$ORIGIN/.flotilla/private-lib:/w/lib:/w/out")
+        );
     }
 
     /// Regression: no test of a V8 with `sandbox_hardware_support` could run on a peer.

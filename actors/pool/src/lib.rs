@@ -17,4 +17,3 @@ pub mod environment;
 pub mod executor;
 pub mod listing;
 pub mod pool;
-pub mod unsent;

@@ -12,6 +12,7 @@ use flotilla_messages::recipe::harness_path;
 use flotilla_os::ReadRoot;
 use flotilla_pool::environment::guest_environment;
 use flotilla_pool::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
+use flotilla_sandbox::stubs::Stubs;
 
 use crate::action::{ActionSpec, RUNNER};
 use crate::wrapper::{GENERATED, Plan, ROOT, Report, STUBS, Step, TMP, TREE_PATH};
@@ -47,9 +48,9 @@ fn text(word: impl Into<OsString>) -> String {
 }
 
 /// Returns the client's programs, if actions need stubs for some of them.
-fn with_path_programs(engine: &Engine) -> Option<&Native> {
+fn needing_stubs(engine: &Engine) -> Option<&Native> {
     match engine {
-        Engine::Native(native) if !native.path.programs.is_empty() => Some(native),
+        Engine::Native(native) if Stubs::are_needed(native) => Some(native),
         _ => None,
     }
 }
@@ -63,7 +64,7 @@ impl Planner {
             .into_iter()
             .map(|(name, value)| (text(name), text(value)))
             .collect();
-        if with_path_programs(&packet.engine).is_some()
+        if needing_stubs(&packet.engine).is_some()
             && let Some(path) = env.get_mut("PATH")
         {
             *path = format!("{TMP}/{STUBS}:{path}");
@@ -118,7 +119,7 @@ impl Planner {
         };
         let plan = Plan {
             directory: self.tree.clone(),
-            native: with_path_programs(&self.packet.engine).cloned(),
+            native: needing_stubs(&self.packet.engine).cloned(),
             links: Vec::new(),
             steps: vec![step],
         };
@@ -165,7 +166,7 @@ impl Planner {
         steps.push(self.step(case));
         let plan = Plan {
             directory: self.tree.clone(),
-            native: with_path_programs(&self.packet.engine).cloned(),
+            native: needing_stubs(&self.packet.engine).cloned(),
             links,
             steps,
         };

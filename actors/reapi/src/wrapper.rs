@@ -28,8 +28,9 @@ use flotilla_os::process::{
 use flotilla_os::terminal::TypedKeys;
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_pool::executor::LeaseId;
+use flotilla_pool::pool::UnsentPrograms;
 use flotilla_pool::pool::{LaunchSite, ScratchDir, TestLaunch};
-use flotilla_sandbox::path_stubs;
+use flotilla_sandbox::stubs::Stubs;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +56,7 @@ pub(crate) const TMP: &str = "/@flotilla-tmp@";
 /// The directory of the test's generated files. It exists in the input root, and in [`TMP`] with
 /// placeholders resolved.
 pub(crate) const GENERATED: &str = "made";
-/// The directory of the [`path_stubs`] in [`TMP`].
+/// The directory of the [`Stubs`] in [`TMP`].
 pub(crate) const STUBS: &str = "path";
 /// An action's output files, in sorted order: the [`Report`], standard error and standard output.
 /// Empty streams are omitted.
@@ -232,10 +233,13 @@ impl Wrapper {
         let plan = parse_plan(json, root, &tree, &self.tmp.to_string_lossy())?;
         self.lay_out(&plan, &tree)?;
         let search_path = plan.steps.last().and_then(|step| step.env.get("PATH"));
-        let reports = match plan.native.as_ref().zip(search_path) {
-            Some((native, path)) => {
-                path_stubs::install(native, &self.tree, path.as_ref(), &self.tmp.join(STUBS))?
-            }
+        let stubs = match plan.native.as_ref().zip(search_path) {
+            Some((native, path)) => Some(Stubs::install(
+                native,
+                &self.tree,
+                path.as_ref(),
+                &self.tmp.join(STUBS),
+            )?),
             None => None,
         };
         for (number, step) in plan.steps.iter().enumerate() {
@@ -247,7 +251,11 @@ impl Wrapper {
                 .as_ref()
                 .is_ok_and(|output| output.exit.success() && !output.timed_out);
             if !succeeded || number + 1 == plan.steps.len() {
-                let unsent = reports.and_then(|reports| reports.reason(&self.run.value(LEASE)));
+                let unsent = stubs.and_then(|stubs| {
+                    stubs
+                        .reason(&self.run.value(LEASE))
+                        .or_else(|| stubs.setup_reason())
+                });
                 return self.write_outputs(number, result, unsent);
             }
         }

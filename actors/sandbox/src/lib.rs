@@ -10,4 +10,4 @@ pub mod conditions;
 pub mod confine;
 pub mod job_process;
 pub mod limits;
-pub mod path_stubs;
+pub mod stubs;

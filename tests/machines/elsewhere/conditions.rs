@@ -451,6 +451,38 @@ fn a_setup_may_create_a_program_that_was_not_sent() {
 }
 
 #[test]
+fn a_program_that_a_setup_adds_at_the_end_of_path_is_not_replaced_by_the_workers() {
+    for (setup, test, code, text) in [
+        (
+            "cp /bin/false bin/whoami",
+            "whoami",
+            5,
+            "a setup creates whoami",
+        ),
+        ("cp /bin/false bin/tool", "tool", 1, "1 failed"),
+        ("ln -s /bin/sh bin/sh", "sh -c true", 0, "1 passed"),
+    ] {
+        let project = Project::new(test, &format!("setup = ['sh', '-c', 'mkdir bin; {setup}']"));
+        let ran = run(project.command("").env("PATH", "/usr/bin:/bin:bin"));
+        says(&ran, code, &[text]);
+    }
+}
+
+#[test]
+fn a_wrapper_whose_probe_starts_an_unsent_program_passes_no_test() {
+    let project = Project::new("false", "");
+    project
+        .tree
+        .program(project.engine, "#!/bin/sh\nsort \"$@\"; true");
+    project.tree.program(".tools/sort", "#!/bin/sh\necho 1.0");
+    let ran = run(project
+        .command("")
+        .env("PATH", path_with(&project, ".tools")));
+    says(&ran, 5, &[".tools/sort, which was not sent"]);
+    assert!(!ran.all().contains("1 passed"), "{}", ran.all());
+}
+
+#[test]
 fn a_typed_exclusion_is_relative_to_the_current_directory() {
     let mut project = Project::new("[ -e a.pem -a ! -e web/keys/a.pem -a ! -e web/.env ]", "");
     project.engine = "../target/release/myjs";

@@ -96,6 +96,30 @@ fn two_builds_never_share_a_library() {
 }
 
 #[test]
+fn a_program_that_a_test_starts_by_its_path_loads_its_own_library() {
+    const ABSOLUTE: &str = "-Wl,-rpath,\"$PWD\"";
+    const ORIGIN: &str = "-Wl,-rpath,'$ORIGIN'";
+    let project = Project::new("debug/myjs", "setup = 'release/myjs'\ninputs = ['debug']");
+    build(&project, "release", 0, ABSOLUTE);
+    for run_path in [ORIGIN, ABSOLUTE] {
+        build(&project, "debug", 7, run_path);
+        says(&run(&mut project.command("")), 1, &["exited with code 7"]);
+    }
+
+    sh(&project, "cp debug/myjs release/other");
+    says(
+        &run(&mut project.command("")),
+        2,
+        &["release/other needs its own libplanted.so.1"],
+    );
+    says(
+        &run(project.command("").arg("--inputs=!release/other")),
+        1,
+        &["exited with code 7"],
+    );
+}
+
+#[test]
 fn an_unused_program_in_path_does_not_replace_a_library() {
     let project = Project::new("used/myjs", "");
     build(&project, "used", 1, "-Wl,-rpath,'$ORIGIN'");

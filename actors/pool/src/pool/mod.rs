@@ -44,7 +44,7 @@ pub use self::permits::{PermitClaim, Permits};
 pub use self::prerequisites::{SetupError, smoke_test_failure};
 pub use self::runner::{EventSink, ProcessRunner};
 pub use self::scratch_dir::{NAME as COMPILED_NAME, ScratchDir, read_tree_file};
-pub use self::setup::{Review, Setup};
+pub use self::setup::{Review, Setup, UnsentPrograms};
 
 /// An actor that dispatches a run's leases to the pool's threads, which reply directly to the
 /// scheduler.

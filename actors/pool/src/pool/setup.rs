@@ -10,10 +10,18 @@ use flotilla_os::process::{Launcher, Orphans, RunId};
 use super::client_paths::ClientPaths;
 use super::permits::Permits;
 use crate::executor::{LeaseId, LeaseResult, SmokeTestFailure};
-use crate::unsent::UnsentReports;
 
 /// A callback that can amend the result of a test that just finished. It may block.
 pub type Review = Arc<dyn Fn(CaseId, &mut LeaseResult) + Send + Sync>;
+
+/// Finds out whether a client's test has started a program that this machine lacks.
+pub trait UnsentPrograms: Send + Sync {
+    /// Returns the reason if a process with this [marker](RunId::value) has started one.
+    fn reason(&self, marker: &str) -> Option<String>;
+
+    /// Returns the reason if a setup command has created a program that one of this machine's hides.
+    fn setup_reason(&self) -> Option<String>;
+}
 
 /// The settings that all tests of a run share on this machine.
 pub struct Setup {
@@ -33,7 +41,7 @@ pub struct Setup {
     /// machine is then an [`ExecutorError`](LeaseResult::ExecutorError) rather than a failure.
     pub client: Option<ClientPaths>,
     /// Tells which tests have started a program of the client's that this machine lacks.
-    pub unsent: Option<UnsentReports>,
+    pub unsent: Option<Box<dyn UnsentPrograms>>,
     /// Called with the reason if an engine cannot run any test. The run should then stop.
     pub smoke_test_failed: Arc<dyn Fn(SmokeTestFailure) + Send + Sync>,
     /// Displays test output live.

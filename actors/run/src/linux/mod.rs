@@ -17,6 +17,7 @@ mod foreign;
 mod local_suites;
 mod network;
 mod no_peers;
+mod other_programs;
 mod outside_files;
 mod peer_environment;
 mod peer_inputs;

@@ -20,9 +20,10 @@ use super::executors::credential_files;
 use super::fingerprint::fingerprints;
 use super::local_suites::{LocalReason, LocalSuite, sendable};
 use super::no_peers::PeersError;
+use super::other_programs::OtherPrograms;
 use super::outside_files::{home_with_key, outside_files, print_outside_files};
 use super::peer_environment::PeerEnvironment;
-use super::project_path::{PathInputs, project_path};
+use super::project_path::project_path;
 use crate::machines::NetworkNeeds;
 use crate::request::Request;
 use crate::tree::environment;
@@ -279,7 +280,7 @@ fn engine(
         return Err(PeersError::Excluded(library.into()));
     }
     let mut path = project_path(needs.request);
-    let mut path_inputs = PathInputs {
+    let mut others = OtherPrograms {
         root: &needs.request.subject.root,
         resolver,
         exclusions,
@@ -287,17 +288,14 @@ fn engine(
         required: &mut required,
     };
     for (program, portability) in &mut path.programs {
-        *portability = path_inputs.add(program.as_ref());
+        *portability = others.add(program.as_ref());
     }
-    let place = Path::new(RESERVED).join("lib");
-    let libraries: Vec<_> = required
-        .libraries
-        .into_iter()
-        .map(|(name, source)| Placed {
-            source,
-            place: place.join(name),
-        })
-        .collect();
+    let mut libraries = others.private_libraries(&path)?;
+    let common_dir = Path::new(RESERVED).join("lib");
+    for (name, source) in required.libraries {
+        let place = common_dir.join(name);
+        libraries.push(Placed { source, place });
+    }
     let text = |path: &Path| path.to_string_lossy().into_owned();
     let mut elsewhere: Vec<Elsewhere> = Vec::new();
     for Outside { source, place } in &inputs.outside {
@@ -326,7 +324,7 @@ fn engine(
         libraries: if libraries.is_empty() {
             Vec::new()
         } else {
-            vec![text(&place)]
+            vec![text(&common_dir)]
         },
         elsewhere,
         path,

@@ -12,10 +12,10 @@ use flotilla_os::ReadRoot;
 use flotilla_os::linux::time_zone::zone_file;
 use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
 use flotilla_pool::executor::LeaseId;
-use flotilla_pool::unsent::UnsentReports;
 use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::JobSetup;
+use crate::stubs::Stubs;
 
 /// The lease ID in the process marker of probes. No well-behaved client uses this number.
 const PROBE_LEASE: LeaseId = LeaseId(u64::MAX);
@@ -43,7 +43,7 @@ pub(super) enum ProbeError {
 }
 
 /// Runs the job's probes and compares its fingerprints, stopping at the first failure.
-pub(super) fn run(setup: &JobSetup, unsent: Option<&UnsentReports>) -> Result<(), ProbeError> {
+pub(super) fn run(setup: &JobSetup, stubs: Option<&Stubs>) -> Result<(), ProbeError> {
     // The C library silently falls back to UTC for a zone that it cannot find.
     let mut zones = setup.conditions.time_zones.iter();
     if let Some(zone) = zones.find(|zone| zone_file(zone).is_none()) {
@@ -60,7 +60,7 @@ pub(super) fn run(setup: &JobSetup, unsent: Option<&UnsentReports>) -> Result<()
             Ok(output) => probe_failure(&argv.join(OsStr::new(" ")).to_string_lossy(), &output),
             Err(error) => Some(error.to_string()),
         };
-        if !started_stub(unsent, &marker)
+        if !started_stub(stubs, &marker)
             && let Some(why) = failure
         {
             return Err(ProbeError::Fails(client.rewrite_text(why)));
@@ -78,7 +78,7 @@ pub(super) fn run(setup: &JobSetup, unsent: Option<&UnsentReports>) -> Result<()
             2 * VersionAnswer::MAX_BYTES,
         )
         .map_err(|error| ProbeError::Fails(client.rewrite_text(error.to_string())))?;
-        if started_stub(unsent, &marker) {
+        if started_stub(stubs, &marker) {
             continue;
         }
         if output.timed_out {
@@ -101,8 +101,8 @@ pub(super) fn run(setup: &JobSetup, unsent: Option<&UnsentReports>) -> Result<()
 
 /// Whether the last command started a program that this machine lacks. That only rules out the tests
 /// which do so too, and not the whole job.
-fn started_stub(unsent: Option<&UnsentReports>, marker: &str) -> bool {
-    unsent.is_some_and(|reports| std::fs::remove_file(reports.file(marker)).is_ok())
+fn started_stub(stubs: Option<&Stubs>, marker: &str) -> bool {
+    stubs.is_some_and(|stubs| stubs.take_report(marker))
 }
 
 fn run_command(

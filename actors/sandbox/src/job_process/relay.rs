@@ -17,11 +17,11 @@ use flotilla_os::files::DiskSpace;
 use flotilla_os::process::{Launcher, Orphans};
 use flotilla_pool::executor::{ExecutorEventKind, LeaseId, LeaseResult};
 use flotilla_pool::pool::{LeasedTest, PoolThreads, QueuedTest, Review, Setup};
-use flotilla_pool::unsent::UnsentReports;
 use tokio::sync::Notify;
 
 use super::{EVENT_LIMITS, JobEvent, JobOrder, JobSetup, PIPE_CAPACITY, read_frame};
 use crate::limits::LimitExceeded;
+use crate::stubs::Stubs;
 
 /// The maximum size in MiB of a client file that is read: expected output, or part of a generated
 /// file.
@@ -39,11 +39,7 @@ pub(super) fn report_engine_failure(reason: String) -> io::Result<()> {
 }
 
 /// Runs the pool until the owner closes `orders`.
-pub(super) fn serve(
-    setup: JobSetup,
-    unsent: Option<UnsentReports>,
-    orders: File,
-) -> io::Result<()> {
+pub(super) fn serve(setup: JobSetup, stubs: Option<Stubs>, orders: File) -> io::Result<()> {
     let outbox = Arc::new(Outbox::new(setup.jobs.get())?);
     let for_smoke_tests = Arc::clone(&outbox);
     let mut review: Option<Review> = None;
@@ -64,7 +60,7 @@ pub(super) fn serve(
         exec: setup.exec,
         scratch: setup.scratch.into(),
         client: setup.client,
-        unsent,
+        unsent: stubs.map(|stubs| Box::new(stubs) as _),
         permits: None,
         isolates_serial: false,
         review,
@@ -87,16 +83,20 @@ pub(super) fn serve(
     })
 }
 
-/// Replaces an unexpected result with an executor error if the workspace in `dir` was deleted, or its
-/// disk is full. The supervisor also terminates a job on a full disk, but not immediately.
+/// Replaces a result with an executor error if the workspace in `dir` was deleted. That includes an
+/// expected one, since a missing file satisfies a negative test or a known failure.
+///
+/// Does the same for an unexpected result if the disk is full. The supervisor also terminates such a
+/// job, but not immediately.
 fn blame_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
-    if result.as_expected() != Some(false) {
+    let Some(as_expected) = result.as_expected() else {
         return;
-    }
+    };
     // A confined job still has the deleted directory mounted.
     let reason = if !std::fs::metadata(dir).is_ok_and(|found| found.nlink() > 0) {
         "its workspace was deleted".to_owned()
-    } else if let Some(disk) = DiskSpace::measure(dir, keep_free)
+    } else if !as_expected
+        && let Some(disk) = DiskSpace::measure(dir, keep_free)
         && disk.free < disk.floor.max(1)
     {
         LimitExceeded::FreeDisk(disk.floor.max(1)).to_string()

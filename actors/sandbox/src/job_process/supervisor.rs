@@ -14,7 +14,6 @@ use flotilla_messages::Extent;
 use flotilla_os::linux::procfs;
 use flotilla_os::machine::own_program;
 use flotilla_os::process::keep_child_status;
-use flotilla_pool::unsent::UnsentReports;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, pidfd_open,
@@ -23,9 +22,10 @@ use rustix::process::{
 
 use super::probes::{self, ProbeError};
 use super::{EXIT_UNFIT, JobSetup, read_frame, relay};
+use crate::conditions;
 use crate::confine::{ConfineError, Doing};
 use crate::limits::{Autogroup, JobLimits, LimitExceeded, LimitWatch};
-use crate::{conditions, path_stubs};
+use crate::stubs::Stubs;
 
 /// The last argument of the job process's command line.
 const JOB_PROCESS_ARG: &str = "inside";
@@ -91,32 +91,33 @@ fn run(inside: bool) -> Result<(), JobError> {
     }
     let _ = rustix::thread::set_name(JOB_NAME);
     confine(&setup)?;
-    let unsent = install_path_stubs(&mut setup).doing("put the project's programs in PATH")?;
+    let stubs = install_stubs(&mut setup).doing("put the project's programs in PATH")?;
     conditions::apply(&setup.conditions).doing("set the client's stack limit")?;
-    match probes::run(&setup, unsent.as_ref()) {
+    match probes::run(&setup, stubs.as_ref()) {
         Err(ProbeError::Fails(reason)) => {
             return Ok(relay::report_engine_failure(reason).doing("report a failed probe")?);
         }
         probed => probed?,
     }
-    let served = relay::serve(setup, unsent, orders).doing("run tests");
+    let served = relay::serve(setup, stubs, orders).doing("run tests");
     // The supervisor does this too, unless it was killed.
     kill_descendants();
     Ok(served?)
 }
 
-/// Writes the job's [`path_stubs`], and puts them first in its `PATH`.
-fn install_path_stubs(setup: &mut JobSetup) -> io::Result<Option<UnsentReports>> {
+/// Writes the job's [`Stubs`], and puts them first in its `PATH`.
+fn install_stubs(setup: &mut JobSetup) -> io::Result<Option<Stubs>> {
+    if !Stubs::are_needed(&setup.native) {
+        return Ok(None);
+    }
     // Helpers such as the debugger are never taken from below the root, so a stub cannot replace one.
     let dir = Path::new(&setup.root).join(".flotilla/path");
     let Some((_, path)) = setup.env.iter_mut().find(|(name, _)| name == "PATH") else {
         return Ok(None);
     };
-    let reports = path_stubs::install(&setup.native, setup.root.as_ref(), path, &dir)?;
-    if reports.is_some() {
-        *path = OsString::from_iter([dir.as_os_str(), ":".as_ref(), path]);
-    }
-    Ok(reports)
+    let stubs = Stubs::install(&setup.native, setup.root.as_ref(), path, &dir)?;
+    *path = OsString::from_iter([dir.as_os_str(), ":".as_ref(), path]);
+    Ok(Some(stubs))
 }
 
 /// Applies the job's limits and confinement to the job process.

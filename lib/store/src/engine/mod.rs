@@ -78,18 +78,33 @@ impl Requirements {
         paths.filter(|path| !is_in_system_dir(path))
     }
 
+    /// Returns requirements with just those of the engines' own libraries that `other` would
+    /// [replace](Self::replaced_by).
+    #[must_use]
+    pub fn own_replaced_by(&self, other: &Self) -> Self {
+        let own = self
+            .all_replaced_by(other)
+            .filter(|(_, path)| !is_in_system_dir(path));
+        Self {
+            libraries: own.cloned().collect(),
+            ..Self::default()
+        }
+    }
+
     /// Returns the name of a library that these engines load, and that one of the
     /// [`libraries`](Self::libraries) of `other` would replace with different contents.
     pub fn replaced_by(&self, other: &Self) -> Option<&str> {
-        for (name, own) in &self.loaded {
-            if let Some(sent) = other.libraries.get(name)
-                && sent.real_path().ok() != own.real_path().ok()
-                && std::fs::read(sent).ok() != std::fs::read(own).ok()
-            {
-                return Some(name);
-            }
-        }
-        None
+        let (name, _) = self.all_replaced_by(other).next()?;
+        Some(name)
+    }
+
+    fn all_replaced_by<'a>(&'a self, other: &Self) -> impl Iterator<Item = &'a (String, PathBuf)> {
+        self.loaded.iter().filter(|(name, own)| {
+            other
+                .libraries
+                .get(name)
+                .is_some_and(|sent| have_different_contents(sent, own))
+        })
     }
 
     /// Adds the libraries of `other`, unless either side would then load a wrong one. Returns whether
@@ -272,6 +287,11 @@ pub fn runs_here(arch: &str) -> bool {
 /// the 32-bit predecessor of `host_arch`.
 pub fn runs_on(arch: &str, host_arch: &str) -> bool {
     arch == host_arch || matches!((arch, host_arch), ("x86", "x86_64") | ("arm", "aarch64"))
+}
+
+fn have_different_contents(one: &Path, other: &Path) -> bool {
+    one.real_path().ok() != other.real_path().ok()
+        && std::fs::read(one).ok() != std::fs::read(other).ok()
 }
 
 /// Whether two files are in the same directory.

@@ -251,7 +251,9 @@ impl<'a> Attempt<'a> {
             .run(&setup.launcher, launch, limits, self.switch);
         // The test shares this lease, so it would be blamed for the command's leftover processes.
         self.end_orphans();
-        if let Some(reason) = setup.unsent_reason(self.lease) {
+        if let Some(unsent) = &setup.unsent
+            && let Some(reason) = unsent.reason(&marker).or_else(|| unsent.setup_reason())
+        {
             let mut error = SetupError::new(command, reason);
             error.cause = SetupCause::Unsent;
             return Some(Err(error));

@@ -1,0 +1,176 @@
+//! The project's programs that a test may start, although no suite names them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::packet::{PRIVATE_LIBRARIES, Portability, ProjectPath};
+use flotilla_os::PathExt;
+use flotilla_os::files::has_execute_bit;
+use flotilla_store::engine::{Requirements, Resolver};
+use flotilla_store::exclusion::{Exclusion, is_excluded};
+use flotilla_store::inputs::{EXCLUDED, Placed};
+use flotilla_suites::Inputs;
+use walkdir::WalkDir;
+
+use super::engine_directory::link_chain;
+use super::no_peers::PeersError;
+use super::outside_files::is_system_path;
+use super::scripts::is_tied_to;
+
+/// Sends what these programs need, as far as that is harmless. It is unknown whether
+/// any test uses them, so they never keep a suite here or a peer out of the run.
+pub struct OtherPrograms<'a> {
+    pub root: &'a Path,
+    pub resolver: &'a Resolver,
+    pub exclusions: &'a [Exclusion],
+    pub inputs: &'a mut Inputs,
+    /// The requirements of the suites' own programs.
+    pub required: &'a mut Requirements,
+}
+
+impl OtherPrograms<'_> {
+    /// Adds what the program at this place needs, and returns whether it may work on peers.
+    pub fn add(&mut self, place: &Path) -> Portability {
+        let program = self.root.join(place);
+        let chain = link_chain(self.root, place);
+        // Peers notice by themselves that a program is missing.
+        if !chain.iter().all(|link| self.is_sent(link)) {
+            return Portability::Portable;
+        }
+        if is_tied_to(&program, self.root) {
+            return Portability::HasAbsolutePath;
+        }
+        if !self.add_libraries(&program) {
+            return Portability::LacksLibraries;
+        }
+        // A link to an installed program, such as a venv's `python`, is sent as a copy. Of a chain of
+        // links, that only concerns the one that leaves the project.
+        if let (Some(link), Ok(real)) = (chain.last(), program.real_path())
+            && !real.starts_with(self.root)
+            && is_system_path(&real)
+            && !self.is_engine_file(link)
+        {
+            self.inputs.engines.push(link.clone());
+            self.inputs.programs.push(self.root.join(link));
+        }
+        Portability::Portable
+    }
+
+    /// Returns the libraries to put beside the programs that would otherwise load different ones from
+    /// the common directory. Any test may start those programs by their paths.
+    ///
+    /// Fails if that is impossible, except for the programs in `path`, which get stubs.
+    pub fn private_libraries(&self, path: &ProjectPath) -> Result<Vec<Placed>, PeersError> {
+        let mut placed = Vec::new();
+        if self.required.libraries.is_empty() || self.inputs.project.is_none() {
+            return Ok(placed);
+        }
+        let programs = self.sent_programs();
+        for (program, own) in &programs {
+            let private = own.own_replaced_by(self.required);
+            // The programs in one directory share their private libraries.
+            let mut neighbors = programs
+                .iter()
+                .filter(|(other, _)| other.parent() == program.parent());
+            let is_harmless = neighbors.all(|(_, other)| other.replaced_by(&private).is_none());
+            for (library, source) in private.libraries {
+                if is_harmless && self.may_send(&source) {
+                    let place = program.with_file_name(PRIVATE_LIBRARIES).join(library);
+                    placed.retain(|earlier: &Placed| earlier.place != place);
+                    placed.push(Placed { source, place });
+                } else if !path.programs.contains_key(&*program.to_string_lossy()) {
+                    return Err(PeersError::LibraryConflict {
+                        program: program.clone(),
+                        library,
+                    });
+                }
+            }
+        }
+        Ok(placed)
+    }
+
+    /// Returns the places and requirements of the native programs that are sent.
+    fn sent_programs(&self) -> BTreeMap<PathBuf, Requirements> {
+        let mut programs = BTreeMap::new();
+        for chosen in BTreeSet::from_iter(&self.inputs.chosen) {
+            for program in programs_below(&self.root.join(chosen)) {
+                if let Ok(place) = program.strip_prefix(self.root)
+                    && self.is_sent(place)
+                    && let Ok(own) = self.resolver.requirements(std::slice::from_ref(&program))
+                    // Libraries are executable too, but have no loader.
+                    && !own.loaders.is_empty()
+                {
+                    programs.insert(place.to_owned(), own);
+                }
+            }
+        }
+        programs
+    }
+
+    /// Whether a library is in the project and not excluded.
+    fn may_send(&self, library: &Path) -> bool {
+        let is_inside = library
+            .real_path()
+            .is_ok_and(|real| real.starts_with(self.root) && !is_excluded(&real, self.exclusions));
+        is_inside && !is_excluded(library, self.exclusions)
+    }
+
+    /// Adds a program's libraries, if they are in the project or are sent anyway. Returns whether the
+    /// program will load the right ones.
+    fn add_libraries(&mut self, program: &Path) -> bool {
+        let Ok(mut own) = self.resolver.requirements(&[program.into()]) else {
+            return false;
+        };
+        // In the common directory, a library could replace that of a program which we don't know of.
+        let are_sent_in_place = own.libraries.values().all(|path| {
+            let place = path
+                .real_path()
+                .ok()
+                .and_then(|real| real.path_in(self.root));
+            place.is_some_and(|place| self.is_sent(&place))
+        });
+        if are_sent_in_place && !own.needs_library_path {
+            own.libraries.clear();
+        }
+        let may_send = own
+            .libraries
+            .iter()
+            .all(|(name, path)| self.required.libraries.contains_key(name) || self.may_send(path));
+        may_send && self.required.try_add_libraries(own)
+    }
+
+    fn is_sent(&self, place: &Path) -> bool {
+        let is_chosen = self
+            .inputs
+            .chosen
+            .iter()
+            .any(|sent| place.starts_with(sent));
+        (is_chosen || self.is_engine_file(place))
+            && !is_excluded(&self.root.join(place), self.exclusions)
+    }
+
+    fn is_engine_file(&self, place: &Path) -> bool {
+        let mut files = self
+            .inputs
+            .engines
+            .iter()
+            .flat_map(|file| link_chain(self.root, file));
+        files.any(|file| file == place)
+    }
+}
+
+/// Returns the files at or below a path that may be native programs. Links are not followed.
+fn programs_below(path: &Path) -> Vec<PathBuf> {
+    let entries = WalkDir::new(path).follow_root_links(false).into_iter();
+    let is_sent =
+        |entry: &walkdir::DirEntry| !EXCLUDED.iter().any(|name| entry.file_name() == *name);
+    let mut programs = Vec::new();
+    for entry in entries.filter_entry(is_sent).flatten() {
+        // The run waits for this, so avoid a system call for each test.
+        let is_script = entry.path().extension() == Some("js".as_ref());
+        if !is_script && entry.file_type().is_file() && has_execute_bit(entry.path()) {
+            programs.push(entry.into_path());
+        }
+    }
+    programs
+}
