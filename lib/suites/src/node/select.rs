@@ -2,6 +2,7 @@
 //! `ArgsToTestPaths`).
 
 use std::collections::BTreeSet;
+use std::path::is_separator;
 use std::sync::Arc;
 
 use crate::syntax::path_pattern::PathPattern;
@@ -69,7 +70,7 @@ fn is_ignored_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool
         .strip_prefix("test/")
         .unwrap_or(text)
         .trim_end_matches('/');
-    let is_name = !name.is_empty() && !name.contains('/') && !name.starts_with('.');
+    let is_name = !name.is_empty() && !name.contains(is_separator) && !name.starts_with('.');
     is_name
         && !suites.iter().any(|suite| suite == name)
         && test_root.join(name).exists()
