@@ -123,6 +123,8 @@ pub struct Native {
     pub path: ProjectPath,
 }
 
+/// The name of the directories in which a peer gets files that have no place in the project.
+pub const RESERVED: &str = ".flotilla";
 /// The directory beside a program that is searched for its libraries before [`Native::libraries`].
 pub const PRIVATE_LIBRARIES: &str = ".flotilla/private-lib";
 

@@ -120,6 +120,37 @@ fn a_program_that_a_test_starts_by_its_path_loads_its_own_library() {
 }
 
 #[test]
+fn a_program_with_an_absolute_run_path_finds_its_library_although_no_suite_names_it() {
+    // A worker on this machine would find the original, so ask which file it loads.
+    let test = "ldd tools/myjs | grep private-lib/libplanted && tools/myjs";
+    let project = Project::new(test, "");
+    build(&project, "tools", 7, "-Wl,-rpath,\"$PWD\"");
+    says(&run(&mut project.command("")), 1, &["exited with code 7"]);
+}
+
+#[test]
+fn a_private_library_still_finds_its_own_dependencies() {
+    let project = Project::new("debug/myjs", "setup = 'release/myjs'\ninputs = ['debug']");
+    build(&project, "release", 0, "-Wl,-rpath,\"$PWD\"");
+    build(&project, "debug", 7, "-Wl,-rpath,'$ORIGIN'");
+    sh(
+        &project,
+        "cd debug; mv libplanted.so.1.7 libinner.so
+        cc -shared -xc /dev/null -L. -Wl,--no-as-needed -linner -Wl,-rpath,'$ORIGIN' -o libplanted.so.1.7",
+    );
+    says(&run(&mut project.command("")), 1, &["exited with code 7"]);
+}
+
+#[test]
+fn an_exclusion_does_not_match_the_directory_of_the_sent_libraries() {
+    let test = "ldd tools/myjs | grep .flotilla/lib/libplanted && exit 7";
+    let project = Project::new(test, "setup = 'tools/myjs'");
+    build(&project, "tools", 0, "-Wl,-rpath,\"$PWD\"");
+    let ran = run(project.command("").args(["--inputs=!.*", "--inputs=!lib/"]));
+    says(&ran, 1, &["exited with code 7"]);
+}
+
+#[test]
 fn an_unused_program_in_path_does_not_replace_a_library() {
     let project = Project::new("used/myjs", "");
     build(&project, "used", 1, "-Wl,-rpath,'$ORIGIN'");

@@ -28,6 +28,14 @@ pub struct OtherPrograms<'a> {
     pub required: &'a mut Requirements,
 }
 
+/// The programs in one directory that load the same libraries. A build may have hundreds, and the
+/// run waits while their libraries are compared.
+struct Group {
+    /// Their places.
+    programs: Vec<PathBuf>,
+    needs: Requirements,
+}
+
 impl OtherPrograms<'_> {
     /// Adds what the program at this place needs, and returns whether it may work on peers.
     pub fn add(&mut self, place: &Path) -> Portability {
@@ -56,55 +64,67 @@ impl OtherPrograms<'_> {
         Portability::Portable
     }
 
-    /// Returns the libraries to put beside the programs that would otherwise load different ones from
-    /// the common directory. Any test may start those programs by their paths.
+    /// Returns the libraries to put beside the programs that would otherwise load different ones: from
+    /// the common directory, or the peer's own. Any test may start those programs by their paths.
     ///
-    /// Fails if that is impossible, except for the programs in `path`, which get stubs.
+    /// Fails if one of them would load another program's library, except for the programs in `path`,
+    /// which get stubs.
     pub fn private_libraries(&self, path: &ProjectPath) -> Result<Vec<Placed>, PeersError> {
         let mut placed = Vec::new();
-        if self.required.libraries.is_empty() || self.inputs.project.is_none() {
-            return Ok(placed);
-        }
-        let programs = self.sent_programs();
-        for (program, own) in &programs {
-            let private = own.own_replaced_by(self.required);
-            // The programs in one directory share their private libraries.
-            let mut neighbors = programs
-                .iter()
-                .filter(|(other, _)| other.parent() == program.parent());
-            let is_harmless = neighbors.all(|(_, other)| other.replaced_by(&private).is_none());
-            for (library, source) in private.libraries {
-                if is_harmless && self.may_send(&source) {
-                    let place = program.with_file_name(PRIVATE_LIBRARIES).join(library);
-                    placed.retain(|earlier: &Placed| earlier.place != place);
-                    placed.push(Placed { source, place });
-                } else if !path.programs.contains_key(&*program.to_string_lossy()) {
+        for (dir, groups) in self.sent_programs() {
+            let mut in_dir = BTreeMap::new();
+            for Group { programs, needs } in &groups {
+                let mut private = needs.private_beside(self.required);
+                // The programs in one directory share their private libraries.
+                let of_neighbor = groups
+                    .iter()
+                    .find_map(|neighbor| neighbor.needs.replaced_by(&private));
+                let unsendable = private.libraries.iter().find(|(name, source)| {
+                    self.required.libraries.contains_key(*name) && !self.may_send(source)
+                });
+                let conflict = of_neighbor.or(unsendable.map(|(name, _)| name.as_str()));
+                let Some(library) = conflict else {
+                    private.libraries.retain(|_, source| self.may_send(source));
+                    in_dir.extend(private.libraries);
+                    continue;
+                };
+                let has_stub =
+                    |program: &&PathBuf| path.programs.contains_key(&*program.to_string_lossy());
+                if let Some(program) = programs.iter().find(|program| !has_stub(program)) {
                     return Err(PeersError::LibraryConflict {
                         program: program.clone(),
-                        library,
+                        library: library.into(),
                     });
                 }
+            }
+            for (name, source) in in_dir {
+                let place = dir.join(PRIVATE_LIBRARIES).join(name);
+                placed.push(Placed { source, place });
             }
         }
         Ok(placed)
     }
 
-    /// Returns the places and requirements of the native programs that are sent.
-    fn sent_programs(&self) -> BTreeMap<PathBuf, Requirements> {
-        let mut programs = BTreeMap::new();
+    /// Returns the project's native programs that are sent, by their directories.
+    fn sent_programs(&self) -> BTreeMap<PathBuf, Vec<Group>> {
+        let mut dirs: BTreeMap<PathBuf, Vec<Group>> = BTreeMap::new();
+        if self.inputs.project.is_none() {
+            return dirs;
+        }
         for chosen in BTreeSet::from_iter(&self.inputs.chosen) {
-            for program in programs_below(&self.root.join(chosen)) {
+            for program in programs_below(&self.root.join(chosen), self.exclusions) {
                 if let Ok(place) = program.strip_prefix(self.root)
+                    && let Some(dir) = place.parent()
                     && self.is_sent(place)
-                    && let Ok(own) = self.resolver.requirements(std::slice::from_ref(&program))
+                    && let Ok(needs) = self.resolver.requirements(std::slice::from_ref(&program))
                     // Libraries are executable too, but have no loader.
-                    && !own.loaders.is_empty()
+                    && !needs.loaders.is_empty()
                 {
-                    programs.insert(place.to_owned(), own);
+                    add_to_group(dirs.entry(dir.into()).or_default(), place, needs);
                 }
             }
         }
-        programs
+        dirs
     }
 
     /// Whether a library is in the project and not excluded.
@@ -159,11 +179,26 @@ impl OtherPrograms<'_> {
     }
 }
 
+fn add_to_group(groups: &mut Vec<Group>, program: &Path, needs: Requirements) {
+    let same = groups
+        .iter_mut()
+        .find(|group| group.needs.has_same_libraries(&needs));
+    match same {
+        Some(group) => group.programs.push(program.into()),
+        None => groups.push(Group {
+            programs: vec![program.into()],
+            needs,
+        }),
+    }
+}
+
 /// Returns the files at or below a path that may be native programs. Links are not followed.
-fn programs_below(path: &Path) -> Vec<PathBuf> {
+fn programs_below(path: &Path, exclusions: &[Exclusion]) -> Vec<PathBuf> {
     let entries = WalkDir::new(path).follow_root_links(false).into_iter();
-    let is_sent =
-        |entry: &walkdir::DirEntry| !EXCLUDED.iter().any(|name| entry.file_name() == *name);
+    let is_sent = |entry: &walkdir::DirEntry| {
+        let is_excluded_dir = entry.file_type().is_dir() && is_excluded(entry.path(), exclusions);
+        !is_excluded_dir && !EXCLUDED.iter().any(|name| entry.file_name() == *name)
+    };
     let mut programs = Vec::new();
     for entry in entries.filter_entry(is_sent).flatten() {
         // The run waits for this, so avoid a system call for each test.

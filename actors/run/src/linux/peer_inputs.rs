@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::SuiteId;
 use flotilla_messages::case::normalize;
-use flotilla_messages::packet::{Elsewhere, Engine, Native};
+use flotilla_messages::packet::{Elsewhere, Engine, Native, RESERVED};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_proxy::proxy::Platform;
 use flotilla_store::engine::{Resolver, arch_of, runs_here, runs_on};
 use flotilla_store::exclusion::{Exclusion, is_excluded};
 use flotilla_store::inputs::{Placed, Selection};
-use flotilla_suites::{Inputs, Outside, RESERVED, SuiteInputs, Tree};
+use flotilla_suites::{Inputs, Outside, SuiteInputs, Tree};
 
 use super::build_trees::{OmittedTrees, ProjectChoice, choose_project};
 use super::engine_directory::{follow_links, link_chain};

@@ -78,33 +78,45 @@ impl Requirements {
         paths.filter(|path| !is_in_system_dir(path))
     }
 
-    /// Returns requirements with just those of the engines' own libraries that `other` would
-    /// [replace](Self::replaced_by).
+    /// Returns requirements with just the libraries that these engines need in a directory of their
+    /// own, if those of `common` are in the library path.
+    ///
+    /// That is none or all of the engines' own libraries that `common` lacks, because a library that is
+    /// moved may look for the others in `$ORIGIN`.
     #[must_use]
-    pub fn own_replaced_by(&self, other: &Self) -> Self {
-        let own = self
-            .all_replaced_by(other)
-            .filter(|(_, path)| !is_in_system_dir(path));
-        Self {
-            libraries: own.cloned().collect(),
-            ..Self::default()
+    pub fn private_beside(&self, common: &Self) -> Self {
+        let mut private = Self::default();
+        let mut is_needed = false;
+        for (name, path) in &self.loaded {
+            if is_in_system_dir(path) {
+                continue;
+            }
+            match common.libraries.get(name) {
+                Some(sent) if !have_different_contents(sent, path) => continue,
+                Some(_) => is_needed = true,
+                None => is_needed |= self.needs_library_path && self.libraries.contains_key(name),
+            }
+            private.libraries.insert(name.clone(), path.clone());
         }
+        if is_needed { private } else { Self::default() }
+    }
+
+    /// Whether both load the same libraries, and find them in the same way.
+    pub fn has_same_libraries(&self, other: &Self) -> bool {
+        self.loaded == other.loaded && self.needs_library_path == other.needs_library_path
     }
 
     /// Returns the name of a library that these engines load, and that one of the
     /// [`libraries`](Self::libraries) of `other` would replace with different contents.
     pub fn replaced_by(&self, other: &Self) -> Option<&str> {
-        let (name, _) = self.all_replaced_by(other).next()?;
-        Some(name)
-    }
-
-    fn all_replaced_by<'a>(&'a self, other: &Self) -> impl Iterator<Item = &'a (String, PathBuf)> {
-        self.loaded.iter().filter(|(name, own)| {
-            other
-                .libraries
-                .get(name)
-                .is_some_and(|sent| have_different_contents(sent, own))
-        })
+        for (name, own) in &self.loaded {
+            if let Some(sent) = other.libraries.get(name)
+                && have_different_contents(sent, own)
+            {
+                return Some(name);
+            }
+        }
+        None
     }
 
     /// Adds the libraries of `other`, unless either side would then load a wrong one. Returns whether
@@ -290,8 +302,12 @@ pub fn runs_on(arch: &str, host_arch: &str) -> bool {
 }
 
 fn have_different_contents(one: &Path, other: &Path) -> bool {
-    one.real_path().ok() != other.real_path().ok()
-        && std::fs::read(one).ok() != std::fs::read(other).ok()
+    if one.real_path().ok() == other.real_path().ok() {
+        return false;
+    }
+    // Libraries can be huge, and those of two builds rarely have the same size.
+    let size = |path: &Path| path.metadata().map(|found| found.len()).ok();
+    size(one) != size(other) || std::fs::read(one).ok() != std::fs::read(other).ok()
 }
 
 /// Whether two files are in the same directory.

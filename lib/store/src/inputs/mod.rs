@@ -23,6 +23,7 @@ use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
 use flotilla_messages::inputs::{Digest, DirectoryError, NameError, PackError};
+use flotilla_messages::packet::RESERVED;
 use flotilla_os::files::FileStamp;
 use flotilla_os::{PathExt, ReadRoot};
 
@@ -110,8 +111,11 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         });
     }
     starts.retain(|start| {
-        !is_excluded(&start.path, &selection.excluded)
-            && !is_excluded(&root.join(&start.tree_path), &selection.excluded)
+        // The user's patterns, such as `.*` or `lib/`, don't mean the places that we made up.
+        let is_own_place = start.tree_path.iter().any(|name| name == RESERVED);
+        let is_place_excluded =
+            !is_own_place && is_excluded(&root.join(&start.tree_path), &selection.excluded);
+        !is_place_excluded && !is_excluded(&start.path, &selection.excluded)
     });
     // The walk does not follow links, so only the path to a starting point can lead outside the
     // root.

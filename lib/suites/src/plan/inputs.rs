@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::packet::RESERVED;
 use flotilla_messages::{Arg, ListRunner, Program, SmokeTest};
 use flotilla_os::PathExt;
 
@@ -15,8 +16,6 @@ use crate::kind::{Engine, LocalOnly, ProgramRole, RunFacts, Source};
 /// shared libraries of component builds.
 const LOADED: [&str; 3] = ["bin", "dat", "so"];
 
-/// On another machine, the directory in the root that holds files from outside the tree.
-pub const RESERVED: &str = ".flotilla";
 /// The directory below [`RESERVED`] that holds engines from outside the tree.
 const ENGINES: &str = "engine";
 /// The inputs that another machine needs to run the selected tests. Paths are relative to the
