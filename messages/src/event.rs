@@ -267,13 +267,24 @@ impl TestReport {
     /// Whether the test is flaky and has crashed, outside V8's and Node's suites. Data races and
     /// memory errors rarely recur, so a successful retry says little.
     pub fn is_flaky_crash(&self) -> bool {
+        let mut attempts = self.attempts_before_passing();
+        attempts.any(|attempt| attempt.outcome == Outcome::Crash)
+    }
+
+    /// Like [`Self::is_flaky_crash`], but also if a sanitizer's report may have been cut from an
+    /// attempt's output.
+    pub fn may_be_flaky_crash(&self) -> bool {
+        self.is_flaky_crash() || self.attempts_before_passing().any(Self::is_too_long)
+    }
+
+    /// The failed attempts of a flaky test outside V8's and Node's suites.
+    fn attempts_before_passing(&self) -> std::slice::Iter<'_, Self> {
         let rule = self.case.as_ref().map(|case| case.judge.crash_rule());
-        self.flaky()
-            && rule != Some(crate::CrashRule::V8)
-            && self
-                .earlier
-                .iter()
-                .any(|attempt| attempt.outcome == Outcome::Crash)
+        if self.flaky() && rule != Some(crate::CrashRule::V8) {
+            self.earlier.iter()
+        } else {
+            [].iter()
+        }
     }
 
     /// What the cross-check showed, if there was one.

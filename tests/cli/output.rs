@@ -148,6 +148,24 @@ fn no_list_accepts_or_records_output_that_was_not_judged() {
 }
 
 #[test]
+fn no_retry_excuses_output_that_was_not_judged() {
+    let tree = Fixture::empty();
+    let report = format!("{HALF}; echo 'ERROR: AddressSanitizer: x'; {HALF}");
+    let script = format!("rm tried && exit; touch tried; {report}; exit 1");
+    suite(&tree, "own", "", &script);
+    says(
+        &tree.subcommand(&[CAP, "--retries=1"]),
+        1,
+        &["raise --max-output"],
+    );
+    says(
+        &tree.subcommand(&[CAP, "--retries=1", "--flaky=pass"]),
+        0,
+        &["1 flaky"],
+    );
+}
+
+#[test]
 fn an_update_writes_more_than_a_result_keeps() {
     let tree = Fixture::empty();
     suite(&tree, "own", "expected = '{dir}/{name}.out'", "seq 1000");

@@ -17,7 +17,7 @@ pub enum FlakyPolicy {
     /// None of them.
     #[default]
     Pass,
-    /// Only [crashes](TestReport::is_flaky_crash).
+    /// Only [crashes](TestReport::may_be_flaky_crash).
     FailCrashes,
     /// All of them.
     Fail,
@@ -204,7 +204,7 @@ impl AggregatorCore {
         self.last_verdict_at = now.instant;
         report.fails_as_flaky = match self.policy.flaky {
             FlakyPolicy::Pass => false,
-            FlakyPolicy::FailCrashes => report.is_flaky_crash(),
+            FlakyPolicy::FailCrashes => report.may_be_flaky_crash(),
             FlakyPolicy::Fail => report.flaky(),
         };
         if report.as_expected

@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use crate::golden::Golden;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
-    Captured, Diff, Exit, Failure, Judge, Outcome, Output, Reason, Stream, Subtests, Symptoms,
-    TestCase, TestReport,
+    Captured, Diff, Exit, Failure, Judge, Outcome, Output, Reason, ReasonKind, Stream, Subtests,
+    Symptoms, TestCase, TestReport,
 };
 use regex::Regex;
 use regex::bytes::Captures;
@@ -107,6 +107,7 @@ fn symptoms(
         symptoms: Symptoms::default(),
     };
     reader.symptoms.is_crash = !output.timed_out && is_abnormal_exit(output.exit);
+    reader.symptoms.is_partial = reason.kind == ReasonKind::TooLong;
 
     let mut streams = Vec::new();
     for (stream, captured) in [

@@ -74,6 +74,19 @@ fn versions(text: &str) -> [String; 2] {
 }
 
 #[test]
+fn output_that_was_not_judged_is_not_compared() {
+    let mut case = TestCase::for_tests("a");
+    case.judge = Judge::Checks(Checks {
+        crashes: CrashRule::Strict,
+        ..Checks::default()
+    });
+    let mut long = output(FAILED, &"noise\n".repeat(100), "");
+    long.stderr.cut_to(100);
+    let failure = failure(&case, long, "");
+    assert_eq!(failure.compare(&failure), Unknown);
+}
+
+#[test]
 fn what_changes_with_each_run_or_build_is_masked() {
     let texts = [
         "",
