@@ -122,3 +122,15 @@ fn a_name_that_hides_a_directory_of_tests_gets_a_hint() {
         );
     }
 }
+
+#[test]
+fn a_glob_of_wpt_files_starts_in_the_current_directory() {
+    let (tree, ..) = &projects()[4];
+    tree.file("web/a/top/elsewhere.any.js", "");
+    let mut list = tree.in_environment(support::runner_path());
+    list.args(["list", "a/*.js"])
+        .current_dir(tree.path("web/top"));
+    let ran = support::Ran(list.output().unwrap());
+    says(&ran, 0, &["top/a/test-a.any"]);
+    assert!(!ran.stdout().contains("elsewhere"), "{}", ran.all());
+}

@@ -75,3 +75,19 @@ fn a_globstar_in_a_path_of_nodes_tests_matches_zero_directories() {
     let tree = Tree::node(&[("parallel/test-a", ""), ("parallel/test-b", "")]);
     assert_eq!(selected(&tree, &["test/parallel/**/*a.js"]), ["test-a"]);
 }
+
+#[test]
+fn the_extension_counts_in_a_glob_of_nodes_files() {
+    let tree = Tree::node(&[("parallel/test-a", "")]);
+    tree.file("test/parallel/test-b.mjs", "");
+    assert_eq!(selected(&tree, &["test/parallel/*.js"]), ["test-a"]);
+    assert_eq!(
+        selected(&tree, &["parallel", "--exclude=*.mjs"]),
+        ["test-a"]
+    );
+    assert_eq!(
+        selected(&tree, &["parallel/*.js"]).len(),
+        2,
+        "as in Node's runner"
+    );
+}

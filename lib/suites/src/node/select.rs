@@ -117,11 +117,22 @@ pub fn selectors(
     {
         return Some(Vec::new());
     }
-    // Node's runner reads `**` as `*`. In a path, that would silently omit files.
-    if text.starts_with("test/") && text.contains("**/") {
+    if is_glob_of_files(text) {
         return None;
     }
     matching(text, test_root, suites, is_listed_upstream)
+}
+
+/// Whether `text` is a glob of paths rather than `SUITE/PATTERN`. Node's runner would select other
+/// files: it reads `**` as `*`, ignores extensions, and takes a first component for a suite.
+fn is_glob_of_files(text: &str) -> bool {
+    let is_in_tests = text.starts_with("test/");
+    if is_in_tests && text.contains("**/") {
+        return true;
+    }
+    let is_glob = text.contains('*') && !text.contains(['|', '(', '+']);
+    let lacks_suite = !text.contains('/') || text.starts_with("**/");
+    is_glob && without_extension(text) != text && (is_in_tests || lacks_suite)
 }
 
 fn matching(

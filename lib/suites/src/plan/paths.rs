@@ -274,7 +274,9 @@ mod tests {
         })
     }
 
-    const FILES: [&str; 12] = [
+    const FILES: [&str; 14] = [
+        "test/message/a.js",
+        "test/message/a.out",
         "test/mjsunit/mjsunit.status",
         "test/mjsunit/array-sort.js",
         "test/mjsunit/es6/module.mjs",
@@ -320,6 +322,7 @@ mod tests {
             );
         };
         is("test/mjsunit/es6/module.mjs", "mjsunit: es6/module");
+        is("test/message/a.out", "message: a");
         is(
             "test/test262/data/test/built-ins/Array/from.js",
             "test262: built-ins/Array/from",

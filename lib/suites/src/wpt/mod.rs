@@ -130,17 +130,22 @@ impl WptLoader {
             return Some(rest.trim_start_matches('/').into());
         }
         let first = text.split('/').next().unwrap_or_default();
-        if !matches!(first, "" | "." | "..") && self.checkout.join(first).is_dir() {
+        // Directories such as `dom` exist at several depths, and a file's path starts here.
+        let is_path = text.ends_with(".js")
+            && self
+                .inside_from_here(first)
+                .is_some_and(|dir| self.checkout.join(dir).is_dir());
+        if !is_path && !matches!(first, "" | "." | "..") && self.checkout.join(first).is_dir() {
             return Some(text.into());
         }
-        let resolved = normalize(&self.run.options.here.as_ref()?.join(text));
-        Some(
-            resolved
-                .strip_prefix(&*self.checkout)
-                .ok()?
-                .to_slashed()?
-                .into(),
-        )
+        self.inside_from_here(text)
+    }
+
+    /// Converts a path that starts in the current directory to one below the checkout.
+    fn inside_from_here(&self, path: &str) -> Option<String> {
+        let resolved = normalize(&self.run.options.here.as_ref()?.join(path));
+        let inside = resolved.strip_prefix(&*self.checkout).ok()?;
+        Some(inside.to_slashed()?.into())
     }
 
     /// Returns the patterns for a path below the checkout. A file selects all of its variants.

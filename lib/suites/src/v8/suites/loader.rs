@@ -370,10 +370,15 @@ pub fn pattern_for(rules: &SuiteRules, suite_dir: &Path, typed: TypedPath<'_>) -
     if is_dir {
         return Some(Pattern::from_path(name, true));
     }
+    // A failure's location may be in the test's expected output.
+    let of_expected = [".out", "-expected.txt"]
+        .iter()
+        .find_map(|suffix| name.strip_suffix(suffix));
     let stem = rules
         .extensions
         .iter()
-        .find_map(|extension| name.strip_suffix(extension))?;
+        .find_map(|extension| name.strip_suffix(extension))
+        .or(of_expected.filter(|stem| is_test(stem)))?;
     suite_dir
         .join(rest)
         .is_file()
