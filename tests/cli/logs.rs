@@ -75,6 +75,37 @@ fn a_log_has_a_line_for_each_further_failure_and_counts_the_rest() {
 }
 
 #[test]
+fn a_log_names_further_unexpected_passes_too() {
+    let tree = project(0);
+    for number in 0..30 {
+        tree.file(&format!("test/s/{number}.sh"), "");
+    }
+    let list = String::from_iter((0..30).map(|number| format!("s/{number} FAIL\n")));
+    tree.file("known-failures.txt", list);
+    let log = run_in_build(&tree, "runner");
+    says(&log, 1, &[]);
+    assert_eq!(log.stdout().matches(".sh:1: error: ").count(), 30);
+}
+
+#[test]
+fn the_warning_about_skipped_tests_reaches_the_log() {
+    let tree = support::test262::checkout();
+    tree.program("myjs", "#!/bin/sh\n! grep -q throw $1 && echo Test262:End");
+    tree.file("test/own/script.js", "/*---\nflags: [raw]\n---*/");
+    tree.file("test/own/module.js", "/*---\nflags: [module]\n---*/");
+    tree.file(
+        "host.toml",
+        "can-block = true\nerror = '(?P<type>Oops)'\nscript = { args = ['%{compiled}'], file = '%{test}' }",
+    );
+    let live = tree.subcommand(&["own", "--shell=./myjs", "--host=host.toml", "--events=log"]);
+    for ran in [live, tree.subcommand(&["runs", "replay", "./log"])] {
+        says(&ran, 0, &["1 passed, 1 skipped"]);
+        let warnings = ran.stderr().matches("warning: skipped 1 test").count();
+        assert_eq!(warnings, 1, "{}", ran.all());
+    }
+}
+
+#[test]
 fn a_new_failure_is_named_below_the_known_ones() {
     let tree = project(3);
     tree.file("known-failures.txt", "s/0 FAIL\ns/1 FAIL\ns/good FAIL\n");

@@ -275,6 +275,13 @@ fn shipped_hosts_are_listed_printed_and_extended_with_flags_for_features() {
 }
 
 #[test]
+fn a_sanitizers_error_at_startup_is_a_crash() {
+    let report = "echo '==1==ERROR: AddressSanitizer: heap-use-after-free' >&2; exit 1";
+    let probed = with_shell(checkout(), report).subcommand(&["--shell", "./myjs"]);
+    says(&probed, 5, &["heap-use-after-free", "&& gdb --args "]);
+}
+
+#[test]
 fn a_crash_at_startup_comes_with_a_command_for_the_debugger() {
     let tree = with_shell(checkout(), "kill -SEGV $$");
     let probed = tree.subcommand(&["--shell", "./myjs"]);

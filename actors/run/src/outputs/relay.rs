@@ -21,6 +21,9 @@ pub enum Stage {
     Live,
     /// Immediately, but not if the run is aborted, which leaves it unknown which tests did not run.
     History,
+    /// Immediately after the warnings of the stages above. For the event log, which holds back its last
+    /// line itself.
+    Record,
     /// Every time the conclusion changes. For reporters that write a whole file.
     Document,
     /// Only if the run finished normally. For reporters that modify hand-maintained files.
@@ -119,6 +122,17 @@ impl Relay {
 }
 
 impl RelayState {
+    /// Delivers the pending warnings to the selected stages, with the time and counts of `next`.
+    fn emit_warnings(&mut self, is_called: impl Fn(Stage) -> bool, next: &Event) {
+        for text in self.warnings.take() {
+            let warning = Event {
+                kind: EventKind::Warning(text),
+                ..*next
+            };
+            self.call(&is_called, |reporter| reporter.event(&warning));
+        }
+    }
+
     /// Calls the reporters of the selected stages. A reporter that panics is removed, and the
     /// others continue.
     fn call(&mut self, is_called: impl Fn(Stage) -> bool, action: impl Fn(&mut dyn Reporter)) {
@@ -142,21 +156,20 @@ impl Reporter for Relay {
         }
         // A log must begin with the start of the run.
         if state.progress.is_some() {
-            for text in state.warnings.take() {
-                let warning = Event {
-                    kind: EventKind::Warning(text),
-                    ..*event
-                };
-                state.call(|_| true, |reporter| reporter.event(&warning));
-            }
+            state.emit_warnings(|_| true, event);
         }
         state.progress = Some((event.elapsed, event.stats));
-        let is_last = matches!(event.kind, EventKind::RunFinished(_));
-        if is_last {
-            state.end = Some(event.clone());
+        if !matches!(event.kind, EventKind::RunFinished(_)) {
+            state.call(|_| true, |reporter| reporter.event(event));
+            return;
         }
+        state.end = Some(event.clone());
+        let is_first = |stage| matches!(stage, Stage::Live | Stage::History);
+        state.call(is_first, |reporter| reporter.event(event));
+        // Those reporters may have warned, for example about skipped tests, in time for the reports.
+        state.emit_warnings(|stage| !is_first(stage), event);
         state.call(
-            |stage| !is_last || matches!(stage, Stage::Live | Stage::History),
+            |stage| stage == Stage::Record,
             |reporter| reporter.event(event),
         );
     }

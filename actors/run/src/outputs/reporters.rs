@@ -281,8 +281,7 @@ impl<'a> Reporters<'a> {
     ) {
         if let Some(reporter) = recording.start(encoder, self.outputs.replaced_record, &self.files)
         {
-            // The log holds back its last line itself, so it can be a live reporter.
-            self.relay.add(Stage::Live, reporter);
+            self.relay.add(Stage::Record, reporter);
         }
         self.recording = recording;
     }

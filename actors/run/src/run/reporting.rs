@@ -20,7 +20,7 @@ use crate::outputs::{
     Recording, Reporters, Stage, is_brief, proposed_features, report_files, run_info, shown,
 };
 use crate::plan::{Git, Plan, SparseFiles};
-use crate::request::{ConsoleOutput, Outputs, Request};
+use crate::request::{ConsoleOutput, Outputs, Request, Warnings};
 use crate::tree::omitted::{self, OmittedReporter};
 
 /// Returns the outputs with `--quiet` applied, if it was given or one of the tree's quiet variables
@@ -201,13 +201,20 @@ impl<'a> Reporting<'a> {
                     products: Arc::clone(products),
                     coverage_dir,
                     is_verbose: outputs.is_verbose(),
+                    warnings: request.environment.warnings.clone(),
                 },
             );
         }
         if let Some(warming) = &plan.options.warm
             && products.why_unused("warm").is_none()
         {
-            reporters.add(Stage::Live, WarmGuard(warming.clone()));
+            reporters.add(
+                Stage::Live,
+                WarmGuard {
+                    warming: warming.clone(),
+                    warnings: request.environment.warnings.clone(),
+                },
+            );
         }
         reporters.add_summary(self.rerun_command());
         // Register the list first, so that no log can claim its file and truncate it.
@@ -339,7 +346,10 @@ impl Reporter for Verdicts {
 
 /// A reporter that disables warm mode on all machines at the first mismatch with a cold run, and
 /// warns if warm mode had no effect.
-struct WarmGuard(Warming);
+struct WarmGuard {
+    warming: Warming,
+    warnings: Warnings,
+}
 
 impl Reporter for WarmGuard {
     fn event(&mut self, event: &Event) {
@@ -349,16 +359,17 @@ impl Reporter for WarmGuard {
                 .iter()
                 .any(|attempt| attempt.is_warm() && attempt.as_expected)
         {
-            self.0.end();
+            self.warming.end();
         }
         if let EventKind::RunFinished(end) = &event.kind
             && end.summary.counts.warm == 0
             // The summary already explains these cases.
             && end.summary.stopped.is_none()
-            && !self.0.has_ended()
-            && self.0.is_typed
+            && !self.warming.has_ended()
+            && self.warming.is_typed
         {
-            notice!("runner: warning: --warm had no effect: no result came from a warm engine");
+            let text = "warning: --warm had no effect: no result came from a warm engine";
+            self.warnings.add(text.into());
         }
     }
 }

@@ -14,7 +14,7 @@ use flotilla_report::Console;
 use flotilla_report::format::{clause, counted};
 use flotilla_suites::{OnMissing, Products, Tree, Unmatched, default_test_root, guide_topic};
 
-use crate::request::{Request, Selection, Subject};
+use crate::request::{Request, Selection, Subject, Warnings};
 
 /// Returns the output of `--download-data`: instructions for fetching the missing data of each
 /// suite.
@@ -215,6 +215,8 @@ pub struct OmittedReporter {
     pub coverage_dir: Option<PathBuf>,
     /// Whether to print every reason for skipping tests, rather than only the most common one.
     pub is_verbose: bool,
+    /// The run's warnings.
+    pub warnings: Warnings,
 }
 
 impl Reporter for OmittedReporter {
@@ -248,7 +250,8 @@ impl OmittedReporter {
         };
         for (reason, count) in &reasons {
             let tests = counted(count, "test");
-            notice!("runner: warning: skipped {tests}: {reason}{source}{more}");
+            self.warnings
+                .add(format!("warning: skipped {tests}: {reason}{source}{more}"));
         }
         if let Some(file) = self.products.host_file()
             && !reasons.is_empty()

@@ -56,6 +56,8 @@ pub struct Blocks {
     shown: Vec<Shown>,
     /// The first unexpected passes. They are kept apart, so that they never take a failure's place.
     fixed: Vec<Block>,
+    /// The next ones, for which a log has a line.
+    fixed_lines: Vec<FailureLine>,
     has_more_fixed: bool,
     /// Whether the empty line above the first block was printed.
     has_gap: bool,
@@ -98,6 +100,7 @@ impl Blocks {
             causes: HashMap::new(),
             shown: Vec::new(),
             fixed: Vec::new(),
+            fixed_lines: Vec::new(),
             has_more_fixed: false,
             has_gap: false,
         }
@@ -241,6 +244,18 @@ impl Blocks {
             self.fixed
                 .push(Block::new(report, attempt, None, &self.context));
         } else {
+            self.add_fixed_line(report, attempt, console);
+        }
+    }
+
+    fn add_fixed_line(&mut self, report: &TestReport, attempt: &TestReport, console: &Console) {
+        let is_same_file = |line: &&mut FailureLine| line.names[0].path() == report.name.path();
+        if let Some(line) = self.fixed_lines.iter_mut().rfind(is_same_file) {
+            line.join(&attempt.name);
+        } else if console.columns().is_none() && self.fixed_lines.len() < MAX_LINES_IN_LOG {
+            self.fixed_lines
+                .push(block::failure_line(report, attempt, &self.context));
+        } else {
             self.has_more_fixed = true;
         }
     }
@@ -320,6 +335,13 @@ impl Blocks {
             } else {
                 text.push_str(&format!("{}\n\n", block.heading(console)));
             }
+        }
+        self.fixed_lines.sort_by(|a, b| a.names.cmp(&b.names));
+        for line in &self.fixed_lines {
+            text.push_str(&line.text(&self.context, console));
+        }
+        if !self.fixed_lines.is_empty() {
+            text.push('\n');
         }
         if self.has_more_fixed {
             text.push_str("More tests passed unexpectedly; --show-output=failed shows them.\n\n");

@@ -430,9 +430,10 @@ impl ShellProbe {
     /// Returns the error for a shell that failed on a script that only prints.
     fn start_error(&self, output: &Output) -> HostError {
         let exit = output.exit;
-        if matches!(exit, Exit::Code(0..=255)) && exit.crash_signal_of_child().is_none()
-            || output.timed_out
-        {
+        let is_crash = !matches!(exit, Exit::Code(0..=255))
+            || exit.crash_signal_of_child().is_some()
+            || flotilla_judge::has_sanitizer_report(&output.stderr.text());
+        if !is_crash || output.timed_out {
             return self.error(ProbeError::Fails(exit, printed(output)));
         }
         self.error(ProbeError::Crashes {
