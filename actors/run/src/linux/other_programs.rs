@@ -31,7 +31,7 @@ pub struct OtherPrograms<'a> {
 /// The programs in one directory that load the same libraries. A build may have hundreds, and the
 /// run waits while their libraries are compared.
 struct Group {
-    /// Their places.
+    /// The places of the programs, for naming one in an error.
     programs: Vec<PathBuf>,
     needs: Requirements,
 }

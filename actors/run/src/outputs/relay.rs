@@ -166,7 +166,7 @@ impl Reporter for Relay {
         state.end = Some(event.clone());
         let is_first = |stage| matches!(stage, Stage::Live | Stage::History);
         state.call(is_first, |reporter| reporter.event(event));
-        // Those reporters may have warned, for example about skipped tests, in time for the reports.
+        // A live reporter may have warned, for example about skipped tests, in time for the reports.
         state.emit_warnings(|stage| !is_first(stage), event);
         state.call(
             |stage| stage == Stage::Record,

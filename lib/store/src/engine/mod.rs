@@ -81,7 +81,7 @@ impl Requirements {
     /// Returns requirements with just the libraries that these engines need in a directory of their
     /// own, if those of `common` are in the library path.
     ///
-    /// That is none or all of the engines' own libraries that `common` lacks, because a library that is
+    /// The result has none or all of the own libraries that `common` lacks, because a library that is
     /// moved may look for the others in `$ORIGIN`.
     #[must_use]
     pub fn private_beside(&self, common: &Self) -> Self {

@@ -56,7 +56,7 @@ pub struct Blocks {
     shown: Vec<Shown>,
     /// The first unexpected passes. They are kept apart, so that they never take a failure's place.
     fixed: Vec<Block>,
-    /// The next ones, for which a log has a line.
+    /// Further unexpected passes, for which a log has a line.
     fixed_lines: Vec<FailureLine>,
     has_more_fixed: bool,
     /// Whether the empty line above the first block was printed.
