@@ -85,8 +85,14 @@ impl SchedulerCore {
         if let Some(here) = self.executors.local_id()
             && self.has_free_slot(here)
         {
-            let overdue = Vec::from_iter(self.overdue(now).map(|(lease, _)| lease));
-            for lease in overdue {
+            // Peers steal from the end of a queue, so the oldest lease often has the test that should
+            // start last. Taking them back by age would end the run with the longest test.
+            let mut overdue = Vec::new();
+            for (lease, leased) in self.overdue(now) {
+                overdue.push((self.table.start_order(leased.index), lease));
+            }
+            overdue.sort_unstable();
+            for (_, lease) in overdue {
                 if self.has_free_slot(here) {
                     self.move_to(now, here, lease);
                 }

@@ -1,6 +1,7 @@
 //! The table of a run's tests, with their expected lengths and the queues in which they wait. A run
 //! can have a million tests, so an ordinary test only takes thirteen bytes.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -191,6 +192,12 @@ impl Table {
             .min()?;
         let mut plain = self.plain.iter().filter_map(VecDeque::front);
         plain.all(|plain| first < plain).then_some(*constraint)
+    }
+
+    /// Returns a key that sorts tests that have left their queues, as [`Self::pop_next`] roughly would.
+    pub(super) fn start_order(&self, index: Index) -> impl Ord + use<> {
+        let is_early = self.has_priority(index) || self.constraint(index).excludes_others();
+        (Reverse(is_early), Reverse(self.length(index)), index)
     }
 
     /// Whether tests start in the order in which they were found.

@@ -38,6 +38,20 @@ fn an_idle_local_slot_takes_a_test_back_after_a_round_trip() {
     assert_eq!(run.core.local_slots_wanted(), Some(1));
 }
 
+/// Regression: stolen tests came back in reverse order, so the longest one started last.
+#[test]
+fn stolen_tests_come_back_in_their_original_order() {
+    let mut run = Run::new();
+    run.join(HERE, 3);
+    run.find_last(plain([1, 2, 3]));
+    run.start(HERE, 1);
+    assert_eq!(run.join(BOB, 6).given(), [(BOB, 3, 1), (BOB, 2, 1)]);
+    assert_eq!(
+        run.at(1000).end(HERE, 1, Outcome::Pass).given(),
+        [(HERE, 2, 1)]
+    );
+}
+
 #[test]
 fn a_test_that_was_taken_back_still_fails() {
     for late_answer in [
