@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::packet::{PRIVATE_LIBRARIES, Portability, ProjectPath};
 use flotilla_os::PathExt;
 use flotilla_os::files::has_execute_bit;
-use flotilla_store::engine::{Requirements, Resolver};
+use flotilla_store::engine::{Libraries, Requirements, Resolver};
 use flotilla_store::exclusion::{Exclusion, is_excluded};
 use flotilla_store::inputs::{EXCLUDED, Placed};
 use flotilla_suites::Inputs;
@@ -70,26 +70,17 @@ impl OtherPrograms<'_> {
     /// Fails if one of them would load another program's library, except for the programs in `path`,
     /// which get stubs.
     pub fn private_libraries(&self, path: &ProjectPath) -> Result<Vec<Placed>, PeersError> {
+        let has_stub = |program: &Path| path.programs.contains_key(&*program.to_string_lossy());
         let mut placed = Vec::new();
         for (dir, groups) in self.sent_programs() {
-            let mut in_dir = BTreeMap::new();
+            let mut in_dir = Libraries::new();
             for Group { programs, needs } in &groups {
-                let mut private = needs.private_beside(self.required);
-                // The programs in one directory share their private libraries.
-                let of_neighbor = groups
-                    .iter()
-                    .find_map(|neighbor| neighbor.needs.replaced_by(&private));
-                let unsendable = private.libraries.iter().find(|(name, source)| {
-                    self.required.libraries.contains_key(*name) && !self.may_send(source)
-                });
-                let conflict = of_neighbor.or(unsendable.map(|(name, _)| name.as_str()));
-                let Some(library) = conflict else {
-                    private.libraries.retain(|_, source| self.may_send(source));
-                    in_dir.extend(private.libraries);
+                let private = needs.private_beside(self.required);
+                let Some(library) = self.conflict(&private, &groups) else {
+                    let sendable = private.into_iter().filter(|(_, file)| self.may_send(file));
+                    in_dir.extend(sendable);
                     continue;
                 };
-                let has_stub =
-                    |program: &&PathBuf| path.programs.contains_key(&*program.to_string_lossy());
                 if let Some(program) = programs.iter().find(|program| !has_stub(program)) {
                     return Err(PeersError::LibraryConflict {
                         program: program.clone(),
@@ -103,6 +94,23 @@ impl OtherPrograms<'_> {
             }
         }
         Ok(placed)
+    }
+
+    /// Returns the name of a library that keeps a group from getting its `private` libraries.
+    fn conflict<'a>(&self, private: &'a Libraries, neighbors: &'a [Group]) -> Option<&'a str> {
+        // The programs in one directory share their private libraries.
+        for neighbor in neighbors {
+            if let Some(name) = neighbor.needs.replaced_by(private) {
+                return Some(name);
+            }
+        }
+        // If its own file stays here, the group would load the common library of that name.
+        for (name, file) in private {
+            if self.required.libraries.contains_key(name) && !self.may_send(file) {
+                return Some(name);
+            }
+        }
+        None
     }
 
     /// Returns the project's native programs that are sent, by their directories.

@@ -147,7 +147,9 @@ impl Distribution {
         for (program, arch, required) in &programs {
             for (other, other_arch, other_required) in &programs {
                 let share_peers = runs_on(arch, other_arch) || runs_on(other_arch, arch);
-                if share_peers && let Some(library) = required.replaced_by(other_required) {
+                if share_peers
+                    && let Some(library) = required.replaced_by(&other_required.libraries)
+                {
                     conflicts.extend([(program, library), (other, library)]);
                 }
             }

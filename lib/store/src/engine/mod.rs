@@ -47,6 +47,9 @@ const RUNTIMES: [&str; 5] = [
     "libc++",
 ];
 
+/// The files of shared libraries, by the names under which programs load them.
+pub type Libraries = BTreeMap<String, PathBuf>;
+
 /// What a set of engines requires of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requirements {
@@ -56,7 +59,7 @@ pub struct Requirements {
     pub level: u8,
     /// Libraries to send under these names, so that they take precedence over all others. They are
     /// not next to the engine, and other machines cannot be expected to have them at the same path.
-    pub libraries: BTreeMap<String, PathBuf>,
+    pub libraries: Libraries,
     /// Whether any of the `libraries` is found in another way than through `$ORIGIN`.
     pub needs_library_path: bool,
     /// The first engine that is not an ELF program, such as a script. Its dependencies are unknown.
@@ -78,14 +81,14 @@ impl Requirements {
         paths.filter(|path| !is_in_system_dir(path))
     }
 
-    /// Returns requirements with just the libraries that these engines need in a directory of their
-    /// own, if those of `common` are in the library path.
+    /// Returns the libraries that these engines need in a directory of their own, if those of
+    /// `common` are in the library path.
     ///
     /// The result has none or all of the own libraries that `common` lacks, because a library that is
     /// moved may look for the others in `$ORIGIN`.
     #[must_use]
-    pub fn private_beside(&self, common: &Self) -> Self {
-        let mut private = Self::default();
+    pub fn private_beside(&self, common: &Self) -> Libraries {
+        let mut private = Libraries::new();
         let mut is_needed = false;
         for (name, path) in &self.loaded {
             if is_in_system_dir(path) {
@@ -96,9 +99,9 @@ impl Requirements {
                 Some(_) => is_needed = true,
                 None => is_needed |= self.needs_library_path && self.libraries.contains_key(name),
             }
-            private.libraries.insert(name.clone(), path.clone());
+            private.insert(name.clone(), path.clone());
         }
-        if is_needed { private } else { Self::default() }
+        if is_needed { private } else { Libraries::new() }
     }
 
     /// Whether both load the same libraries, and find them in the same way.
@@ -106,11 +109,11 @@ impl Requirements {
         self.loaded == other.loaded && self.needs_library_path == other.needs_library_path
     }
 
-    /// Returns the name of a library that these engines load, and that one of the
-    /// [`libraries`](Self::libraries) of `other` would replace with different contents.
-    pub fn replaced_by(&self, other: &Self) -> Option<&str> {
+    /// Returns the name of a library that these engines load, and that one of `libraries` would
+    /// replace with different contents.
+    pub fn replaced_by(&self, libraries: &Libraries) -> Option<&str> {
         for (name, own) in &self.loaded {
-            if let Some(sent) = other.libraries.get(name)
+            if let Some(sent) = libraries.get(name)
                 && have_different_contents(sent, own)
             {
                 return Some(name);
@@ -122,7 +125,9 @@ impl Requirements {
     /// Adds the libraries of `other`, unless either side would then load a wrong one. Returns whether
     /// it did.
     pub fn try_add_libraries(&mut self, other: Self) -> bool {
-        if self.replaced_by(&other).is_some() || other.replaced_by(self).is_some() {
+        if self.replaced_by(&other.libraries).is_some()
+            || other.replaced_by(&self.libraries).is_some()
+        {
             return false;
         }
         self.libraries.extend(other.libraries);
