@@ -29,7 +29,8 @@ pub use rules::{
     Test262Rules, Timeouts,
 };
 pub use suite_rules::{
-    Directives, Judging, Listing, NamedBy, Part, SuiteRules, SuiteVariants, Suites,
+    Directives, Judging, LINES_SUFFIX, Listing, NamedBy, Part, SuiteRules, SuiteVariants, Suites,
+    TEMPLATE_SUFFIX,
 };
 #[cfg(test)]
 pub use versions::V9_2;

@@ -193,6 +193,11 @@ pub struct Directives {
     pub quoted: bool,
 }
 
+/// What follows a test's name in the name of its file for [`Judging::Template`].
+pub const TEMPLATE_SUFFIX: &str = ".out";
+/// What follows a test's name in the name of its file for [`Judging::Lines`].
+pub const LINES_SUFFIX: &str = "-expected.txt";
+
 /// How a suite's output is judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judging {

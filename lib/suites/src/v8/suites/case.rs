@@ -19,7 +19,9 @@ use crate::kind::{
 };
 use crate::kit::cause::Cause;
 use crate::kit::owned;
-use crate::v8::dialect::{Dialect, FileCheckExit, Judging, Listing, Part, Predictable};
+use crate::v8::dialect::{
+    Dialect, FileCheckExit, Judging, LINES_SUFFIX, Listing, Part, Predictable, TEMPLATE_SUFFIX,
+};
 
 /// The timeout factor for wasm-js tests that specify `timeout=long`.
 const LONG_TIMEOUT_FACTOR: f64 = 10.0;
@@ -336,7 +338,7 @@ impl V8Test {
                     exit_code_counts: dialect.template_exit_code_counts,
                     rules: template_rules(dialect),
                 };
-                (judge, beside(".out"))
+                (judge, beside(TEMPLATE_SUFFIX))
             }
             Judging::Lines { comments } => {
                 let judge = Judge::Lines(LineRules {
@@ -349,7 +351,7 @@ impl V8Test {
                     skip_unknown_flags: dialect.lines_skip_unknown_flags,
                     every_block: dialect.lines_every_block,
                 });
-                (judge, beside("-expected.txt"))
+                (judge, beside(LINES_SUFFIX))
             }
             Judging::Mozilla => {
                 let inverted = name.ends_with("-n");

@@ -21,7 +21,10 @@ use crate::kit::options::Shell;
 use crate::kit::owned;
 use crate::kit::place::ArgDir;
 use crate::syntax::glob::has_extension;
-use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, SuiteVariants};
+use crate::v8::dialect::{
+    FileCheckExit, Judging, LINES_SUFFIX, Listing, Property, SuiteRules, SuiteVariants,
+    TEMPLATE_SUFFIX,
+};
 use crate::v8::runner_source::SuiteConfig;
 use crate::v8::tables::{feature_flags, skipped_features};
 use crate::v8::tree::{D8, V8Tree};
@@ -371,7 +374,7 @@ pub fn pattern_for(rules: &SuiteRules, suite_dir: &Path, typed: TypedPath<'_>) -
         return Some(Pattern::from_path(name, true));
     }
     // A failure's location may be in the test's expected output.
-    let of_expected = [".out", "-expected.txt"]
+    let of_expected = [TEMPLATE_SUFFIX, LINES_SUFFIX]
         .iter()
         .find_map(|suffix| name.strip_suffix(suffix));
     let stem = rules
