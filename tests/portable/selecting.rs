@@ -78,13 +78,13 @@ fn a_globstar_in_a_path_of_nodes_tests_matches_zero_directories() {
 
 #[test]
 fn the_extension_counts_in_a_glob_of_nodes_files() {
-    let tree = Tree::node(&[("parallel/test-a", "")]);
+    let tree = Tree::node(&[("parallel/test-a", "exit 1")]);
     tree.file("test/parallel/test-b.mjs", "");
     assert_eq!(selected(&tree, &["test/parallel/*.js"]), ["test-a"]);
-    assert_eq!(
-        selected(&tree, &["parallel", "--exclude=*.mjs"]),
-        ["test-a"]
-    );
+    for exclusion in ["--exclude=*.mjs", "--exclude=test/parallel/*.mjs"] {
+        tree.run(&["parallel", exclusion])
+            .says(1, &["FAIL  parallel/test-a", "1 test"]);
+    }
     assert_eq!(
         selected(&tree, &["parallel/*.js"]).len(),
         2,
