@@ -1,13 +1,16 @@
 """Compares this build with another (--against), to check that listings are identical and nothing is slower."""
 
+import copy
 import os
 import subprocess
+import tempfile
 from pathlib import Path
 
 from engines import write_sample
 from everyday import everyday, history
 from local import RUN_ALL, SOME_FAIL, install_marking_engine, link_test262, on_tree, queried_copy, stub_build, until_marked, v8_name
 from measuring import Failed, Row, need, ratio, run, seconds
+from peers import Cluster, copy_data, first_sync, instant_tests, stub_tree
 
 MAX_SLOWDOWN = 1.05
 
@@ -126,4 +129,40 @@ def warm(options, work):
                 lambda: own_cpu_time([*new, "--warm"]), lambda: own_cpu_time([*old, "--warm"]), MAX_SLOWDOWN)
 
 
-BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, history, warm]
+def of_old_build(options):
+    """Returns the options that select the other runner, and the daemon beside it."""
+    old = copy.copy(options)
+    old.runner = options.against
+    old.peerd = options.against.with_name("peerd")
+    return old
+
+
+def overhead(options, work):
+    """tests that exit immediately, on a peer"""
+    tests = instant_tests(options)
+
+    def prepare(cluster, name):
+        # Each build needs its own history, which is in the tree.
+        root = stub_tree(work / name, tests)
+        cluster.add_peers(1)
+        command = cluster.on_peers(root)
+        run(command)
+        return lambda: seconds(command)
+
+    with Cluster(options, work) as new, Cluster(of_old_build(options), work) as old:
+        what = f"{len(tests):,} tests on a peer: new against old"
+        yield ratio(what, options.runs(31), prepare(new, "new"), prepare(old, "old"), MAX_SLOWDOWN)
+
+
+def sync(options, _work):
+    """sending 10,000 files to a peer"""
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as work:
+        new = stub_tree(Path(work) / "new", ["one"])
+        old = stub_tree(Path(work) / "old", ["one"])
+        count = copy_data(options, new)
+        copy_data(options, old)
+        yield ratio(f"first sync of {count:,} files of test262: new against old", options.runs(31),
+                    lambda: first_sync(options, work, new), lambda: first_sync(of_old_build(options), work, old), MAX_SLOWDOWN)
+
+
+BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, history, warm, overhead, sync]

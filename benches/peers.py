@@ -155,9 +155,13 @@ def long_tests(options, work):
         yield ratio(what, options.runs(2), lambda: seconds(together), lambda: seconds(alone), target=1.1)
 
 
+def instant_tests(options):
+    return [f"d{number // 1000}/t{number}" for number in range(200 if options.quick else 10_000)]
+
+
 def overhead(options, work):
     """tests that exit immediately, on a peer against this machine"""
-    tests = [f"d{number // 1000}/t{number}" for number in range(200 if options.quick else 10_000)]
+    tests = instant_tests(options)
     root = stub_tree(work / "tree", tests)
     with Cluster(options, work) as cluster:
         cluster.add_peers(1)
@@ -167,34 +171,42 @@ def overhead(options, work):
                     lambda: seconds(cluster.command(root, "--no-network", "-j2")), target=1.3)
 
 
+def copy_data(options, root):
+    """Copies files of test262 to `data` in a tree, and returns their number."""
+    source = need(options.test262, "--test262") / "test"
+    files = sorted(source.rglob("*.js"))[:500 if options.quick else 10_000]
+    for file in files:
+        copy = root / "data" / file.relative_to(source)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(file, copy)
+    # The runner does not trust more recent timestamps, and would reread these files in every run.
+    time.sleep(3)
+    return len(files)
+
+
+def first_sync(options, work, root):
+    """Returns the seconds until a new peer has the tree's `data`."""
+    shutil.rmtree(os.environ["XDG_CACHE_HOME"], ignore_errors=True)
+    with Cluster(options, work) as cluster:
+        cluster.add_peers(1)
+        return until_joined(cluster.on_peers(root, "--inputs=data"))
+
+
 def sync(options, _work):
     """sending 10,000 files to a peer, against tar and zstd"""
-    source = need(options.test262, "--test262") / "test"
     need(shutil.which("zstd"), "zstd")
     # On tmpfs, disk speed does not dominate the measurement.
     with tempfile.TemporaryDirectory(dir="/dev/shm") as work:
         root = stub_tree(Path(work) / "tree", ["one"])
-        files = sorted(source.rglob("*.js"))[:500 if options.quick else 10_000]
-        for file in files:
-            copy = root / "data" / file.relative_to(source)
-            copy.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(file, copy)
-        # The runner does not trust more recent timestamps, and would reread these files in every run.
-        time.sleep(3)
-
-        def first_sync():
-            shutil.rmtree(os.environ["XDG_CACHE_HOME"], ignore_errors=True)
-            with Cluster(options, work) as cluster:
-                cluster.add_peers(1)
-                return until_joined(cluster.on_peers(root, "--inputs=data"))
+        count = copy_data(options, root)
 
         def tar():
             with tempfile.TemporaryDirectory(dir=work) as out:
                 pipeline = f"tar -cf - . | zstd -q -1 | zstd -dcq | tar -C {shlex.quote(out)} -xf -"
                 return seconds(["bash", "-o", "pipefail", "-c", pipeline], cwd=root)
 
-        what = f"first sync of {len(files):,} files of test262, against tar and zstd"
-        yield ratio(what, options.runs(11), first_sync, tar, target=1.5)
+        what = f"first sync of {count:,} files of test262, against tar and zstd"
+        yield ratio(what, options.runs(11), lambda: first_sync(options, work, root), tar, target=1.5)
         with Cluster(options, work) as cluster:
             cluster.add_peers(1)
             again = median(options.runs(11), lambda: until_joined(cluster.on_peers(root, "--inputs=data")))
