@@ -127,6 +127,8 @@ pub struct Native {
 pub const RESERVED: &str = ".flotilla";
 /// The directory beside a program that is searched for its libraries before [`Native::libraries`].
 pub const PRIVATE_LIBRARIES: &str = ".flotilla/private-lib";
+/// The directory in the root with the libraries that all programs may load.
+pub const COMMON_LIBRARIES: &str = ".flotilla/lib";
 
 /// Directories to add to a machine's `PATH`, relative to the root and in search order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

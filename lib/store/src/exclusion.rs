@@ -119,6 +119,14 @@ pub fn is_excluded(path: &Path, exclusions: &[Exclusion]) -> bool {
     })
 }
 
+/// Whether a file is really below the canonical `root`, and is excluded under neither of its paths.
+pub fn is_included(file: &Path, root: &Path, exclusions: &[Exclusion]) -> bool {
+    let is_inside = file
+        .real_path()
+        .is_ok_and(|real| real.starts_with(root) && !is_excluded(&real, exclusions));
+    is_inside && !is_excluded(file, exclusions)
+}
+
 fn parse(text: &str) -> Result<Gitignore, ExclusionError> {
     let line = match text.trim_end().chars().next() {
         None => return Err(ExclusionError::Empty),

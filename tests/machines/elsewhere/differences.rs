@@ -109,7 +109,7 @@ fn a_program_that_a_test_starts_by_its_path_loads_its_own_library() {
     sh(&project, "cp debug/myjs release/other");
     says(
         &run(&mut project.command("")),
-        2,
+        5,
         &["release/other needs its own libplanted.so.1"],
     );
     says(

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use actix::{Addr, Recipient};
 use flotilla_messages::inputs::Digest;
-use flotilla_messages::packet::WorkPacket;
+use flotilla_messages::packet::{COMMON_LIBRARIES, Engine, WorkPacket};
 use flotilla_scheduler::Scheduler;
 use flotilla_scheduler::changes::SentChanges;
 use flotilla_store::inputs::{Bases, Tree};
@@ -57,7 +57,14 @@ pub struct JobInputs {
 }
 
 impl JobInputs {
-    pub fn new(platform: Platform, tree: Tree, bases: Bases, changed: SentChanges) -> Self {
+    pub fn new(mut platform: Platform, tree: Tree, bases: Bases, changed: SentChanges) -> Self {
+        // A peer only sets a library path, which includes the private directories, if one is named.
+        if tree.has_private_libraries
+            && let Engine::Native(native) = &mut platform.engine
+            && native.libraries.is_empty()
+        {
+            native.libraries.push(COMMON_LIBRARIES.into());
+        }
         Self {
             platform,
             tree: Arc::new(tree),

@@ -98,6 +98,7 @@ impl Site {
             placed: Vec::new(),
             withheld: Vec::new(),
             excluded: Vec::new(),
+            private_libraries: None,
         };
         let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
         let engine = Engine::Native(self.engine.clone());

@@ -102,12 +102,6 @@ pub enum PeersError {
     LocalOnly(#[from] LocalOnly),
     #[error("cannot {0}")]
     Requirements(#[from] RequirementsError),
-    #[error(
-        "{place} needs its own {library}, which cannot be sent beside another program's\n\
-         help: if no test starts it, pass --inputs '!{place}'",
-        place = program.display()
-    )]
-    LibraryConflict { program: PathBuf, library: String },
     #[error("all selected suites stay on this machine")]
     AllLocal,
     #[error("--local-jobs=0 with workers only uses those; to add paired machines, pass --network")]

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::SuiteId;
 use flotilla_messages::case::normalize;
-use flotilla_messages::packet::{Elsewhere, Engine, Native, RESERVED};
+use flotilla_messages::packet::{COMMON_LIBRARIES, Elsewhere, Engine, Native};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_proxy::proxy::Platform;
 use flotilla_store::engine::{Resolver, arch_of, runs_here, runs_on};
 use flotilla_store::exclusion::{Exclusion, is_excluded};
-use flotilla_store::inputs::{Placed, Selection};
+use flotilla_store::inputs::{Placed, PrivateLibraries, Selection};
 use flotilla_suites::{Inputs, Outside, SuiteInputs, Tree};
 
 use super::build_trees::{OmittedTrees, ProjectChoice, choose_project};
@@ -261,6 +261,16 @@ fn merge_by_platform(request: &Request, suites: &[SentSuite<'_>]) -> Vec<Platfor
     platforms
 }
 
+/// The libraries that peers get.
+#[derive(Default)]
+struct SentLibraries {
+    /// Those in the directory that all programs search.
+    common: Vec<Placed>,
+    /// How to find those of other programs. That takes a walk of the project, for which local tests
+    /// must not wait, so it is left to the scan.
+    private: Option<PrivateLibraries>,
+}
+
 /// Returns what the engines require of a peer with this architecture, and the libraries to send
 /// with them. Adds what the programs in `PATH` need to `inputs`.
 fn engine(
@@ -269,9 +279,9 @@ fn engine(
     arch: &str,
     resolver: &Resolver,
     exclusions: &[Exclusion],
-) -> Result<(Engine, Vec<Placed>), PeersError> {
+) -> Result<(Engine, SentLibraries), PeersError> {
     if !inputs.native {
-        return Ok((Engine::Builtin, Vec::new()));
+        return Ok((Engine::Builtin, SentLibraries::default()));
     }
     let mut required = resolver.requirements(&inputs.programs)?;
     // A peer might silently load its system's library of that name instead.
@@ -292,11 +302,17 @@ fn engine(
     for (program, portability) in &mut path.programs {
         *portability = others.add(program.as_ref());
     }
-    let mut libraries = others.private_libraries(&path)?;
-    let common_dir = Path::new(RESERVED).join("lib");
+    let mut libraries = SentLibraries::default();
+    if inputs.project.is_some() {
+        libraries.private = Some(PrivateLibraries {
+            resolver: resolver.clone(),
+            common: required.clone(),
+            in_path: path.programs.keys().map(PathBuf::from).collect(),
+        });
+    }
     for (name, source) in required.libraries {
-        let place = common_dir.join(name);
-        libraries.push(Placed { source, place });
+        let place = Path::new(COMMON_LIBRARIES).join(name);
+        libraries.common.push(Placed { source, place });
     }
     let text = |path: &Path| path.to_string_lossy().into_owned();
     let mut elsewhere: Vec<Elsewhere> = Vec::new();
@@ -323,10 +339,10 @@ fn engine(
             Some(runner) => fingerprints(needs.request, inputs, runner),
             None => Vec::new(),
         },
-        libraries: if libraries.is_empty() {
+        libraries: if libraries.common.is_empty() {
             Vec::new()
         } else {
-            vec![text(&common_dir)]
+            vec![COMMON_LIBRARIES.into()]
         },
         elsewhere,
         path,
@@ -339,12 +355,13 @@ fn engine(
 fn selection(
     request: &Request,
     mut inputs: Inputs,
-    libraries: Vec<Placed>,
+    libraries: SentLibraries,
     excluded: Vec<Exclusion>,
 ) -> Result<Selection, PeersError> {
     let root = &request.subject.root;
     let machines = &request.machines;
     let sources: Vec<PathBuf> = libraries
+        .common
         .iter()
         .map(|library| library.source.clone())
         .collect();
@@ -371,7 +388,7 @@ fn selection(
     for Outside { source, place } in inputs.outside {
         placed.push(Placed { source, place });
     }
-    placed.extend(libraries);
+    placed.extend(libraries.common);
     Ok(Selection {
         root: ReadRoot::restricted(root, allowed).map_err(PeersError::Tree)?,
         chosen: inputs.chosen,
@@ -381,5 +398,6 @@ fn selection(
             .collect(),
         excluded,
         placed,
+        private_libraries: libraries.private,
     })
 }

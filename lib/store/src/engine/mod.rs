@@ -86,8 +86,7 @@ impl Requirements {
     ///
     /// The result has none or all of the own libraries that `common` lacks, because a library that is
     /// moved may look for the others in `$ORIGIN`.
-    #[must_use]
-    pub fn private_beside(&self, common: &Self) -> Libraries {
+    pub(crate) fn private_beside(&self, common: &Self) -> Libraries {
         let mut private = Libraries::new();
         let mut is_needed = false;
         for (name, path) in &self.loaded {
@@ -105,7 +104,7 @@ impl Requirements {
     }
 
     /// Whether both load the same libraries, and find them in the same way.
-    pub fn has_same_libraries(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_libraries(&self, other: &Self) -> bool {
         self.loaded == other.loaded && self.needs_library_path == other.needs_library_path
     }
 
@@ -169,6 +168,7 @@ pub fn requirements(
 }
 
 /// Finds the libraries of programs, and decides which of them are sent.
+#[derive(Clone, Debug)]
 pub struct Resolver {
     search: Search,
     /// The real paths of the system libraries that are sent nevertheless.

@@ -11,6 +11,7 @@
 mod bases;
 mod file;
 mod packs;
+mod private_libraries;
 mod stat_cache;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ use flotilla_os::{PathExt, ReadRoot};
 
 pub use self::bases::Bases;
 pub use self::packs::Packs;
+pub use self::private_libraries::PrivateLibraries;
 pub use self::stat_cache::{SaveError, StatCache};
 use self::stat_cache::{StatRecord, today};
 use self::tree::Builder;
@@ -55,6 +57,8 @@ pub struct Selection {
     pub withheld: Vec<PathBuf>,
     /// What the user excludes.
     pub excluded: Vec<Exclusion>,
+    /// Set if tests may start any program of the selection, whose libraries are then sent too.
+    pub private_libraries: Option<PrivateLibraries>,
 }
 
 /// A file or directory, such as the engine, that is mapped to a given place in the tree.
@@ -95,21 +99,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         });
     }
     let mut unsent = UnsentInputs::default();
-    for Placed { source, place } in &selection.placed {
-        let tree_path = confined(place)?;
-        let path = source.real_path().map_err(ScanError::io(source))?;
-        let base = Base {
-            root: path.clone(),
-            tree_path: tree_path.clone(),
-            is_placed: true,
-        };
-        unsent.placed.push(tree_path.clone());
-        starts.push(Start {
-            path,
-            tree_path,
-            base,
-        });
-    }
+    starts.extend(placed_starts(&selection.placed, &mut unsent)?);
     starts.retain(|start| {
         // The user's patterns, such as `.*` or `lib/`, don't mean the places that we made up.
         let is_own_place = start.tree_path.iter().any(|name| name == RESERVED);
@@ -122,17 +112,25 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     for Start { path, .. } in starts.iter().filter(|start| !start.path.is_symlink()) {
         selection.root.check(path).map_err(ScanError::io(path))?;
     }
-    let withheld = selection
+    let withheld: Vec<_> = selection
         .withheld
         .iter()
         .flat_map(fs::metadata)
         .map(|meta| FileStamp::from(&meta))
         .collect();
 
+    let mut walked = walk(&starts, cache, &withheld, &selection.excluded)?;
+    let libraries = match &selection.private_libraries {
+        Some(private) => private.find(&walked, &root, &selection.excluded)?,
+        None => Vec::new(),
+    };
+    let starts = placed_starts(&libraries, &mut unsent)?;
+    walked.extend(walk(&starts, cache, &withheld, &selection.excluded)?);
+
     let mut leaves = Vec::new();
     let mut found = Vec::new();
     let mut links = Vec::new();
-    for directory in walk(&starts, cache, withheld, &selection.excluded)? {
+    for directory in walked {
         leaves.push((directory.tree_path, directory.leaves));
         found.push(directory.files);
         links.extend(directory.links);
@@ -173,7 +171,29 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         counts,
         unsent,
         scanned,
+        has_private_libraries: !libraries.is_empty(),
     })
+}
+
+/// Returns the starting points for files that are placed, and records their places.
+fn placed_starts(placed: &[Placed], unsent: &mut UnsentInputs) -> Result<Vec<Start>, ScanError> {
+    let mut starts = Vec::new();
+    for Placed { source, place } in placed {
+        let tree_path = confined(place)?;
+        let path = source.real_path().map_err(ScanError::io(source))?;
+        let base = Base {
+            root: path.clone(),
+            tree_path: tree_path.clone(),
+            is_placed: true,
+        };
+        unsent.placed.push(tree_path.clone());
+        starts.push(Start {
+            path,
+            tree_path,
+            base,
+        });
+    }
+    Ok(starts)
 }
 
 /// Returns the first file of each blob, and the counts of all files.
@@ -283,6 +303,18 @@ pub enum ScanError {
     /// Two different entries have the same place.
     #[error("cannot send {}: another input has the same path", .0.display())]
     Conflict(PathBuf),
+    /// On a peer, a program would load another program's library.
+    #[error(
+        "{place} needs its own {library}, which cannot be sent beside another program's\n\
+         help: if no test starts it, pass --inputs '!{place}'",
+        place = program.display()
+    )]
+    LibraryConflict {
+        /// The program's place in the tree.
+        program: PathBuf,
+        /// The name of the library.
+        library: String,
+    },
     /// A name that a tree cannot contain.
     #[error("cannot send {}: {source}", path.display())]
     Name {

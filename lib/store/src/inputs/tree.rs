@@ -29,6 +29,8 @@ pub struct Tree {
     pub unsent: UnsentInputs,
     /// All files, including duplicates, and the symlinks to them.
     pub scanned: Vec<ScannedFile>,
+    /// Whether the scan has added [`PrivateLibraries`](super::PrivateLibraries).
+    pub has_private_libraries: bool,
 }
 
 impl Tree {

@@ -87,7 +87,7 @@ pub(super) struct FoundFile {
 pub(super) fn walk(
     starts: &[Start],
     cache: &StatCache,
-    withheld: Vec<FileStamp>,
+    withheld: &[FileStamp],
     excluded: &[Exclusion],
 ) -> Result<Vec<FoundDirectory>, ScanError> {
     let walk = Walk {
@@ -118,7 +118,7 @@ type Position = (PathBuf, PathBuf);
 /// The state shared by the threads of a walk.
 struct Walk<'a> {
     cache: &'a StatCache,
-    withheld: Vec<FileStamp>,
+    withheld: &'a [FileStamp],
     excluded: &'a [Exclusion],
     /// The bytes of content that may still be kept.
     room: AtomicU64,

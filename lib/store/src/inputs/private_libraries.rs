@@ -1,0 +1,136 @@
+//! The libraries of the programs that a scan finds. Any test may start those programs by their paths.
+//!
+//! On a peer, the libraries of the suites' own programs are in one common directory. A program that
+//! needs others gets them in a directory beside it, which is searched first.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::packet::PRIVATE_LIBRARIES;
+
+use super::walk::FoundDirectory;
+use super::watched::ScannedFile;
+use super::{Placed, ScanError};
+use crate::engine::{Libraries, Requirements, Resolver};
+use crate::exclusion::{Exclusion, is_included};
+
+/// What a scan needs to know to send the libraries of the programs that it finds.
+#[derive(Clone, Debug)]
+pub struct PrivateLibraries {
+    /// Finds the libraries of a program.
+    pub resolver: Resolver,
+    /// The requirements of the programs whose libraries are in the common directory.
+    pub common: Requirements,
+    /// The places of the programs in `PATH`. A peer replaces those that cannot work with stubs.
+    pub in_path: BTreeSet<PathBuf>,
+}
+
+/// The programs in one directory that load the same libraries. A build may have hundreds, and
+/// comparing libraries means reading them.
+struct Group {
+    /// The places of the programs, for naming one in an error.
+    programs: Vec<PathBuf>,
+    needs: Requirements,
+}
+
+impl PrivateLibraries {
+    /// Returns the libraries to put beside the programs that would otherwise load different ones: from
+    /// the common directory, or the peer's own. `root` must be canonical.
+    ///
+    /// Fails if a program that is not in `PATH` would load another program's library.
+    pub(super) fn find(
+        &self,
+        found: &[FoundDirectory],
+        root: &Path,
+        excluded: &[Exclusion],
+    ) -> Result<Vec<Placed>, ScanError> {
+        let may_send = |file: &Path| is_included(file, root, excluded);
+        let mut placed = Vec::new();
+        for (dir, groups) in self.programs(found, root) {
+            let mut in_dir = Libraries::new();
+            for Group { programs, needs } in &groups {
+                let private = needs.private_beside(&self.common);
+                let Some(library) = self.conflict(&private, &groups, may_send) else {
+                    in_dir.extend(private.into_iter().filter(|(_, file)| may_send(file)));
+                    continue;
+                };
+                if let Some(program) = programs.iter().find(|it| !self.in_path.contains(*it)) {
+                    return Err(ScanError::LibraryConflict {
+                        program: program.clone(),
+                        library: library.into(),
+                    });
+                }
+            }
+            for (name, source) in in_dir {
+                let place = dir.join(PRIVATE_LIBRARIES).join(name);
+                placed.push(Placed { source, place });
+            }
+        }
+        Ok(placed)
+    }
+
+    /// Returns the name of a library that keeps a group from getting its `private` libraries.
+    fn conflict<'a>(
+        &self,
+        private: &'a Libraries,
+        neighbors: &'a [Group],
+        may_send: impl Fn(&Path) -> bool,
+    ) -> Option<&'a str> {
+        // The programs in one directory share their private libraries.
+        for neighbor in neighbors {
+            if let Some(name) = neighbor.needs.replaced_by(private) {
+                return Some(name);
+            }
+        }
+        // If its own file stays here, the group would load the common library of that name.
+        for (name, file) in private {
+            if self.common.libraries.contains_key(name) && !may_send(file) {
+                return Some(name);
+            }
+        }
+        None
+    }
+
+    /// Returns the project's native programs, by the places of their directories.
+    fn programs<'a>(
+        &self,
+        found: &'a [FoundDirectory],
+        root: &Path,
+    ) -> BTreeMap<&'a Path, Vec<Group>> {
+        let mut dirs: BTreeMap<&Path, Vec<Group>> = BTreeMap::new();
+        for directory in found {
+            let dir = directory.tree_path.as_path();
+            for file in directory.files.iter().map(|found| &found.file) {
+                if may_be_program(file)
+                    && let Ok(place) = file.path.strip_prefix(root)
+                    // A file that is placed elsewhere belongs to a suite's own program.
+                    && place.parent() == Some(dir)
+                    && let Ok(needs) = self.resolver.requirements(std::slice::from_ref(&file.path))
+                    // Libraries are executable too, but have no loader.
+                    && !needs.loaders.is_empty()
+                {
+                    add_to_group(dirs.entry(dir).or_default(), place, needs);
+                }
+            }
+        }
+        dirs
+    }
+}
+
+fn may_be_program(file: &ScannedFile) -> bool {
+    // On some mounts every file is executable, and reading each test again would double the scan.
+    file.stat.mode & 0o111 != 0 && file.path.extension() != Some("js".as_ref())
+}
+
+fn add_to_group(groups: &mut Vec<Group>, program: &Path, needs: Requirements) {
+    let same = groups
+        .iter_mut()
+        .find(|group| group.needs.has_same_libraries(&needs));
+    match same {
+        Some(group) => group.programs.push(program.into()),
+        None => groups.push(Group {
+            programs: vec![program.into()],
+            needs,
+        }),
+    }
+}
