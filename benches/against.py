@@ -2,6 +2,7 @@
 
 import copy
 import os
+import shutil
 import subprocess
 import tempfile
 from pathlib import Path
@@ -165,4 +166,20 @@ def sync(options, _work):
                     lambda: first_sync(options, work, new), lambda: first_sync(of_old_build(options), work, old), MAX_SLOWDOWN)
 
 
-BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, history, warm, overhead, sync]
+def small_run(options, work):
+    """one test of an own suite in a large project, with an idle peer"""
+    root = work / "tree"
+    shutil.copytree(need(options.test262, "--test262") / "test", root / "data")
+    (root / "runner.toml").touch()
+    (root / "test/s").mkdir(parents=True)
+    (root / "test/s/suite.toml").write_text('files = "*.sh"\ncommand = "bash {file}"\ndistribute = true\n')
+    (root / "test/s/empty.sh").touch()
+    with Cluster(options, work) as new, Cluster(of_old_build(options), work) as old:
+        commands = {}
+        for cluster in new, old:
+            cluster.add_peers(1)
+            commands[cluster.runner] = cluster.command(root, "--no-history", f"--peer={cluster.addresses[0]}")
+        yield side_by_side(options, "one test beside a copy of test262, with a peer", 51, commands.get)
+
+
+BENCHMARKS = [list_v8, list_test262, list_node, query, mjsunit, test262, everyday, history, warm, overhead, sync, small_run]
