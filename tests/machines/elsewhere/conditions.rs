@@ -48,13 +48,24 @@ impl Project {
 
     /// Returns the command for a run on a worker whose shell command starts with `prefix`.
     pub fn command_behind(&self, prefix: &str, worker_options: &str) -> Command {
-        let store = self.home.path("store");
-        let launch = format!(
+        self.runner(&[&self.launch(prefix, worker_options)])
+    }
+
+    /// Returns a subcommand, with the options of a run on a worker.
+    pub fn subcommand(&self, name: &str) -> Command {
+        self.runner(&[name, &self.launch("", "")])
+    }
+
+    fn launch(&self, prefix: &str, worker_options: &str) -> String {
+        format!(
             "--launch={prefix} '{}' worker -j1 --store='{}' {worker_options}",
             runner_path(),
-            store.display()
-        );
-        let args = [&launch, "--local-jobs=0", "--shell", self.engine];
+            self.home.path("store").display()
+        )
+    }
+
+    fn runner(&self, first: &[&str]) -> Command {
+        let args = [first, &["--local-jobs=0", "--shell", self.engine]].concat();
         let mut runner = command(&self.tree.root(), &self.home.root(), &args);
         runner.current_dir(self.tree.root());
         runner

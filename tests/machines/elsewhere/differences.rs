@@ -120,6 +120,18 @@ fn a_program_that_a_test_starts_by_its_path_loads_its_own_library() {
 }
 
 #[test]
+fn a_program_that_lacks_its_library_does_not_get_another_programs() {
+    let project = Project::new("debug/myjs", "setup = 'release/myjs'\ninputs = ['debug']");
+    build(&project, "release", 0, "-Wl,-rpath,\"$PWD\"");
+    build(&project, "debug", 0, "-Wl,-rpath,/nowhere");
+    let reason = "debug/myjs does not find libplanted.so.1 here";
+    says(&run(&mut project.command("")), 5, &[reason]);
+
+    let mut check = project.subcommand("peers");
+    says(&run(&mut check), 1, &["other machines", reason]);
+}
+
+#[test]
 fn a_program_with_an_absolute_run_path_finds_its_library_although_no_suite_names_it() {
     // A worker on this machine would find the original, so ask which file it loads.
     let test = "ldd tools/myjs | grep private-lib/libplanted && tools/myjs";

@@ -86,7 +86,12 @@ async fn check_network(setup: NetworkSetup, needs: &NetworkNeeds<'_>) -> Machine
     };
     if let Err(error) = describe_inputs(&mut network, needs, &mut report) {
         let note = error.to_string();
-        if report.rows.iter().all(|row| row.details != note) {
+        if network.peers.is_ok() && network.is_wanted {
+            // A run could not use any of the machines that have just answered.
+            let row = ExecutorRow::new("other machines", "", Err(note));
+            report.rows.push(row);
+            report.has_unusable = true;
+        } else if report.rows.iter().all(|row| row.details != note) {
             report.notes.push(note);
         }
     }

@@ -358,7 +358,7 @@ pub struct Network {
     /// What peers get. It is only determined if there may be any.
     pub(super) distribution: Option<Distribution>,
     /// Whether the user asked for other machines, or some are usable.
-    is_wanted: bool,
+    pub(super) is_wanted: bool,
 }
 
 impl Network {

@@ -194,7 +194,8 @@ impl Table {
         plain.all(|plain| first < plain).then_some(*constraint)
     }
 
-    /// Returns a key that sorts tests that have left their queues, as [`Self::pop_next`] roughly would.
+    /// Returns a key that orders tests that have left their queues: first those that must start early,
+    /// then the longest, and then those that were found first.
     pub(super) fn start_order(&self, index: Index) -> impl Ord + use<> {
         let is_early = self.has_priority(index) || self.constraint(index).excludes_others();
         (Reverse(is_early), Reverse(self.length(index)), index)

@@ -61,7 +61,7 @@ impl Machine {
 
     /// Returns why a program that is on this machine cannot be loaded, given its requirements here.
     pub fn load_error(&self, required: &Requirements) -> Option<String> {
-        if let Some(library) = &required.missing {
+        if let Some(library) = required.missing.first() {
             return Some(format!("the peer lacks {library}"));
         }
         let mut versions = required.versions.iter();

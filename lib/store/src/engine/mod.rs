@@ -70,8 +70,8 @@ pub struct Requirements {
     pub system_libraries: BTreeMap<String, String>,
     /// The names and paths of all libraries that were found, whether they are sent or not.
     loaded: BTreeSet<(String, PathBuf)>,
-    /// The name of a library that was not found.
-    missing: Option<String>,
+    /// The names of the libraries that were not found.
+    pub(crate) missing: BTreeSet<String>,
 }
 
 impl Requirements {
@@ -105,7 +105,9 @@ impl Requirements {
 
     /// Whether both load the same libraries, and find them in the same way.
     pub(crate) fn has_same_libraries(&self, other: &Self) -> bool {
-        self.loaded == other.loaded && self.needs_library_path == other.needs_library_path
+        self.loaded == other.loaded
+            && self.missing == other.missing
+            && self.needs_library_path == other.needs_library_path
     }
 
     /// Returns the name of a library that these engines load, and that one of `libraries` would
@@ -247,7 +249,7 @@ impl Resolver {
                     continue;
                 }
                 let Some(library) = self.search.find(name, &path, &object, &inherited) else {
-                    found.missing = Some(name.clone());
+                    found.missing.insert(name.clone());
                     continue;
                 };
                 found.loaded.insert((name.clone(), library.path.clone()));

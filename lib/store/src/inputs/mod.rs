@@ -79,7 +79,7 @@ pub struct Placed {
 ///
 /// # Errors
 /// [`ScanError`], with the path, for anything that cannot be sent and is not recorded in
-/// [`UnsentInputs`].
+/// [`UnsentInputs`], and for a program that would load a wrong library on a peer.
 pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanError> {
     let root = selection
         .root
@@ -124,6 +124,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         Some(private) => private.find(&walked, &root, &selection.excluded)?,
         None => Vec::new(),
     };
+    // These need none of the checks above, since they are inside the root and not excluded.
     let starts = placed_starts(&libraries, &mut unsent)?;
     walked.extend(walk(&starts, cache, &withheld, &selection.excluded)?);
 
@@ -310,6 +311,18 @@ pub enum ScanError {
         place = program.display()
     )]
     LibraryConflict {
+        /// The program's place in the tree.
+        program: PathBuf,
+        /// The name of the library.
+        library: String,
+    },
+    /// A program that lacks a library here would load another program's on a peer.
+    #[error(
+        "{place} does not find {library} here, but would get another program's on other machines\n\
+         help: rebuild it or, if no test starts it, pass --inputs '!{place}'",
+        place = program.display()
+    )]
+    MissingLibrary {
         /// The program's place in the tree.
         program: PathBuf,
         /// The name of the library.

@@ -48,18 +48,21 @@ impl PrivateLibraries {
         let mut placed = Vec::new();
         for (dir, groups) in self.programs(found, root) {
             let mut in_dir = Libraries::new();
-            for Group { programs, needs } in &groups {
-                let private = needs.private_beside(&self.common);
+            for group in &groups {
+                let private = group.needs.private_beside(&self.common);
                 let Some(library) = self.conflict(&private, &groups, may_send) else {
                     in_dir.extend(private.into_iter().filter(|(_, file)| may_send(file)));
                     continue;
                 };
-                if let Some(program) = programs.iter().find(|it| !self.in_path.contains(*it)) {
+                if let Some(program) = self.without_stub(group) {
                     return Err(ScanError::LibraryConflict {
                         program: program.clone(),
                         library: library.into(),
                     });
                 }
+            }
+            for group in &groups {
+                self.check_missing(group, &in_dir)?;
             }
             for (name, source) in in_dir {
                 let place = dir.join(PRIVATE_LIBRARIES).join(name);
@@ -67,6 +70,29 @@ impl PrivateLibraries {
             }
         }
         Ok(placed)
+    }
+
+    /// Returns a program of the group that a peer would really start.
+    fn without_stub<'a>(&self, group: &'a Group) -> Option<&'a PathBuf> {
+        let mut programs = group.programs.iter();
+        programs.find(|program| !self.in_path.contains(*program))
+    }
+
+    /// Fails if a group cannot be loaded here, but would find another program's library on a peer.
+    /// `in_dir` are the private libraries of its directory.
+    fn check_missing(&self, group: &Group, in_dir: &Libraries) -> Result<(), ScanError> {
+        let Some(program) = self.without_stub(group) else {
+            return Ok(());
+        };
+        for library in &group.needs.missing {
+            if self.common.libraries.contains_key(library) || in_dir.contains_key(library) {
+                return Err(ScanError::MissingLibrary {
+                    program: program.clone(),
+                    library: library.clone(),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Returns the name of a library that keeps a group from getting its `private` libraries.
