@@ -34,7 +34,7 @@ pub struct Limits {
 pub struct Ended {
     /// The process's output and exit.
     pub output: Output,
-    /// Whether the process was stopped through its [`StopSwitch`], which makes its output
+    /// Whether the process was stopped through its [switch](super::StopSwitch), which makes its output
     /// meaningless.
     pub stopped: bool,
     /// Why the process was killed before its deadline, if it was suspended by a job control signal
@@ -44,7 +44,7 @@ pub struct Ended {
 }
 
 impl Worker {
-    /// Hides process output from the [viewer](StopSwitch::viewed_by). Used for processes that are
+    /// Hides process output from the [viewer](super::StopSwitch::viewed_by). Used for processes that are
     /// not test attempts.
     #[must_use]
     pub fn unviewed(mut self) -> Self {
@@ -52,7 +52,7 @@ impl Worker {
         self
     }
 
-    /// Sets whether the [viewer](StopSwitch::viewed_by) shows what the next processes print.
+    /// Sets whether the [viewer](super::StopSwitch::viewed_by) shows what the next processes print.
     pub fn set_viewed(&mut self, is_viewed: bool) {
         self.is_viewed = is_viewed;
     }
