@@ -306,7 +306,7 @@ fn engine(
     if inputs.project.is_some() {
         libraries.private = Some(PrivateLibraries {
             resolver: resolver.clone(),
-            common: required.clone(),
+            common: required.libraries.clone(),
             in_path: path.programs.keys().map(PathBuf::from).collect(),
         });
     }

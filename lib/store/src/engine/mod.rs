@@ -81,19 +81,19 @@ impl Requirements {
         paths.filter(|path| !is_in_system_dir(path))
     }
 
-    /// Returns the libraries that these engines need in a directory of their own, if those of
-    /// `common` are in the library path.
+    /// Returns the libraries that these engines need in a directory of their own, if the
+    /// `common` ones are in the library path.
     ///
     /// The result has none or all of the own libraries that `common` lacks, because a library that is
     /// moved may look for the others in `$ORIGIN`.
-    pub(crate) fn private_beside(&self, common: &Self) -> Libraries {
+    pub(crate) fn private_beside(&self, common: &Libraries) -> Libraries {
         let mut private = Libraries::new();
         let mut is_needed = false;
         for (name, path) in &self.loaded {
             if is_in_system_dir(path) {
                 continue;
             }
-            match common.libraries.get(name) {
+            match common.get(name) {
                 Some(sent) if !have_different_contents(sent, path) => continue,
                 Some(_) => is_needed = true,
                 None => is_needed |= self.needs_library_path && self.libraries.contains_key(name),

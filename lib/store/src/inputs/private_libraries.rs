@@ -19,8 +19,8 @@ use crate::exclusion::{Exclusion, is_included};
 pub struct PrivateLibraries {
     /// Finds the libraries of a program.
     pub resolver: Resolver,
-    /// The requirements of the programs whose libraries are in the common directory.
-    pub common: Requirements,
+    /// The libraries in the common directory.
+    pub common: Libraries,
     /// The places of the programs in `PATH`. A peer replaces those that cannot work with stubs.
     pub in_path: BTreeSet<PathBuf>,
 }
@@ -85,7 +85,7 @@ impl PrivateLibraries {
             return Ok(());
         };
         for library in &group.needs.missing {
-            if self.common.libraries.contains_key(library) || in_dir.contains_key(library) {
+            if self.common.contains_key(library) || in_dir.contains_key(library) {
                 return Err(ScanError::MissingLibrary {
                     program: program.clone(),
                     library: library.clone(),
@@ -110,7 +110,7 @@ impl PrivateLibraries {
         }
         // If its own file stays here, the group would load the common library of that name.
         for (name, file) in private {
-            if self.common.libraries.contains_key(name) && !may_send(file) {
+            if self.common.contains_key(name) && !may_send(file) {
                 return Some(name);
             }
         }
