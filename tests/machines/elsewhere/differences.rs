@@ -132,6 +132,15 @@ fn a_program_that_lacks_its_library_does_not_get_another_programs() {
 }
 
 #[test]
+fn a_program_in_path_that_lacks_its_library_still_fails() {
+    let project = Project::new("myjs", "setup = 'release/myjs'\ninputs = ['debug']");
+    build(&project, "release", 0, "-Wl,-rpath,\"$PWD\"");
+    build(&project, "debug", 0, "-Wl,-rpath,/nowhere");
+    let ran = run(project.command("").env("PATH", "debug:/usr/bin:/bin"));
+    says(&ran, 5, &["debug/myjs"]);
+}
+
+#[test]
 fn a_program_with_an_absolute_run_path_finds_its_library_although_no_suite_names_it() {
     // A worker on this machine would find the original, so ask which file it loads.
     let test = "ldd tools/myjs | grep private-lib/libplanted && tools/myjs";

@@ -123,16 +123,21 @@ impl Requirements {
         None
     }
 
+    /// Whether `libraries` would replace a library of these engines, or supply one that they lack.
+    fn is_affected_by(&self, libraries: &Libraries) -> bool {
+        let is_supplied = |name: &String| libraries.contains_key(name);
+        self.replaced_by(libraries).is_some() || self.missing.iter().any(is_supplied)
+    }
+
     /// Adds the libraries of `other`, unless either side would then load a wrong one. Returns whether
     /// it did.
     pub fn try_add_libraries(&mut self, other: Self) -> bool {
-        if self.replaced_by(&other.libraries).is_some()
-            || other.replaced_by(&self.libraries).is_some()
-        {
+        if self.is_affected_by(&other.libraries) || other.is_affected_by(&self.libraries) {
             return false;
         }
         self.libraries.extend(other.libraries);
         self.loaded.extend(other.loaded);
+        self.missing.extend(other.missing);
         true
     }
 }
