@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use flotilla_os::files::DiskSpace;
+use flotilla_os::linux::memory::{ProcessMemory, total_memory};
 use flotilla_os::linux::procfs;
 use flotilla_os::unix_nanos;
 use rustix::fs::{MemfdFlags, fstat, memfd_create, statvfs};
@@ -232,52 +233,19 @@ impl Drop for MemoryBoard {
 /// Returns the total memory use of all descendants in bytes. A result at or below `exact_above` may
 /// be an overestimate.
 fn memory_used(exact_above: u64) -> u64 {
-    let processes = descendant_memory();
+    let processes = ProcessMemory::of_trees(procfs::own_children());
     let memfd_total = memfd_bytes(&processes);
-    // PSS divides each shared page among its users. Reading it walks the page tables, so try the
-    // cheap upper bound first.
-    let proportional = |(thread, resident_and_swapped): &(PathBuf, u64)| {
-        sum(&thread.join("smaps_rollup"), &["Pss:", "SwapPss:"])
-            .or_else(|| thread.exists().then_some(*resident_and_swapped))
-            .unwrap_or(0)
-    };
-    let upper_bound = memfd_total
-        + processes
-            .iter()
-            .map(|(_, resident_and_swapped)| resident_and_swapped)
-            .sum::<u64>();
-    if upper_bound <= exact_above {
-        upper_bound
-    } else {
-        memfd_total + processes.iter().map(proportional).sum::<u64>()
-    }
-}
-
-/// Returns, for each descendant, the directory of one of its threads and its resident and swapped
-/// bytes.
-fn descendant_memory() -> Vec<(PathBuf, u64)> {
-    let mut found = Vec::new();
-    let mut pending = procfs::own_children();
-    while let Some(pid) = pending.pop() {
-        let threads = procfs::thread_dirs(pid);
-        pending.extend(threads.iter().flat_map(|thread| procfs::children(thread)));
-        // The main thread reports no memory if it exited before the others, so try every thread.
-        found.extend(threads.into_iter().find_map(|thread| {
-            sum(&thread.join("status"), &["VmRSS:", "VmSwap:"])
-                .map(|resident_and_swapped| (thread, resident_and_swapped))
-        }));
-    }
-    found
+    memfd_total + total_memory(&processes, exact_above.saturating_sub(memfd_total))
 }
 
 /// Returns the bytes in open memfd_create(2) files, which use memory even when they are not mapped.
-fn memfd_bytes(processes: &[(PathBuf, u64)]) -> u64 {
+fn memfd_bytes(processes: &[ProcessMemory]) -> u64 {
     let Ok(sample) = memfd_create(c"sample", MemfdFlags::CLOEXEC).and_then(fstat) else {
         return 0;
     };
     let open = processes
         .iter()
-        .flat_map(|(thread, _)| fs::read_dir(thread.join("fd")))
+        .flat_map(|process| fs::read_dir(process.thread_dir.join("fd")))
         .flatten()
         .flatten();
     let files = open
@@ -288,21 +256,6 @@ fn memfd_bytes(processes: &[(PathBuf, u64)]) -> u64 {
         .collect::<BTreeMap<_, _>>()
         .values()
         .sum()
-}
-
-/// Adds up lines such as `Pss:  12 kB`, in bytes. `None` if the file has no such line.
-fn sum(file: &Path, keys: &[&str]) -> Option<u64> {
-    // Read bytes, because the file may contain a process name that is not UTF-8.
-    let bytes = fs::read(file).ok()?;
-    let value = |line: &str| {
-        let rest = keys.iter().find_map(|key| line.strip_prefix(key))?;
-        rest.split_whitespace().next()?.parse::<u64>().ok()
-    };
-    String::from_utf8_lossy(&bytes)
-        .lines()
-        .filter_map(value)
-        .reduce(|a, b| a + b)
-        .map(|kib| kib << 10)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! sandbox, the daemon and its workspaces.
 
 pub mod locale;
+pub mod memory;
 pub mod namespaces;
 pub mod procfs;
 pub mod time_zone;
