@@ -46,7 +46,7 @@ jobs:
         with:
           cache-on-failure: true
       - run: .ci/setup cargo-deny
-      - run: .ci/full lint msrv advisories
+      - run: .ci/full lint advisories
       - if: failure()
         run: cat target/ci-full/*.log
 

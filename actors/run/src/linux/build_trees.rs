@@ -66,7 +66,10 @@ pub fn choose_project(request: &Request, inputs: &mut Inputs) -> ProjectChoice {
         omitted = ignored_build_trees(request, &(&entries - &engine_dirs));
         let engines = Vec::from_iter(engines.iter().map(|path| root.join(path)));
         let mut links = Vec::new();
-        for dir in engine_dirs.iter().filter(|dir| *dir != "node_modules") {
+        for dir in engine_dirs
+            .iter()
+            .filter(|dir| *dir != Path::new("node_modules"))
+        {
             for path in intermediates(&root.join(dir), &engines, &mut links) {
                 omitted.extend(path.strip_prefix(root).map(PathBuf::from));
             }
@@ -134,7 +137,7 @@ fn ignored_build_trees(request: &Request, entries: &BTreeSet<PathBuf>) -> Vec<Pa
     let root = &request.root();
     let mut names = Vec::new();
     for name in entries {
-        if contains_any(&root.join(name), &MARKERS) && name != "node_modules" {
+        if contains_any(&root.join(name), &MARKERS) && name != Path::new("node_modules") {
             names.extend(name.to_str());
         }
     }

@@ -40,8 +40,9 @@ fn has_path_into(script: &str, root: &Path) -> bool {
                 None => word,
             };
             // A script may have been generated in a directory that was entered through a symlink.
-            let is_root =
-                |dir: &Path| dir == "/\0" || dir.real_path().is_ok_and(|real| real == root);
+            let is_root = |dir: &Path| {
+                dir == Path::new("/\0") || dir.real_path().is_ok_and(|real| real == root)
+            };
             if path.starts_with('/') && Path::new(path).ancestors().any(is_root) {
                 return true;
             }

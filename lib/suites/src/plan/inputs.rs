@@ -475,8 +475,13 @@ mod tests {
                 .iter()
                 .all(|path| found.chosen.contains(path))
         );
-        let has =
-            |found: &Inputs, path: &str| found.project.iter().flatten().any(|entry| entry == path);
+        let has = |found: &Inputs, path: &str| {
+            found
+                .project
+                .iter()
+                .flatten()
+                .any(|entry| entry == Path::new(path))
+        };
         assert!(
             has(&found, "lib") && !has(&found, ".hidden") && !has(&found, "out"),
             "{found:?}"
