@@ -236,6 +236,13 @@ impl TestReport {
         self.reason_kind() == Some(ReasonKind::TooLong)
     }
 
+    /// Whether the outcome is TIMEOUT for lack of time, as opposed to memory.
+    pub fn ran_out_of_time(&self) -> bool {
+        let output = self.output.as_ref();
+        self.outcome == Outcome::Timeout
+            && output.is_none_or(|output| output.exceeded_memory_limit.is_none())
+    }
+
     /// The line at which the test failed, if it is known.
     pub fn failing_line(&self) -> Option<&SourceLine> {
         self.why.as_ref()?.place.as_ref()

@@ -259,8 +259,12 @@ pub fn cut_note(bytes: u64) -> String {
 pub struct Output {
     /// How the group's leader terminated.
     pub exit: Exit,
-    /// Whether the group was killed because it timed out.
+    /// Whether the group was killed at its timeout or its memory limit. The two have one outcome,
+    /// because the machine's speed decides which a runaway test reaches first.
     pub timed_out: bool,
+    /// The memory limit in bytes, if that is why the group was killed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exceeded_memory_limit: Option<u64>,
     /// Standard output.
     pub stdout: Captured,
     /// Standard error.
@@ -312,6 +316,22 @@ impl Output {
     /// Returns the diagnosis, creating an empty one if necessary.
     pub fn diagnosis_mut(&mut self) -> &mut Diagnosis {
         self.diagnosis.get_or_insert_default()
+    }
+
+    /// Whether the process was killed at its timeout, as opposed to its memory limit.
+    pub fn ran_out_of_time(&self) -> bool {
+        self.timed_out && self.exceeded_memory_limit.is_none()
+    }
+
+    /// Names the limit that a process with the outcome TIMEOUT has reached.
+    pub fn timeout_reason(&self) -> String {
+        match self.exceeded_memory_limit {
+            Some(limit) => format!(
+                "used more than {} MiB of memory (--memory-limit)",
+                limit >> 20
+            ),
+            None => "timed out".into(),
+        }
     }
 
     /// The stack traces of a crash or hang, if they were collected.

@@ -33,6 +33,7 @@ mod known_failures;
 mod list_updates;
 mod logs;
 mod lost_writes;
+mod memory;
 mod node;
 mod options;
 mod order;

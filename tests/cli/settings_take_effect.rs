@@ -17,6 +17,7 @@ const EXCEPTIONS: &[&str] = &[
     "warm-check",
     "always-cold",
     "max-output",
+    "memory-limit",
     "temp-dir",
     // These need a history, or marks and conditions in the suite's expectations.
     "flaky-tests",
@@ -43,7 +44,7 @@ fn value(key: &str) -> &'static str {
         "features" => "'+Temporal'",
         "flaky-tests" => "'skip'",
         "host" => "'qjs'",
-        "max-output" | "random-seed" | "timeout" | "warm-check" => "77",
+        "max-output" | "memory-limit" | "random-seed" | "timeout" | "warm-check" => "77",
         "mode" => "'debug'",
         "outdir" | "sancov-dir" | "shell-dir" | "temp-dir" => "'other'",
         "shell" => "'other/d8'",

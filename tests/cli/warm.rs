@@ -627,3 +627,21 @@ fn an_engine_that_exits_badly_shows_the_report_of_an_earlier_test() {
         &["It printed:", "data race"],
     );
 }
+
+#[test]
+#[cfg(not(feature = "portable"))]
+fn only_the_cold_run_counts_after_an_engine_exceeds_the_memory_limit() {
+    let tree = with(&[
+        "true",
+        "[ -z $WARM ] || ./hold 80",
+        "./hold 80",
+        "[ -z $WARM ] || ./hold 80; false",
+    ]);
+    support::memory::add_hold(&tree);
+    let ran = run_warm(&tree, &["--warm=100", CHECK_NONE, "--memory-limit=60"]);
+    says(
+        &ran,
+        1,
+        &["2 passed, 2 failed (1 timed out)", "60 MiB of memory"],
+    );
+}

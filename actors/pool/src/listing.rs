@@ -42,6 +42,7 @@ impl ListProcesses {
             timeout: command.timeout - term_before,
             grace: Some(term_before * 3 / 4),
             abort: false,
+            memory: None,
             cap: command.max_output,
         };
         let marker = run.value(LeaseId(0));
@@ -69,6 +70,7 @@ impl ListProcesses {
             timeout: command.timeout,
             grace: None,
             abort: false,
+            memory: None,
             cap: command.max_output,
         };
         let marker = run.value(LeaseId(0));

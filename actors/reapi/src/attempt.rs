@@ -275,6 +275,7 @@ impl Attempts {
         let mut output = Output {
             exit,
             timed_out: report.timed_out,
+            exceeded_memory_limit: report.exceeded_memory_limit,
             stdout,
             stderr,
             duration: report.duration,

@@ -190,6 +190,7 @@ impl Planner {
                 .collect(),
             env,
             timeout: case.timeout,
+            memory_limit: case.memory_limit,
             grace: case.term_grace,
             process: case.process.as_deref().cloned().unwrap_or_default(),
         }

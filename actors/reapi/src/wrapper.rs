@@ -103,6 +103,8 @@ pub(crate) struct Step {
     /// The whole environment.
     pub env: BTreeMap<String, String>,
     pub timeout: Duration,
+    /// The memory limit in bytes.
+    pub memory_limit: Option<u64>,
     /// The grace period between SIGTERM and SIGKILL after a timeout. `None` sends SIGKILL
     /// immediately.
     pub grace: Option<Duration>,
@@ -117,6 +119,7 @@ pub(crate) struct Report {
     /// How the process ended, or why it could not be started.
     pub exit: Result<Exit, String>,
     pub timed_out: bool,
+    pub exceeded_memory_limit: Option<u64>,
     pub duration: Duration,
     /// The numbers of bytes that the command wrote to standard output and to standard error.
     pub written: [u64; 2],
@@ -307,7 +310,7 @@ impl Wrapper {
         let mut scratch_dir = ScratchDir::new(&self.tmp, 0);
         let process = TestLaunch::new(site, argv, BTreeMap::new(), &step.process, &mut scratch_dir)
             .map_err(io::Error::other)?;
-        let limits = process.limits(step.timeout, step.grace, STREAM_LIMIT);
+        let limits = process.limits(step.timeout, step.grace, step.memory_limit, STREAM_LIMIT);
         let never = StopSwitch::new()?;
         let ended = Worker::new()?
             .run(&launcher, process.as_launch(), limits, &never)
@@ -339,6 +342,7 @@ impl Wrapper {
             step,
             exit,
             timed_out: output.timed_out,
+            exceeded_memory_limit: output.exceeded_memory_limit,
             duration: output.duration,
             written: [output.stdout.total, output.stderr.total],
             tree: self.tree.clone(),
@@ -390,6 +394,7 @@ mod tests {
                 step: 1,
                 exit: Ok(Exit::Signal(11)),
                 timed_out: false,
+                exceeded_memory_limit: None,
                 duration: Duration::ZERO,
                 written: [0, 0],
                 tree: "/".into(),

@@ -37,7 +37,7 @@ impl Allocations {
     pub(super) fn record_run(&mut self, output: &Output) -> Option<Judgement> {
         self.runs += 1;
         if output.timed_out {
-            let why = format!("timed out in run {}", self.runs);
+            let why = format!("{} in run {}", output.timeout_reason(), self.runs);
             return Some(because(Outcome::Timeout, why));
         }
         if output.crashed() {

@@ -132,7 +132,7 @@ impl<'a> Judging<'a> {
             return because(Outcome::Crash, output.exit.reason());
         }
         if output.timed_out {
-            return because(Outcome::Timeout, "timed out");
+            return because(Outcome::Timeout, output.timeout_reason());
         }
         if let Some(failure) = truncation::failure(self.judge, prefix, output) {
             return failure;

@@ -7,10 +7,12 @@
 //! and the commands that `runner` prints.
 
 pub mod heading;
+mod mebibytes;
 pub mod paths;
 mod seconds;
 mod values;
 
+pub use mebibytes::Mebibytes;
 pub use seconds::Seconds;
 pub use values::{Values, args_for_option, long_option_args, shortened};
 

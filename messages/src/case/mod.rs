@@ -155,6 +155,9 @@ pub struct TestCase {
     pub unset_env: Vec<String>,
     /// The timeout for the process.
     pub timeout: Duration,
+    /// The bytes of memory that the test's processes may use together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_limit: Option<u64>,
     /// The grace period between SIGTERM and SIGKILL after [`timeout`](Self::timeout) expires.
     /// `None` sends SIGKILL immediately. Output that the process group prints in between is
     /// captured.
@@ -238,6 +241,7 @@ impl TestCase {
             env: BTreeMap::new(),
             unset_env: Vec::new(),
             timeout,
+            memory_limit: None,
             term_grace: None,
             judge: Judge::ExitCode,
             recipe: None,
@@ -492,6 +496,8 @@ impl SmokeTest {
             args: self.args.clone(),
             recipe: Some(Box::new(self.recipe.clone())),
             timeout: test.timeout.max(Self::MIN_TIMEOUT),
+            // A limit that is too low must fail the tests, rather than make the engine look broken.
+            memory_limit: None,
             ..test.clone()
         }
     }

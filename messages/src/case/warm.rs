@@ -42,6 +42,9 @@ pub enum WarmError {
     /// The test timed out, or the answer is stuck in a buffer.
     #[error("did not answer in time")]
     TimedOut(Box<Output>),
+    /// The engine uses more memory than the test may. Earlier tests may have allocated it.
+    #[error("exceeded the memory limit")]
+    MemoryLimit,
     /// The engine violated the protocol, so its other answers cannot be trusted either.
     #[error("printed '{printed}' where only the line 'Flotilla:Done:{number}:CODE' was expected")]
     WrongAnswer {

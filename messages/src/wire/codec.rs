@@ -222,6 +222,7 @@ mod tests {
             env: BTreeMap::from([("TZ".into(), "UTC".into())]),
             unset_env: vec!["LC_ALL".into()],
             timeout: Duration::from_secs(240),
+            memory_limit: None,
             term_grace: Some(Duration::from_millis(100)),
             judge: Judge::Exception {
                 expected: Some("SyntaxError".into()),

@@ -863,3 +863,15 @@ fn directories_are_expanded_in_variables_and_flags() {
         says(&ran, 5, &["suite.toml:", "{build} is not allowed here"]);
     }
 }
+
+#[test]
+fn a_worker_enforces_the_lower_of_its_memory_limit_and_the_tests() {
+    let project = Project::new("./hold 200", "");
+    support::memory::add_hold(&project.tree);
+    let ran = run(project.command("").arg("--memory-limit=60"));
+    says(&ran, 1, &["more than 60 MiB of memory (--memory-limit)"]);
+    let ran = run(project
+        .command("--set work.max-memory=150")
+        .arg("--memory-limit=1GiB"));
+    says(&ran, 5, &["work.max-memory"]);
+}

@@ -20,6 +20,7 @@ pub mod bridge;
 pub mod client;
 mod git;
 pub mod machine;
+pub mod memory;
 pub mod node;
 pub mod runs;
 pub mod terminal;

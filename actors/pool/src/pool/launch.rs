@@ -11,7 +11,7 @@ use std::time::Duration;
 use flotilla_messages::{Output, ProcessSetup, Streams, Supplied, TestCase};
 use flotilla_os::files::is_disk_full;
 use flotilla_os::process::preparation::{self, PrepareStep};
-use flotilla_os::process::{Launch, Launcher, Limits, Orphans, ProcessError, Wiring};
+use flotilla_os::process::{Launch, Launcher, Limits, MemoryLimit, Orphans, ProcessError, Wiring};
 
 use super::scratch_dir::{ScratchDir, ScratchError, read_tree_file};
 use crate::executor::LeaseId;
@@ -150,12 +150,20 @@ impl<'a> TestLaunch<'a> {
         }
     }
 
-    /// Returns the process's [`Limits`] with the given timeout, grace period and output cap.
-    pub fn limits(&self, timeout: Duration, grace: Option<Duration>, cap: usize) -> Limits {
+    /// Returns the process's [`Limits`] with the given timeout, grace period, memory limit and output
+    /// cap.
+    pub fn limits(
+        &self,
+        timeout: Duration,
+        grace: Option<Duration>,
+        memory: Option<u64>,
+        cap: usize,
+    ) -> Limits {
         Limits {
             timeout,
             grace,
             abort: self.abort_on_timeout,
+            memory: memory.map(MemoryLimit::All),
             cap,
         }
     }

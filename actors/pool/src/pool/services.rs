@@ -31,6 +31,7 @@ const LIMITS: Limits = Limits {
     timeout: Duration::MAX,
     grace: None,
     abort: false,
+    memory: None,
     cap: 16 << 10,
 };
 /// Every process is marked with the ID of its lease. Services have no lease, so they use this ID,

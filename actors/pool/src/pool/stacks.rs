@@ -17,8 +17,8 @@ use flotilla_messages::untrusted::{SHORT, untrusted_lines, untrusted_text};
 use flotilla_messages::{Exit, Output, Stacks};
 use flotilla_os::ReadRoot;
 use flotilla_os::process::{
-    Hang, HangInspector, HungProcess, Launch, Launcher, Limits, ProcessError, StopSwitch, Wiring,
-    Worker,
+    Hang, HangInspector, HungProcess, Launch, Launcher, Limits, MemoryLimit, ProcessError,
+    StopSwitch, Wiring, Worker,
 };
 
 use super::budget::Budget;
@@ -66,6 +66,8 @@ enum DebuggerError {
     NotInstalled,
     #[error("No stacks: {0} did not finish in {max} s.", max = Stacks::MAX_TIME.as_secs())]
     TimedOut(&'static str),
+    #[error("No stacks: in {0}, the test exceeded the memory limit (--memory-limit).")]
+    MemoryLimit(&'static str),
     #[error("No stacks: the run is ending.")]
     Stopped,
     /// The debugger printed no frames, for example because tracing is forbidden. Holds its name and
@@ -147,7 +149,7 @@ impl StackCollector<'_> {
                 os_args(&["-p", pid, "-o", "thread backtrace -c 40 all"]),
             ),
         ];
-        let (debugger, output) = self.run_first(commands, deadline)?;
+        let (debugger, output) = self.run_first(commands, deadline, None)?;
         let printed = output.stdout.text();
         // Skip the current frame, which gdb and lldb print before running any command.
         let from_first_thread = printed.lines().skip_while(|line| !is_thread(line));
@@ -156,8 +158,13 @@ impl StackCollector<'_> {
 
     /// Reruns the test in a debugger, and returns the stack at the point where it crashes as `exit`
     /// describes. `script` is a path where a temporary file may be created.
-    pub(super) fn rerun_crash(&self, exit: Exit, script: &Path) -> Stacks {
-        match self.rerun(exit, script) {
+    pub(super) fn rerun_crash(
+        &self,
+        exit: Exit,
+        memory_limit: Option<u64>,
+        script: &Path,
+    ) -> Stacks {
+        match self.rerun(exit, memory_limit, script) {
             Ok((debugger, Some(frames))) => {
                 let text = format!("The test was rerun in {debugger} and crashed here:\n{frames}");
                 stacks(&text, true)
@@ -174,6 +181,7 @@ impl StackCollector<'_> {
     fn rerun(
         &self,
         exit: Exit,
+        memory_limit: Option<u64>,
         script: &Path,
     ) -> Result<(&'static str, Option<String>), DebuggerError> {
         flotilla_os::replace(script, gdb_script(exit).as_bytes())?;
@@ -182,7 +190,8 @@ impl StackCollector<'_> {
         for_gdb.extend_from_slice(self.launch.argv);
         let for_lldb = lldb_args(&self.launcher.command(self.launch)?, self.launcher.root());
         let deadline = Instant::now() + Stacks::MAX_TIME;
-        let (debugger, output) = self.run_first([(GDB, for_gdb), (LLDB, for_lldb)], deadline)?;
+        let (debugger, output) =
+            self.run_first([(GDB, for_gdb), (LLDB, for_lldb)], deadline, memory_limit)?;
         let printed = output.stdout.text();
         // The test writes to the same stream, so only match whole debugger lines.
         let process_prefix = if debugger == GDB[0] {
@@ -214,10 +223,12 @@ impl StackCollector<'_> {
     }
 
     /// Runs the first of these debuggers that is installed, and returns its name and its output.
+    /// `memory_limit` applies to the processes that it starts.
     fn run_first(
         &self,
         commands: impl IntoIterator<Item = DebuggerCommand>,
         deadline: Instant,
+        memory_limit: Option<u64>,
     ) -> Result<(&'static str, Output), DebuggerError> {
         let mut worker = Worker::new()?.unviewed();
         let mut env = self.launch.env.clone();
@@ -248,12 +259,16 @@ impl StackCollector<'_> {
                 timeout: deadline.saturating_duration_since(Instant::now()),
                 grace: None,
                 abort: false,
+                memory: memory_limit.map(MemoryLimit::Descendants),
                 cap: MAX_OUTPUT,
             };
             match worker.run(self.launcher, launch, limits, self.switch) {
                 Err(ProcessError::NotInPath(_)) => {}
                 Err(error) => return Err(error.into()),
                 Ok(ended) if ended.stopped => return Err(DebuggerError::Stopped),
+                Ok(ended) if ended.output.exceeded_memory_limit.is_some() => {
+                    return Err(DebuggerError::MemoryLimit(name));
+                }
                 Ok(ended) if ended.output.timed_out => return Err(DebuggerError::TimedOut(name)),
                 Ok(ended) => return Ok((name, ended.output)),
             }

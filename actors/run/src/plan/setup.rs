@@ -174,6 +174,9 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         extra_flags: invocation.extra_flags.clone(),
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
         timeout: invocation.timeout.map(|timeout| timeout.0.as_secs_f64()),
+        memory_limit: invocation
+            .memory_limit
+            .map(flotilla_options::Mebibytes::bytes),
         updated_list: request
             .outputs
             .reports

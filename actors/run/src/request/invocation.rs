@@ -3,8 +3,7 @@
 
 use std::path::PathBuf;
 
-use flotilla_options::Seconds;
-use flotilla_options::{Values, heading, option_group};
+use flotilla_options::{Mebibytes, Seconds, Values, heading, option_group};
 use flotilla_suites::{NodeOptions, Test262Options, V8Options};
 
 option_group! {
@@ -27,6 +26,12 @@ option_group! {
         /// some variants [default: 60; Node.js: 120; test262: 10].
         #[arg(short, long, value_name = "TIME", value_parser = Seconds::parse_nonzero)]
         pub timeout: Option<Seconds>,
+
+        /// Memory limit for each test, in MiB or with a unit: 500 or 4GiB. On Linux, a test whose
+        /// processes use more is killed, and its outcome is TIMEOUT. 0 turns the limit off
+        /// [default: 0; test262: 3GiB].
+        #[arg(long, value_name = "SIZE")]
+        pub memory_limit: Option<Mebibytes>,
 
         /// Maximum number of bytes to keep from each output stream. Longer output is truncated in
         /// the middle. Set to 0 to keep everything (up to 1.5 MiB on peers). Results are based

@@ -102,6 +102,12 @@ pub fn print_unused_options(products: &Products, request: &Request) {
             Vec::from_iter(suites).join(", ")
         ));
     }
+    let memory_limit = request.invocation.memory_limit;
+    if memory_limit.is_some_and(|limit| limit.bytes() > 0)
+        && !flotilla_os::process::can_limit_memory()
+    {
+        request.warn("--memory-limit has no effect on this machine: it needs Linux and /proc");
+    }
     // A profile may be meant for the suites that were left out.
     if !selection.may_omit_suites() {
         for key in profile_keys.iter().filter(|key| !typed.contains(key)) {

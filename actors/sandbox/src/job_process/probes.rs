@@ -118,6 +118,7 @@ fn run_command(
         timeout,
         grace: None,
         abort: false,
+        memory: None,
         cap,
     };
     let never = StopSwitch::new()?;

@@ -40,6 +40,11 @@ impl Attempt {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == outcome)
     }
 
+    /// Whether the test was killed at its memory limit.
+    pub fn exceeded_memory_limit(&self) -> bool {
+        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.exceeded_memory_limit.is_some())
+    }
+
     /// Whether the test passed, even if that was unexpected.
     pub fn is_pass(&self) -> bool {
         self.has_outcome(Outcome::Pass)

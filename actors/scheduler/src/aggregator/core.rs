@@ -224,7 +224,7 @@ impl AggregatorCore {
             let what = match overruled.skip_reason() {
                 Some(reason) => format!("was skipped ({reason})"),
                 None if overruled.outcome == Outcome::Pass => "passed unexpectedly".into(),
-                None if overruled.outcome == Outcome::Timeout => "timed out".into(),
+                None if overruled.ran_out_of_time() => "timed out".into(),
                 None => "failed".into(),
             };
             let place = match report.place.peer() {

@@ -430,6 +430,7 @@ impl SchedulerCore {
 /// changes. A quick test that times out has probably hung instead.
 fn is_slow_peer(original: &Attempt, check: &Attempt) -> bool {
     original.has_outcome(Outcome::Timeout)
+        && !original.exceeded_memory_limit()
         && !original.as_expected()
         && check.place == Place::Local
         && check.as_expected()

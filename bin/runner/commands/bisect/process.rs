@@ -47,6 +47,7 @@ impl Process<'_> {
             timeout: self.timeout,
             grace: Some(GRACE),
             abort: false,
+            memory: None,
             cap: MAX_OUTPUT,
         };
         let ended = Worker::new()?.run(&launcher, launch, limits, switch)?;

@@ -36,7 +36,7 @@ mod switch;
 mod system;
 mod worker;
 
-pub use backend::{HAS_FORK_SERVER, Orphans};
+pub use backend::{HAS_FORK_SERVER, Orphans, can_limit_memory};
 pub use hang::{Hang, HangInspector, HungProcess, HungThread};
 pub use launch::{Launch, Launcher, ProcessError, Wiring};
 pub use marker::RunId;
@@ -48,7 +48,7 @@ pub use system::ForkServer;
 pub use system::{
     PausedProcess, PersistentProcess, Worker, keep_child_status, reaper, starting_detached,
 };
-pub use worker::{Ended, Limits};
+pub use worker::{Ended, Limits, MemoryLimit};
 
 /// The internal option that starts the built-in shell as a fork server. Must be the only argument.
 pub const FORK_SERVER: &str = "--fork-server";

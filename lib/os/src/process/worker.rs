@@ -24,9 +24,20 @@ pub struct Limits {
     pub grace: Option<Duration>,
     /// Whether the grace period begins with SIGABRT instead of SIGTERM.
     pub abort: bool,
+    /// The memory limit, on systems that [can enforce one](super::can_limit_memory).
+    pub memory: Option<MemoryLimit>,
     /// The maximum bytes captured per stream. For a longer stream, half of this is kept from the
     /// start and half from the end.
     pub cap: usize,
+}
+
+/// The bytes of resident and swapped memory that a command's processes may use together.
+#[derive(Clone, Copy, Debug)]
+pub enum MemoryLimit {
+    /// All of them count.
+    All(u64),
+    /// The first process is a debugger, and only the others count.
+    Descendants(u64),
 }
 
 /// How a process ended.

@@ -319,8 +319,7 @@ impl Reporter for Footer {
                 let has_unsettled_subtests = case.expectation.allows(Outcome::Timeout)
                     && report.outcome == Outcome::Fail
                     && report.subtests().is_some();
-                self.suggests_slow |= (report.outcome == Outcome::Timeout
-                    || has_unsettled_subtests)
+                self.suggests_slow |= (report.ran_out_of_time() || has_unsettled_subtests)
                     && !report.as_expected
                     && !case.slow;
             }

@@ -335,7 +335,7 @@ fn decide_update(
         return Update::Skipped(reason.into());
     }
     if output.timed_out {
-        return Update::Skipped("it timed out".into());
+        return Update::Skipped(format!("it {}", output.timeout_reason()));
     }
     if outcome == Outcome::Crash {
         return Update::Skipped("it crashed".into());

@@ -114,7 +114,7 @@ fn obstacle(attempt: &TestReport) -> Option<&'static str> {
         _ if attempt.output.is_none() => Some("did not run"),
         _ if attempt.is_too_long() => Some("printed more than --max-output"),
         Outcome::Crash => Some("crashed"),
-        Outcome::Timeout => Some("timed out"),
+        Outcome::Timeout => Some("reached its timeout or memory limit"),
         _ if must_fail || attempt.is_fixed() || known_failure(attempt).is_some() => {
             Some("is a known failure")
         }

@@ -415,8 +415,10 @@ fn closing(report: &TestReport) -> String {
             _ => "--- CRASHED ---".into(),
         },
         Outcome::Timeout => match &report.case {
-            Some(case) => format!("--- TIMEOUT after {} s ---", case.timeout.as_secs_f64()),
-            None => "--- TIMEOUT ---".into(),
+            Some(case) if report.ran_out_of_time() => {
+                format!("--- TIMEOUT after {} s ---", case.timeout.as_secs_f64())
+            }
+            _ => "--- TIMEOUT ---".into(),
         },
         Outcome::Pass => "--- UNEXPECTED PASS ---".into(),
         Outcome::Fail => "--- FAILED ---".into(),

@@ -334,6 +334,7 @@ fn excerpt(attempt: &TestReport) -> Vec<String> {
 fn exit_description(report: &TestReport) -> Option<String> {
     match (report.outcome, report.output.as_ref()?.exit) {
         (Outcome::Pass | Outcome::Skip, _) => None,
+        (Outcome::Timeout, _) if !report.ran_out_of_time() => None,
         (Outcome::Timeout, _) => Some(format!(
             "its timeout was {} s",
             report.case.as_ref()?.timeout.as_secs_f64()

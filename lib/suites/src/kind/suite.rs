@@ -551,6 +551,7 @@ impl CaseContext<'_> {
             unset_env: Vec::new(),
             timeout: Duration::try_from_secs_f64(self.run.timeout() * timeout_factor)
                 .unwrap_or(Duration::MAX),
+            memory_limit: self.run.options.memory_limit.filter(|limit| *limit > 0),
             term_grace: Some(TERM_GRACE),
             recipe: None,
             judge,

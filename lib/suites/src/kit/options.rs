@@ -74,6 +74,9 @@ pub struct Options {
     /// The base timeout in seconds for a test in a release build (`--timeout`), or `None` for the
     /// layout's default.
     pub timeout: Option<f64>,
+    /// The memory limit of a test in bytes (`--memory-limit`), or `None` for the suite's default. 0
+    /// means no limit.
+    pub memory_limit: Option<u64>,
     /// Whether every test is expected to pass on its first attempt, regardless of its marks.
     pub expects_passes: bool,
     /// Whether to keep the order of the suites and their files, also for SLOW tests
@@ -164,6 +167,7 @@ impl Default for Options {
             command_prefix: String::new(),
             random_seed: 1,
             timeout: None,
+            memory_limit: None,
             expects_passes: false,
             no_sorting: false,
             listings: ListingContext::default(),

@@ -7,7 +7,6 @@ use flotilla_messages::judge::HarnessReport;
 use flotilla_messages::{Arg, Judge, Labels, Phase, Recipe, System, TestCase, Uncaught, WarmRun};
 use flotilla_os::{PathExt, ReadRoot};
 
-use super::TIMEOUT;
 use super::choice::importable_files;
 use super::error_tag::{ErrorTag, ErrorType, UnprovableError};
 use super::frontmatter::Frontmatter;
@@ -16,6 +15,7 @@ use super::marks::Marks;
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
 use super::warm::COLD_ONLY_WORDS;
+use super::{MEMORY_LIMIT, TIMEOUT};
 use crate::files::read;
 use crate::kind::{CaseContext, PreparedTest, SourceSkip, Strictness, TestError};
 use crate::kit::cause::Cause;
@@ -387,7 +387,7 @@ impl Test262Prepared {
             }
         }
         let expectation = context.expectation(None);
-        Ok(TestCase {
+        let mut case = TestCase {
             slashed_paths: System::HOST == System::Windows,
             warm: self.warm(&context),
             env: run.build.env.clone(),
@@ -401,7 +401,13 @@ impl Test262Prepared {
                 judge,
                 expectation,
             )
-        })
+        };
+        if self.suite.has_portable_results() {
+            if run.options.memory_limit.is_none() {
+                case.memory_limit = Some(MEMORY_LIMIT);
+            }
+        }
+        Ok(case)
     }
 
     /// Returns how to run this instance warm, or `None` if it must run cold.

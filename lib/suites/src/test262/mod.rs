@@ -53,6 +53,9 @@ pub use wpt_host::Scope;
 pub const SUITE: &str = "test262";
 /// The timeout in seconds, as in test262-harness.
 const TIMEOUT: f64 = 10.0;
+/// The default memory limit in bytes. `staging/sm/String/replace-math.js` builds a string of 32 GiB,
+/// and an engine whose strings end at 2 GiB needs a little more than that to pass.
+const MEMORY_LIMIT: u64 = 3 << 30;
 /// Where test262 is published.
 const REPOSITORY: &str = "https://github.com/tc39/test262";
 

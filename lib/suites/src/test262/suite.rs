@@ -14,7 +14,7 @@ use super::read_ahead::ReadAhead;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    EMPTY_SCRIPT, Engine, FileError, LocalOnly, Needs, PreparedTest, ProgramRole, RunFacts,
+    EMPTY_SCRIPT, Engine, FileError, Layout, LocalOnly, Needs, PreparedTest, ProgramRole, RunFacts,
     Scoring, Source, SuiteInfo, SuiteKind, TestError, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
@@ -51,6 +51,12 @@ impl Test262Suite {
         const RESOLUTION: i64 = 2_000_000_000;
         let metadata = self.run.root().join(file).metadata();
         metadata.is_ok_and(|found| FileStamp::from(&found).changed > self.opened - RESOLUTION)
+    }
+
+    /// Whether results should be the same on every machine. V8's checkouts follow their upstream
+    /// runner instead.
+    pub fn has_portable_results(&self) -> bool {
+        self.run.rules.layout != Layout::V8
     }
 
     /// Returns the path of the tests directory.

@@ -34,6 +34,7 @@ fn messages() -> Vec<WorkMessage> {
         env: [("A".to_owned(), "1".to_owned())].into(),
         unset_env: vec!["B".into()],
         timeout: Duration::from_millis(60_500),
+        memory_limit: None,
         term_grace: Some(Duration::from_secs(2)),
         judge: crate::Judge::ZeroOrExitCodes(vec![0, 255]),
         expected_file: None,

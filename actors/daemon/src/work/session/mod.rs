@@ -621,7 +621,7 @@ impl Session {
         } else if let LeaseResult::Judged(judged) = &ending {
             self.has_warm_engines |= judged.run.output.warm;
             // The test might have passed with its full timeout, so this is not a TIMEOUT.
-            if out.is_capped && judged.run.output.timed_out {
+            if out.is_capped && judged.run.output.ran_out_of_time() {
                 let seconds = self.timeouts.test.as_secs();
                 let reason = format!("the test took more than {seconds} s (work.max-test-seconds)");
                 self.complete_lease(now, lease, RemoteEnding::ExecutorError { reason }, effects);

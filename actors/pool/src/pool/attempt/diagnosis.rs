@@ -78,6 +78,7 @@ impl<'a> Attempt<'a> {
         };
         let limits = Limits {
             timeout: smoke_test.timeout,
+            memory: None,
             cap: SETUP_OUTPUT_CAP,
             ..limits
         };
@@ -145,7 +146,9 @@ impl<'a> Attempt<'a> {
     fn rerun_in_debugger(&mut self, case: &TestCase, exit: Exit) -> Result<Stacks, ScratchError> {
         let process = self.prepare_again(case)?;
         let script = self.scratch_dir.slot_file("debugger")?;
-        Ok(self.collector(&process).rerun_crash(exit, &script))
+        Ok(self
+            .collector(&process)
+            .rerun_crash(exit, case.memory_limit, &script))
     }
 
     /// Prepares another process for the test, first cleaning up what the previous one left behind,

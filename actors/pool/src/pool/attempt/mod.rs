@@ -244,6 +244,7 @@ impl<'a> Attempt<'a> {
             timeout: command.timeout,
             grace: Some(SETUP_GRACE),
             abort: false,
+            memory: None,
             cap: SETUP_OUTPUT_CAP,
         };
         let ended = self

@@ -36,7 +36,7 @@ impl<'a> Attempt<'a> {
 
     pub(super) fn limits(&self, process: &TestLaunch<'_>, case: &TestCase) -> Limits {
         let cap = self.setup().exec.capture_cap;
-        process.limits(case.timeout, case.term_grace, cap)
+        process.limits(case.timeout, case.term_grace, case.memory_limit, cap)
     }
 
     /// Returns the stack collector for a process.

@@ -12,7 +12,7 @@ use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::warm::{WarmError, describe_end, exit_problem};
 use flotilla_messages::{Captured, Judgement, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
-use flotilla_os::process::{Ended, Launch, Limits, PersistentProcess};
+use flotilla_os::process::{Ended, Launch, Limits, MemoryLimit, PersistentProcess};
 
 use super::Attempt;
 use super::process::until_judged;
@@ -25,6 +25,7 @@ const LIMITS: Limits = Limits {
     timeout: Duration::from_secs(10),
     grace: None,
     abort: false,
+    memory: None,
     cap: 64 << 10,
 };
 /// A warm timeout is treated as a hang if the cold run is at least this many times faster.
@@ -232,6 +233,7 @@ impl Attempt<'_> {
         let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
         let limits = Limits {
             timeout: case.timeout.min(LIMITS.timeout),
+            memory: case.memory_limit.map(MemoryLimit::All),
             cap: setup.exec.capture_cap,
             ..LIMITS
         };

@@ -103,6 +103,17 @@ impl Orphans {
     /// that exit within 100 ms. Costs one system call when there are none. Must be called before
     /// the test's group is killed.
     pub fn left_by(&self, lease: LeaseId) -> Vec<LeftBehind> {
+        let mut left = self.of_lease(lease, Instant::now() + EXEC_TIMEOUT);
+        left.truncate(MAX_LEFT_BEHIND);
+        let until = Instant::now() + EXIT_GRACE;
+        left.into_iter()
+            .filter(|pid| !exits_by(*pid, until))
+            .filter_map(left_behind)
+            .collect()
+    }
+
+    /// Returns a lease's orphans. Waits until `exec_deadline` for those in the middle of an exec.
+    pub(super) fn of_lease(&self, lease: LeaseId, exec_deadline: Instant) -> Vec<Pid> {
         let is_spared = |pid: &Pid| self.spared.contains(pid);
         let mut small = [0; 256];
         let count = pread(&self.children, &mut small, 0).unwrap_or_default();
@@ -110,16 +121,10 @@ impl Orphans {
             return Vec::new();
         }
         let all = list(&self.children).unwrap_or_default();
-        let exec_deadline = Instant::now() + EXEC_TIMEOUT;
         let of_lease = |pid: &Pid| {
             !is_spared(pid) && self.read_mark_until(*pid, exec_deadline) == Mark::Of(lease)
         };
-        let left: Vec<Pid> = pids(&all).filter(of_lease).take(MAX_LEFT_BEHIND).collect();
-        let until = Instant::now() + EXIT_GRACE;
-        left.into_iter()
-            .filter(|pid| !exits_by(*pid, until))
-            .filter_map(left_behind)
-            .collect()
+        pids(&all).filter(of_lease).collect()
     }
 
     /// Looks for the run's marker in a process's environment, retrying up to `until` while the

@@ -20,6 +20,11 @@ use crate::files::open_lock_file;
 /// shell cannot verify that it is single-threaded, which forking requires.
 pub const HAS_FORK_SERVER: bool = false;
 
+/// Whether this machine enforces a [`MemoryLimit`](super::MemoryLimit).
+pub fn can_limit_memory() -> bool {
+    false
+}
+
 /// A stub that tracks no orphans. On Windows, no process can leave its test's job. On macOS, a
 /// process that leaves its test's group cannot be found.
 #[derive(Debug)]

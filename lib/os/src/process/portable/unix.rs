@@ -7,10 +7,11 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use flotilla_messages::LeaseId;
 use rustix::process::Pid;
 
 use crate::process::system::end_watch::EndWatch;
-use crate::process::{Hang, HungProcess, HungThread, RunId};
+use crate::process::{Hang, HungProcess, HungThread, MemoryLimit, Orphans, RunId};
 
 /// Returns `None`: a thread has to wait for each process.
 pub(crate) fn end_watch() -> Option<Box<dyn EndWatch>> {
@@ -125,4 +126,13 @@ pub(super) fn restore_permissions(dir: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Does nothing, since only Linux has a memory limit.
+pub(crate) fn check_memory(
+    _: Pid,
+    _: Option<(&Orphans, LeaseId)>,
+    _: Option<MemoryLimit>,
+) -> Option<u64> {
+    None
 }

@@ -23,7 +23,7 @@ impl StopSwitch {
 }
 
 /// The interval at which a process is checked for being suspended, and its age at the first check.
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A clock that one worker reads and another thread can stop, together with the worker's process.
 pub(crate) struct ProcessClock {

@@ -20,7 +20,9 @@ use flotilla_messages::warm::{WarmError, parse_answer};
 use flotilla_messages::{Exit, Output};
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use super::pause::CHECK_INTERVAL;
 use super::worker::{Worker, drain, exit_from_status, read_ready, wait};
+use crate::process::backend::check_memory;
 use crate::process::output::{OutputSource, Stream};
 use crate::process::{Launch, Launcher, Limits, StopStage, StopSwitch};
 
@@ -43,6 +45,9 @@ pub struct PersistentProcess {
     pub(super) test_count: u32,
     /// A random offset added to test numbers, so that a test cannot guess its number.
     pub(super) offset: u32,
+    /// When a warm engine's memory is checked next. The interval spans tests, because many short
+    /// ones may each leak a little.
+    next_check: Instant,
 }
 
 /// The parts of a command that must be the same for its process to be reused.
@@ -90,6 +95,7 @@ impl PersistentProcess {
             pipes: [out, err].map(|pipe| Arc::new(pipe.into())),
             command,
             test_count: 0,
+            next_check: switch.clock.now() + CHECK_INTERVAL,
             offset: RandomState::new().hash_one(0) as u32,
         })
     }
@@ -226,6 +232,14 @@ impl Worker {
                     ..Output::default()
                 })));
             };
+            let now = clock.now();
+            if now >= engine.next_check {
+                engine.next_check = now + CHECK_INTERVAL;
+                if check_memory(engine.pid(), None, limits.memory).is_some() {
+                    return Err(WarmError::MemoryLimit);
+                }
+            }
+            let rest = rest.min(engine.next_check - now);
             let ready = wait(Some(end), switch, &streams, Some(rest)).map_err(io::Error::from)?;
             if ready.switch && switch.drain_and_get_stage() > StopStage::Run {
                 return Err(WarmError::Stopped);

@@ -71,6 +71,7 @@ fn whole(script: &str) -> [Ended; 2] {
                 timeout: LONG,
                 grace: None,
                 abort: false,
+                memory: None,
                 cap: CAP,
             },
         )
@@ -162,6 +163,7 @@ fn the_deadline_kills_the_group_and_keeps_what_was_printed() {
             timeout: Duration::from_millis(300),
             grace: None,
             abort: false,
+            memory: None,
             cap: CAP,
         };
         let ended = run_script(
@@ -180,6 +182,7 @@ fn the_deadline_kills_the_group_and_keeps_what_was_printed() {
                 timeout: LONG,
                 grace: None,
                 abort: false,
+                memory: None,
                 cap: CAP,
             },
         );
@@ -195,6 +198,7 @@ fn late(worker: &mut Worker, grace: Duration, script: &str) -> Ended {
         timeout: Duration::from_millis(300),
         grace: Some(grace),
         abort: false,
+        memory: None,
         cap: CAP,
     };
     let ended = run_script(worker, script, limits);
@@ -222,6 +226,7 @@ fn with_a_grace_the_deadline_is_sigterm_and_what_is_printed_then_is_kept() {
                 timeout: LONG,
                 grace: None,
                 abort: false,
+                memory: None,
                 cap: CAP,
             },
         );
@@ -304,6 +309,7 @@ fn a_run_that_is_killed_does_not_wait_for_the_grace() {
             timeout: Duration::from_millis(300),
             grace: Some(LONG),
             abort: false,
+            memory: None,
             cap: CAP,
         };
         let script = "trap ': > $0' TERM; while :; do sleep 0.01; done";
@@ -324,6 +330,7 @@ fn a_deadline_holds_against_a_flood_of_output() {
             timeout: Duration::from_millis(200),
             grace: None,
             abort: false,
+            memory: None,
             cap: 10,
         };
         let ended = run_script(&mut worker, "exec cat /dev/zero", limits);
@@ -344,6 +351,7 @@ fn the_cap_cuts_each_stream_and_counts_it_whole() {
                 timeout: LONG,
                 grace: None,
                 abort: false,
+                memory: None,
                 cap: 1000,
             },
         );
@@ -371,6 +379,7 @@ fn a_leader_that_leaves_its_group_is_killed_all_the_same() {
             timeout: Duration::from_millis(200),
             grace: None,
             abort: false,
+            memory: None,
             cap: CAP,
         };
         let ended = run_script(&mut worker, script, limits);
@@ -390,6 +399,7 @@ fn while_running(
             timeout: LONG,
             grace: None,
             abort: false,
+            memory: None,
             cap: CAP,
         },
         worker,
@@ -489,6 +499,7 @@ fn a_program_that_does_not_start_has_a_reason() {
             timeout: LONG,
             grace: None,
             abort: false,
+            memory: None,
             cap: CAP,
         };
         let words = [path.to_str().unwrap()];
@@ -549,6 +560,7 @@ fn no_descriptor_is_lost_over_many_runs() {
             timeout: LONG,
             grace: None,
             abort: false,
+            memory: None,
             cap: CAP,
         },
     );
@@ -563,6 +575,7 @@ fn no_descriptor_is_lost_over_many_runs() {
                         timeout: LONG,
                         grace: None,
                         abort: false,
+                        memory: None,
                         cap: CAP,
                     },
                 );
@@ -580,6 +593,7 @@ fn no_descriptor_is_lost_over_many_runs() {
                 timeout: LONG,
                 grace: None,
                 abort: false,
+                memory: None,
                 cap: CAP,
             },
         );

@@ -20,6 +20,7 @@ use super::forks::ForkEnd;
 use super::pause::{self, ProcessClock, SuspensionWatch};
 use super::persistent::PersistentProcess;
 use super::spawn::{Spawner, Starter, reap};
+use crate::process::backend::check_memory;
 use crate::process::output::{OutputSource, PipeRead, Stream};
 use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
@@ -204,6 +205,7 @@ impl Worker {
             deadline: begun.checked_add(limits.timeout),
         };
         let mut timed_out = false;
+        let mut exceeded_memory_limit = None;
         let mut inspection_time = Duration::ZERO;
         let mut stopped = false;
         let mut ended = false;
@@ -213,16 +215,12 @@ impl Worker {
             let mut now = clock.now();
 
             // The wait returns when the process exits or prints, when the switch is raised, or when
-            // one of three timers is due: the phase, the suspension check, or the
+            // one of three timers is due: the phase, the check of memory and suspension, or the
             // next read of the output files.
             let end = watch.descriptor().map_err(SuperviseError::Follow)?;
             let is_running = matches!(phase, Phase::Running { .. });
-            let suspension_check = is_running.then(|| suspension.time_to_next_check(now));
-            let timers = [
-                phase.time_to_deadline(now),
-                suspension_check,
-                file_poll_interval,
-            ];
+            let next_check = is_running.then(|| suspension.time_to_next_check(now));
+            let timers = [phase.time_to_deadline(now), next_check, file_poll_interval];
             let ready = wait(
                 Some(end),
                 switch,
@@ -237,14 +235,16 @@ impl Worker {
                     // The process has survived even SIGKILL. The caller reaps it later.
                     break;
                 }
-                if suspension_check == Some(Duration::ZERO)
-                    && let Some((orphans, _)) = orphans
-                {
-                    orphans.reap_ended();
+                if next_check == Some(Duration::ZERO) {
+                    if let Some((orphans, _)) = orphans {
+                        orphans.reap_ended();
+                    }
+                    exceeded_memory_limit = check_memory(child, orphans, limits.memory);
+                    timed_out = exceeded_memory_limit.is_some();
                 }
-                if is_running && suspension.poll_is_suspended(now, clock) {
-                    // Nothing will resume the process, so there is no point in waiting for its
-                    // deadline.
+                if is_running && (timed_out || suspension.poll_is_suspended(now, clock)) {
+                    // A runaway process would keep growing during a grace period, and nothing will
+                    // resume a suspended one.
                     leader.signal(Signal::KILL);
                     phase = Phase::Killed {
                         until: now + KILL_TIMEOUT,
@@ -334,6 +334,7 @@ impl Worker {
         let output = Output {
             exit,
             timed_out,
+            exceeded_memory_limit,
             stdout,
             stderr,
             duration,

@@ -110,7 +110,7 @@ pub(super) fn reason(attempt: &TestReport) -> Reason {
     };
     let mut reason = attempt.why.clone().unwrap_or(fallback.into());
     match (attempt.outcome, &attempt.case) {
-        (Outcome::Timeout, Some(case)) => {
+        (_, Some(case)) if attempt.ran_out_of_time() => {
             reason.append(&format!(" after {} s", case.timeout.as_secs_f64()));
         }
         (Outcome::Pass, _) => reason = "passed unexpectedly".into(),

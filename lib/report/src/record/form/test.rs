@@ -249,8 +249,10 @@ forms! {
         exit_code: Option<u32>,
         /// The signal that terminated the process.
         signal: Option<i32>,
-        /// Whether the process was killed because it timed out.
+        /// Whether the process was killed at its timeout or its memory limit.
         timed_out: bool,
+        /// The memory limit in bytes, if that is why the process was killed.
+        exceeded_memory_limit: Option<u64>,
         /// When the process started, in microseconds since the Unix epoch. Not available for peers.
         started_us: Option<u64>,
         /// The standard output. If the first attempt had the expected result, it is only included
@@ -561,6 +563,7 @@ impl From<Output> for ProcessForm {
         let Output {
             exit,
             timed_out,
+            exceeded_memory_limit,
             stdout,
             stderr,
             duration,
@@ -590,6 +593,7 @@ impl From<Output> for ProcessForm {
             exit_code,
             signal,
             timed_out,
+            exceeded_memory_limit,
             started_us: started.map(unix_micros),
             stdout: stdout.into(),
             stderr: stderr.into(),
@@ -619,6 +623,7 @@ impl From<ProcessForm> for Output {
                     Exit::Code(code.cast_signed())
                 }),
             timed_out: form.timed_out,
+            exceeded_memory_limit: form.exceeded_memory_limit,
             stdout: form.stdout.into(),
             stderr: form.stderr.into(),
             duration: Duration::from_nanos(form.duration_ns),
@@ -846,6 +851,7 @@ impl From<TestCase> for CaseForm {
         let TestCase {
             name: _,
             id: _,
+            memory_limit: _,
             term_grace: _,
             judge: _,
             expected_file: _,
