@@ -97,3 +97,34 @@ fn a_malformed_limit_is_an_error_with_its_location() {
         &["runner.toml", "line 2", "expected a size"],
     );
 }
+
+#[test]
+fn the_kernel_prefers_a_tests_processes_to_the_runner() {
+    let script = "runner=$(cat /proc/$PPID/oom_score_adj)
+        (until [ $(cat /proc/self/oom_score_adj) -gt $runner -o $runner -ge 999 ]; do sleep 0.05; done)
+        [ $(cat /proc/$PPID/oom_score_adj) = $runner ]";
+    says(&Fixture::with(&[("a", script)]).run(&[]), 0, &["1 passed"]);
+}
+
+#[test]
+#[ignore = "needs namespaces"]
+fn a_terminated_run_mentions_memory_only_after_an_oom_kill() {
+    for kills in [7, 8] {
+        let script = format!("echo oom_kill {kills} >vmstat; kill $PPID; exec sleep 1000");
+        let tree = Fixture::with(&[("a", &script)]);
+        tree.file("vmstat", "oom_kill 7\n");
+        let runner = tree.command(&[]);
+        let mut unshare = tree.in_environment("unshare");
+        unshare.args([
+            "-rm",
+            "sh",
+            "-c",
+            r#"mount --bind vmstat /proc/vmstat && exec "$@""#,
+            "-",
+        ]);
+        unshare.arg(runner.get_program()).args(runner.get_args());
+        let ran = support::Ran(unshare.current_dir(tree.root()).output().unwrap());
+        assert!(ran.all().contains("Terminated"), "{}", ran.all());
+        assert_eq!(ran.all().contains("lack of memory"), kills == 8);
+    }
+}

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use actix::{Actor, Addr};
 use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
+use flotilla_os::machine::oom_kills;
 use flotilla_os::process::{Launcher, Orphans, RunId, keep_child_status, scratch};
 use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind};
 use flotilla_pool::pool::Setup;
@@ -53,6 +54,10 @@ pub fn run(
     })
 }
 
+/// The notice for a run that is terminated after an OOM kill. The kernel only counts these for the
+/// whole machine.
+const OUT_OF_MEMORY: &str = "the kernel killed a process for lack of memory, which may be why this run is being terminated; try a lower -j or --memory-limit";
+
 /// Runs the tests in the current actor system.
 ///
 /// # Errors
@@ -79,6 +84,8 @@ pub async fn drive(
     if let Some(limit) = options.total_timeout {
         timer.send_after(limit, RunEvent::Stop(StopRequest::TotalTimeout));
     }
+
+    let earlier_oom_kills = oom_kills();
 
     // The reaper is the slowest to start, so start it first. The lister then finds tests while the
     // rest is set up.
@@ -120,7 +127,14 @@ pub async fn drive(
         reaper: guards.reaper.as_mut(),
         aggregator: run.aggregator,
     };
-    let result = wait_for_end(&mut incoming, &timer, &run.scheduler, terminal).await;
+    let result = wait_for_end(
+        &mut incoming,
+        &timer,
+        &run.scheduler,
+        terminal,
+        earlier_oom_kills,
+    )
+    .await;
 
     // The tests are killed first, because the waits below may take a while.
     executor.kill();
@@ -291,6 +305,7 @@ async fn wait_for_end(
     timer: &RunTimer,
     scheduler: &Addr<Scheduler>,
     mut terminal: RunTerminal<'_>,
+    earlier_oom_kills: Option<u64>,
 ) -> Result<RunEnd, RunError> {
     let mut request_count = 0;
     let mut broken = None;
@@ -316,6 +331,15 @@ async fn wait_for_end(
                 };
             }
             Some(RunEvent::Stop(request)) => {
+                // By default, systemd terminates a whole service or scope after one such kill.
+                if request == StopRequest::Terminate
+                    && request_count == 0
+                    && oom_kills() > earlier_oom_kills
+                {
+                    terminal
+                        .aggregator
+                        .do_send(AggregatorMsg::notice(OUT_OF_MEMORY.into()));
+                }
                 // The user's first request terminates tests gracefully, and any later one kills
                 // them. A closed output pipe does not count as a request, because the same Ctrl-C
                 // often kills the reader too.

@@ -9,10 +9,11 @@ mod cgroup;
 mod watch;
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::time::Duration;
 
+use flotilla_os::linux::memory::{MAX_OOM_SCORE, raise_oom_score};
 use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 use serde::{Deserialize, Serialize};
 
@@ -22,9 +23,6 @@ use crate::confine::{ConfineError, Doing};
 
 /// The niceness of tests from other machines, so that local work takes priority.
 const NICE: i32 = 5;
-/// How much to raise the tests' OOM score (on a scale up to 1000), so that the kernel kills them
-/// before the daemon.
-const OOM_SCORE_INCREASE: i32 = 500;
 /// The maximum number of open files of a process, unless the job process needs more for its slots.
 const DESCRIPTORS: u64 = 4096;
 const DESCRIPTORS_PER_SLOT: u64 = 16;
@@ -73,18 +71,8 @@ impl JobLimits {
     /// work. Must precede confinement, which makes /proc read-only. Best-effort: tests run even if
     /// this fails.
     pub(crate) fn lower_priority() {
-        const FILE: &str = "/proc/self/oom_score_adj";
         let _ = nice(NICE);
-        let inherited: i32 = fs::read_to_string(FILE)
-            .ok()
-            .and_then(|text| text.trim().parse().ok())
-            .unwrap_or(0);
-        let _ = fs::write(
-            FILE,
-            (inherited.max(0) + OOM_SCORE_INCREASE)
-                .min(1000)
-                .to_string(),
-        );
+        raise_oom_score("self", MAX_OOM_SCORE);
     }
 
     /// Applies the setrlimit(2) limits to this process and its descendants. `has_user_namespace`

@@ -1,11 +1,15 @@
 //! The memory that trees of processes use, from `/proc`.
 
+use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use rustix::process::Pid;
 
 use super::procfs::{children, thread_dirs};
+
+/// The `oom_score_adj` of the processes that the kernel kills first (proc_pid_oom_score_adj(5)).
+pub const MAX_OOM_SCORE: u32 = 1000;
 
 /// The memory of one process.
 #[derive(Debug)]
@@ -62,6 +66,21 @@ pub fn total_memory(processes: &[ProcessMemory], exact_above: u64) -> u64 {
         .iter()
         .map(ProcessMemory::proportional_bytes)
         .sum()
+}
+
+/// Raises a process's `oom_score_adj` to `score`. Its later children inherit that. Does nothing if
+/// `/proc` is read-only.
+pub fn raise_oom_score(process: impl Display, score: u32) {
+    if oom_score(&process) < score {
+        let _ = fs::write(format!("/proc/{process}/oom_score_adj"), score.to_string());
+    }
+}
+
+/// Returns a process's `oom_score_adj`, or 0 if it is negative or unknown. `process` is a PID or
+/// `self`.
+pub(crate) fn oom_score(process: impl Display) -> u32 {
+    let text = fs::read_to_string(format!("/proc/{process}/oom_score_adj")).unwrap_or_default();
+    text.trim().parse().unwrap_or(0)
 }
 
 /// Adds up lines such as `Pss:  12 kB`, in bytes. `None` if the file has no such line.

@@ -7,7 +7,9 @@ use flotilla_messages::LeaseId;
 use rustix::process::Pid;
 
 use super::Orphans;
-use crate::linux::memory::{ProcessMemory, total_memory};
+use crate::linux::memory::{
+    MAX_OOM_SCORE, ProcessMemory, oom_score, raise_oom_score, total_memory,
+};
 use crate::process::MemoryLimit;
 
 /// Whether this machine enforces a [`MemoryLimit`].
@@ -15,25 +17,44 @@ pub fn can_limit_memory() -> bool {
     Path::new("/proc/thread-self/children").exists()
 }
 
-/// Measures a command's processes, including its orphans. Returns the limit in bytes if they exceed
-/// it.
-pub(crate) fn check_memory(
-    leader: Pid,
-    orphans: Option<(&Orphans, LeaseId)>,
-    limit: Option<MemoryLimit>,
-) -> Option<u64> {
-    let limit = limit?;
-    let mut roots = vec![leader];
-    if let Some((orphans, lease)) = orphans {
-        roots.extend(orphans.of_lease(lease, Instant::now()));
-    }
-    let mut processes = ProcessMemory::of_trees(roots);
-    let bytes = match limit {
-        MemoryLimit::All(bytes) => bytes,
-        MemoryLimit::Descendants(bytes) => {
-            processes.retain(|process| process.pid != leader);
-            bytes
+/// Watches the memory of one command.
+#[derive(Default)]
+pub(crate) struct MemoryWatch {
+    has_raised_oom_scores: bool,
+}
+
+impl MemoryWatch {
+    /// Measures the command's processes, including its orphans. Returns the limit in bytes if they
+    /// exceed it. The first call also asks the kernel to kill them first if memory runs out.
+    pub(crate) fn check(
+        &mut self,
+        leader: Pid,
+        orphans: Option<(&Orphans, LeaseId)>,
+        limit: Option<MemoryLimit>,
+    ) -> Option<u64> {
+        if self.has_raised_oom_scores && limit.is_none() {
+            return None;
         }
-    };
-    (total_memory(&processes, bytes) > bytes).then_some(bytes)
+        let mut roots = vec![leader];
+        if let Some((orphans, lease)) = orphans {
+            roots.extend(orphans.of_lease(lease, Instant::now()));
+        }
+        let mut processes = ProcessMemory::of_trees(roots);
+        if !self.has_raised_oom_scores {
+            // This is above the user's other programs, and below the tests of guests.
+            let score = oom_score("self").midpoint(MAX_OOM_SCORE);
+            for process in &processes {
+                raise_oom_score(process.pid, score);
+            }
+            self.has_raised_oom_scores = true;
+        }
+        let bytes = match limit? {
+            MemoryLimit::All(bytes) => bytes,
+            MemoryLimit::Descendants(bytes) => {
+                processes.retain(|process| process.pid != leader);
+                bytes
+            }
+        };
+        (total_memory(&processes, bytes) > bytes).then_some(bytes)
+    }
 }

@@ -15,8 +15,8 @@ use std::{io, thread};
 use rustix::process::{Pid, PidfdFlags, getpid, pidfd_open};
 
 pub(super) use self::hang::hung_processes;
+pub(super) use self::memory::MemoryWatch;
 pub use self::memory::can_limit_memory;
-pub(super) use self::memory::check_memory;
 pub use self::orphans::Orphans;
 use super::marker::{Mark, RunId};
 use super::system::end_watch::EndWatch;

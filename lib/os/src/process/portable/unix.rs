@@ -129,10 +129,16 @@ pub(super) fn restore_permissions(dir: &Path) -> io::Result<()> {
 }
 
 /// Does nothing, since only Linux has a memory limit.
-pub(crate) fn check_memory(
-    _: Pid,
-    _: Option<(&Orphans, LeaseId)>,
-    _: Option<MemoryLimit>,
-) -> Option<u64> {
-    None
+#[derive(Default)]
+pub(crate) struct MemoryWatch {}
+
+impl MemoryWatch {
+    pub(crate) fn check(
+        &mut self,
+        _: Pid,
+        _: Option<(&Orphans, LeaseId)>,
+        _: Option<MemoryLimit>,
+    ) -> Option<u64> {
+        None
+    }
 }

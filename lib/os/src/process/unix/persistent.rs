@@ -22,7 +22,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::pause::CHECK_INTERVAL;
 use super::worker::{Worker, drain, exit_from_status, read_ready, wait};
-use crate::process::backend::check_memory;
+use crate::process::backend::MemoryWatch;
 use crate::process::output::{OutputSource, Stream};
 use crate::process::{Launch, Launcher, Limits, StopStage, StopSwitch};
 
@@ -48,6 +48,7 @@ pub struct PersistentProcess {
     /// When a warm engine's memory is checked next. The interval spans tests, because many short
     /// ones may each leak a little.
     next_check: Instant,
+    memory: MemoryWatch,
 }
 
 /// The parts of a command that must be the same for its process to be reused.
@@ -95,6 +96,7 @@ impl PersistentProcess {
             pipes: [out, err].map(|pipe| Arc::new(pipe.into())),
             command,
             test_count: 0,
+            memory: MemoryWatch::default(),
             next_check: switch.clock.now() + CHECK_INTERVAL,
             offset: RandomState::new().hash_one(0) as u32,
         })
@@ -235,7 +237,11 @@ impl Worker {
             let now = clock.now();
             if now >= engine.next_check {
                 engine.next_check = now + CHECK_INTERVAL;
-                if check_memory(engine.pid(), None, limits.memory).is_some() {
+                if engine
+                    .memory
+                    .check(engine.pid(), None, limits.memory)
+                    .is_some()
+                {
                     return Err(WarmError::MemoryLimit);
                 }
             }

@@ -20,7 +20,7 @@ use super::forks::ForkEnd;
 use super::pause::{self, ProcessClock, SuspensionWatch};
 use super::persistent::PersistentProcess;
 use super::spawn::{Spawner, Starter, reap};
-use crate::process::backend::check_memory;
+use crate::process::backend::MemoryWatch;
 use crate::process::output::{OutputSource, PipeRead, Stream};
 use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
@@ -193,6 +193,7 @@ impl Worker {
         };
         watch.arm(child).map_err(SuperviseError::Follow)?;
 
+        let mut memory = MemoryWatch::default();
         let mut suspension = SuspensionWatch::new(begun);
         let live = self.is_viewed.then_some(&switch.output);
         let mut streams = [
@@ -239,7 +240,7 @@ impl Worker {
                     if let Some((orphans, _)) = orphans {
                         orphans.reap_ended();
                     }
-                    exceeded_memory_limit = check_memory(child, orphans, limits.memory);
+                    exceeded_memory_limit = memory.check(child, orphans, limits.memory);
                     timed_out = exceeded_memory_limit.is_some();
                 }
                 if is_running && (timed_out || suspension.poll_is_suspended(now, clock)) {
