@@ -645,3 +645,29 @@ fn only_the_cold_run_counts_after_an_engine_exceeds_the_memory_limit() {
         &["2 passed, 2 failed (1 timed out)", "60 MiB of memory"],
     );
 }
+
+#[test]
+fn test262_runs_in_utc_unless_the_user_sets_a_zone() {
+    let tree = with(&[
+        "echo zone=$TZ,${WARM:+warm}.",
+        "echo zone=$TZ,$WARM. # $262.agent",
+    ]);
+    for zone in [None, Some("JST-9")] {
+        let mut command = tree.command(
+            &[
+                &ONE_BY_ONE[..],
+                &shell_host(&tree),
+                &["--warm=9", CHECK_NONE, "own"],
+            ]
+            .concat(),
+        );
+        command.env_remove("TZ").envs(zone.map(|zone| ("TZ", zone)));
+        let ran = Ran(command.current_dir(tree.root()).output().unwrap());
+        let zone = zone.unwrap_or("UTC");
+        says(
+            &ran,
+            0,
+            &[&format!("zone={zone},warm."), &format!("zone={zone},.")],
+        );
+    }
+}

@@ -315,10 +315,12 @@ impl NetworkSetup {
             DEFAULT_NETWORK_MIN_SECONDS
         };
         let after = machines.network_min_seconds.unwrap_or(default_delay);
-        let env = with_time_zone(
-            self.environment.sent.clone(),
-            &needs.request.environment.warnings,
-        );
+        let mut env = self.environment.sent.clone();
+        // A peer without the zone rejects the run, so send it only if tests use it.
+        if needs.tree.uses_system_time_zone() || needs.request.environment.variable("TZ").is_some()
+        {
+            env = with_time_zone(env, &needs.request.environment.warnings);
+        }
         Ok(PeersOptions {
             identity: found.identity,
             peers: found.targets,

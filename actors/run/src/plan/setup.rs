@@ -215,7 +215,7 @@ fn warming(request: &Request) -> Option<Warming> {
 /// older versions of Node.js.
 fn suite_variables(environment: &Environment) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
-    for name in SANITIZER_OPTIONS.into_iter().chain(["LANG", "ASAN"]) {
+    for name in SANITIZER_OPTIONS.into_iter().chain(["LANG", "TZ", "ASAN"]) {
         if let Some(value) = environment.variable(name).and_then(|value| value.to_str()) {
             variables.insert(name.to_owned(), value.to_owned());
         }

@@ -157,6 +157,8 @@ pub struct SuiteInfo {
     /// Whether a run continues after many unexpected outcomes by default, because no engine passes
     /// all tests.
     pub allows_many_failures: bool,
+    /// Whether results should be the same on every machine. Such tests ignore the system's time zone.
+    pub has_portable_results: bool,
     /// Whether the suite may need data that V8's `DEPS` fetches and a checkout alone lacks.
     pub may_lack_data: bool,
     /// Whether the upstream runner may list an instance twice.

@@ -35,7 +35,7 @@ pub struct Options {
     pub node_context: NodeContext,
     /// Options for test262.
     pub test262: Test262Options,
-    /// The caller's environment variables that suites read: LANG, ASAN, and the sanitizer options.
+    /// The caller's environment variables that suites read: LANG, TZ, ASAN, and the sanitizer options.
     pub variables: Arc<BTreeMap<String, String>>,
     /// The build directory (`--outdir`), relative to the root. Either it or its `build`
     /// subdirectory contains `v8_build_config.json`.

@@ -403,6 +403,10 @@ impl Test262Prepared {
             )
         };
         if self.suite.has_portable_results() {
+            if run.options.variables.get("TZ").is_none_or(String::is_empty) {
+                // Other zones need a database, without which engines silently disagree.
+                case.env.insert("TZ".into(), "UTC".into());
+            }
             if run.options.memory_limit.is_none() {
                 case.memory_limit = Some(MEMORY_LIMIT);
             }

@@ -102,6 +102,7 @@ impl SuiteKind for Arc<Test262Suite> {
             omits_variant: self.run.variants.all.len() == 1,
             instances_depend_on_source: true,
             allows_many_failures: true,
+            has_portable_results: self.has_portable_results(),
             scoring: Some(Scoring::ByFeature),
             ..SuiteInfo::default()
         }

@@ -256,6 +256,11 @@ impl Products {
         &self.gaps
     }
 
+    /// Returns whether any test runs in the system's time zone if `TZ` is unset.
+    pub fn uses_system_time_zone(&self) -> bool {
+        !self.suites().all(|suite| suite.info.has_portable_results)
+    }
+
     /// Returns whether the run stops after many unexpected outcomes by default.
     pub fn limits_failures(&self) -> bool {
         !self.suites().any(|suite| suite.info.allows_many_failures)
