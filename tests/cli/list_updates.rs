@@ -314,3 +314,37 @@ fn slow_is_suggested_for_unsettled_subtests_and_scales_the_suites_timeout() {
     tree.file(LIST, "s/a SLOW");
     says(&tree.subcommand(&["why", "s/a"]), 0, &["within 40 s"]);
 }
+
+#[test]
+fn an_update_names_the_test262_tests_that_a_slower_machine_may_not_finish() {
+    // Durations are edited in a log, so that they don't depend on this machine.
+    let tree = crate::fork_server::with(&["assert(false);"; 11]);
+    let update = |selection: &str, seconds: u64| {
+        let log = tree.path("log.ndjson").display().to_string();
+        tree.subcommand(&[selection, "--expectations=list.txt", "--events", &log]);
+        let durations = regex::Regex::new(r#""duration_ns":\d+"#).unwrap();
+        let events = text(&tree, "log.ndjson");
+        let slower = durations.replace_all(&events, format!(r#""duration_ns":{seconds}000000000"#));
+        tree.file("log.ndjson", &*slower);
+        tree.subcommand(&["runs", "replay", &log, "--write-expectations=list.txt"])
+    };
+    tree.file("list.txt", "");
+    assert!(!update("own/t0", 3).all().contains("slower machine"));
+    says(
+        &update("own/t0", 4),
+        0,
+        &["slower machine:\n  test262/own/t0\n", "`NAME SLOW`"],
+    );
+    says(&update("own", 4), 0, &["longer `timeout`"]);
+    let list = text(&tree, "list.txt");
+    assert!(!list.contains("SLOW"));
+
+    tree.file("list.txt", list + "test262/own/t0 SLOW\n");
+    says(
+        &tree.subcommand(&["own", "--expectations=list.txt"]),
+        0,
+        &[],
+    );
+    assert!(!update("own/t0", 4).all().contains("slower machine"));
+    says(&update("own/t0", 14), 0, &["longer `timeout`"]);
+}

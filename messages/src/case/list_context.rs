@@ -31,6 +31,8 @@ pub struct ListContext {
     pub special_variants: Vec<String>,
     /// The index of the last plain list with outcomes for the test, or else 0.
     pub deciding_list: usize,
+    /// Whether an update warns if the test could time out on a slower machine.
+    pub warns_if_slow: bool,
 }
 
 impl ListContext {

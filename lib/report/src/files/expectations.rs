@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{Event, EventKind, Reporter, RunEnd, StopReason};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, StopReason, TestReport};
 use flotilla_os::{Access, Durability, PathExt};
 use flotilla_suites::expectations::update::{
     HEADING, Results, UnmatchedLines, Unreliable, UpdatedList, Updater,
@@ -33,6 +33,7 @@ pub struct Expectations {
     initial_text: String,
     updater: Updater,
     results: Results,
+    slow_tests: SlowTests,
     /// `None` in a replay, which has no checkout to search.
     find_unmatched: Option<FindUnmatched>,
     /// Whether the list is one of the run's. Any other list is written as if it came last.
@@ -105,6 +106,7 @@ impl Expectations {
             initial_text,
             updater,
             results: Results::default(),
+            slow_tests: SlowTests::default(),
             find_unmatched,
             is_read,
         })
@@ -201,6 +203,7 @@ impl Expectations {
         // Regressions are what a reviewer has to see.
         added.sort_by_key(|line| line.contains(" PASS"));
         lines.extend(first_few("+ ", &added));
+        lines.extend(self.slow_tests.notice());
         let removed_count = old.difference(&new).count();
         lines.push(format!(
             "{path}: {removed_count} removed, {} added",
@@ -245,6 +248,47 @@ impl Expectations {
     }
 }
 
+/// The tests that finished, but would time out on a machine that is three times slower. They only
+/// get a notice, because a marker would make the list depend on this machine's load.
+#[derive(Default)]
+struct SlowTests {
+    names: BTreeSet<String>,
+    /// Whether any of them is marked SLOW already.
+    has_marked: bool,
+}
+
+impl SlowTests {
+    fn add(&mut self, report: &TestReport) {
+        if let (Some(case), Some(output)) = (&report.case, &report.output)
+            && case.expectation.list_context.warns_if_slow
+            && !case.expectation.allows(Outcome::Timeout)
+            && !output.timed_out
+            && output.duration > case.timeout / 3
+        {
+            self.names.insert(report.name.path());
+            self.has_marked |= case.slow;
+        }
+    }
+
+    fn notice(&self) -> Vec<String> {
+        if self.names.is_empty() {
+            return Vec::new();
+        }
+        let mut lines = vec![
+            "These tests took over a third of their timeout, and may time out on a slower machine:"
+                .into(),
+        ];
+        lines.extend(first_few("  ", &Vec::from_iter(&self.names)));
+        let advice = if self.has_marked || self.names.len() > MAX_PRINTED {
+            "To give them more time, set a longer `timeout` in runner.toml."
+        } else {
+            "To give them more time, mark them SLOW: add a line `NAME SLOW` to the list for each."
+        };
+        lines.push(advice.into());
+        lines
+    }
+}
+
 fn decode(path: &Path, bytes: Vec<u8>) -> Result<String, ReportError> {
     String::from_utf8(bytes).map_err(|error| ReportError::new(path, io::Error::other(error)))
 }
@@ -278,7 +322,10 @@ impl Reporter for Expectations {
                 let variants = header.builds.iter().flat_map(|build| &build.variants);
                 self.updater.selected_variants = variants.cloned().collect();
             }
-            EventKind::Finished(report) => self.results.add(report),
+            EventKind::Finished(report) => {
+                self.results.add(report);
+                self.slow_tests.add(report);
+            }
             EventKind::RunFinished(end) => {
                 let note = match self.finish(end) {
                     Ok(lines) => lines.join("\n"),

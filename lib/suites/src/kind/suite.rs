@@ -157,7 +157,8 @@ pub struct SuiteInfo {
     /// Whether a run continues after many unexpected outcomes by default, because no engine passes
     /// all tests.
     pub allows_many_failures: bool,
-    /// Whether results should be the same on every machine. Such tests ignore the system's time zone.
+    /// Whether results should be the same on every machine. Such tests ignore the system's time
+    /// zone, and an update of a list warns of those that a slower machine may not finish.
     pub has_portable_results: bool,
     /// Whether the suite may need data that V8's `DEPS` fetches and a checkout alone lacks.
     pub may_lack_data: bool,

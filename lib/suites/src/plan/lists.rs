@@ -226,6 +226,7 @@ impl Instance<'_> {
         let mut context =
             status.without_plain_lists(test.subject(), of_status_file, variant, key.strict);
 
+        context.warns_if_slow = test.suite.info.has_portable_results;
         context.has_subtests = case.judge.subtests().is_some();
         if !context.has_subtests {
             // A suite may allow more than its rules say, as V8 does if flags contradict each other.

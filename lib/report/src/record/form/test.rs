@@ -803,6 +803,8 @@ forms! {
         special_variants: Vec<String>,
         /// The index of the last plain list with outcomes for the test.
         deciding_list: usize,
+        /// Whether an update warns if the test could time out on a slower machine.
+        warns_if_slow: bool,
         /// The file that `inherited` comes from, if it expects a failure.
         inherited_from: Option<String>,
     }
@@ -822,6 +824,7 @@ impl From<ListContext> for ListContextForm {
             inherits_message: context.inherits_message,
             special_variants: context.special_variants,
             deciding_list: context.deciding_list,
+            warns_if_slow: context.warns_if_slow,
             inherited_from: context.inherited_from,
         }
     }
@@ -841,6 +844,7 @@ impl From<ListContextForm> for ListContext {
             inherits_message: form.inherits_message,
             special_variants: form.special_variants,
             deciding_list: form.deciding_list,
+            warns_if_slow: form.warns_if_slow,
             inherited_from: form.inherited_from,
         }
     }
