@@ -301,3 +301,43 @@ fn a_crash_at_startup_comes_with_a_command_for_the_debugger() {
     assert_eq!(ran.stdout().matches("CRASH  ").count(), 1);
     assert!(!tree.path("list.txt").exists());
 }
+
+/// Returns an initialized project whose shell runs `script` for the test `language/special`, and
+/// for the probe's unhandled rejection runs `on_rejection`.
+fn with_special_test(matter: &str, script: &str, on_rejection: &str) -> Fixture {
+    let shell = format!(
+        "grep -q SPECIAL \"$1\" && {{ {script}; }}\n\
+         grep -q 'Promise.reject(1)' \"$1\" && {{ {on_rejection}; }}\n\
+         exec $JS \"$1\""
+    );
+    let tree = project(&shell);
+    tree.file(
+        "test262/test/language/special.js",
+        format!("/*---\n{matter}\n---*/\n'SPECIAL';"),
+    );
+    says(&init(&tree), 0, &[]);
+    tree
+}
+
+/// Returns a project that contains test262 and [a shell](with_shell).
+fn project(script: &str) -> Fixture {
+    let tree = with_shell(Fixture::empty(), script);
+    support::copy(&checkout().root(), &tree.path("test262"));
+    tree
+}
+
+fn init(tree: &Fixture) -> Ran {
+    tree.subcommand(&["init", "--shell", "./myjs"])
+}
+
+#[test]
+fn only_a_panic_of_gos_runtime_turns_a_known_failure_red() {
+    for (panic, code) in [
+        ("TypeError: no", 0),
+        ("runtime error: nil pointer dereference", 1),
+    ] {
+        let tree = with_special_test("", &format!("echo 'panic: {panic}' >&2; exit 2"), ":");
+        tree.file("known-failures.txt", "test262/language/special FAIL\n");
+        says(&tree.subcommand(&["language/special"]), code, &[]);
+    }
+}

@@ -37,8 +37,8 @@ static SANITIZER: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// Matches a failed C assertion or a Rust panic. "Assertion failed" alone is not enough, because
-/// `console.assert` prints it too.
+/// Matches a failed C assertion, or a panic in Rust or Go. "Assertion failed" alone is not enough,
+/// because `console.assert` prints it too.
 static ASSERTION: LazyLock<Regex> = LazyLock::new(|| {
     let forms = [
         // glibc
@@ -48,6 +48,8 @@ static ASSERTION: LazyLock<Regex> = LazyLock::new(|| {
         // The BSDs, macOS and Windows
         r"Assertion failed: .*, file .*, line [0-9]+",
         r"thread '.*'(?: \([0-9]+\))? panicked at ",
+        // Shells in Go may report an ordinary exception with `panic(err)`.
+        "panic: runtime error: ",
     ];
     constant_regex(&forms.join("|"))
 });
@@ -161,7 +163,7 @@ mod tests {
 
     const ABORT: Exit = Exit::Signal(6);
     const ACCESS_VIOLATION: Exit = Exit::Code(0xC000_0005_u32.cast_signed());
-    const REPORTS: [&str; 11] = [
+    const REPORTS: [&str; 12] = [
         "parser.y:12:3: runtime error: shift exponent 32 is too large",
         "\x1b[1mvm.c:3:5:\x1b[1m\x1b[31m runtime error: \x1b[1m\x1b[0mdivision by zero",
         "AddressSanitizer:DEADLYSIGNAL",
@@ -173,6 +175,7 @@ mod tests {
         "Assertion failed: (n > 0), function run, file vm.c, line 12.",
         "thread 'main' panicked at src/vm.rs:10:5:",
         "thread 'main' (4711) panicked at src/vm.rs:10:5:",
+        "panic: runtime error: index out of range [5] with length 3",
     ];
 
     fn judge_of(crashes: CrashRule, exit: ExitRule) -> Judge {
