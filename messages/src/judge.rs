@@ -517,6 +517,9 @@ pub struct Uncaught {
     pub phases: Option<PhasePatterns>,
     /// Whether the shell aborts after an uncaught error, in which case an abort is not a crash.
     pub aborts: bool,
+    /// The shell's exit code after an unhandled rejection, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejection_exit_code: Option<i32>,
     /// Whether the harness adds [`ERROR_TAG`] to the name of the expected error. An untagged report
     /// then comes from a value that only looks like that error, such as a string.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

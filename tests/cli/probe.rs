@@ -341,3 +341,28 @@ fn only_a_panic_of_gos_runtime_turns_a_known_failure_red() {
         says(&tree.subcommand(&["language/special"]), code, &[]);
     }
 }
+
+#[test]
+fn a_rejection_only_excuses_the_usual_exit_of_a_finished_test() {
+    let report = "echo 'Error: unhandled rejection' >&2";
+    let usual = "echo Test262:End; exit 1";
+    for (matter, end, code) in [
+        ("", usual, 0),
+        ("", "exit 1", 1),
+        ("", "echo Test262:End; exit 2", 1),
+        ("", "echo Test262:End; exit 134", 1),
+        ("flags: [async]", usual, 1),
+        ("flags: [raw]", "exit 1", 1),
+    ] {
+        let tree = with_special_test(
+            matter,
+            &format!("{report}; {end}"),
+            &format!("{report}; {usual}"),
+        );
+        says(
+            &tree.subcommand(&["language/special", "--stacks=0"]),
+            code,
+            &[],
+        );
+    }
+}

@@ -264,17 +264,17 @@ fn failure(
             marks_end,
             ..
         } => {
-            let completion = || match marks_end {
-                true => test262::early_end(exit, stdout),
-                false if *asynchronous => test262::async_failure(bytes),
-                false => None,
+            let proof = match marks_end {
+                true => test262::Proof::EndMark,
+                false if *asynchronous => test262::Proof::AsyncMessage,
+                false => test262::Proof::None,
             };
             let host = HostPatterns { uncaught, regexes };
             test262::failure(
                 exit,
                 stdout,
                 stderr,
-                completion,
+                proof,
                 negative.as_ref(),
                 host,
                 *harness,

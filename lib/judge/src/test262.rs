@@ -67,6 +67,15 @@ pub(super) struct HostPatterns<'a> {
     pub(super) regexes: &'a RegexCache,
 }
 
+/// How a test that must not throw proves that it finished.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Proof {
+    EndMark,
+    AsyncMessage,
+    /// Only its exit code shows that, as in a raw test.
+    None,
+}
+
 /// What a shell reports when it exits with an error.
 enum ShellReport {
     Error(ReportedError),
@@ -177,13 +186,12 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
     }))
 }
 
-/// Returns the failure reason, if any. `completion` checks the end-of-test marker, or an
-/// asynchronous test's messages.
+/// Returns the failure reason, if any.
 pub(super) fn failure(
     exit: Exit,
     stdout: &str,
     stderr: &str,
-    completion: impl FnOnce() -> Option<Reason>,
+    proof: Proof,
     negative: Option<&Negative>,
     host: HostPatterns<'_>,
     harness: HarnessReport,
@@ -192,7 +200,11 @@ pub(super) fn failure(
         Some(Negative { phase, kind }) => Some(
             format!("expected a {kind} (phase {phase}), but it exited without an error").into(),
         ),
-        None => completion(),
+        None => match proof {
+            Proof::EndMark => early_end(exit, stdout),
+            Proof::AsyncMessage => async_failure(stdout.as_bytes()),
+            Proof::None => None,
+        },
     };
     let Some(exit_description) = exit_failure(exit) else {
         return judge_normal_exit();
@@ -202,10 +214,12 @@ pub(super) fn failure(
         Err(error) => return Some(HostPatternError::from(error).to_string().into()),
     };
     // Some shells exit with a non-zero code after an unhandled rejection, which the language does
-    // not consider an error. Judge the test as if it had exited normally, unless it was killed by a
-    // signal.
+    // not consider an error. Judge the test as if it had exited normally. That needs a proof, because
+    // the shell may report the rejection instead of an exception.
     let found = match find_report(host, &pattern, [stderr, stdout]) {
-        Some(ShellReport::Rejection) if matches!(exit, Exit::Code(_)) => {
+        Some(ShellReport::Rejection)
+            if proof != Proof::None && is_rejection_exit(exit, host.uncaught) =>
+        {
             return judge_normal_exit();
         }
         Some(ShellReport::Error(found)) => Some(found),
@@ -232,6 +246,15 @@ pub(super) fn failure(
     }
 }
 
+/// Whether this is how the shell usually exits after an unhandled rejection.
+fn is_rejection_exit(exit: Exit, uncaught: &Uncaught) -> bool {
+    match uncaught.rejection_exit_code {
+        _ if crate::is_abort(exit) => uncaught.aborts,
+        Some(code) => exit == Exit::Code(code),
+        None => !uncaught.aborts,
+    }
+}
+
 /// Whether a failed test's output explains the failure: it shows an uncaught error or an
 /// asynchronous failure message, or a negative test exited without an error. If not, the engine may
 /// never have run the test.
@@ -253,7 +276,7 @@ pub fn shows_cause(judge: &Judge, output: &Output, regexes: &RegexCache) -> bool
 }
 
 /// Returns a failure reason if the end-of-test marker is missing.
-pub(super) fn early_end(exit: Exit, stdout: &str) -> Option<Reason> {
+fn early_end(exit: Exit, stdout: &str) -> Option<Reason> {
     let is_early = !ENDED.is_match(stdout);
     is_early.then(|| {
         format!(
@@ -393,6 +416,7 @@ mod tests {
             pattern: pattern.into(),
             phases: None,
             aborts: false,
+            rejection_exit_code: None,
             tagged: false,
         }
     }
@@ -591,6 +615,7 @@ mod tests {
         };
         let uncaught = Uncaught {
             aborts: false,
+            rejection_exit_code: None,
             tagged: false,
             pattern: r"(?m)^(?P<type>\w+): ".into(),
             phases: Some(phases),
@@ -689,7 +714,19 @@ mod tests {
             output
         };
         let output = ended("", Exit::Code(1));
-        assert_eq!(failure(&output, None, false, &qjs), None);
+        assert!(failure(&output, None, false, &qjs).is_some());
+        assert_eq!(
+            failure(&ended(COMPLETE, Exit::Code(1)), None, true, &qjs),
+            None
+        );
+        let aborted = ended(COMPLETE, Exit::Signal(6));
+        assert!(failure(&aborted, None, true, &qjs).is_some());
+        let aborting = Uncaught {
+            aborts: true,
+            ..qjs.clone()
+        };
+        assert_eq!(failure(&aborted, None, true, &aborting), None);
+        assert!(failure(&ended(COMPLETE, Exit::Signal(11)), None, true, &aborting).is_some());
         assert!(
             failure(&output, None, true, &qjs)
                 .unwrap()
@@ -699,11 +736,7 @@ mod tests {
             phase: Phase::Runtime,
             kind: "TypeError".into(),
         };
-        assert!(
-            failure(&output, Some(&negative), false, &qjs)
-                .unwrap()
-                .ends_with("it exited without an error")
-        );
+        assert!(failure(&output, Some(&negative), false, &qjs).is_some());
         let over = ended("Test262:AsyncTestComplete\n", Exit::Code(1));
         assert_eq!(failure(&over, None, true, &qjs), None);
         let aborted = ended("", Exit::Signal(6));

@@ -162,6 +162,7 @@ struct HostFile {
     error: Option<String>,
     error_type: Option<ErrorType>,
     abort: Option<RawAbort>,
+    rejection_exit_code: Option<i32>,
     reasons: Vec<String>,
     syntax_error: Option<PhasePatterns>,
     can_block: Option<bool>,
@@ -336,6 +337,9 @@ impl Host {
         }
         host.uncaught.pattern = file.error.unwrap_or(host.uncaught.pattern);
         host.uncaught.phases = file.syntax_error.or(host.uncaught.phases);
+        host.uncaught.rejection_exit_code = file
+            .rejection_exit_code
+            .or(host.uncaught.rejection_exit_code);
         if let Some(abort) = file.abort {
             host.uncaught.aborts = abort == RawAbort::Fail;
         }
@@ -390,6 +394,7 @@ impl Host {
                 pattern: file.error.clone().ok_or_else(|| missing("error"))?,
                 phases: None,
                 aborts: false,
+                rejection_exit_code: None,
                 tagged: false,
             },
             error_type: None,

@@ -60,8 +60,9 @@ const ERROR_PATTERNS: [&str; 3] = [
 ];
 /// The values of `error-type`, the usual one first.
 const ERROR_TYPES: [&str; 2] = ["name", "constructor"];
-/// The pattern for a shell that fails after an unhandled rejection.
-const REJECTION_PATTERN: &str = r"(?P<rejection>(?i:unhandled.*reject|uncaught \(in promise\)))";
+/// The pattern for a shell that fails after an unhandled rejection. It starts with the line, or
+/// XS's `Error: unhandled rejection` would match as an error first.
+const REJECTION_PATTERN: &str = r"(?P<rejection>^.*(?i:unhandled.*reject|uncaught \(in promise\)))";
 /// The checks that a shipped host must pass to be considered a match for a shell.
 const MATCH_CHECKS: [HostCheck; 2] = [checks::SCRIPT_END, checks::FAILURE];
 /// The options that shells use to run a module.
@@ -174,6 +175,8 @@ struct Draft {
     error_pattern: String,
     /// Whether the shell aborts after an uncaught error.
     aborts: bool,
+    /// The shell's exit code after an unhandled rejection that the pattern recognizes.
+    rejection_exit_code: Option<i32>,
     /// The `error-type` setting that lets the pattern verify the type of a runtime error, or `None`
     /// if no setting does.
     error_type: Option<&'static str>,
@@ -225,6 +228,10 @@ impl Draft {
                 None => "# The probe found neither, so tests that expect an error at run time are skipped.".to_owned(),
             },
             abort = if self.aborts { "fail" } else { "crash" },
+            rejection = match self.rejection_exit_code {
+                Some(code) => format!("\n# The only exit code that an unhandled promise rejection excuses.\nrejection-exit-code = {code}\n"),
+                None => String::new(),
+            },
             prelude = self.prelude,
             module = self.module.as_deref().unwrap_or(
                 "# The probe found no way to run modules. If the shell supports them, configure it like this:\n\
@@ -633,10 +640,13 @@ impl ShellProbe {
         if self.works(&draft.host()?, &[checks::REJECTION])? {
             return Ok(());
         }
-        let tried = Draft {
-            error_pattern: format!("{REJECTION_PATTERN}|{}", draft.error_pattern),
-            ..draft.clone()
-        };
+        let mut tried = draft.clone();
+        tried.error_pattern = format!("{REJECTION_PATTERN}|{}", draft.error_pattern);
+        if let Some(output) = self.checked_output(&tried.host()?, &checks::REJECTION)?
+            && let Exit::Code(code) = output.exit
+        {
+            tried.rejection_exit_code = Some(code);
+        }
         if self.works(&tried.host()?, &[checks::REJECTION, checks::FAILURE])? {
             *draft = tried;
         }
