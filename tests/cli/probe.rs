@@ -366,3 +366,27 @@ fn a_rejection_only_excuses_the_usual_exit_of_a_finished_test() {
         );
     }
 }
+
+#[test]
+fn a_shell_that_quotes_the_source_runs_tests_of_syntax_errors() {
+    for location in ["", "a.js:1:5: "] {
+        let tree = project(&format!(
+            r#"$JS "$1" >"$1.out" 2>&1 && exec cat "$1.out"
+            echo 'Error in file a.js:'; grep 'Error: here' "$1"
+            sed -E 's/^(Uncaught |[^ ]+: )?([A-Za-z0-9_]+Error)/{location}\2/' "$1.out"; exit 1"#
+        ));
+        says(&init(&tree), 0, &[]);
+        for (source, code, summary) in [
+            ("var = ;", 0, "2 passed"),
+            ("null.x; // SyntaxError: here", 1, "2 failed"),
+        ] {
+            tree.file(
+                "test262/test/language/special.js",
+                format!("/*---\n{EARLY_ERROR}\n---*/\n{source}"),
+            );
+            says(&tree.subcommand(&["language/special"]), code, &[summary]);
+        }
+    }
+}
+
+const EARLY_ERROR: &str = "negative: {phase: parse, type: SyntaxError}";

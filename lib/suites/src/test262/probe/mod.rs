@@ -52,11 +52,13 @@ const PRELUDES: [&str; 3] = [
 const SUBCOMMANDS: [Option<&str>; 3] = [None, Some("run"), Some("exec")];
 /// Patterns for uncaught errors, strictest first: the name starts a line, follows the word
 /// "uncaught", or appears anywhere before a colon. Some shells do not print the name of a
-/// SyntaxError.
-const ERROR_PATTERNS: [&str; 3] = [
+/// SyntaxError. The last is for shells that first print a heading or quote the source: only labels,
+/// locations and colors may precede the name.
+const ERROR_PATTERNS: [&str; 4] = [
     r"^(?P<type>(?:[A-Z]\w*)?Error)\b",
     r"(?i:uncaught).*?\b(?P<type>(?:[A-Z]\w*)?Error)\b|(?P<SyntaxError>(?i:syntax error|parse error))",
     r"(?P<type>(?:[A-Z]\w*)?Error)(?:[:\x1b]| \{|$)|(?P<SyntaxError>(?i:syntax error|parse error)|:\d+: error: )",
+    r"^(?: |\S*[:\d\]] |\x1b\[[\d;]*m|(?i:uncaught ))*?(?P<type>(?:[A-Z]\w*)?Error)(?:\x1b\[[\d;]*m)*:",
 ];
 /// The values of `error-type`, the usual one first.
 const ERROR_TYPES: [&str; 2] = ["name", "constructor"];
