@@ -390,3 +390,42 @@ fn a_shell_that_quotes_the_source_runs_tests_of_syntax_errors() {
 }
 
 const EARLY_ERROR: &str = "negative: {phase: parse, type: SyntaxError}";
+
+#[test]
+fn a_cause_has_the_engines_own_words() {
+    for (matter, printed, cause) in [
+        (
+            "",
+            "Line 1:5 Unexpected token",
+            "exited with code 64: Line 1:5 Unexpected token\n",
+        ),
+        (
+            "flags: [async]",
+            r"Test262:AsyncTestComplete\nlate",
+            "exited with code 64: late\n",
+        ),
+        (
+            "",
+            r#"{ message: "a is not b" }"#,
+            "exited with code 64: a is not b\n",
+        ),
+        (
+            "",
+            r#"Test262Error {\n  message: "a is not b",\n}"#,
+            "Test262Error: a is not b\n",
+        ),
+        (
+            EARLY_ERROR,
+            "ReferenceError: $DONOTEVALUATE is not defined",
+            "the program was accepted",
+        ),
+        (
+            EARLY_ERROR,
+            r"TypeError: no\n$DONOTEVALUATE();",
+            "TypeError: no, expected a SyntaxError",
+        ),
+    ] {
+        let tree = with_special_test(matter, &format!(r"printf '{printed}\n'; exit 64"), ":");
+        says(&tree.subcommand(&["language/special"]), 1, &[cause]);
+    }
+}

@@ -29,6 +29,12 @@ static LOADED: LazyLock<Regex> =
 /// Matches the end-of-test marker. It may follow an unterminated line of the test's output.
 static ENDED: LazyLock<Regex> = LazyLock::new(|| constant_regex(&format!(r"(?m){END_MARK}$")));
 
+/// Matches the error from calling `$DONOTEVALUATE`, which is undefined in a test without the harness.
+/// A quoted source line with that call, or with its `throw`, doesn't match.
+static EVALUATED: LazyLock<Regex> = LazyLock::new(|| {
+    constant_regex(r#"(?m)\$DONOTEVALUATE(?:[^(]|$)|should not be evaluated\.["']?(?:[^"';]|$)"#)
+});
+
 fn phase_from_patterns(
     patterns: &PhasePatterns,
     report: &str,
@@ -228,7 +234,7 @@ pub(super) fn failure(
     // A negative test must throw the error itself. If the harness did not report that it loaded,
     // the error may come from the harness, and a broken harness would pass every test that expects
     // a SyntaxError.
-    match (negative, found) {
+    let failure = match (negative, found) {
         (Some(_), Some(found)) if harness != HarnessReport::Silent && !LOADED.is_match(stdout) => {
             Some(describe_harness_error(&found, harness).into())
         }
@@ -237,13 +243,17 @@ pub(super) fn failure(
             format!("expected a {kind}, but the output reports no error ({exit_description})")
                 .into(),
         ),
-        (None, Some(found)) if matches!(exit, Exit::Code(_)) => Some(uncaught_error(found.line)),
-        (None, Some(found)) => Some(uncaught_error(format!(
-            "{} ({exit_description})",
-            found.line
-        ))),
+        (None, Some(found)) => Some(uncaught_error(found.line)),
         (None, None) => Some(exit_description),
+    }?;
+    if let Some(Negative { phase, kind }) = negative
+        && (EVALUATED.is_match(stderr) || EVALUATED.is_match(stdout))
+    {
+        return Some(
+            format!("expected a {kind} (phase {phase}), but the program was accepted").into(),
+        );
     }
+    Some(failure)
 }
 
 /// Whether this is how the shell usually exits after an unhandled rejection.
@@ -277,14 +287,14 @@ pub fn shows_cause(judge: &Judge, output: &Output, regexes: &RegexCache) -> bool
 
 /// Returns a failure reason if the end-of-test marker is missing.
 fn early_end(exit: Exit, stdout: &str) -> Option<Reason> {
-    let is_early = !ENDED.is_match(stdout);
-    is_early.then(|| {
-        format!(
-            "the engine {} before the end of the test",
-            exit.verb_phrase()
-        )
-        .into()
-    })
+    if ENDED.is_match(stdout) {
+        return None;
+    }
+    let message = format!(
+        "the engine {} before the end of the test",
+        exit.verb_phrase()
+    );
+    Some(Reason::new(ReasonKind::Exit, message))
 }
 
 fn uncaught_error(message: String) -> Reason {

@@ -14,6 +14,7 @@ use flotilla_messages::{
 };
 use regex::bytes::Captures;
 
+use crate::crash::is_abnormal_exit;
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::text::constant_regex;
 
@@ -97,13 +98,25 @@ impl FailedAttempt<'_> {
             reason.place = self.first_differing_line();
         }
         // Unrelated failures share their exit code. Crashes are told apart by their stacks.
-        let is_ordinary_exit = matches!(self.output.exit, Exit::Code(1..128));
-        if is_ordinary_exit
-            && matches!(self.case.judge, Judge::Checks(_))
-            && reason.is_exit()
-            && let Some(line) = informative_line(printed)
-        {
-            reason.append(&format!(": {line}"));
+        let exit = self.output.exit;
+        let message = match &self.case.judge {
+            Judge::Checks(_) if reason.is_exit() && matches!(exit, Exit::Code(1..128)) => {
+                informative_line(printed)
+            }
+            Judge::Test262 { uncaught, .. }
+                if reason.is_exit() && (uncaught.aborts || !is_abnormal_exit(exit)) =>
+            {
+                test262_message(printed)
+            }
+            // The judge quotes one line, which may only open an object.
+            Judge::Test262 { .. } if reason.message.ends_with("Error {") => {
+                reason.message.truncate(reason.message.len() - " {".len());
+                message_property(printed)
+            }
+            _ => None,
+        };
+        if let Some(message) = message {
+            reason.append(&format!(": {message}"));
         }
         reason
     }
@@ -330,6 +343,26 @@ impl FailedAttempt<'_> {
             line,
         })
     }
+}
+
+/// Returns what an engine printed about a failed test262 test, without the harness's markers.
+fn test262_message(printed: &[Cow<'_, [u8]>]) -> Option<String> {
+    static MARKERS: LazyLock<regex::bytes::Regex> =
+        LazyLock::new(|| error_report::constant_pattern(r"Test262:\w+:?"));
+    let unmarked = Vec::from_iter(printed.iter().map(|text| MARKERS.replace_all(text, b"")));
+    message_property(printed).or_else(|| informative_line(&unmarked))
+}
+
+/// Returns the message of an error that is printed as an object, such as `{ message: "no" }`.
+fn message_property(printed: &[Cow<'_, [u8]>]) -> Option<String> {
+    static PROPERTY: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
+        error_report::constant_pattern(
+            r#"[{,]\s*"?message"?: ?["'`](?<message>.*?)["'`](?:,?$| ?\}|, ?"?\w+"?:)"#,
+        )
+    });
+    let found = printed.iter().find_map(|text| PROPERTY.captures(text))?;
+    let message = without_scratch_paths(group(&found, "message")?);
+    (!message.is_empty()).then(|| untrusted_text(&*message, MAX_MESSAGE))
 }
 
 /// Returns the first line that mentions a problem or, failing that, the first one with a word.
