@@ -429,3 +429,28 @@ fn a_cause_has_the_engines_own_words() {
         says(&tree.subcommand(&["language/special"]), 1, &[cause]);
     }
 }
+
+#[test]
+fn the_probe_does_not_repeat_a_catch_variable() {
+    let tree = project(
+        r#"grep -o 'catch ([a-z0-9]*)' "$1" | sort | uniq -d | grep . && exit 1; exec $JS "$1""#,
+    );
+    says(&init(&tree), 0, &[]);
+}
+
+#[test]
+fn the_books_wrapper_helps_a_shell_that_decorates_its_output() {
+    let tree = project(
+        r#"out=$($JS "$1"); code=$?; echo "$out" | sed 's|^|2026/01/02 03:04:05 |' >&2; exit $code"#,
+    );
+    says(&init(&tree), 5, &["03:04:05", "wrapper script"]);
+
+    let page = fs::read_to_string(support::repository("docs/reference/hosts.md")).unwrap();
+    let wrapper = page
+        .split("```")
+        .find_map(|block| block.strip_prefix("bash\n"));
+    tree.program("wrapper", wrapper.unwrap());
+    says(&tree.subcommand(&["init", "--shell=./wrapper"]), 0, &[]);
+    let ran = tree.subcommand(&["built-ins/Array/pass", "built-ins/Array/fail"]);
+    says(&ran, 1, &["2 passed, 2 failed"]);
+}

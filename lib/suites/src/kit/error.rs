@@ -587,8 +587,9 @@ pub enum ProbeError {
     Hangs(u64),
     /// The shell failed on a valid script, and printed these lines.
     #[error(
-        "it {} on a script that only prints some lines, with print() or else console.log(){}\n    \
-         if it needs other arguments before the file, pass them with --extra-flags", .0.verb_phrase(), quoted_lines(.1)
+        "it {} on a script that detects features, and prints them with print() or else console.log(){}\n    \
+         if it needs other arguments before the file, pass them with --extra-flags;\n    \
+         otherwise write a host.toml (see 'runner host show'), which 'runner init' then uses", .0.verb_phrase(), quoted_lines(.1)
     )]
     Fails(Exit, Vec<String>),
     /// The shell exited successfully without running the script, and printed these lines.
@@ -598,6 +599,13 @@ pub enum ProbeError {
          and not read its program from standard input", quoted_lines(.0)
     )]
     Silent(Vec<String>),
+    /// The shell ran the script, but decorated its lines or sent them to standard error.
+    #[error(
+        "it ran the script, but print() did not write plain lines to standard output{}\n    \
+         change that, or pass --shell a wrapper script that corrects the output;\n    \
+         the book has an example, in docs/reference/hosts.md", quoted_lines(.0)
+    )]
+    Unreadable(Vec<String>),
     /// The shell aborts after an uncaught exception.
     #[error(
         "it aborts after an uncaught exception; if that is intended, 'runner host init' writes a host file that allows it"

@@ -509,7 +509,8 @@ impl ShellProbe {
                             source:
                                 ProbeError::Fails(..)
                                 | ProbeError::Crashes { .. }
-                                | ProbeError::Silent(_),
+                                | ProbeError::Silent(_)
+                                | ProbeError::Unreadable(_),
                             ..
                         },
                     ) => errors.push(error),
@@ -556,9 +557,10 @@ impl ShellProbe {
             ("end", "true".into()),
         ]);
         let mut script = draft.prelude.to_owned();
-        for (name, condition) in &probes {
+        // MicroQuickJS rejects two catch variables of the same name in one scope.
+        for (index, (name, condition)) in probes.iter().enumerate() {
             script.push_str(&format!(
-                "try {{ if ({condition}) print('{MARK}{name}'); }} catch (error) {{}}\n"
+                "try {{ if ({condition}) print('{MARK}' + '{name}'); }} catch (error{index}) {{}}\n"
             ));
         }
 
@@ -581,10 +583,12 @@ impl ShellProbe {
             Err(self.error(ProbeError::Hangs(self.timeout().as_secs())))
         } else if !output.exit.success() {
             Err(self.start_error(&output))
-        } else if found.last().is_none_or(|last| last != "end") {
-            Err(self.error(ProbeError::Silent(printed(&output))))
-        } else {
+        } else if found.last().is_some_and(|last| last == "end") {
             Ok(found)
+        } else if (stdout + output.stderr.text()).contains(&format!("{MARK}end")) {
+            Err(self.error(ProbeError::Unreadable(printed(&output))))
+        } else {
+            Err(self.error(ProbeError::Silent(printed(&output))))
         }
     }
 
