@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use flotilla_judge::HostPatternError;
 use flotilla_messages::judge::PhasePatterns;
 use flotilla_messages::{Arg, Phase, Program, SmokeTest, SmokeTestKind, Uncaught};
 use serde::Deserialize;
@@ -321,14 +322,13 @@ impl Host {
         let file = HostFile::parse(name, text)?;
         let mut host = match &file.extends {
             Some(kind) => Self::named(kind)?,
-            None => Self::from_essentials(name, &file)?,
+            None => Self::from_essentials(name, text, &file)?,
         };
         host.kind = name.to_owned();
         if let Some(path) = &file.prelude {
             host.prelude = prelude(path)?;
         }
-        host.override_goals(&file)
-            .map_err(|error| content_error(name, error))?;
+        host.override_goals(name, text, &file)?;
         host.prelude = file.prelude_text.unwrap_or(host.prelude);
         // The inherited `error-type` is not necessarily correct for a new `error` pattern, so a
         // file that sets the pattern does not inherit it.
@@ -360,15 +360,29 @@ impl Host {
             host.skip.push((origin, rule.into_inner()));
         }
 
-        flotilla_judge::check_error_patterns(&host.uncaught)
-            .map_err(|error| content_error(name, error))?;
+        flotilla_judge::check_error_patterns(&host.uncaught).map_err(|error| {
+            let is_valid = regex::Regex::new(&host.uncaught.pattern).is_ok();
+            let is_in_phases = is_valid && matches!(error, HostPatternError::Invalid(_));
+            key_error(
+                name,
+                text,
+                if is_in_phases {
+                    "syntax-error"
+                } else {
+                    "error"
+                },
+                error,
+            )
+        })?;
         let mut problems = host
             .reason_patterns
             .iter()
             .filter_map(|pattern| flotilla_judge::pattern_problem(pattern));
         if let Some(why) = problems.next() {
-            return Err(content_error(
+            return Err(key_error(
                 name,
+                text,
+                "reasons",
                 format!("invalid regular expression in reasons: {why}"),
             ));
         }
@@ -376,14 +390,15 @@ impl Host {
     }
 
     /// Creates a host from only the keys that are required in a file without `extends`.
-    fn from_essentials(name: &str, file: &HostFile) -> Result<Self, HostError> {
+    fn from_essentials(name: &str, text: &str, file: &HostFile) -> Result<Self, HostError> {
         let missing =
             |key: &str| content_error(name, format!("missing field `{key}`, or `extends`"));
         let script = file.script.as_ref().ok_or_else(|| missing("script"))?;
         Ok(Self {
             kind: String::new(),
             prelude: String::new(),
-            script: Goal::read_script(script).map_err(|error| content_error(name, error))?,
+            script: Goal::read_script(script)
+                .map_err(|error| key_error(name, text, "script", error))?,
             raw: None,
             module: None,
             imported_module: None,
@@ -406,27 +421,28 @@ impl Host {
     }
 
     /// Overrides the goals that the file defines.
-    fn override_goals(&mut self, file: &HostFile) -> Result<(), GoalError> {
+    fn override_goals(&mut self, name: &str, text: &str, file: &HostFile) -> Result<(), HostError> {
+        let at = |key| move |error: GoalError| key_error(name, text, key, error);
         if let Some(script) = &file.script {
-            self.script = Goal::read_script(script)?;
+            self.script = Goal::read_script(script).map_err(at("script"))?;
         }
         if let Some(raw) = &file.raw {
-            self.raw = Some(Goal::read(raw)?);
+            self.raw = Some(Goal::read(raw).map_err(at("raw"))?);
         }
         if let Some(module) = &file.module {
-            self.module = Some(Goal::read(module)?);
+            self.module = Some(Goal::read(module).map_err(at("module"))?);
             // Drop the inherited `[imported-module]`, which would invoke the shell differently from
             // this file's `[module]`.
             self.imported_module = None;
         }
         if let Some(module) = &file.imported_module {
-            self.imported_module = Some(Goal::read(module)?);
+            self.imported_module = Some(Goal::read(module).map_err(at("imported-module"))?);
         }
         if let Some(warm) = &file.warm {
-            self.warm = Some(WarmHost::read(warm)?);
+            self.warm = Some(WarmHost::read(warm).map_err(at("warm"))?);
         }
         if let Some(wpt) = &file.wpt {
-            self.wpt = wpt.checked()?;
+            self.wpt = wpt.checked().map_err(at("wpt"))?;
         }
         Ok(())
     }
@@ -574,6 +590,15 @@ impl Host {
             ),
         ]
     }
+}
+
+/// Returns the error for an invalid top-level key or section of a file's `text`, with its line.
+fn key_error(file: &str, text: &str, key: &str, detail: impl std::fmt::Display) -> HostError {
+    let keys: BTreeMap<Spanned<String>, toml::Value> = toml::from_str(text).unwrap_or_default();
+    let start = keys
+        .get_key_value(key)
+        .map_or(0, |(key, _)| key.span().start);
+    content_error(file, format!("line {}: {detail}", line_finder(text)(start)))
 }
 
 fn content_error(file: &str, detail: impl ToString) -> HostError {
