@@ -454,3 +454,53 @@ fn the_books_wrapper_helps_a_shell_that_decorates_its_output() {
     let ran = tree.subcommand(&["built-ins/Array/pass", "built-ins/Array/fail"]);
     says(&ran, 1, &["2 passed, 2 failed"]);
 }
+
+#[test]
+fn init_uses_an_existing_host_only_if_it_works_and_never_changes_it() {
+    let host = "can-block = false\nerror = '(?P<type>\\w*Error)'\n[script]\n\
+                args = ['%{compiled}', '--batch']\nfile = '%{strict}%{harness}%{test}'\n";
+    let picky = r#"[ "$2" = --batch ] && exec $JS "$1""#;
+    for (shell, host, code, message) in [
+        (picky, host.to_owned(), 0, "The existing host.toml works"),
+        (picky, host.replace("batch", "other"), 5, "fix that file"),
+        (picky, host.replace("Error)", "Error"), 2, "line 2"),
+        (picky, host.replace("{test}", "{text}"), 2, "line 3"),
+        (r#"$JS "$1"; true"#, host.to_owned(), 5, "exits with 0"),
+    ] {
+        let tree = project(shell);
+        tree.file("host.toml", &host);
+        says(&init(&tree), code, &[message]);
+        assert_eq!(fs::read_to_string(tree.path("host.toml")).unwrap(), host);
+        assert_eq!(tree.path("runner.toml").exists(), code == 0);
+    }
+}
+
+#[test]
+fn init_names_the_limits_that_make_healthy_tests_fail() {
+    let tree =
+        project(r#"{ echo '(function () {'; cat "$1"; echo '})()'; } >"$1.js"; exec $JS "$1.js""#);
+    says(
+        &init(&tree),
+        0,
+        &[
+            "no   tests are global scripts",
+            "unhandled promise rejection",
+            "runner host check",
+        ],
+    );
+    let plain = init(&project(r#"exec $JS "$1""#)).all();
+    assert!(
+        !plain.contains("global") && !plain.contains("link error"),
+        "{plain}"
+    );
+}
+
+#[test]
+fn an_update_names_a_harness_file_that_does_not_load() {
+    let tree = project(r#"exec $JS "$1""#);
+    says(&init(&tree), 0, &[]);
+    let update = || tree.subcommand(&["built-ins/Array/pass", "--write-expectations"]);
+    assert!(!update().all().contains("cannot load"));
+    tree.file("test262/harness/sta.js", "syntax from the future");
+    says(&update(), 0, &["cannot load test262's harness/sta.js"]);
+}

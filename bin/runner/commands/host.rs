@@ -1,6 +1,6 @@
 //! `runner host`: manages host files, which describe how to run test262 and WPT on a shell.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Args, Parser, Subcommand};
 use flotilla_messages::ExitCode;
@@ -121,20 +121,35 @@ impl EngineArgs {
     }
 }
 
-/// Probes a shell, and returns the text of a host file for it.
-pub fn probe_host_file(
-    shell: String,
+/// Returns the options for probing a shell, or for checking it with a host.
+pub fn probe_options(
+    shell: &Path,
     command: &EngineCommand,
+    host: Option<&str>,
     environment: &Environment,
-) -> Result<String, CommandError> {
+) -> Result<Options, CommandError> {
     let engine = EngineArgs {
-        program: Some(shell),
+        program: Some(shell.display().to_string()),
         shell: None,
         command: command.clone(),
     };
-    Ok(ShellProbe::host_file(
-        engine.options(Default::default(), environment)?,
-    )?)
+    let mut args = args::Args::default();
+    args.settings.suites.host = host.map(String::from);
+    engine.options(args, environment)
+}
+
+/// Prints the limits of the current project's shell that make healthy tests of test262 fail.
+pub fn print_limits(environment: &Environment) -> Result<(), CommandError> {
+    let limits =
+        ShellProbe::limits(EngineArgs::default().options(Default::default(), environment)?)?;
+    if !limits.is_empty() {
+        print(&format!(
+            "\nWarning: the shell fails these checks, so tests may fail even where the engine\n\
+             is correct. See 'runner host check' before you record failures.\n  no   {}\n",
+            limits.join("\n  no   ")
+        ))?;
+    }
+    Ok(())
 }
 
 /// Runs the command. Returns the exit code.

@@ -12,14 +12,14 @@ use flotilla_run::tree::engines::is_loose_program;
 use flotilla_suites::expectations::update::HEADING;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS};
 use flotilla_suites::{
-    Host, Layout, SETTINGS_FILE, is_google_test, is_test262, is_wpt, test262_fetch_command,
-    test262_submodule,
+    Host, Layout, SETTINGS_FILE, ShellProbe, is_google_test, is_test262, is_wpt,
+    test262_fetch_command, test262_submodule,
 };
 use toml::Value;
 use walkdir::WalkDir;
 
 use super::error::CommandError;
-use super::host::{EngineCommand, check_wpt, probe_host_file};
+use super::host::{EngineCommand, check_wpt, print_limits, probe_options};
 use super::output::{create, print};
 use super::test_folder::TestFolder;
 use crate::runner::args::{Args, from_matches};
@@ -120,7 +120,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     if let Some(host) = host
         && project.needs_host()
     {
-        save_host(&host)?;
+        host.save()?;
         project.has_host = true;
     }
     if !project.needs_host() && project.gtest.is_empty() && !project.has_suites {
@@ -154,6 +154,9 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
             ),
         );
     }
+    if project.wants_test262() && project.has_host {
+        print_limits(environment)?;
+    }
     if project.wpt.is_some() && project.has_host {
         print("\n")?;
         let results = check_wpt(environment)?;
@@ -183,14 +186,25 @@ fn is_no_engine(error: &PlanError) -> bool {
     matches!(error, PlanError::Open(open) if open.is_no_engine())
 }
 
-/// Writes the probe's result, unless the project already has a host file.
-fn save_host(text: &str) -> Result<(), CommandError> {
-    match create(Path::new(HOST_FILE), text) {
-        Ok(()) => Ok(print(&format!(
+/// A host file that works with the engine.
+enum HostFile {
+    /// The project already has it.
+    Existing,
+    /// The text that a probe has generated.
+    Probed(String),
+}
+
+impl HostFile {
+    fn save(&self) -> Result<(), CommandError> {
+        let Self::Probed(text) = self else {
+            return Ok(print(&format!(
+                "The existing {HOST_FILE} works with the engine.\n"
+            ))?);
+        };
+        create(Path::new(HOST_FILE), text)?;
+        Ok(print(&format!(
             "Wrote {HOST_FILE} with the results of probing the engine.\n"
-        ))?),
-        Err(CommandError::Exists(_)) if Host::load(HOST_FILE).is_ok() => Ok(()),
-        Err(error) => Err(error),
+        ))?)
     }
 }
 
@@ -268,20 +282,31 @@ impl Project {
         project
     }
 
-    /// Uses the engine given by `--shell` or the settings. Returns the text of its host file if the
+    /// Tries the project's host file on a shell, or probes the shell if there is no such file.
+    fn host_for(&self, shell: &Path, environment: &Environment) -> Result<HostFile, CommandError> {
+        let existing = (self.needs_host() && Path::new(HOST_FILE).exists()).then_some(HOST_FILE);
+        let options = probe_options(shell, &self.command, existing, environment)?;
+        if existing.is_none() {
+            return Ok(HostFile::Probed(ShellProbe::host_file(options)?));
+        }
+        ShellProbe::verify_host(options)?;
+        Ok(HostFile::Existing)
+    }
+
+    /// Uses the engine given by `--shell` or the settings. Returns its host file if the
     /// project needs one and the engine has been built.
     fn set_and_probe_engine(
         &mut self,
         shell: PathBuf,
         root: &Path,
         environment: &Environment,
-    ) -> Result<Option<String>, CommandError> {
+    ) -> Result<Option<HostFile>, CommandError> {
         self.shells = vec![shell.strip_prefix(root).unwrap_or(&shell).to_owned()];
         if !self.needs_host() || !is_built(&shell) {
             return Ok(None);
         }
         let has_tests = self.test262.is_some() || self.wpt.is_some() || self.has_users_test262;
-        match probe_host_file(shell.display().to_string(), &self.command, environment) {
+        match self.host_for(&shell, environment) {
             Err(CommandError::Plan(error)) if !has_tests && is_no_engine(&error) => {
                 Err(CommandError::NoSuites(error))
             }
@@ -294,12 +319,12 @@ impl Project {
     fn find_and_probe_engine(
         &mut self,
         environment: &Environment,
-    ) -> Result<Option<String>, CommandError> {
+    ) -> Result<Option<HostFile>, CommandError> {
         while let Some(shell) = self.shells.first() {
-            let path = Path::new(".").join(shell).display().to_string();
+            let path = Path::new(".").join(shell);
             let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
             print(&format!("Trying {shell} on small scripts.\n"))?;
-            match probe_host_file(path, &self.command, environment) {
+            match self.host_for(&path, environment) {
                 Err(CommandError::Plan(error)) if is_no_engine(&error) => {
                     print(&format!(
                         "{shell} does not run JavaScript files, so it is not the engine. If it needs arguments, \

@@ -611,6 +611,19 @@ pub enum ProbeError {
         "it aborts after an uncaught exception; if that is intended, 'runner host init' writes a host file that allows it"
     )]
     Aborts,
+    /// The shell fails a basic check with the user's host.
+    #[error(
+        "with {host}, it fails the check '{check}': {problem}\n    \
+         fix that file, remove it to have the engine probed, or pass another --shell"
+    )]
+    WrongHost {
+        /// The host's file.
+        host: String,
+        /// The check's title.
+        check: &'static str,
+        /// What happened.
+        problem: String,
+    },
     /// The shell always exits successfully.
     #[error("it exits with 0 after {0}, so every test would pass; it must exit with another code")]
     AlwaysSucceeds(&'static str),

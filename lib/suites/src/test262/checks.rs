@@ -143,6 +143,33 @@ pub const MODULE_END: HostCheck = passes(
     "assert(true);",
 );
 
+const GLOBAL_SCRIPT: HostCheck = passes(
+    "tests are global scripts",
+    "",
+    "var own = 1;\nassert(Function('return this')().own === 1);",
+);
+const STRICT_MODE: HostCheck = passes(
+    "strict mode",
+    "flags: [onlyStrict]",
+    "assert((function () { return this; })() === undefined);",
+);
+const PROMISE_JOBS: HostCheck = passes(
+    "promise jobs run",
+    "flags: [async]",
+    "Promise.resolve().then($DONE);",
+);
+const LINK_ERROR: HostCheck = passes(
+    "the output names a module link error",
+    "flags: [module]\nnegative: {phase: resolution, type: SyntaxError}",
+    "import { none } from './one_FIXTURE.js';",
+);
+
+/// The checks that a shell may fail although its engine is correct, so that healthy tests fail too.
+pub const SHELL_LIMITS: [HostCheck; 4] = [GLOBAL_SCRIPT, STRICT_MODE, SYNTAX_ERROR, LINK_ERROR];
+/// More of these, for an engine that [has promises](HAS_PROMISE).
+pub const PROMISE_LIMITS: [HostCheck; 2] = [PROMISE_JOBS, REJECTION];
+pub const HAS_PROMISE: HostCheck = passes("Promise", "", "Promise.resolve();");
+
 /// All checks except those of a [warm engine](WARM), the basic ones first.
 pub const ALL: &[HostCheck] = &[
     SCRIPT,
@@ -159,30 +186,14 @@ pub const ALL: &[HostCheck] = &[
     ),
     THROWN_STRING,
     RENAMED_ERROR,
-    passes(
-        "tests are global scripts",
-        "",
-        "var own = 1;\nassert(Function('return this')().own === 1);",
-    ),
-    passes(
-        "strict mode",
-        "flags: [onlyStrict]",
-        "assert((function () { return this; })() === undefined);",
-    ),
-    passes(
-        "promise jobs run",
-        "flags: [async]",
-        "Promise.resolve().then($DONE);",
-    ),
+    GLOBAL_SCRIPT,
+    STRICT_MODE,
+    PROMISE_JOBS,
     REJECTION,
     IMPORT,
     MODULE_FAILURE,
     MODULE_END,
-    passes(
-        "the output names a module link error",
-        "flags: [module]\nnegative: {phase: resolution, type: SyntaxError}",
-        "import { none } from './one_FIXTURE.js';",
-    ),
+    LINK_ERROR,
     passes(
         "import()",
         "flags: [async]",

@@ -117,6 +117,17 @@ impl Test262Loader {
         let program = run.engine();
         let (host, note) = host_of(run)?;
         let mut warnings = Vec::from_iter(note);
+        // An update would record nearly every test, and end green. If the shell cannot be probed,
+        // the run itself reports why.
+        if run.options.updated_list.is_some()
+            && let Ok(probe) = ShellProbe::for_run(run)
+        {
+            warnings.extend(
+                probe
+                    .harness_warning(&host, &self.checkout)
+                    .unwrap_or_default(),
+            );
+        }
         if let Some(warming) = &run.options.warm
             && let Some(why) = why_not_warm(warming, &host, &program).transpose()
         {

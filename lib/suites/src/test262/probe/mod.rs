@@ -5,6 +5,7 @@
 //! use the same templates and judge as real tests, so a draft never does better here than in a run.
 //! Tests that no draft can run are skipped.
 
+mod limits;
 mod warm;
 
 use std::cell::RefCell;
