@@ -98,7 +98,7 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         root: root.clone().into(),
         chosen: inputs.chosen,
         placed: inputs.engines.into_iter().map(placed).collect(),
-        private_libraries: None,
+        program_rule: None,
     };
     let engine = Engine::Native(Native {
         probes: inputs.probes,

@@ -17,9 +17,9 @@ use blake3::Hash;
 use flotilla_messages::port::local::Question;
 use flotilla_net::trust::identity::{Home, HomeError};
 use flotilla_os::PathExt;
+use flotilla_os::linux::installed::is_installed;
 use flotilla_report::format::span;
 use flotilla_report::terminal::supports_escapes;
-use flotilla_sandbox::confine::is_installed;
 
 use super::page;
 use crate::peerd::cli::WebArgs;

@@ -66,7 +66,7 @@ impl Files {
             placed: Vec::new(),
             withheld: Vec::new(),
             excluded: Vec::new(),
-            private_libraries: None,
+            program_rule: None,
         };
         scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap()
     }

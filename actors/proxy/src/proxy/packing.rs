@@ -209,7 +209,7 @@ mod tests {
             placed: Vec::new(),
             withheld: Vec::new(),
             excluded: Vec::new(),
-            private_libraries: None,
+            program_rule: None,
         };
         let tree = scan(&selection, &mut StatCache::load(dir.path().join("cache"))).unwrap();
         let mut first = None;

@@ -98,7 +98,7 @@ impl Site {
             placed: Vec::new(),
             withheld: Vec::new(),
             excluded: Vec::new(),
-            private_libraries: None,
+            program_rule: None,
         };
         let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
         let engine = Engine::Native(self.engine.clone());

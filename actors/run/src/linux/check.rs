@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use flotilla_distribution::{Shipment, explain};
 use flotilla_messages::{PeerRole, PeerUpdate};
 use flotilla_proxy::launch::{Launchers, WorkerStart};
 use flotilla_proxy::peers::PeersOptions;
@@ -15,7 +16,6 @@ use flotilla_store::inputs::{StatCache, scan};
 
 use super::daemons::{Found, expiring_trust};
 use super::executors::ExecutorsError;
-use super::local_suites::explain;
 use super::network::{Network, NetworkSetup};
 use crate::machines::{ExecutorRow, MachineReport, NetworkNeeds};
 
@@ -115,9 +115,11 @@ fn describe_inputs(
         None => network.setup.distribution(needs)?,
     };
     report.notes = explain(&distribution.local_suites, |_| true);
-    report.notes.extend(distribution.notices);
+    report
+        .notes
+        .extend(distribution.notices.iter().map(ToString::to_string));
     let mut cache = StatCache::load(Found::none(needs.request).cache);
-    for (_, selection) in &distribution.platforms {
+    for Shipment { selection, .. } in &distribution.shipments {
         for (path, size) in scan(selection, &mut cache)?.part_sizes() {
             let name = path.strip_prefix(&selection.root).unwrap_or(path);
             let largest = report.sent.entry(name.into()).or_default();

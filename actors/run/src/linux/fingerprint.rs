@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
+use flotilla_distribution::is_script;
 use flotilla_messages::packet::{EngineFingerprint, VersionAnswer};
 use flotilla_messages::{Exit, ListRunner};
 use flotilla_os::PathExt;
 use flotilla_suites::Inputs;
 
-use super::scripts::is_script;
 use crate::engine_version::{VersionQueryError, query_version, version_args};
 use crate::request::Request;
 

@@ -7,22 +7,15 @@
 //!   daemon.
 //! - [`check_machines`] checks whether the machines in a request are usable, for `runner peers`.
 
-mod build_trees;
 mod check;
 mod daemons;
-mod engine_directory;
 mod executors;
 mod fingerprint;
 mod foreign;
-mod local_suites;
 mod network;
 mod no_peers;
-mod other_programs;
-mod outside_files;
-mod peer_environment;
+mod omitted_paths;
 mod peer_inputs;
-mod project_path;
-mod scripts;
 
 pub use check::check_machines;
 pub use executors::ExecutorsError;

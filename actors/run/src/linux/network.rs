@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_distribution::{
+    Distribution, DistributionError, LocalReason, LocalSuite, PeerEnvironment, explain,
+};
 use flotilla_messages::{PeerRole, PeerUpdate, SuiteId};
 use flotilla_net::link::Timing;
 use flotilla_options::Seconds;
@@ -21,10 +24,9 @@ use flotilla_scheduler::peers::PeerSource;
 use super::daemons::{DaemonSearch, Found, LocalDaemon, is_paired};
 use super::executors::{Executors, ExecutorsError};
 use super::foreign::{ForeignBuild, foreign_builds};
-use super::local_suites::{LocalReason, LocalSuite, explain};
 use super::no_peers::{NoPeers, PeersError, Reliance};
-use super::peer_environment::{PeerEnvironment, with_time_zone};
-use super::peer_inputs::Distribution;
+use super::omitted_paths::OmittedPaths;
+use super::peer_inputs::{distribution, peer_environment, platform};
 use crate::machines::NetworkNeeds;
 use crate::outputs::{Reporters, Stage};
 use crate::request::{CacheMode, Machines, Request};
@@ -88,7 +90,7 @@ impl NetworkSetup {
         Ok(Self {
             foreign,
             executors,
-            environment: PeerEnvironment::new(needs),
+            environment: peer_environment(needs),
         })
     }
 
@@ -139,7 +141,9 @@ impl NetworkSetup {
             Err(why)
                 if matches!(
                     *why.reason,
-                    PeersError::Excluded(_) | PeersError::Exclusion(_)
+                    PeersError::Distribution(
+                        DistributionError::Excluded(_) | DistributionError::Exclusion(_)
+                    )
                 ) =>
             {
                 return Err(NoExecutors::Exclusion(why));
@@ -188,7 +192,7 @@ impl NetworkSetup {
         &self,
         needs: &NetworkNeeds<'_>,
     ) -> Result<Distribution, PeersError> {
-        Distribution::new(needs, &self.environment, self.is_requested(needs))
+        distribution(needs, &self.environment, self.is_requested(needs))
     }
 
     /// Looks for peers, and claims slots from the local daemon.
@@ -281,7 +285,7 @@ impl NetworkSetup {
         distribution: &Distribution,
     ) -> Result<PeersOptions, PeersError> {
         let machines = &needs.request.machines;
-        if distribution.platforms.is_empty() {
+        if distribution.shipments.is_empty() {
             for target in found.targets {
                 let reason = PeersError::AllLocal.to_string();
                 search.unusable.push(PeerUpdate {
@@ -291,8 +295,11 @@ impl NetworkSetup {
             }
             return Err(PeersError::AllLocal);
         }
-        let mut warnings = self.environment.warnings();
-        warnings.extend(distribution.notices.iter().cloned());
+        let notices = self
+            .environment
+            .warnings()
+            .chain(distribution.notices.clone());
+        let warnings = notices.map(|notice| notice.to_string()).collect();
         let Executors {
             targets,
             launch,
@@ -315,11 +322,11 @@ impl NetworkSetup {
             DEFAULT_NETWORK_MIN_SECONDS
         };
         let after = machines.network_min_seconds.unwrap_or(default_delay);
-        let mut env = self.environment.sent.clone();
-        // A peer without the zone rejects the run, so send it only if tests use it.
-        if needs.tree.uses_system_time_zone() || needs.request.environment.variable("TZ").is_some()
-        {
-            env = with_time_zone(env, &needs.request.environment.warnings);
+        let (env, notice) = self
+            .environment
+            .with_time_zone(needs.tree.uses_system_time_zone());
+        if let Some(notice) = notice {
+            needs.request.environment.warnings.add(notice.to_string());
         }
         Ok(PeersOptions {
             identity: found.identity,
@@ -329,7 +336,11 @@ impl NetworkSetup {
             others_join: found.others_join,
             trusted: found.trusted,
             after: after.0,
-            platforms: distribution.platforms.clone(),
+            platforms: distribution
+                .shipments
+                .iter()
+                .map(|shipment| platform(needs, shipment))
+                .collect(),
             stat_cache_file: found.cache,
             bases_dir: needs
                 .request
@@ -437,9 +448,9 @@ impl Network {
     pub(crate) fn report_omitted_trees(&self, reporters: &Reporters<'_>) {
         if let Some(Distribution { omitted, .. }) = &self.distribution
             && self.peers.is_ok()
-            && !omitted.names.is_empty()
+            && !omitted.is_empty()
         {
-            reporters.add(Stage::Live, omitted.clone());
+            reporters.add(Stage::Live, OmittedPaths::new(omitted.clone()));
         }
     }
 

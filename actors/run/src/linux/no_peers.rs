@@ -3,14 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use flotilla_distribution::DistributionError;
 use flotilla_net::Endpoint;
 use flotilla_net::host::HostError;
 use flotilla_net::trust::identity::HomeError;
 use flotilla_proxy::daemon_client::{AskError, ConnectError};
-use flotilla_store::engine::RequirementsError;
 use flotilla_suites::LocalOnly;
-
-use super::outside_files::OutsideFileError;
 
 /// Why a run uses no peers.
 #[derive(Debug, thiserror::Error)]
@@ -100,24 +98,12 @@ pub enum PeersError {
     Lookup { name: String, source: HostError },
     #[error(transparent)]
     LocalOnly(#[from] LocalOnly),
-    #[error("cannot {0}")]
-    Requirements(#[from] RequirementsError),
+    #[error(transparent)]
+    Distribution(#[from] DistributionError),
     #[error("all selected suites stay on this machine")]
     AllLocal,
     #[error("--local-jobs=0 with workers only uses those; to add paired machines, pass --network")]
     OnlyWorkers,
-    #[error(
-        "`inputs` excludes {}, which other machines need\n\
-         help: narrow the exclusion, or keep the suite here with `distribute = false` or --no-network",
-        .0.display()
-    )]
-    Excluded(PathBuf),
-    #[error(transparent)]
-    Exclusion(#[from] flotilla_store::exclusion::ExclusionError),
-    #[error(transparent)]
-    OutsideFile(#[from] OutsideFileError),
-    #[error("cannot open the checkout: {0}")]
-    Tree(#[source] std::io::Error),
 }
 
 /// A trusted peer that is online, but cannot be used.

@@ -29,7 +29,6 @@ use rustix::thread::{
 use serde::{Deserialize, Serialize};
 
 use self::visible::Visible;
-pub use self::visible::is_installed;
 
 /// What a job's tests may access besides the installed system. Paths are absolute, and need not be
 /// UTF-8.

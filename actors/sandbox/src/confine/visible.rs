@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::Extent;
 use flotilla_os::PathExt;
+use flotilla_os::linux::installed::INSTALLED;
 use landlock::{
     ABI, Access, AccessFs, CompatLevel, Compatible, LandlockStatus, Ruleset, RulesetAttr,
     RulesetCreated, RulesetCreatedAttr, Scope, path_beneath_rules,
@@ -16,22 +17,6 @@ use landlock::{
 
 use super::{ConfineError, Confinement, Doing};
 
-/// Installed software and information about the system. `resolv.conf` is often a link into `/run`.
-const INSTALLED: [&str; 13] = [
-    "/usr",
-    "/bin",
-    "/sbin",
-    "/lib",
-    "/lib32",
-    "/lib64",
-    "/libx32",
-    "/etc",
-    "/etc/resolv.conf",
-    "/opt",
-    "/nix/store",
-    "/gnu/store",
-    "/sys",
-];
 /// The devices that tests may use. A job has no terminal, unless a test creates one.
 const DEVICES: [&str; 6] = [
     "/dev/null",
@@ -45,15 +30,6 @@ const DEVICES: [&str; 6] = [
 pub(super) const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev/shm"];
 /// The newest Landlock ABI that we support. An older kernel enforces the subset that it implements.
 const LANDLOCK: ABI = ABI::V10;
-
-/// Whether a resolved path is part of the installed system, which tests can read unless it is
-/// [hidden](Confinement::hide).
-pub fn is_installed(path: &Path) -> bool {
-    INSTALLED
-        .iter()
-        .filter_map(|dir| Path::new(dir).real_path().ok())
-        .any(|dir| path.starts_with(dir))
-}
 
 /// What tests may do with a path and everything below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

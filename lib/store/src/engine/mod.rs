@@ -71,7 +71,7 @@ pub struct Requirements {
     /// The names and paths of all libraries that were found, whether they are sent or not.
     loaded: BTreeSet<(String, PathBuf)>,
     /// The names of the libraries that were not found.
-    pub(crate) missing: BTreeSet<String>,
+    pub missing: BTreeSet<String>,
 }
 
 impl Requirements {
@@ -86,7 +86,7 @@ impl Requirements {
     ///
     /// The result has none or all of the own libraries that `common` lacks, because a library that is
     /// moved may look for the others in `$ORIGIN`.
-    pub(crate) fn private_beside(&self, common: &Libraries) -> Libraries {
+    pub fn private_beside(&self, common: &Libraries) -> Libraries {
         let mut private = Libraries::new();
         let mut is_needed = false;
         for (name, path) in &self.loaded {
@@ -104,7 +104,7 @@ impl Requirements {
     }
 
     /// Whether both load the same libraries, and find them in the same way.
-    pub(crate) fn has_same_libraries(&self, other: &Self) -> bool {
+    pub fn has_same_libraries(&self, other: &Self) -> bool {
         self.loaded == other.loaded
             && self.missing == other.missing
             && self.needs_library_path == other.needs_library_path

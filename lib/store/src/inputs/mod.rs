@@ -11,7 +11,7 @@
 mod bases;
 mod file;
 mod packs;
-mod private_libraries;
+mod programs;
 mod stat_cache;
 #[cfg(test)]
 mod tests;
@@ -21,6 +21,7 @@ mod watched;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
 
 use flotilla_messages::inputs::{Digest, DirectoryError, NameError, PackError};
@@ -30,7 +31,7 @@ use flotilla_os::{PathExt, ReadRoot};
 
 pub use self::bases::Bases;
 pub use self::packs::Packs;
-pub use self::private_libraries::PrivateLibraries;
+pub use self::programs::ProgramRule;
 pub use self::stat_cache::{SaveError, StatCache};
 use self::stat_cache::{StatRecord, today};
 use self::tree::Builder;
@@ -58,7 +59,7 @@ pub struct Selection {
     /// What the user excludes.
     pub excluded: Vec<Exclusion>,
     /// Set if tests may start any program of the selection, whose libraries are then sent too.
-    pub private_libraries: Option<PrivateLibraries>,
+    pub program_rule: Option<Arc<dyn ProgramRule>>,
 }
 
 /// A file or directory, such as the engine, that is mapped to a given place in the tree.
@@ -120,8 +121,8 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         .collect();
 
     let mut walked = walk(&starts, cache, &withheld, &selection.excluded)?;
-    let libraries = match &selection.private_libraries {
-        Some(private) => private.find(&walked, &root, &selection.excluded)?,
+    let libraries = match &selection.program_rule {
+        Some(rule) => rule.apply(&programs::executables(&walked, &root))?,
         None => Vec::new(),
     };
     // These need none of the checks above, since they are inside the root and not excluded.

@@ -29,7 +29,7 @@ pub struct Tree {
     pub unsent: UnsentInputs,
     /// All files, including duplicates, and the symlinks to them.
     pub scanned: Vec<ScannedFile>,
-    /// Whether the scan has added [`PrivateLibraries`](super::PrivateLibraries).
+    /// Whether the [`ProgramRule`](super::ProgramRule) has added libraries.
     pub has_private_libraries: bool,
 }
 

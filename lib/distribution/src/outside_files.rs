@@ -15,14 +15,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_net::trust::identity::Home;
 use flotilla_os::files::has_execute_bit;
+use flotilla_os::linux::installed::is_installed;
 use flotilla_os::{OutsideError, PathExt};
-use flotilla_sandbox::confine::is_installed;
 use flotilla_suites::Inputs;
 
-use crate::request::Request;
-use crate::tree::omitted;
+use crate::notice::Notice;
+use crate::project::Project;
 
 /// Why a file may not be sent.
 #[derive(Debug, thiserror::Error)]
@@ -40,20 +39,6 @@ pub enum OutsideFileError {
     Home(PathBuf),
 }
 
-/// Returns the canonical path of the directory to protect because it contains this machine's key.
-/// This is `peerd`'s home (`named`, if given), or only the key's directory if the tree at `root` is
-/// inside the home.
-pub fn home_with_key(named: Option<PathBuf>, root: &Path) -> Option<PathBuf> {
-    // A home that does not exist has no key to protect.
-    let home = Home::find(named)?;
-    let whole = home.path().real_path().ok()?;
-    if root.starts_with(&whole) {
-        home.key_file().parent()?.real_path().ok()
-    } else {
-        Some(whole)
-    }
-}
-
 /// Returns the canonical paths outside the tree that tests need: the files that make up the
 /// programs in `inputs`, their `libraries`, and the directories that selected files are symlinked
 /// into.
@@ -61,60 +46,46 @@ pub fn home_with_key(named: Option<PathBuf>, root: &Path) -> Option<PathBuf> {
 /// # Errors
 /// Fails on the first file that may not be sent.
 pub fn outside_files(
-    request: &Request,
+    project: &Project,
     inputs: &Inputs,
     libraries: &[PathBuf],
 ) -> Result<BTreeSet<PathBuf>, OutsideFileError> {
-    let rule = Rule::new(request, inputs);
+    let rule = Rule::new(project, inputs);
     let mut files = rule.linked_directories()?;
     files.append(&mut rule.engine_files(libraries)?);
     Ok(files)
 }
 
-/// Prints those of the [`outside_files`] that are not part of the installed system.
-pub fn print_outside_files(files: &BTreeSet<PathBuf>) {
-    let notable = files.iter().filter(|path| !is_system_path(path));
+/// Returns the notice about those of the [`outside_files`] that are not part of the installed system.
+pub fn outside_notice(files: &BTreeSet<PathBuf>, project: &Project) -> Option<Notice> {
+    let notable = files.iter().filter(|path| !is_system_path(path, project));
     let notable: Vec<String> = notable.map(|path| shown(path)).collect();
-    if !notable.is_empty() {
-        notice!(
-            "runner: tests use files outside the checkout: {}",
-            notable.join(", ")
-        );
-    }
+    (!notable.is_empty()).then_some(Notice::OutsideFiles(notable))
 }
 
 /// The allow rule, applied to the inputs of one run.
 struct Rule<'a> {
-    root: &'a Path,
+    project: &'a Project,
     inputs: &'a Inputs,
-    /// The part of `peerd`'s home that is never sent; see [`home_with_key`].
-    home: Option<PathBuf>,
     /// The canonical paths under which the tree may refer to anything.
     allowed: Vec<PathBuf>,
 }
 
 impl<'a> Rule<'a> {
-    fn new(request: &'a Request, inputs: &'a Inputs) -> Self {
-        let root = &request.subject.root;
-        let data = omitted::data_dirs().map(|place| root.join("test").join(place));
-        let builds_and_data = inputs.builds.iter().cloned().chain(data);
+    fn new(project: &'a Project, inputs: &'a Inputs) -> Self {
+        let root = &project.root;
+        let builds_and_data = inputs.builds.iter().chain(&project.data_dirs);
         let mut allowed: Vec<PathBuf> = builds_and_data.flat_map(|dir| dir.real_path()).collect();
         // A link to the user's home, or to an ancestor of the tree, is neither a build nor a data
         // directory.
-        let user_home = std::env::home_dir();
+        let user_home = &project.user_home;
         allowed.retain(|dir| {
             !root.starts_with(dir) && !user_home.as_ref().is_some_and(|home| home.starts_with(dir))
         });
-        allowed.extend(
-            request
-                .named_paths()
-                .iter()
-                .flat_map(|path| path.real_path()),
-        );
+        allowed.extend(project.named_paths.iter().flat_map(|path| path.real_path()));
         Self {
-            root,
+            project,
             inputs,
-            home: home_with_key(request.machines.home.clone(), root),
             allowed,
         }
     }
@@ -124,7 +95,7 @@ impl<'a> Rule<'a> {
     fn linked_directories(&self) -> Result<BTreeSet<PathBuf>, OutsideFileError> {
         let mut dirs = BTreeSet::new();
         for place in &self.inputs.chosen {
-            let path = self.root.join(place);
+            let path = self.project.root.join(place);
             // A symlink in the last component is sent as a symlink, so only the directory is
             // resolved.
             let Some((dir, name)) = real_parent(&path).zip(place.file_name()) else {
@@ -149,7 +120,7 @@ impl<'a> Rule<'a> {
             .inputs
             .engines
             .iter()
-            .map(|place| self.root.join(place));
+            .map(|place| self.project.root.join(place));
         let others = self.inputs.outside.iter().map(|file| file.source.clone());
 
         let mut files = BTreeSet::new();
@@ -177,14 +148,15 @@ impl<'a> Rule<'a> {
         }
         let programs = &self.inputs.programs;
         if programs.iter().any(|program| program == path) {
-            let is_in_trusted_location =
-                is_system_path(real) || is_in_path(path, real) || self.is_in_build(path);
+            let is_in_trusted_location = is_system_path(real, self.project)
+                || is_in_path(path, real, self.project)
+                || self.is_in_build(path);
             return is_in_trusted_location && has_execute_bit(real);
         }
         // A data file is allowed if it is next to its program. That is not enough if its directory
         // is inside the tree, because the tree can contain a link to anywhere.
         let is_parent_outside_tree =
-            real_parent(path).is_some_and(|dir| !dir.starts_with(self.root));
+            real_parent(path).is_some_and(|dir| !dir.starts_with(&self.project.root));
         let mut targets = programs.iter().flat_map(|program| program.real_path());
         is_parent_outside_tree
             || self.is_in_build(path)
@@ -204,20 +176,20 @@ impl<'a> Rule<'a> {
 
     /// Whether a canonical path is inside the tree. Fails if it is inside `peerd`'s home.
     fn is_inside(&self, real: &Path) -> Result<bool, OutsideFileError> {
-        if let Some(home) = &self.home
+        if let Some(home) = &self.project.key_dir
             && real.starts_with(home)
             && real != home
         {
             return Err(OutsideFileError::Home(real.to_owned()));
         }
-        Ok(real.starts_with(self.root))
+        Ok(real.starts_with(&self.project.root))
     }
 }
 
 /// Whether a canonical path belongs to the installed system. The user's home does not, even if it
 /// is under `/opt`.
-pub fn is_system_path(real: &Path) -> bool {
-    let home = std::env::home_dir().and_then(|home| home.real_path().ok());
+pub fn is_system_path(real: &Path, project: &Project) -> bool {
+    let home = project.user_home.as_ref();
     // A service account's home may be `/`, which does not make every file private.
     let inner_home = home.filter(|home| home.parent().is_some_and(is_installed));
     is_installed(real) && !inner_home.is_some_and(|home| real.starts_with(home))
@@ -236,11 +208,15 @@ fn not_allowed(path: PathBuf, target: PathBuf) -> OutsideFileError {
 }
 
 /// Whether looking up the program's name in PATH finds the same file.
-fn is_in_path(program: &Path, real: &Path) -> bool {
+fn is_in_path(program: &Path, real: &Path, project: &Project) -> bool {
     let names = [program.file_name(), real.file_name()]
         .into_iter()
         .flatten();
-    let mut found = names.flat_map(|name| which::which_all(name).into_iter().flatten());
+    let mut found = names.flat_map(|name| {
+        which::which_in_all(name, project.search_path.as_ref(), &project.root)
+            .into_iter()
+            .flatten()
+    });
     found.any(|found| found.real_path().is_ok_and(|found| found == real))
 }
 

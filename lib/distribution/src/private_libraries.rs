@@ -7,16 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::packet::PRIVATE_LIBRARIES;
-
-use super::walk::FoundDirectory;
-use super::watched::ScannedFile;
-use super::{Placed, ScanError};
-use crate::engine::{Libraries, Requirements, Resolver};
-use crate::exclusion::{Exclusion, is_included};
+use flotilla_store::engine::{Libraries, Requirements, Resolver};
+use flotilla_store::exclusion::{Exclusion, is_included};
+use flotilla_store::inputs::{Placed, ProgramRule, ScanError};
 
 /// What a scan needs to know to send the libraries of the programs that it finds.
 #[derive(Clone, Debug)]
 pub struct PrivateLibraries {
+    pub root: PathBuf,
+    pub exclusions: Vec<Exclusion>,
     /// Finds the libraries of a program.
     pub resolver: Resolver,
     /// The libraries in the common directory.
@@ -33,20 +32,15 @@ struct Group {
     needs: Requirements,
 }
 
-impl PrivateLibraries {
+impl ProgramRule for PrivateLibraries {
     /// Returns the libraries to put beside the programs that would otherwise load different ones: from
-    /// the common directory, or the peer's own. `root` must be canonical.
+    /// the common directory, or the peer's own.
     ///
     /// Fails if a program that is not in `PATH` would load another program's library.
-    pub(super) fn find(
-        &self,
-        found: &[FoundDirectory],
-        root: &Path,
-        excluded: &[Exclusion],
-    ) -> Result<Vec<Placed>, ScanError> {
-        let may_send = |file: &Path| is_included(file, root, excluded);
+    fn apply(&self, executables: &[&Path]) -> Result<Vec<Placed>, ScanError> {
+        let may_send = |file: &Path| is_included(file, &self.root, &self.exclusions);
         let mut placed = Vec::new();
-        for (dir, groups) in self.programs(found, root) {
+        for (dir, groups) in self.programs(executables) {
             let mut in_dir = Libraries::new();
             for group in &groups {
                 let private = group.needs.private_beside(&self.common);
@@ -71,7 +65,9 @@ impl PrivateLibraries {
         }
         Ok(placed)
     }
+}
 
+impl PrivateLibraries {
     /// Returns a program of the group that a peer would really start.
     fn without_stub<'a>(&self, group: &'a Group) -> Option<&'a PathBuf> {
         let mut programs = group.programs.iter();
@@ -118,34 +114,21 @@ impl PrivateLibraries {
     }
 
     /// Returns the project's native programs, by the places of their directories.
-    fn programs<'a>(
-        &self,
-        found: &'a [FoundDirectory],
-        root: &Path,
-    ) -> BTreeMap<&'a Path, Vec<Group>> {
+    fn programs<'a>(&self, executables: &[&'a Path]) -> BTreeMap<&'a Path, Vec<Group>> {
         let mut dirs: BTreeMap<&Path, Vec<Group>> = BTreeMap::new();
-        for directory in found {
-            let dir = directory.tree_path.as_path();
-            for file in directory.files.iter().map(|found| &found.file) {
-                if may_be_program(file)
-                    && let Ok(place) = file.path.strip_prefix(root)
-                    // A file that is placed elsewhere belongs to a suite's own program.
-                    && place.parent() == Some(dir)
-                    && let Ok(needs) = self.resolver.requirements(std::slice::from_ref(&file.path))
-                    // Libraries are executable too, but have no loader.
-                    && !needs.loaders.is_empty()
-                {
-                    add_to_group(dirs.entry(dir).or_default(), place, needs);
-                }
+        for place in executables {
+            if let Some(dir) = place.parent()
+        // On some mounts every file is executable, and reading each test again would double the scan.
+        && place.extension() != Some("js".as_ref())
+        && let Ok(needs) = self.resolver.requirements(&[self.root.join(place)])
+        // Libraries are executable too, but have no loader.
+        && !needs.loaders.is_empty()
+            {
+                add_to_group(dirs.entry(dir).or_default(), place, needs);
             }
         }
         dirs
     }
-}
-
-fn may_be_program(file: &ScannedFile) -> bool {
-    // On some mounts every file is executable, and reading each test again would double the scan.
-    file.stat.mode & 0o111 != 0 && file.path.extension() != Some("js".as_ref())
 }
 
 fn add_to_group(groups: &mut Vec<Group>, program: &Path, needs: Requirements) {

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::SuiteId;
-use flotilla_os::{PathExt, repository_of};
+use flotilla_os::repository_of;
 use flotilla_store::engine::{RequirementsError, requirements};
 use flotilla_suites::{Inputs, LocalOnly, is_root};
 
-use super::outside_files::{OutsideFileError, outside_files};
-use super::scripts::is_tied_to;
-use crate::request::Request;
-use crate::tree::environment;
+use crate::outside_files::{OutsideFileError, outside_files};
+use crate::project::Project;
+use crate::scripts::is_tied_to;
 
 /// Why a suite only runs on this machine.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "each message describes its variant")]
 pub enum LocalReason {
     #[error(
         "other machines would get the project's files; to allow that, set `distribute = true` in suite.toml, or pass --network"
@@ -58,8 +58,11 @@ impl LocalReason {
 /// A suite that only runs on this machine.
 #[derive(Debug)]
 pub struct LocalSuite {
+    /// Its build, and its number there.
     pub id: SuiteId,
+    /// Its name.
     pub name: String,
+    /// Why it stays here.
     pub reason: LocalReason,
 }
 
@@ -82,19 +85,20 @@ pub fn explain(suites: &[LocalSuite], is_shown: impl Fn(&LocalReason) -> bool) -
     messages
 }
 
-/// Returns the inputs of a suite if they may be sent. `is_requested` is whether the run asks for
-/// other machines.
+/// Returns the inputs of a suite if they may be sent.
 pub fn sendable(
-    request: &Request,
+    project: &Project,
     inputs: Result<Inputs, LocalOnly>,
-    is_requested: bool,
 ) -> Result<Inputs, LocalReason> {
-    let root = &request.subject.root;
+    let root = &project.root;
     let inputs = inputs?;
-    if inputs.needs_consent && !is_requested {
+    if inputs.needs_consent && !project.asks_for_machines {
         return Err(LocalReason::NoConsent);
     }
-    if inputs.project.is_some() && !request.subject.is_root_named && !is_project(root) {
+    if inputs.project.is_some()
+        && !project.is_root_named
+        && !is_project(root, project.user_home.as_deref())
+    {
         return Err(LocalReason::NoProject(root.clone()));
     }
     if let Some(script) = inputs
@@ -104,24 +108,23 @@ pub fn sendable(
     {
         return Err(LocalReason::AbsolutePath(script.clone()));
     }
-    let library_path = environment::library_path(request);
-    if let Some(script) = requirements(&inputs.programs, &library_path)?.not_elf
+    let library_path = &project.library_path;
+    if let Some(script) = requirements(&inputs.programs, library_path)?.not_elf
         && !library_path.is_empty()
     {
         return Err(LocalReason::Script(script));
     }
-    outside_files(request, &inputs, &[])?;
+    outside_files(project, &inputs, &[])?;
     Ok(inputs)
 }
 
 /// Whether a root is more than the directory in which the user happened to be.
-fn is_project(root: &Path) -> bool {
+fn is_project(root: &Path, home: Option<&Path>) -> bool {
     let marked = if is_root(root) {
         Some(root)
     } else {
         repository_of(root)
     };
     // Many people keep their home directory in a repository.
-    let home = std::env::home_dir().and_then(|home| home.real_path().ok());
     marked.is_some_and(|dir| !home.is_some_and(|home| home.starts_with(dir)))
 }

@@ -5,21 +5,16 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
-use flotilla_messages::{Event, EventKind, Finding, Reporter};
 use flotilla_suites::Inputs;
 
-use super::engine_directory::{
+use crate::engine_directory::{
     contains_any, follow_links, intermediates, is_hidden, link_chain, top_level, without,
 };
-use super::scripts::is_script;
-use crate::plan::Git;
-use crate::request::Request;
+use crate::project::{Checkout, Project};
+use crate::scripts::is_script;
 
 /// The files with which Cargo, CMake and other tools mark their output directories.
 const MARKERS: [&str; 2] = ["CACHEDIR.TAG", "CMakeCache.txt"];
-
-/// The number of omitted directories that the hint names. CMake has one in every directory.
-const MAX_NAMED: usize = 8;
 
 /// The directories that a user may not expect to be left out, or to be sent. They are relative to
 /// the root.
@@ -32,8 +27,12 @@ pub struct ProjectChoice {
 }
 
 /// Adds the rest of the project to the chosen `inputs`, if tests may read it.
-pub fn choose_project(request: &Request, inputs: &mut Inputs) -> ProjectChoice {
-    let root = &request.subject.root;
+pub fn choose_project(
+    project: &Project,
+    checkout: &dyn Checkout,
+    inputs: &mut Inputs,
+) -> ProjectChoice {
+    let root = &project.root;
     let Some(mut entries) = inputs.project.clone() else {
         return ProjectChoice::default();
     };
@@ -63,7 +62,7 @@ pub fn choose_project(request: &Request, inputs: &mut Inputs) -> ProjectChoice {
 
     let mut omitted = Vec::new();
     if has_native_engine(inputs, root) {
-        omitted = ignored_build_trees(request, &(&entries - &engine_dirs));
+        omitted = ignored_build_trees(root, checkout, &(&entries - &engine_dirs));
         let engines = Vec::from_iter(engines.iter().map(|path| root.join(path)));
         let mut links = Vec::new();
         for dir in engine_dirs
@@ -133,8 +132,11 @@ fn mentioned_path(word: &str, dir: &str, root: &Path) -> Option<PathBuf> {
 }
 
 /// Returns those of the root's `entries` that git ignores, and that contain a marker.
-fn ignored_build_trees(request: &Request, entries: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
-    let root = &request.root();
+fn ignored_build_trees(
+    root: &Path,
+    checkout: &dyn Checkout,
+    entries: &BTreeSet<PathBuf>,
+) -> Vec<PathBuf> {
     let mut names = Vec::new();
     for name in entries {
         if contains_any(&root.join(name), &MARKERS) && name != Path::new("node_modules") {
@@ -142,46 +144,8 @@ fn ignored_build_trees(request: &Request, entries: &BTreeSet<PathBuf>) -> Vec<Pa
         }
     }
     if !names.is_empty() {
-        // Outside a repository, nothing is ignored.
-        let ignored = Git::new(root, request)
-            .ignored(root, &names)
-            .unwrap_or_default();
+        let ignored = checkout.ignored(&names);
         names.retain(|name| ignored.contains(&root.join(name)));
     }
     names.into_iter().map(PathBuf::from).collect()
-}
-
-/// A reporter that names the omitted and excluded paths, if they could explain a result.
-#[derive(Clone, Default)]
-pub struct OmittedTrees {
-    /// The paths, relative to the root. Exclusions start with `!`.
-    pub names: BTreeSet<PathBuf>,
-    may_be_needed: bool,
-}
-
-impl Reporter for OmittedTrees {
-    fn event(&mut self, event: &Event) {
-        match &event.kind {
-            EventKind::Finished(report) => {
-                let failed_only_on_peers = !report.as_expected
-                    && report.place.peer().is_some()
-                    && report.finding() != Some(Finding::Flaky);
-                self.may_be_needed |= failed_only_on_peers || report.overruled().is_some();
-            }
-            EventKind::RunFinished(end) if self.may_be_needed || !end.infra_errors.is_empty() => {
-                let mut names = Vec::from_iter(self.names.iter().map(|dir| dir.to_string_lossy()));
-                names.sort_by_key(|name| name.ends_with("CMakeFiles"));
-                if names.len() > MAX_NAMED {
-                    names.truncate(MAX_NAMED);
-                    names.push("...".into());
-                }
-                notice!(
-                    "runner: these paths were not sent to other machines: {}\n\
-                     help: if tests need files from them, add those with --inputs, or remove their exclusion",
-                    names.join(", ")
-                );
-            }
-            _ => {}
-        }
-    }
 }

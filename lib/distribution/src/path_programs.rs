@@ -8,14 +8,15 @@ use flotilla_store::engine::{Requirements, Resolver};
 use flotilla_store::exclusion::{Exclusion, is_excluded, is_included};
 use flotilla_suites::Inputs;
 
-use super::engine_directory::link_chain;
-use super::outside_files::is_system_path;
-use super::scripts::is_tied_to;
+use crate::engine_directory::link_chain;
+use crate::outside_files::is_system_path;
+use crate::project::Project;
+use crate::scripts::is_tied_to;
 
 /// Sends what these programs need, as far as that is harmless. It is unknown whether
 /// any test uses them, so they never keep a suite here or a peer out of the run.
-pub struct OtherPrograms<'a> {
-    pub root: &'a Path,
+pub struct PathPrograms<'a> {
+    pub project: &'a Project,
     pub resolver: &'a Resolver,
     pub exclusions: &'a [Exclusion],
     pub inputs: &'a mut Inputs,
@@ -23,16 +24,16 @@ pub struct OtherPrograms<'a> {
     pub required: &'a mut Requirements,
 }
 
-impl OtherPrograms<'_> {
+impl PathPrograms<'_> {
     /// Adds what the program at this place needs, and returns whether it may work on peers.
     pub fn add(&mut self, place: &Path) -> Portability {
-        let program = self.root.join(place);
-        let chain = link_chain(self.root, place);
+        let program = self.project.root.join(place);
+        let chain = link_chain(&self.project.root, place);
         // Peers notice by themselves that a program is missing.
         if !chain.iter().all(|link| self.is_sent(link)) {
             return Portability::Portable;
         }
-        if is_tied_to(&program, self.root) {
+        if is_tied_to(&program, &self.project.root) {
             return Portability::HasAbsolutePath;
         }
         if !self.add_libraries(&program) {
@@ -41,12 +42,12 @@ impl OtherPrograms<'_> {
         // A link to an installed program, such as a venv's `python`, is sent as a copy. Of a chain of
         // links, that only concerns the one that leaves the project.
         if let (Some(link), Ok(real)) = (chain.last(), program.real_path())
-            && !real.starts_with(self.root)
-            && is_system_path(&real)
+            && !real.starts_with(&self.project.root)
+            && is_system_path(&real, self.project)
             && !self.is_engine_file(link)
         {
             self.inputs.engines.push(link.clone());
-            self.inputs.programs.push(self.root.join(link));
+            self.inputs.programs.push(self.project.root.join(link));
         }
         Portability::Portable
     }
@@ -62,7 +63,7 @@ impl OtherPrograms<'_> {
             let place = path
                 .real_path()
                 .ok()
-                .and_then(|real| real.path_in(self.root));
+                .and_then(|real| real.path_in(&self.project.root));
             place.is_some_and(|place| self.is_sent(&place))
         });
         if are_sent_in_place && !own.needs_library_path {
@@ -70,7 +71,7 @@ impl OtherPrograms<'_> {
         }
         let may_send = own.libraries.iter().all(|(name, path)| {
             self.required.libraries.contains_key(name)
-                || is_included(path, self.root, self.exclusions)
+                || is_included(path, &self.project.root, self.exclusions)
         });
         may_send && self.required.try_add_libraries(own)
     }
@@ -82,7 +83,7 @@ impl OtherPrograms<'_> {
             .iter()
             .any(|sent| place.starts_with(sent));
         (is_chosen || self.is_engine_file(place))
-            && !is_excluded(&self.root.join(place), self.exclusions)
+            && !is_excluded(&self.project.root.join(place), self.exclusions)
     }
 
     fn is_engine_file(&self, place: &Path) -> bool {
@@ -90,7 +91,7 @@ impl OtherPrograms<'_> {
             .inputs
             .engines
             .iter()
-            .flat_map(|file| link_chain(self.root, file));
+            .flat_map(|file| link_chain(&self.project.root, file));
         files.any(|file| file == place)
     }
 }

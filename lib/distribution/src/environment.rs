@@ -1,19 +1,17 @@
 //! Decides which environment variables tests get on other machines. The environment contains
 //! secrets, so only well-known variables and those of `--env` are sent, and values are never printed.
 
+use std::ffi::OsString;
 use std::path::Path;
 
 use flotilla_messages::Program;
 use flotilla_messages::case::{ROOT, with_root};
 use flotilla_os::PathExt;
+use flotilla_os::linux::installed::is_installed;
 use flotilla_os::linux::time_zone::system_zone;
-use flotilla_sandbox::confine::is_installed;
 use flotilla_suites::Inputs;
 
-use crate::request::Warnings;
-
-use crate::machines::NetworkNeeds;
-use crate::tree::environment;
+use crate::notice::Notice;
 
 /// The variables of a run's tests, sorted by what happens to them on peers.
 #[derive(Default)]
@@ -27,12 +25,16 @@ pub struct PeerEnvironment {
 }
 
 impl PeerEnvironment {
-    /// Sorts the variables that local tests get.
-    pub fn new(NetworkNeeds { request, tree, .. }: &NetworkNeeds<'_>) -> Self {
-        let prefix = variable_prefix(&tree.main_engine());
-        let requested = &request.machines.env;
+    /// Sorts the variables that local tests get. `requested` are the names from `--env`.
+    pub fn new(
+        variables: Vec<(OsString, OsString)>,
+        requested: &[String],
+        engine: &Program,
+        root: &Path,
+    ) -> Self {
+        let prefix = variable_prefix(engine);
         let mut sorted = Self::default();
-        for (name, value) in environment::for_tests(request, tree.environment_rules()) {
+        for (name, value) in variables {
             let (Ok(name), Ok(mut value)) = (name.into_string(), value.into_string()) else {
                 continue;
             };
@@ -41,7 +43,7 @@ impl PeerEnvironment {
                 sorted.local_only.push(name.clone());
             }
             if name.ends_with("SAN_OPTIONS") {
-                value = sorted.with_portable_suppressions(&name, value, &request.subject.root);
+                value = sorted.with_portable_suppressions(&name, value, root);
             }
             if requested.contains(&name) || (is_well_known(&name) && !is_local) {
                 sorted.sent.push((name, value));
@@ -60,7 +62,7 @@ impl PeerEnvironment {
     }
 
     /// Adds the project's suppressions files that these variables or a suite name to `inputs`.
-    pub fn add_suppressions(&self, inputs: &mut Inputs, root: &Path) {
+    pub(crate) fn add_suppressions(&self, inputs: &mut Inputs, root: &Path) {
         let values = self.sent.iter().map(|(_, value)| value);
         for options in values.chain(&inputs.mentions) {
             let Some([_, file, _]) = split_at_suppressions(options) else {
@@ -79,19 +81,32 @@ impl PeerEnvironment {
     }
 
     /// Returns the warnings for a run that uses peers.
-    pub fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for name in &self.local_only {
-            warnings.push(format!(
-                "warning: {name} refers to files on this machine, which tests on other machines cannot use"
-            ));
+    pub fn warnings(&self) -> impl Iterator<Item = Notice> {
+        let local = self.local_only.iter().cloned().map(Notice::LocalVariable);
+        local.chain(self.unsent.iter().cloned().map(Notice::UnsentVariable))
+    }
+
+    /// Returns the variables to send, with this machine's zone in `TZ` if tests use that. Otherwise
+    /// each peer would use its own.
+    pub fn with_time_zone(
+        &self,
+        uses_system_zone: bool,
+    ) -> (Vec<(String, String)>, Option<Notice>) {
+        let mut env = self.sent.clone();
+        let needs_zone = match env.iter().find(|(name, _)| name == "TZ") {
+            // This common value stands for the zone of whichever machine reads it.
+            Some((_, zone)) => zone.ends_with("/etc/localtime"),
+            // A peer without the zone rejects the run, so it is only sent if necessary.
+            None => uses_system_zone,
+        };
+        if needs_zone {
+            env.retain(|(name, _)| name != "TZ");
+            let Some(zone) = system_zone() else {
+                return (env, Some(Notice::UnknownTimeZone));
+            };
+            env.push(("TZ".into(), zone));
         }
-        for name in &self.unsent {
-            warnings.push(format!(
-                "warning: {name} is not sent to other machines; if tests need it, pass it with --env"
-            ));
-        }
-        warnings
+        (env, None)
     }
 
     /// Rewrites a sanitizer's options so that they find their suppressions file on a peer.
@@ -174,23 +189,6 @@ fn split_at_suppressions(options: &str) -> Option<[&str; 3]> {
     };
     let (file, after) = rest.split_at(end.unwrap_or(rest.len()));
     (!file.is_empty()).then_some([before, file, after])
-}
-
-/// Sets `TZ` to this machine's zone, unless it already specifies one. Otherwise each peer would use
-/// its own.
-pub fn with_time_zone(
-    mut env: Vec<(String, String)>,
-    warnings: &Warnings,
-) -> Vec<(String, String)> {
-    // This common value stands for the zone of whichever machine reads it.
-    env.retain(|(name, value)| name != "TZ" || !value.ends_with("/etc/localtime"));
-    if env.iter().all(|(name, _)| name != "TZ") {
-        match system_zone() {
-            Some(zone) => env.push(("TZ".into(), zone)),
-            None => warnings.add("warning: cannot determine this machine's time zone, so other machines use their own\nhelp: set TZ".into()),
-        }
-    }
-    env
 }
 
 #[cfg(test)]

@@ -7,15 +7,15 @@ use flotilla_messages::packet::{Portability, ProjectPath};
 use flotilla_os::PathExt;
 use flotilla_os::files::has_execute_bit;
 
-use super::engine_directory::follow_links;
-use crate::request::Request;
+use crate::engine_directory::follow_links;
+use crate::project::Project;
 
 /// Returns the entries of the user's `PATH` that are inside the project, with the programs that are
 /// found in them. The entries need not exist, since a setup may create them.
-pub fn project_path(request: &Request) -> ProjectPath {
-    let root = &request.subject.root;
+pub fn project_path(project: &Project) -> ProjectPath {
+    let root = &project.root;
     let mut path = ProjectPath::default();
-    let Some(variable) = request.environment.variable("PATH") else {
+    let Some(variable) = &project.search_path else {
         return path;
     };
     let mut dirs = &mut path.before;

@@ -1,0 +1,420 @@
+//! Determines what peers need in order to run the tests: files and libraries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::env::consts::ARCH;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_messages::SuiteId;
+use flotilla_messages::case::normalize;
+use flotilla_messages::packet::{COMMON_LIBRARIES, Elsewhere, Engine, Native};
+use flotilla_os::{PathExt, ReadRoot};
+use flotilla_store::engine::{RequirementsError, Resolver, arch_of, runs_here, runs_on};
+use flotilla_store::exclusion::{Exclusion, ExclusionError, is_excluded};
+use flotilla_store::inputs::{Placed, ProgramRule, Selection};
+use flotilla_suites::{Inputs, Outside};
+
+use crate::build_trees::{ProjectChoice, choose_project};
+use crate::engine_directory::{follow_links, link_chain};
+use crate::environment::PeerEnvironment;
+use crate::local_suites::{LocalReason, LocalSuite, sendable};
+use crate::notice::Notice;
+use crate::outside_files::{OutsideFileError, outside_files, outside_notice};
+use crate::path_programs::PathPrograms;
+use crate::private_libraries::PrivateLibraries;
+use crate::project::{Checkout, ExcludedPattern, Project, Suite};
+use crate::project_path::project_path;
+
+/// What peers get of a run, and what they don't.
+#[derive(Default)]
+pub struct Distribution {
+    /// For each architecture among the builds, the inputs of the builds that run on it. Empty if all
+    /// suites are local.
+    pub shipments: Vec<Shipment>,
+    /// The suites that stay here.
+    pub local_suites: Vec<LocalSuite>,
+    /// The directories that are left out, relative to the root, and the exclusions with their `!`.
+    pub omitted: BTreeSet<PathBuf>,
+    /// What the user should know.
+    pub notices: BTreeSet<Notice>,
+    /// The environment variables that the distributed suites set.
+    pub suite_env: Vec<(String, String)>,
+}
+
+/// What the peers of one architecture get.
+pub struct Shipment {
+    /// What the programs require of a peer, except for their fingerprints.
+    pub engine: Engine,
+    /// The builds that these peers cannot run.
+    pub lacks: Vec<u32>,
+    /// The merged needs of the suites.
+    pub inputs: Inputs,
+    /// The files to scan.
+    pub selection: Selection,
+}
+
+/// Why nothing can be sent.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "each message describes its variant")]
+pub enum DistributionError {
+    #[error("cannot {0}")]
+    Requirements(#[from] RequirementsError),
+    #[error(
+        "`inputs` excludes {}, which other machines need\n\
+         help: narrow the exclusion, or keep the suite here with `distribute = false` or --no-network",
+        .0.display()
+    )]
+    Excluded(PathBuf),
+    #[error(transparent)]
+    Exclusion(#[from] ExclusionError),
+    #[error(transparent)]
+    OutsideFile(#[from] OutsideFileError),
+    #[error("cannot open the checkout: {0}")]
+    Tree(#[source] std::io::Error),
+}
+
+/// A suite that may run on peers.
+struct SentSuite {
+    id: SuiteId,
+    name: String,
+    inputs: Inputs,
+}
+
+/// The merged inputs for the peers of one architecture.
+struct PlatformInputs {
+    arch: &'static str,
+    /// The builds that these peers cannot run.
+    lacks: Vec<u32>,
+    inputs: Inputs,
+    choice: ProjectChoice,
+}
+
+impl Distribution {
+    /// Decides which suites run on peers, and with which files.
+    ///
+    /// # Errors
+    /// [`DistributionError`].
+    pub fn new(
+        project: &Project,
+        suites: Vec<Suite>,
+        variables: &PeerEnvironment,
+        checkout: &dyn Checkout,
+    ) -> Result<Self, DistributionError> {
+        let mut distribution = Self::default();
+        let mut sent = Vec::new();
+        for Suite { id, name, inputs } in suites {
+            match sendable(project, inputs) {
+                Ok(inputs) => sent.push(SentSuite { id, name, inputs }),
+                Err(reason) => distribution
+                    .local_suites
+                    .push(LocalSuite { id, name, reason }),
+            }
+        }
+        let resolver = Resolver::new(&project.library_path, project.included.clone());
+        distribution.keep_conflicting_suites_here(&mut sent, &resolver)?;
+        let exclusions = distribution.exclusions(project, checkout, &sent)?;
+
+        for PlatformInputs {
+            arch,
+            lacks,
+            mut inputs,
+            choice,
+        } in merge_by_platform(project, checkout, &sent)
+        {
+            distribution.omitted.extend(choice.omitted);
+            distribution
+                .notices
+                .extend(choice.hidden.into_iter().map(Notice::HiddenDirectory));
+            variables.add_suppressions(&mut inputs, &project.root);
+            distribution.suite_env.append(&mut inputs.env);
+            let (engine, libraries) = engine(project, &mut inputs, arch, &resolver, &exclusions)?;
+            let selection = selection(
+                project,
+                inputs.clone(),
+                libraries,
+                exclusions.clone(),
+                &mut distribution.notices,
+            )?;
+            distribution.shipments.push(Shipment {
+                engine,
+                lacks,
+                inputs,
+                selection,
+            });
+        }
+        Ok(distribution)
+    }
+
+    /// Removes the suites whose programs need different libraries under one name. Peers have a single
+    /// directory for the libraries of all programs.
+    fn keep_conflicting_suites_here(
+        &mut self,
+        suites: &mut Vec<SentSuite>,
+        resolver: &Resolver,
+    ) -> Result<(), DistributionError> {
+        let mut programs = Vec::new();
+        for program in BTreeSet::from_iter(
+            suites
+                .iter()
+                .flat_map(|suite| suite.inputs.programs.clone()),
+        ) {
+            if let Some(arch) = arch_of(&program) {
+                let required = resolver.requirements(std::slice::from_ref(&program))?;
+                programs.push((program, arch, required));
+            }
+        }
+        let mut conflicts = BTreeMap::new();
+        for (program, arch, required) in &programs {
+            for (other, other_arch, other_required) in &programs {
+                let share_peers = runs_on(arch, other_arch) || runs_on(other_arch, arch);
+                if share_peers
+                    && let Some(library) = required.replaced_by(&other_required.libraries)
+                {
+                    conflicts.extend([(program, library), (other, library)]);
+                }
+            }
+        }
+        for suite in std::mem::take(suites) {
+            match suite
+                .inputs
+                .programs
+                .iter()
+                .find_map(|program| conflicts.get(program))
+            {
+                Some(&library) => self.local_suites.push(LocalSuite {
+                    id: suite.id,
+                    name: suite.name,
+                    reason: LocalReason::LibraryConflict(library.into()),
+                }),
+                None => suites.push(suite),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the user's exclusions, and notes them for messages. Fails if one matches a test of these
+    /// suites.
+    fn exclusions(
+        &mut self,
+        project: &Project,
+        checkout: &dyn Checkout,
+        suites: &[SentSuite],
+    ) -> Result<Vec<Exclusion>, DistributionError> {
+        let root = &project.root;
+        let mut exclusions = Vec::new();
+        for ExcludedPattern { pattern, typed_in } in &project.excluded {
+            let dir = match typed_in {
+                Some(here) if here.starts_with(root) => here,
+                _ => root,
+            };
+            let exclusion = Exclusion::new(pattern, dir, root)?;
+            for suite in suites {
+                if let Some(test) = checkout.find_test_file(suite.id.0, &suite.name, &|test| {
+                    exclusion.matches(test, false)
+                }) {
+                    return Err(DistributionError::Excluded(test));
+                }
+            }
+            // A configured exclusion may be for a file that only some checkouts have.
+            if typed_in.is_some() && !exclusion.matches_any_file() {
+                self.notices
+                    .insert(Notice::UnusedExclusion(pattern.clone(), dir.clone()));
+            }
+            self.omitted.insert(format!("!{pattern}").into());
+            exclusions.push(exclusion);
+        }
+        Ok(exclusions)
+    }
+}
+
+/// Returns the inputs for each architecture among the builds of these suites.
+fn merge_by_platform(
+    project: &Project,
+    checkout: &dyn Checkout,
+    suites: &[SentSuite],
+) -> Vec<PlatformInputs> {
+    let root = &project.root;
+    let mut builds = BTreeMap::<u32, Inputs>::new();
+    for SentSuite {
+        id: (build, _),
+        inputs,
+        ..
+    } in suites
+    {
+        builds.entry(*build).or_default().merge(inputs.clone());
+    }
+    // A build without an architecture has only the built-in shell, which runs everywhere.
+    let mut archs = Vec::new();
+    for inputs in builds.values() {
+        let mut of_programs = inputs.programs.iter().filter_map(|path| arch_of(path));
+        let foreign = of_programs.find(|arch| !runs_here(arch));
+        archs.push(inputs.native.then_some(foreign.unwrap_or(ARCH)));
+    }
+    let mut peer_archs: Vec<&str> = archs.iter().flatten().copied().collect();
+    peer_archs.sort_by_key(|arch| (*arch != ARCH, *arch));
+    peer_archs.dedup();
+    if peer_archs.is_empty() && !builds.is_empty() {
+        peer_archs.push(ARCH);
+    }
+    let mut platforms = Vec::new();
+    for peer_arch in peer_archs {
+        let mut inputs = Inputs::default();
+        let mut lacks = Vec::new();
+        for ((build, own), arch) in builds.iter().zip(&archs) {
+            if arch.is_none_or(|arch| runs_on(arch, peer_arch)) {
+                inputs.merge(own.clone());
+            } else {
+                lacks.push(*build);
+            }
+        }
+        // An input outside the tree is not sent directly. Listing it only allows the tree to refer to
+        // it.
+        for path in &project.included {
+            inputs.chosen.extend(path.path_in(root));
+        }
+        let choice = choose_project(project, checkout, &mut inputs);
+        platforms.push(PlatformInputs {
+            arch: peer_arch,
+            lacks,
+            inputs,
+            choice,
+        });
+    }
+    platforms
+}
+
+/// The libraries that peers get.
+#[derive(Default)]
+struct SentLibraries {
+    /// Those in the directory that all programs search.
+    common: Vec<Placed>,
+    /// How to find those of other programs. That takes a walk of the project, for which local tests
+    /// must not wait, so it is left to the scan.
+    private: Option<Arc<dyn ProgramRule>>,
+}
+
+/// Returns what the engines require of a peer with this architecture, and the libraries to send
+/// with them. Adds what the programs in `PATH` need to `inputs`.
+fn engine(
+    project: &Project,
+    inputs: &mut Inputs,
+    arch: &str,
+    resolver: &Resolver,
+    exclusions: &[Exclusion],
+) -> Result<(Engine, SentLibraries), DistributionError> {
+    if !inputs.native {
+        return Ok((Engine::Builtin, SentLibraries::default()));
+    }
+    let mut required = resolver.requirements(&inputs.programs)?;
+    // A peer might silently load its system's library of that name instead.
+    if let Some(library) = required
+        .own_libraries()
+        .find(|path| is_excluded(&normalize(path), exclusions))
+    {
+        return Err(DistributionError::Excluded(library.into()));
+    }
+    let mut path = project_path(project);
+    let mut others = PathPrograms {
+        project,
+        resolver,
+        exclusions,
+        inputs,
+        required: &mut required,
+    };
+    for (program, portability) in &mut path.programs {
+        *portability = others.add(program.as_ref());
+    }
+    let mut libraries = SentLibraries::default();
+    if inputs.project.is_some() {
+        libraries.private = Some(Arc::new(PrivateLibraries {
+            root: project.root.clone(),
+            exclusions: exclusions.to_vec(),
+            resolver: resolver.clone(),
+            common: required.libraries.clone(),
+            in_path: path.programs.keys().map(PathBuf::from).collect(),
+        }));
+    }
+    for (name, source) in required.libraries {
+        let place = Path::new(COMMON_LIBRARIES).join(name);
+        libraries.common.push(Placed { source, place });
+    }
+    let text = |path: &Path| path.to_string_lossy().into_owned();
+    let mut elsewhere: Vec<Elsewhere> = Vec::new();
+    for Outside { source, place } in &inputs.outside {
+        let (Some(dir), Some(place)) = (source.parent(), place.parent()) else {
+            continue;
+        };
+        let found = Elsewhere {
+            place: text(place),
+            path: text(dir),
+        };
+        if !elsewhere.contains(&found) {
+            elsewhere.push(found);
+        }
+    }
+    let native = Native {
+        arch: arch.into(),
+        versions: required.versions,
+        loaders: required.loaders,
+        system_libraries: required.system_libraries,
+        level: required.level,
+        probes: inputs.probes.clone(),
+        libraries: if libraries.common.is_empty() {
+            Vec::new()
+        } else {
+            vec![COMMON_LIBRARIES.into()]
+        },
+        elsewhere,
+        path,
+        ..Native::here()
+    };
+    Ok((Engine::Native(native), libraries))
+}
+
+/// Selects the files to send to peers, and notes those that are outside the tree.
+fn selection(
+    project: &Project,
+    mut inputs: Inputs,
+    libraries: SentLibraries,
+    excluded: Vec<Exclusion>,
+    notices: &mut BTreeSet<Notice>,
+) -> Result<Selection, DistributionError> {
+    let root = &project.root;
+    let sources: Vec<PathBuf> = libraries
+        .common
+        .iter()
+        .map(|library| library.source.clone())
+        .collect();
+    let allowed = outside_files(project, &inputs, &sources)?;
+    notices.extend(outside_notice(&allowed, project));
+    for program in inputs.programs.iter().chain(&sources) {
+        let chain = link_chain(root, program.strip_prefix(root).unwrap_or(program));
+        if chain
+            .iter()
+            .any(|path| is_excluded(&root.join(path), &excluded))
+        {
+            return Err(DistributionError::Excluded(program.clone()));
+        }
+    }
+    let mut placed = Vec::new();
+    for mut place in inputs.engines {
+        let source = root.join(&place);
+        // An engine looks for its files beside its real path, so links to it must remain links.
+        if inputs.project.is_some() {
+            place = follow_links(root, &place, &mut inputs.chosen);
+        }
+        placed.push(Placed { source, place });
+    }
+    for Outside { source, place } in inputs.outside {
+        placed.push(Placed { source, place });
+    }
+    placed.extend(libraries.common);
+    Ok(Selection {
+        root: ReadRoot::restricted(root, allowed).map_err(DistributionError::Tree)?,
+        chosen: inputs.chosen,
+        withheld: [&project.withheld, project.key_dir.as_slice()].concat(),
+        excluded,
+        placed,
+        program_rule: libraries.private,
+    })
+}

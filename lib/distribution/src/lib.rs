@@ -1,0 +1,37 @@
+//! Decides what other machines get of a project, and which suites stay on this one.
+//!
+//! [`Distribution::new`] takes a [`Project`] and the needs of its [`Suite`]s. It reads the disk, but
+//! prints nothing and starts no process. Each module has one rule:
+//!
+//! | Module | Decides |
+//! |---|---|
+//! | `local_suites` | Whether a suite may be sent at all, including the user's consent |
+//! | `build_trees`, `engine_directory` | Which build directories are left out |
+//! | `outside_files` | Which files outside the project may be sent |
+//! | `project_path`, `path_programs` | What the project's programs in `PATH` need |
+//! | `private_libraries` | What all other programs need. This runs during the scan, in the background |
+//! | `environment` | Which variables are sent |
+//!
+//! `decision` applies them in order, together with the user's exclusions. `tests` has a table of
+//! layouts; a change to a rule needs a row there.
+
+mod build_trees;
+mod decision;
+mod engine_directory;
+mod environment;
+mod local_suites;
+mod notice;
+mod outside_files;
+mod path_programs;
+mod private_libraries;
+mod project;
+mod project_path;
+mod scripts;
+
+pub use decision::{Distribution, DistributionError, Shipment};
+pub use environment::PeerEnvironment;
+pub use local_suites::{LocalReason, LocalSuite, explain};
+pub use notice::Notice;
+pub use outside_files::OutsideFileError;
+pub use project::{Checkout, ExcludedPattern, Project, Suite};
+pub use scripts::is_script;

@@ -1,0 +1,70 @@
+//! The facts on which the decision is based.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::SuiteId;
+use flotilla_suites::{Inputs, LocalOnly};
+
+/// A project, and the user's settings for sending it. Paths are absolute.
+#[derive(Debug, Default)]
+pub struct Project {
+    /// The canonical root.
+    pub root: PathBuf,
+    /// Whether the user specified the root.
+    pub is_root_named: bool,
+    /// Whether the run asks for other machines, rather than using those that happen to be there.
+    pub asks_for_machines: bool,
+    /// The paths in `inputs`.
+    pub included: Vec<PathBuf>,
+    /// The exclusions in `inputs`.
+    pub excluded: Vec<ExcludedPattern>,
+    /// All paths that the settings name. The project may link to anything below them.
+    pub named_paths: Vec<PathBuf>,
+    /// The data directories of V8's suites, which may be links too.
+    pub data_dirs: Vec<PathBuf>,
+    /// Files that are never sent, such as credentials.
+    pub withheld: Vec<PathBuf>,
+    /// The canonical directory that contains this machine's key.
+    pub key_dir: Option<PathBuf>,
+    /// The user's canonical home directory.
+    pub user_home: Option<PathBuf>,
+    /// The value of `PATH`.
+    pub search_path: Option<OsString>,
+    /// The directories of `LD_LIBRARY_PATH`.
+    pub library_path: Vec<PathBuf>,
+}
+
+/// An exclusion as the user wrote it.
+#[derive(Debug)]
+pub struct ExcludedPattern {
+    /// The text after `!`.
+    pub pattern: String,
+    /// The current directory, if the exclusion is from the command line.
+    pub typed_in: Option<PathBuf>,
+}
+
+/// A selected suite.
+#[derive(Debug)]
+pub struct Suite {
+    /// Its build, and its number there.
+    pub id: SuiteId,
+    /// Its name.
+    pub name: String,
+    /// What it needs, or why it only runs here.
+    pub inputs: Result<Inputs, LocalOnly>,
+}
+
+/// The facts that are costly to get, and that most decisions don't need.
+pub trait Checkout {
+    /// Returns the absolute paths that git ignores among these entries of the root.
+    fn ignored(&self, entries: &[&str]) -> Vec<PathBuf>;
+
+    /// Returns the absolute path of a test that would run, and that `is_wanted` accepts.
+    fn find_test_file(
+        &self,
+        build: u32,
+        suite: &str,
+        is_wanted: &dyn Fn(&Path) -> bool,
+    ) -> Option<PathBuf>;
+}
