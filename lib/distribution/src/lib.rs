@@ -27,6 +27,8 @@ mod private_libraries;
 mod project;
 mod project_path;
 mod scripts;
+#[cfg(test)]
+mod tests;
 
 pub use decision::{Distribution, DistributionError, Shipment};
 pub use environment::PeerEnvironment;

@@ -494,32 +494,6 @@ fn a_wrapper_whose_probe_starts_an_unsent_program_passes_no_test() {
 }
 
 #[test]
-fn a_typed_exclusion_is_relative_to_the_current_directory() {
-    let mut project = Project::new("[ -e a.pem -a ! -e web/keys/a.pem -a ! -e web/.env ]", "");
-    project.engine = "../target/release/myjs";
-    for file in ["a.pem", "web/keys/a.pem", "web/.env"] {
-        project.tree.file(file, "");
-    }
-    project
-        .tree
-        .file("runner.toml", "inputs = ['!.env', '!absent']");
-    let mut runner = project.command("");
-    runner
-        .current_dir(project.tree.path("web"))
-        .args(["--inputs=!*.pem", "--inputs=!*.key"]);
-    let ran = run(&mut runner);
-    says(&ran, 0, &["'!*.key' withholds nothing"]);
-    assert_eq!(ran.all().matches("withholds nothing").count(), 1);
-
-    project.tree.file("runner.toml", "\ninputs = ['!!x']");
-    says(
-        &run(&mut runner),
-        2,
-        &["runner.toml", "line 2", "cannot be negated"],
-    );
-}
-
-#[test]
 fn a_program_in_path_gets_its_libraries() {
     let project = Project::new("tool", "");
     let tree = &project.tree;
@@ -636,30 +610,6 @@ fn an_exclusion_cannot_remove_the_engine_or_a_test() {
 }
 
 #[test]
-fn a_setups_hidden_directory_is_only_sent_if_it_is_a_venv() {
-    let project = Project::new("cat .ci/key", "setup = '.ci/prepare'");
-    project.tree.program(".ci/prepare", "#!/bin/sh");
-    project.tree.file(".ci/key", "");
-    says(
-        &run(&mut project.command("")),
-        1,
-        &["not sent to other machines: .ci\n"],
-    );
-    project.tree.file(".ci/pyvenv.cfg", "");
-    says(
-        &run(&mut project.command("")),
-        0,
-        &["get the hidden directory .ci"],
-    );
-    let named = run(project.command("").arg("--inputs=.ci"));
-    assert!(
-        named.code() == Some(0) && !named.all().contains("hidden"),
-        "{}",
-        named.all()
-    );
-}
-
-#[test]
 fn a_local_suite_does_not_keep_the_others_here() {
     for setting in ["distribute = false", "env.HOME = '{tmp}'"] {
         let project = Project::new("false", setting);
@@ -684,30 +634,6 @@ fn a_local_suite_does_not_keep_the_others_here() {
             &["1 passed, 1 failed"],
         );
     }
-}
-
-#[test]
-fn a_directory_that_is_no_project_is_only_sent_with_root() {
-    let dir = Fixture::empty();
-    dir.file(
-        "mine/checks/s/suite.toml",
-        "files = '*.js'\ndistribute = true",
-    );
-    dir.file("mine/checks/s/a.js", "");
-    dir.file("private/a", [0; 2000]);
-    let peers = |home: &str, args: &[&str]| {
-        let mut command = dir.in_environment(runner_path());
-        command
-            .args(["peers", "--test-root=mine/checks"])
-            .args(args);
-        run(command.current_dir(dir.root()).env("HOME", dir.path(home)))
-    };
-    let (sent, kept) = (["2.0 kB  private\n"], ["pass --root"]);
-    says(&peers("/", &[]), 0, &kept);
-    dir.git(&["init"]);
-    says(&peers("/", &[]), 0, &sent);
-    says(&peers("private", &[]), 0, &kept);
-    says(&peers("private", &["--root=."]), 0, &sent);
 }
 
 #[test]
@@ -874,4 +800,21 @@ fn a_worker_enforces_the_lower_of_its_memory_limit_and_the_tests() {
         .command("--set work.max-memory=150")
         .arg("--memory-limit=1GiB"));
     says(&ran, 5, &["work.max-memory"]);
+}
+
+#[test]
+fn only_a_typed_exclusion_must_match_but_all_must_be_valid() {
+    let project = Project::new("", "");
+    project.tree.file("runner.toml", "inputs = ['!absent']");
+    let mut runner = project.subcommand("peers");
+    let ran = run(runner.arg("--inputs=!*.key"));
+    says(&ran, 0, &["'!*.key' withholds nothing"]);
+    assert_eq!(ran.all().matches("withholds nothing").count(), 1);
+
+    project.tree.file("runner.toml", "\ninputs = ['!!x']");
+    says(
+        &run(&mut runner),
+        2,
+        &["runner.toml", "line 2", "cannot be negated"],
+    );
 }

@@ -182,16 +182,6 @@ fn an_unused_program_in_path_does_not_replace_a_library() {
 }
 
 #[test]
-fn a_library_beside_the_engine_cannot_be_excluded() {
-    let project = Project::new("", "setup = 'tools/myjs'");
-    build(&project, "tools", 0, "-Wl,-rpath,'$ORIGIN'");
-    let ran = run(project
-        .command("")
-        .args(["--local-jobs=1", "--inputs=!*.so.*"]));
-    says(&ran, 2, &["libplanted.so.1, which other machines need"]);
-}
-
-#[test]
 fn a_worker_without_the_loader_refuses_before_the_transfer() {
     let project = Project::new("", "setup = 'tools/myjs'");
     build(&project, "tools", 0, "-Wl,--dynamic-linker=/nowhere/ld.so");
