@@ -85,7 +85,7 @@ def office(options, work):
                 commands.append(cluster.command(root, f"-j{SLOTS}", "--no-history", home=home))
             starts = [owner.start for owner in owners]
             local_times = concurrently([[*command, "--no-network"] for command in commands], starts)
-            times = zip(owners, concurrently(commands, starts), local_times)
+            times = zip(owners, concurrently([[*command, "--network"] for command in commands], starts), local_times)
             worst, shared, local = max((shared / local, shared, local) for owner, shared, local in times if owner.is_measured)
             yield Row(f"{what}: the worst run, against `--no-network`", worst, target=target,
                       detail=f"{shared:.1f} s against {local:.1f} s")

@@ -530,7 +530,12 @@ async fn the_runner_asks_its_own_daemon_for_peers() {
         cluster.until_usable(0, peer).await;
     }
     let _claim = publish_ports(&cluster);
-    let ran = run_from_first_home(&cluster, &fixture, &["-j1", "--network-min-seconds=0"]).await;
+    let ran = run_from_first_home(
+        &cluster,
+        &fixture,
+        &["-j1", "--network", "--network-min-seconds=0"],
+    )
+    .await;
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     for peer in [1, 2] {
         let part = format!("{} joined", cluster.daemon(peer).addresses().work);

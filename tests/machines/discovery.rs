@@ -95,6 +95,7 @@ fn runs_there(host: &Host, tree: &Fixture, options: &[&str], place: &str) {
         "--no-history",
         "--variants=default",
         "-j1",
+        "--network",
     ]);
     runner
         .args(options)

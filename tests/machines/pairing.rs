@@ -145,7 +145,7 @@ fn three_new_machines_need_two_commands_each_and_one_confirmation_a_pair() {
         "--no-history",
         "--variants=default",
     ]);
-    runner.args(["--network-min-seconds=0", "-j1"]);
+    runner.args(["--network-min-seconds=0", "-j1", "--network"]);
     runner
         .env("FLOTILLA_HOME", hosts[0].machine.path(""))
         .env_remove("LD_LIBRARY_PATH");

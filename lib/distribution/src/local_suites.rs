@@ -17,7 +17,7 @@ use crate::scripts::is_tied_to;
 #[expect(missing_docs, reason = "each message describes its variant")]
 pub enum LocalReason {
     #[error(
-        "other machines would get the project's files; to allow that, set `distribute = true` in suite.toml, or pass --network"
+        "other machines would get the project's files; to allow that, pass --network, or set `distribute = true` if the suite has a suite.toml"
     )]
     NoConsent,
     #[error(
@@ -92,10 +92,10 @@ pub fn sendable(
 ) -> Result<Inputs, LocalReason> {
     let root = &project.root;
     let inputs = inputs?;
-    if inputs.needs_consent && !project.asks_for_machines {
+    if inputs.has_project && !inputs.allows_distribution && !project.asks_for_machines {
         return Err(LocalReason::NoConsent);
     }
-    if inputs.project.is_some()
+    if inputs.has_project
         && !project.is_root_named
         && !is_project(root, project.user_home.as_deref())
     {

@@ -149,6 +149,24 @@ const LAYOUTS: &[Layout] = &[
         ],
         ..PLAIN
     },
+    Layout {
+        name: "a project that nobody asked to send, even if the suite lists its files",
+        adjust: |project, inputs| {
+            project.asks_for_machines = false;
+            inputs.project = None;
+        },
+        expected: &["keeps build/js: NoConsent", "not sends"],
+        ..PLAIN
+    },
+    Layout {
+        name: "distribute = true",
+        adjust: |project, inputs| {
+            project.asks_for_machines = false;
+            inputs.allows_distribution = true;
+        },
+        expected: &["sends test/a.js"],
+        ..PLAIN
+    },
 ];
 
 #[test]
@@ -211,6 +229,7 @@ fn needs(root: &Path, engine: &str) -> Inputs {
         main_programs: [root.join(engine)].into(),
         test_programs: [root.join(engine)].into(),
         native: true,
+        has_project: true,
         ..Inputs::default()
     }
 }

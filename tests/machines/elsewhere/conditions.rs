@@ -818,3 +818,26 @@ fn only_a_typed_exclusion_must_match_but_all_must_be_valid() {
         &["runner.toml", "line 2", "cannot be negated"],
     );
 }
+
+#[test]
+fn copies_of_v8s_and_nodes_tests_only_send_their_project_on_request() {
+    let node = Fixture::node(&[("parallel/test-a.js", "")]);
+    says(
+        &node.subcommand(&["peers"]),
+        0,
+        &["Other machines would get:"],
+    );
+    std::fs::remove_file(node.path("src/node_version.h")).unwrap();
+    for copy in [node, Fixture::with(&[("a", "")])] {
+        says(
+            &copy.subcommand(&["peers"]),
+            0,
+            &["stay on this machine", "pass --network"],
+        );
+        assert!(
+            copy.subcommand(&["peers", "--network"])
+                .all()
+                .contains("Other machines would get:")
+        );
+    }
+}

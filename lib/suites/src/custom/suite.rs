@@ -414,7 +414,7 @@ impl SuiteKind for Arc<CustomSuite> {
                 .commands()
                 .any(|command| matches!(command.program, TestProgram::PerTest(_))),
             may_read_whole_tree: self.has_directory,
-            is_custom: true,
+            lists_project: false,
             env: Vec::from_iter(self.config.env.clone()),
             allows_distribution: self.config.distribute == Some(true),
         })

@@ -393,8 +393,8 @@ pub struct Needs {
     pub native: bool,
     /// Whether tests may load files from elsewhere in the tree.
     pub may_read_whole_tree: bool,
-    /// Whether the user wrote the commands.
-    pub is_custom: bool,
+    /// Whether `paths` cover the user's own project, as opposed to a checkout of V8 or Node.
+    pub lists_project: bool,
     /// Whether the suite sets `distribute = true`.
     pub allows_distribution: bool,
 }

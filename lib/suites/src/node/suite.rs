@@ -212,6 +212,7 @@ impl SuiteKind for Arc<NodeSuite> {
                 self.config.class,
                 SuiteClass::Addon | SuiteClass::SerialAddon
             ),
+            lists_project: !root.join(super::tree::HEADER).is_file(),
             ..Needs::default()
         })
     }

@@ -224,7 +224,7 @@ pub const TESTCFG: &str = "testcfg.py";
 pub const TESTPY: &str = "test/testpy/__init__.py";
 /// The upstream runner, relative to the root.
 pub const RUNNER: &str = "tools/test.py";
-const HEADER: &str = "src/node_version.h";
+pub(super) const HEADER: &str = "src/node_version.h";
 const NODE: &str = "node";
 
 /// The base timeout in seconds. It is scaled depending on the machine and the suite.

@@ -44,8 +44,10 @@ pub struct Inputs {
     pub test_programs: BTreeSet<PathBuf>,
     /// The environment variables that the suites set.
     pub env: Vec<(String, String)>,
-    /// Whether the user has not said that peers may get the project for these tests.
-    pub needs_consent: bool,
+    /// Whether these inputs cover the user's own project, as opposed to a checkout of V8 or Node.
+    pub has_project: bool,
+    /// Whether the suite sets `distribute = true`.
+    pub allows_distribution: bool,
     /// The smoke tests of the suites, which need their files.
     pub smoke_tests: Vec<SmokeTest>,
     /// Commands that check whether the engines run. The first argument of each is a path relative
@@ -107,6 +109,8 @@ impl Tree {
             chosen: needs.paths,
             native: needs.native,
             env: needs.env,
+            has_project: needs.lists_project,
+            allows_distribution: needs.allows_distribution,
             builds: Vec::from_iter(run.build.dir.clone()),
             mentions: BTreeSet::from_iter(run.build.extra_flags.clone()),
             smoke_tests: suite.info.smoke_tests.clone(),
@@ -129,7 +133,7 @@ impl Tree {
             // file.
             if !root.join("tools/testrunner").is_dir() {
                 inputs.project = Some(all_but_the_build(run).collect());
-                inputs.needs_consent = needs.is_custom && !needs.allows_distribution;
+                inputs.has_project = true;
             }
         }
 
@@ -184,7 +188,8 @@ impl Inputs {
             main_programs,
             test_programs,
             env,
-            needs_consent,
+            has_project,
+            allows_distribution,
             smoke_tests,
             probes,
             native,
@@ -257,7 +262,8 @@ impl Inputs {
         self.main_programs.extend(main_programs);
         self.test_programs.extend(test_programs);
         self.env.extend(env);
-        self.needs_consent |= needs_consent;
+        self.has_project |= has_project;
+        self.allows_distribution &= allows_distribution;
         self.smoke_tests.extend(smoke_tests);
         self.native |= native;
         self.builds.extend(builds);
