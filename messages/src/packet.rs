@@ -121,12 +121,20 @@ pub struct Native {
     pub elsewhere: Vec<Elsewhere>,
     /// The entries of the client's `PATH` that are inside the root.
     pub path: ProjectPath,
+    /// Whether the inputs have stubs in place of some programs. These need the [`STUB_REPORTER`].
+    #[serde(default)]
+    pub has_stubs: bool,
 }
 
 /// The name of the directories in which a peer gets files that have no place in the project.
 pub const RESERVED: &str = ".flotilla";
 /// The directory beside a program that is searched for its libraries before [`Native::libraries`].
 pub const PRIVATE_LIBRARIES: &str = ".flotilla/private-lib";
+/// The directory below the root in which a peer writes the stubs for programs in `PATH`.
+pub const STUB_DIRECTORY: &str = ".flotilla/path";
+/// The script in that directory that voids the verdict of the test that starts it. Its argument
+/// describes the program that cannot run.
+pub const STUB_REPORTER: &str = ".flotilla-report";
 /// The directory in the root with the libraries that all programs may load.
 pub const COMMON_LIBRARIES: &str = ".flotilla/lib";
 
@@ -261,6 +269,7 @@ impl Native {
             libraries: Vec::new(),
             elsewhere: Vec::new(),
             path: ProjectPath::default(),
+            has_stubs: false,
         }
     }
 

@@ -13,7 +13,7 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::packet::{Native, Portability};
+use flotilla_messages::packet::{Native, Portability, STUB_REPORTER};
 use flotilla_messages::shell_words;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_os::files::has_execute_bit;
@@ -41,7 +41,7 @@ pub struct Stubs {
 impl Stubs {
     /// Whether a job with these programs may need any stubs.
     pub fn are_needed(native: &Native) -> bool {
-        !native.path.programs.is_empty() || !native.path.after.is_empty()
+        native.has_stubs || !native.path.programs.is_empty() || !native.path.after.is_empty()
     }
 
     /// Writes the stubs for the project at `root`. `search_path` is the tests' `PATH`, and the caller
@@ -66,6 +66,9 @@ impl Stubs {
             late_dirs,
             known,
         };
+        let file = quoted(&stubs.report_file(""));
+        let report = format!("echo \"a test starts $1\" >>{file}\"${VARIABLE}\"\nexit 127");
+        stubs.put_in_path(STUB_REPORTER.as_ref(), &report)?;
         stubs.cover_path_programs(native)?;
         Ok(stubs)
     }
@@ -95,7 +98,8 @@ impl Stubs {
                 // A setup may still create the program.
                 let start = format!("[ -x {0} ] && exec {0} \"$@\"\n", quoted(&program));
                 let what = format!(
-                    "{place}, which was not sent; add its top-level directory to `inputs`, and don't exclude it"
+                    "{place}, which was not sent; add its top-level directory to `inputs` and don't exclude it, \
+                     or remove it from PATH if it links out of the project"
                 );
                 self.put_in_path(&program, &(start + &self.report_commands(&what)))?;
             }
@@ -137,9 +141,8 @@ impl Stubs {
 
     /// Returns the commands with which a stub reports that it was started instead of `what`.
     fn report_commands(&self, what: &str) -> String {
-        let reason = quoted(format!("a test starts {what}").as_ref());
-        let file = quoted(&self.report_file(""));
-        format!("echo {reason} >>{file}\"${VARIABLE}\"\nexit 127")
+        let reporter = quoted(&self.dir.join(STUB_REPORTER));
+        format!("exec {reporter} {}", quoted(what.as_ref()))
     }
 
     fn report_file(&self, marker: &str) -> PathBuf {

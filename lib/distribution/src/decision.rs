@@ -145,7 +145,7 @@ impl Distribution {
         Ok(distribution)
     }
 
-    /// Removes the suites whose programs need different libraries under one name. Peers have a single
+    /// Removes the suites whose programs would load another program's library. Peers have a single
     /// directory for the libraries of all programs.
     fn keep_conflicting_suites_here(
         &mut self,
@@ -165,12 +165,12 @@ impl Distribution {
         }
         let mut conflicts = BTreeMap::new();
         for (program, arch, required) in &programs {
-            for (other, other_arch, other_required) in &programs {
+            for (_, other_arch, other_required) in &programs {
                 let share_peers = runs_on(arch, other_arch) || runs_on(other_arch, arch);
                 if share_peers
-                    && let Some(library) = required.replaced_by(&other_required.libraries)
+                    && let Some(library) = required.wrong_library(&other_required.libraries)
                 {
-                    conflicts.extend([(program, library), (other, library)]);
+                    conflicts.insert(program, library);
                 }
             }
         }
@@ -298,7 +298,7 @@ struct SentLibraries {
 fn engine(
     project: &Project,
     inputs: &mut Inputs,
-    arch: &str,
+    arch: &'static str,
     resolver: &Resolver,
     exclusions: &[Exclusion],
 ) -> Result<(Engine, SentLibraries), DistributionError> {
@@ -316,6 +316,7 @@ fn engine(
     let mut path = project_path(project);
     let mut others = PathPrograms {
         project,
+        arch,
         resolver,
         exclusions,
         inputs,
@@ -331,7 +332,12 @@ fn engine(
             exclusions: exclusions.to_vec(),
             resolver: resolver.clone(),
             common: required.libraries.clone(),
-            in_path: path.programs.keys().map(PathBuf::from).collect(),
+            arch,
+            of_suites: inputs
+                .programs
+                .iter()
+                .flat_map(|path| path.real_path())
+                .collect(),
         }));
     }
     for (name, source) in required.libraries {

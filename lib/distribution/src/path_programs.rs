@@ -11,12 +11,14 @@ use flotilla_suites::Inputs;
 use crate::engine_directory::link_chain;
 use crate::outside_files::is_system_path;
 use crate::project::Project;
-use crate::scripts::is_tied_to;
+use crate::scripts::{is_native_on, is_tied_to};
 
 /// Sends what these programs need, as far as that is harmless. It is unknown whether
 /// any test uses them, so they never keep a suite here or a peer out of the run.
 pub struct PathPrograms<'a> {
     pub project: &'a Project,
+    /// The peers' architecture.
+    pub arch: &'a str,
     pub resolver: &'a Resolver,
     pub exclusions: &'a [Exclusion],
     pub inputs: &'a mut Inputs,
@@ -36,7 +38,7 @@ impl PathPrograms<'_> {
         if is_tied_to(&program, &self.project.root) {
             return Portability::HasAbsolutePath;
         }
-        if !self.add_libraries(&program) {
+        if is_native_on(&program, self.arch) && !self.add_libraries(&program) {
             return Portability::LacksLibraries;
         }
         // A link to an installed program, such as a venv's `python`, is sent as a copy. Of a chain of

@@ -1,15 +1,19 @@
 //! The libraries of the programs that a scan finds. Any test may start those programs by their paths.
 //!
 //! On a peer, the libraries of the suites' own programs are in one common directory. A program that
-//! needs others gets them in a directory beside it, which is searched first.
+//! needs others gets them in a directory beside it, which is searched first. If it still would not load
+//! what it loads here, peers get a stub in its place, and the tests that start it run here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::packet::PRIVATE_LIBRARIES;
+use flotilla_messages::packet::{PRIVATE_LIBRARIES, STUB_DIRECTORY, STUB_REPORTER};
+use flotilla_messages::shell_words;
 use flotilla_store::engine::{Libraries, Requirements, Resolver};
 use flotilla_store::exclusion::{Exclusion, is_included};
-use flotilla_store::inputs::{Placed, ProgramRule, ScanError};
+use flotilla_store::inputs::{Placed, ProgramChanges, ProgramRule};
+
+use crate::scripts::is_native_on;
 
 /// What a scan needs to know to send the libraries of the programs that it finds.
 #[derive(Clone, Debug)]
@@ -20,97 +24,78 @@ pub struct PrivateLibraries {
     pub resolver: Resolver,
     /// The libraries in the common directory.
     pub common: Libraries,
-    /// The places of the programs in `PATH`. A peer replaces those that cannot work with stubs.
-    pub in_path: BTreeSet<PathBuf>,
+    /// The peers' architecture. Programs for others are just files.
+    pub arch: &'static str,
+    /// The real paths of the suites' own programs, whose libraries are sent already.
+    pub of_suites: BTreeSet<PathBuf>,
 }
 
 /// The programs in one directory that load the same libraries. A build may have hundreds, and
 /// comparing libraries means reading them.
 struct Group {
-    /// The places of the programs, for naming one in an error.
+    /// The places of the programs.
     programs: Vec<PathBuf>,
     needs: Requirements,
 }
 
 impl ProgramRule for PrivateLibraries {
-    /// Returns the libraries to put beside the programs that would otherwise load different ones: from
-    /// the common directory, or the peer's own.
-    ///
-    /// Fails if a program that is not in `PATH` would load another program's library.
-    fn apply(&self, executables: &[&Path]) -> Result<Vec<Placed>, ScanError> {
-        let may_send = |file: &Path| is_included(file, &self.root, &self.exclusions);
-        let mut placed = Vec::new();
+    fn apply(&self, executables: &[&Path]) -> ProgramChanges {
+        let mut changes = ProgramChanges::default();
         for (dir, groups) in self.programs(executables) {
-            let mut in_dir = Libraries::new();
-            for group in &groups {
-                let private = group.needs.private_beside(&self.common);
-                let Some(library) = self.conflict(&private, &groups, may_send) else {
-                    in_dir.extend(private.into_iter().filter(|(_, file)| may_send(file)));
+            let private = self.private_libraries(&groups);
+            let mut searched = self.common.clone();
+            searched.extend(private.clone());
+            for Group { programs, needs } in groups {
+                if self.works_with(&needs, &searched) {
                     continue;
-                };
-                if let Some(program) = self.without_stub(group) {
-                    return Err(ScanError::LibraryConflict {
-                        program: program.clone(),
-                        library: library.into(),
-                    });
+                }
+                for place in programs {
+                    if !self.of_suites.contains(&self.root.join(&place)) {
+                        let script = stub_script(&place);
+                        changes.stubs.insert(place, script);
+                    }
                 }
             }
-            for group in &groups {
-                self.check_missing(group, &in_dir)?;
-            }
-            for (name, source) in in_dir {
+            for (name, source) in private {
                 let place = dir.join(PRIVATE_LIBRARIES).join(name);
-                placed.push(Placed { source, place });
+                changes.libraries.push(Placed { source, place });
             }
         }
-        Ok(placed)
+        changes
     }
 }
 
 impl PrivateLibraries {
-    /// Returns a program of the group that a peer would really start.
-    fn without_stub<'a>(&self, group: &'a Group) -> Option<&'a PathBuf> {
-        let mut programs = group.programs.iter();
-        programs.find(|program| !self.in_path.contains(*program))
+    /// Returns the private libraries of one directory. All of its programs search them, so they must
+    /// not be wrong for any.
+    fn private_libraries(&self, groups: &[Group]) -> Libraries {
+        let mut libraries = Libraries::new();
+        for group in groups {
+            let mut private = group.needs.private_beside(&self.common);
+            private.retain(|_, file| self.may_send(file));
+            if groups
+                .iter()
+                .all(|neighbor| neighbor.needs.wrong_library(&private).is_none())
+            {
+                libraries.extend(private);
+            }
+        }
+        libraries
     }
 
-    /// Fails if a group cannot be loaded here, but would find another program's library on a peer.
-    /// `in_dir` are the private libraries of its directory.
-    fn check_missing(&self, group: &Group, in_dir: &Libraries) -> Result<(), ScanError> {
-        let Some(program) = self.without_stub(group) else {
-            return Ok(());
+    /// Whether a program loads the same libraries as here, if the `searched` ones are in its library path.
+    fn works_with(&self, needs: &Requirements, searched: &Libraries) -> bool {
+        let is_sent = |library: &Path| {
+            let name = library.file_name().unwrap_or_default().to_string_lossy();
+            searched.contains_key(&*name) || self.may_send(library)
         };
-        for library in &group.needs.missing {
-            if self.common.contains_key(library) || in_dir.contains_key(library) {
-                return Err(ScanError::MissingLibrary {
-                    program: program.clone(),
-                    library: library.clone(),
-                });
-            }
-        }
-        Ok(())
+        needs.wrong_library(searched).is_none()
+            && needs.private_beside(searched).is_empty()
+            && needs.own_libraries().all(is_sent)
     }
 
-    /// Returns the name of a library that keeps a group from getting its `private` libraries.
-    fn conflict<'a>(
-        &self,
-        private: &'a Libraries,
-        neighbors: &'a [Group],
-        may_send: impl Fn(&Path) -> bool,
-    ) -> Option<&'a str> {
-        // The programs in one directory share their private libraries.
-        for neighbor in neighbors {
-            if let Some(name) = neighbor.needs.replaced_by(private) {
-                return Some(name);
-            }
-        }
-        // If its own file stays here, the group would load the common library of that name.
-        for (name, file) in private {
-            if self.common.contains_key(name) && !may_send(file) {
-                return Some(name);
-            }
-        }
-        None
+    fn may_send(&self, file: &Path) -> bool {
+        is_included(file, &self.root, &self.exclusions)
     }
 
     /// Returns the project's native programs, by the places of their directories.
@@ -120,7 +105,7 @@ impl PrivateLibraries {
             if let Some(dir) = place.parent()
         // On some mounts every file is executable, and reading each test again would double the scan.
         && place.extension() != Some("js".as_ref())
-        && let Ok(needs) = self.resolver.requirements(&[self.root.join(place)])
+        && is_native_on(&self.root.join(place), self.arch) && let Ok(needs) = self.resolver.requirements(&[self.root.join(place)])
         // Libraries are executable too, but have no loader.
         && !needs.loaders.is_empty()
             {
@@ -129,6 +114,28 @@ impl PrivateLibraries {
         }
         dirs
     }
+}
+
+/// Returns the script that takes a program's place. Omitting the program would not do, because a
+/// negative test would accept its absence.
+fn stub_script(place: &Path) -> Vec<u8> {
+    let what = format!(
+        "{}, which would not load the same libraries on other machines",
+        place.display()
+    );
+    let to_root = "../".repeat(place.iter().count() - 1);
+    // The reporter is first in PATH, unless the test has replaced that variable.
+    let start = format!(
+        r#"#!/bin/sh
+self=$(command -p readlink -f "$0")
+PATH=$PATH:${{self%/*}}/{to_root}{STUB_DIRECTORY}
+exec "#
+    );
+    [
+        start.into_bytes(),
+        shell_words::words([STUB_REPORTER, &what]),
+    ]
+    .concat()
 }
 
 fn add_to_group(groups: &mut Vec<Group>, program: &Path, needs: Requirements) {

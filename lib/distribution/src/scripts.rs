@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use flotilla_os::PathExt;
-use flotilla_store::engine::arch_of;
+use flotilla_store::engine::{arch_of, runs_on};
 
 /// The characters that precede a path in a script, apart from quotes.
 const SEPARATORS: [char; 10] = [' ', '\t', '=', ':', ';', ',', '(', '[', '<', '>'];
@@ -11,6 +11,11 @@ const SEPARATORS: [char; 10] = [' ', '\t', '=', ':', ';', ',', '(', '[', '<', '>
 /// Whether a program is not a native executable.
 pub fn is_script(path: &Path) -> bool {
     path.is_file() && arch_of(path).is_none()
+}
+
+/// Whether a file is an intact executable or library for this architecture.
+pub fn is_native_on(path: &Path, host_arch: &str) -> bool {
+    arch_of(path).is_some_and(|arch| runs_on(arch, host_arch))
 }
 
 /// Whether a program is a script that depends on the project's path, which differs on peers. libtool's

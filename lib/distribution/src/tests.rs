@@ -167,6 +167,45 @@ const LAYOUTS: &[Layout] = &[
         expected: &["sends test/a.js"],
         ..PLAIN
     },
+    Layout {
+        name: "only the suite that would load a wrong library stays",
+        script: "build build; library own; linked own/js own '$ORIGIN'",
+        engines: &["build/js", "own/js"],
+        expected: &["keeps own/js: LibraryConflict", "not keeps build/js"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a second build that no suite names",
+        script: "build build; build debug",
+        expected: &["adds debug/.flotilla/private-lib/libjs.so", "not stubs"],
+        ..PLAIN
+    },
+    Layout {
+        name: "an installed copy without a run path",
+        script: "build build; linked stage/js build /nowhere",
+        expected: &["stubs stage/js", "sends build/js", "not keeps"],
+        ..PLAIN
+    },
+    Layout {
+        name: "another build's program beside the engine",
+        script: "build build; build debug; cp debug/js build/old",
+        expected: &["stubs build/old", "not stubs build/js", "not adds build/"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a program whose library is excluded",
+        script: "native build/js; library web; linked web/js web '$ORIGIN'",
+        adjust: |project, _| type_exclusion(project, "*.so"),
+        expected: &["stubs web/js", "not sends web/libjs.so"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a damaged program, and one for s390x",
+        script: r"build build; linked foreign build /nowhere; cp foreign damaged; truncate -s 99 damaged
+            printf '\026' | dd of=foreign bs=1 seek=18 conv=notrunc status=none",
+        expected: &["sends damaged", "sends foreign", "not stubs"],
+        ..PLAIN
+    },
 ];
 
 #[test]
@@ -281,6 +320,12 @@ fn describe(layout: &Layout) -> Vec<String> {
     }
     for shipment in distribution.shipments {
         let tree = scan(&shipment.selection, &mut StatCache::load("/nowhere/cache")).unwrap();
+        for place in tree.programs.stubs.keys() {
+            lines.push(format!("stubs {}", place.display()));
+        }
+        for library in tree.programs.libraries {
+            lines.push(format!("adds {}", library.place.display()));
+        }
         for file in tree.scanned {
             lines.push(format!(
                 "sends {}",

@@ -105,30 +105,27 @@ fn a_program_that_a_test_starts_by_its_path_loads_its_own_library() {
         build(&project, "debug", 7, run_path);
         says(&run(&mut project.command("")), 1, &["exited with code 7"]);
     }
-
-    sh(&project, "cp debug/myjs release/other");
-    says(
-        &run(&mut project.command("")),
-        5,
-        &["release/other needs its own libplanted.so.1"],
-    );
-    says(
-        &run(project.command("").arg("--inputs=!release/other")),
-        1,
-        &["exited with code 7"],
-    );
 }
 
 #[test]
-fn a_program_that_lacks_its_library_does_not_get_another_programs() {
-    let project = Project::new("debug/myjs", "setup = 'release/myjs'\ninputs = ['debug']");
+fn a_program_that_lacks_its_library_only_costs_the_tests_that_start_it() {
+    let project = Project::new("", "setup = 'release/myjs'\ninputs = ['debug']");
     build(&project, "release", 0, "-Wl,-rpath,\"$PWD\"");
     build(&project, "debug", 0, "-Wl,-rpath,/nowhere");
-    let reason = "debug/myjs does not find libplanted.so.1 here";
-    says(&run(&mut project.command("")), 5, &[reason]);
-
-    let mut check = project.subcommand("peers");
-    says(&run(&mut check), 1, &["other machines", reason]);
+    sh(&project, "ln -s debug/myjs link");
+    says(
+        &run(project.command("").arg("--inputs=link")),
+        0,
+        &["1 passed"],
+    );
+    for test in ["debug/myjs", "! debug/myjs", "! env -i ./link"] {
+        project.tree.file("test/s/a.sh", test);
+        says(
+            &run(project.command("").arg("--inputs=link")),
+            5,
+            &["a test starts debug/myjs"],
+        );
+    }
 }
 
 #[test]

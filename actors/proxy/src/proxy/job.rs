@@ -58,12 +58,12 @@ pub struct JobInputs {
 
 impl JobInputs {
     pub fn new(mut platform: Platform, tree: Tree, bases: Bases, changed: SentChanges) -> Self {
-        // A peer only sets a library path, which includes the private directories, if one is named.
-        if tree.has_private_libraries
-            && let Engine::Native(native) = &mut platform.engine
-            && native.libraries.is_empty()
-        {
-            native.libraries.push(COMMON_LIBRARIES.into());
+        if let Engine::Native(native) = &mut platform.engine {
+            native.has_stubs = !tree.programs.stubs.is_empty();
+            // A peer only sets a library path, which includes the private directories, if one is named.
+            if !tree.programs.libraries.is_empty() && native.libraries.is_empty() {
+                native.libraries.push(COMMON_LIBRARIES.into());
+            }
         }
         Self {
             platform,

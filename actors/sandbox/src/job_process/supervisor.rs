@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, ExitStatus};
 
 use flotilla_messages::Extent;
+use flotilla_messages::packet::STUB_DIRECTORY;
 use flotilla_os::linux::procfs;
 use flotilla_os::machine::own_program;
 use flotilla_os::process::keep_child_status;
@@ -111,7 +112,7 @@ fn install_stubs(setup: &mut JobSetup) -> io::Result<Option<Stubs>> {
         return Ok(None);
     }
     // Helpers such as the debugger are never taken from below the root, so a stub cannot replace one.
-    let dir = Path::new(&setup.root).join(".flotilla/path");
+    let dir = Path::new(&setup.root).join(STUB_DIRECTORY);
     let Some((_, path)) = setup.env.iter_mut().find(|(name, _)| name == "PATH") else {
         return Ok(None);
     };

@@ -71,7 +71,7 @@ pub struct Requirements {
     /// The names and paths of all libraries that were found, whether they are sent or not.
     loaded: BTreeSet<(String, PathBuf)>,
     /// The names of the libraries that were not found.
-    pub missing: BTreeSet<String>,
+    missing: BTreeSet<String>,
 }
 
 impl Requirements {
@@ -112,7 +112,7 @@ impl Requirements {
 
     /// Returns the name of a library that these engines load, and that one of `libraries` would
     /// replace with different contents.
-    pub fn replaced_by(&self, libraries: &Libraries) -> Option<&str> {
+    fn replaced_by(&self, libraries: &Libraries) -> Option<&str> {
         for (name, own) in &self.loaded {
             if let Some(sent) = libraries.get(name)
                 && have_different_contents(sent, own)
@@ -123,16 +123,22 @@ impl Requirements {
         None
     }
 
-    /// Whether `libraries` would replace a library of these engines, or supply one that they lack.
-    fn is_affected_by(&self, libraries: &Libraries) -> bool {
-        let is_supplied = |name: &String| libraries.contains_key(name);
-        self.replaced_by(libraries).is_some() || self.missing.iter().any(is_supplied)
+    /// Returns the name of one of `libraries` that would replace a library of these engines, or supply
+    /// one that they lack.
+    pub fn wrong_library(&self, libraries: &Libraries) -> Option<&str> {
+        let supplied = self
+            .missing
+            .iter()
+            .find(|name| libraries.contains_key(*name));
+        self.replaced_by(libraries).or(supplied.map(String::as_str))
     }
 
     /// Adds the libraries of `other`, unless either side would then load a wrong one. Returns whether
     /// it did.
     pub fn try_add_libraries(&mut self, other: Self) -> bool {
-        if self.is_affected_by(&other.libraries) || other.is_affected_by(&self.libraries) {
+        if self.wrong_library(&other.libraries).is_some()
+            || other.wrong_library(&self.libraries).is_some()
+        {
             return false;
         }
         self.libraries.extend(other.libraries);

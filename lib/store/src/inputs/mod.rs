@@ -31,7 +31,7 @@ use flotilla_os::{PathExt, ReadRoot};
 
 pub use self::bases::Bases;
 pub use self::packs::Packs;
-pub use self::programs::ProgramRule;
+pub use self::programs::{ProgramChanges, ProgramRule};
 pub use self::stat_cache::{SaveError, StatCache};
 use self::stat_cache::{StatRecord, today};
 use self::tree::Builder;
@@ -80,7 +80,7 @@ pub struct Placed {
 ///
 /// # Errors
 /// [`ScanError`], with the path, for anything that cannot be sent and is not recorded in
-/// [`UnsentInputs`], and for a program that would load a wrong library on a peer.
+/// [`UnsentInputs`].
 pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanError> {
     let root = selection
         .root
@@ -121,12 +121,13 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         .collect();
 
     let mut walked = walk(&starts, cache, &withheld, &selection.excluded)?;
-    let libraries = match &selection.program_rule {
-        Some(rule) => rule.apply(&programs::executables(&walked, &root))?,
-        None => Vec::new(),
+    let programs = match &selection.program_rule {
+        Some(rule) => rule.apply(&programs::executables(&walked, &root)),
+        None => ProgramChanges::default(),
     };
+    programs.insert_stubs(&mut walked, &root);
     // These need none of the checks above, since they are inside the root and not excluded.
-    let starts = placed_starts(&libraries, &mut unsent)?;
+    let starts = placed_starts(&programs.libraries, &mut unsent)?;
     walked.extend(walk(&starts, cache, &withheld, &selection.excluded)?);
 
     let mut leaves = Vec::new();
@@ -164,6 +165,15 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         .flatten()
         .map(|found| found.file)
         .collect();
+    if !programs.stubs.is_empty() {
+        // A stub differs from the file on disk, which must not count as an edit.
+        scanned.retain(|file| {
+            !file
+                .path
+                .strip_prefix(&root)
+                .is_ok_and(|place| programs.stubs.contains_key(place))
+        });
+    }
     scanned.extend(linked(links, &scanned));
     Ok(Tree {
         on_disk: selection.root.clone(),
@@ -173,7 +183,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         counts,
         unsent,
         scanned,
-        has_private_libraries: !libraries.is_empty(),
+        programs,
     })
 }
 
@@ -305,30 +315,6 @@ pub enum ScanError {
     /// Two different entries have the same place.
     #[error("cannot send {}: another input has the same path", .0.display())]
     Conflict(PathBuf),
-    /// On a peer, a program would load another program's library.
-    #[error(
-        "{place} needs its own {library}, which cannot be sent beside another program's\n\
-         help: if no test starts it, pass --inputs '!{place}'",
-        place = program.display()
-    )]
-    LibraryConflict {
-        /// The program's place in the tree.
-        program: PathBuf,
-        /// The name of the library.
-        library: String,
-    },
-    /// A program that lacks a library here would load another program's on a peer.
-    #[error(
-        "{place} does not find {library} here, but would get another program's on other machines\n\
-         help: rebuild it or, if no test starts it, pass --inputs '!{place}'",
-        place = program.display()
-    )]
-    MissingLibrary {
-        /// The program's place in the tree.
-        program: PathBuf,
-        /// The name of the library.
-        library: String,
-    },
     /// A name that a tree cannot contain.
     #[error("cannot send {}: {source}", path.display())]
     Name {

@@ -1,19 +1,59 @@
 //! Lets the caller of a scan decide what the programs among the files need, without a second walk.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use flotilla_messages::inputs::{Digest, EntryKind};
+
+use super::Placed;
 use super::walk::{FoundDirectory, FoundFile};
-use super::{Placed, ScanError};
 
 /// Decides what the programs that a scan finds need on another machine.
 pub trait ProgramRule: Debug + Send + Sync {
-    /// Returns the libraries to add for the executable files at these places. They must be inside the
-    /// root, and not excluded.
-    ///
-    /// # Errors
-    /// A program would load a wrong library.
-    fn apply(&self, executables: &[&Path]) -> Result<Vec<Placed>, ScanError>;
+    /// Returns the changes for the executable files at these places.
+    fn apply(&self, executables: &[&Path]) -> ProgramChanges;
+}
+
+/// How a tree differs from the selected files.
+#[derive(Clone, Debug, Default)]
+pub struct ProgramChanges {
+    /// Additional libraries. They must be inside the root, and not excluded.
+    pub libraries: Vec<Placed>,
+    /// The scripts that are sent instead of the programs at these places.
+    pub stubs: BTreeMap<PathBuf, Vec<u8>>,
+}
+
+impl ProgramChanges {
+    /// Replaces the contents of the programs that have stubs.
+    pub(super) fn insert_stubs(&self, found: &mut [FoundDirectory], root: &Path) {
+        for (place, script) in &self.stubs {
+            let path = root.join(place);
+            let name = place.file_name().unwrap_or_default().as_encoded_bytes();
+            let (new_digest, new_size) = (Digest::from_content(script), script.len() as u64);
+            for directory in found
+                .iter_mut()
+                .filter(|directory| place.parent() == Some(&directory.tree_path))
+            {
+                for (leaf, kind) in &mut directory.leaves {
+                    if let EntryKind::File { digest, size, .. } = kind
+                        && leaf.as_bytes() == name
+                    {
+                        (*digest, *size) = (new_digest, new_size);
+                    }
+                }
+                for found in directory
+                    .files
+                    .iter_mut()
+                    .filter(|found| found.file.path == path)
+                {
+                    (found.file.digest, found.file.stat.size) = (new_digest, new_size);
+                    found.content = Some(script.clone().into());
+                    found.is_cacheable = false;
+                }
+            }
+        }
+    }
 }
 
 /// Returns the places of the executable files, except for those that were placed elsewhere.

@@ -29,8 +29,8 @@ pub struct Tree {
     pub unsent: UnsentInputs,
     /// All files, including duplicates, and the symlinks to them.
     pub scanned: Vec<ScannedFile>,
-    /// Whether the [`ProgramRule`](super::ProgramRule) has added libraries.
-    pub has_private_libraries: bool,
+    /// What the selection's [`ProgramRule`](super::ProgramRule) has changed.
+    pub programs: super::ProgramChanges,
 }
 
 impl Tree {
