@@ -203,11 +203,14 @@ impl Distribution {
         let root = &project.root;
         let mut exclusions = Vec::new();
         for ExcludedPattern { pattern, typed_in } in &project.excluded {
-            let dir = match typed_in {
-                Some(here) if here.starts_with(root) => here,
-                _ => root,
-            };
-            let exclusion = Exclusion::new(pattern, dir, root)?;
+            let mut exclusion = Exclusion::new(pattern, root, root)?;
+            // The whole project is sent from any directory, so changing it must not withhold less.
+            if let Some(here) = typed_in
+                && here.starts_with(root)
+                && here != root
+            {
+                exclusion.extend(Exclusion::new(pattern, here, root)?);
+            }
             for suite in suites {
                 if let Some(test) = checkout.find_test_file(suite.id.0, &suite.name, &|test| {
                     exclusion.matches(test, false)
@@ -218,7 +221,7 @@ impl Distribution {
             // A configured exclusion may be for a file that only some checkouts have.
             if typed_in.is_some() && !exclusion.matches_any_file() {
                 self.notices
-                    .insert(Notice::UnusedExclusion(pattern.clone(), dir.clone()));
+                    .insert(Notice::UnusedExclusion(pattern.clone(), root.clone()));
             }
             self.omitted.insert(format!("!{pattern}").into());
             exclusions.push(exclusion);

@@ -206,6 +206,13 @@ const LAYOUTS: &[Layout] = &[
         expected: &["sends damaged", "sends foreign", "not stubs"],
         ..PLAIN
     },
+    Layout {
+        name: "a typed exclusion also applies from the root",
+        script: "native build/js; files keys/a.pem",
+        adjust: |project, _| type_exclusion(project, "*.pem"),
+        expected: &["not sends keys", "not notes"],
+        ..PLAIN
+    },
 ];
 
 #[test]

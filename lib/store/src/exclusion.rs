@@ -75,6 +75,12 @@ impl Exclusion {
         Ok(Self { patterns, literals })
     }
 
+    /// Also withholds what `other` does.
+    pub fn extend(&mut self, other: Self) {
+        self.patterns.extend(other.patterns);
+        self.literals.extend(other.literals);
+    }
+
     /// Whether an absolute path, or one of its parents, matches. Links are not resolved.
     pub fn matches(&self, path: &Path, is_dir: bool) -> bool {
         for (dir, pattern) in &self.patterns {
