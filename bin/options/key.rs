@@ -148,8 +148,8 @@ impl SettingKey {
     }
 
     /// Parses a value for this setting and wraps it in a table. Tries TOML (`4`, `true`,
-    /// `["a:1"]`), then a plain string, then a comma-separated list, and returns the first that
-    /// `check` accepts.
+    /// `["a:1"]`), then a comma-separated list if the setting is a list, and otherwise a plain
+    /// string. Returns the first that `check` accepts.
     ///
     /// # Errors
     /// If `check` rejects every interpretation, returns the error for the first.
@@ -158,21 +158,22 @@ impl SettingKey {
         text: &str,
         check: impl Fn(Table) -> Result<(), toml::de::Error>,
     ) -> Result<Table, SettingError> {
-        let parsed = Value::from_str(text).ok();
-        let written = Value::String(text.to_owned());
-        let list = text
-            .split(',')
-            .map(|part| Value::String(part.trim().to_owned()))
-            .collect();
         let try_value = |value| {
             let table = self.around(value);
             check(table.clone()).map(|()| table)
         };
-        // Keep the first error, which is the most useful.
-        let mut result = try_value(parsed.unwrap_or_else(|| written.clone()));
-        for value in [written, Value::Array(list)] {
-            result = result.or_else(|first| try_value(value).map_err(|_| first));
-        }
+        // Some lists also accept a single string, which `a,b` must not be mistaken for.
+        let is_list = try_value(Value::Array(Vec::new())).is_ok();
+        let plain = if is_list {
+            Value::Array(text.split(',').map(|part| part.trim().into()).collect())
+        } else {
+            Value::from(text)
+        };
+        let result = match Value::from_str(text) {
+            // Keep the first error, which is the most useful.
+            Ok(parsed) => try_value(parsed).or_else(|first| try_value(plain).map_err(|_| first)),
+            Err(_) => try_value(plain),
+        };
         result.map_err(SettingError::Value)
     }
 

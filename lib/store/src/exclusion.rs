@@ -16,6 +16,9 @@ pub enum ExclusionError {
     /// The text starts with another `!`.
     #[error("an exclusion cannot be negated; write '!\\!' for a name that starts with '!'")]
     Negated,
+    /// The text looks like a list, and would silently withhold nothing.
+    #[error("expected one exclusion; write several as [\"!a\", \"!b\"], or repeat --inputs")]
+    Several,
     /// The text is not a valid pattern.
     #[error(transparent)]
     Pattern(#[from] ignore::Error),
@@ -37,6 +40,9 @@ impl Exclusion {
     /// # Errors
     /// [`ExclusionError`].
     pub fn check(text: &str) -> Result<(), ExclusionError> {
+        if [",!", " !", "\n!"].iter().any(|start| text.contains(start)) {
+            return Err(ExclusionError::Several);
+        }
         parse(text).map(drop)
     }
 
