@@ -861,3 +861,29 @@ fn each_exclusion_in_a_variable_counts_or_is_refused() {
         );
     }
 }
+
+#[test]
+fn suggested_commands_keep_exclusions_and_limits_but_no_tokens() {
+    let project = Project::new("", "distribute = true");
+    for (known, test, option) in [
+        ("s/a FAIL", "true", "--write-expectations"),
+        ("", "false", "--rerun-failed"),
+    ] {
+        project.tree.file("known-failures.txt", known);
+        project.tree.file("test/s/a.sh", test);
+        let mut runner = project.tree.in_environment(runner_path());
+        runner
+            .args(["--shell", project.engine, "--no-network", "--inputs=!*.pem"])
+            .env("FLOTILLA_RUNNER__INPUTS", "!.env")
+            .env("FLOTILLA_RUNNER__REMOTE", "{ url = 'grpc://token' }");
+        let printed = run(runner.current_dir(project.tree.root())).all();
+        let command = printed
+            .lines()
+            .find(|line| line.contains(option))
+            .expect(&printed);
+        for part in ["--no-network", "!*.pem", "!.env"] {
+            assert!(command.contains(part), "{command}");
+        }
+        assert!(!command.contains("token"), "{command}");
+    }
+}

@@ -78,7 +78,7 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
         let help = format!(
             "to repair the list, run:\n    {} {}\n\
              help: if it is for a platform that you do not have, take either side instead, and replay that platform's log",
-            request.test_command(&["--write-expectations"]),
+            request.run_command(&["--write-expectations"]),
             request.path_argument(&conflict.file)
         );
         return PlanError::WithHelp {

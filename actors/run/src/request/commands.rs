@@ -32,24 +32,24 @@ const RECORD_LOCATION_OPTIONS: [&str; 7] = [
     "buildbot",
 ];
 
+/// The settings that can keep files from other machines. `launch` and `remote` are left out, because
+/// their variables may hold tokens.
+const PEER_LIMITS: [&str; 6] = [
+    "inputs",
+    "network",
+    "no-network",
+    "peer",
+    "local-jobs",
+    "network-min-seconds",
+];
+
 impl Request {
     /// Returns the command that reruns the failed tests from the current directory.
     pub fn rerun_command(&self) -> Rerun {
-        let here = self.environment.here.as_deref();
         let mut start = vec![self.typed_program()];
         start.extend(self.selection.selection_args());
-        start.extend(self.root_args(self.subject.is_root_named));
-        start.extend(self.result_affecting_args(here));
-        let machines = self.given(|request| Values::of(&request.machines));
-        start.extend(
-            machines
-                .only(|option| !self.machines.no_network || option.field != "peer")
-                .args(here),
-        );
-        // Like --peer, these cannot be given together with --no-network.
-        if !self.machines.no_network {
-            start.extend(Values::of(&self.machines.executors).args(here));
-        }
+        start.extend(self.settings_args());
+        start.extend(self.machine_args());
         // The history records tolerated failures as failures, so the command would keep failing
         // without these options.
         if let Some(baseline) = self
@@ -95,7 +95,7 @@ impl Request {
         let mut args = selection.selection_args();
         args.extend(test_args(&selection.tests));
         args.push("--write-expectations".into());
-        let command = format!("{} {}", self.test_command(&[]), command_line(args));
+        let command = format!("{} {}", self.run_command(&[]), command_line(args));
         if lists.len() == 1 {
             return vec![command];
         }
@@ -137,14 +137,46 @@ impl Request {
     }
 
     /// Returns a command for the current directory that uses the same test settings, followed by
-    /// `last_args`.
+    /// `last_args`. These must keep it on this machine, as `--debugger` does.
     pub fn test_command(&self, last_args: &[&str]) -> String {
-        let mut args = vec![self.typed_program()];
-        args.extend(self.root_args(self.subject.is_root_named));
-        let here = self.environment.here.as_deref();
-        args.extend(self.result_affecting_args(here));
+        self.command_with(Vec::new(), last_args)
+    }
+
+    /// Like [`Self::test_command`], but with the run's machines and exclusions, so that the command
+    /// sends no more than the run did.
+    pub fn run_command(&self, last_args: &[&str]) -> String {
+        self.command_with(self.machine_args(), last_args)
+    }
+
+    fn command_with(&self, machine_args: Vec<OsString>, last_args: &[&str]) -> String {
+        let mut args = [
+            vec![self.typed_program()],
+            self.settings_args(),
+            machine_args,
+        ]
+        .concat();
         args.extend(last_args.iter().map(OsString::from));
         self.command(&args)
+    }
+
+    /// Returns the options that give tests the same results in a command in the current directory.
+    fn settings_args(&self) -> Vec<OsString> {
+        let mut args = self.root_args(self.subject.is_root_named);
+        args.extend(self.result_affecting_args(self.environment.here.as_deref()));
+        args
+    }
+
+    /// Returns the options that say where tests run, and what is sent there.
+    fn machine_args(&self) -> Vec<OsString> {
+        let here = self.environment.here.as_deref();
+        let machines = self.given(|request| Values::of(&request.machines));
+        // Neither --peer nor an executor can be given together with --no-network.
+        if self.machines.no_network {
+            return machines.only(|option| option.field != "peer").args(here);
+        }
+        machines
+            .and(Values::of(&self.machines.executors))
+            .args(here)
     }
 
     /// Returns the command line that runs tests with the same settings from any directory. The
@@ -156,17 +188,22 @@ impl Request {
             Some(self.subject.root.clone().into()),
         ));
         args.extend(self.result_affecting_args(None));
+        // A typed exclusion may mean less in another directory, and a single test needs no peers.
+        if !self.given_among(&PEER_LIMITS, None).is_empty() {
+            args.push("--no-network".into());
+        }
         args
     }
 
-    /// Returns the environment variables for settings that affect results. A suggested command must
-    /// include them, because they may have been set for this process only.
+    /// Returns the environment variables for settings that affect results or limit peers. A suggested
+    /// command must include them, because they may have been set for this process only.
     pub fn result_affecting_variables(&self) -> BTreeMap<String, String> {
         let keys = [
             keys::<Builds>(),
             keys::<SuiteOptions>(),
             keys::<SelectOptions>(),
             keys::<Invocation>(),
+            PEER_LIMITS.map(String::from).into(),
         ];
         let mut variables = BTreeMap::new();
         for option in keys.concat() {

@@ -106,6 +106,7 @@ pub(super) fn report_context(
         again_env: request.result_affecting_variables(),
         updates_expected: request.outputs.updates_expected,
         test_command: request.test_command(&[]),
+        run_command: request.run_command(&[]),
         lists: plan.products.plain_lists(),
         all_variants: plan.products.all_variants(),
         update_commands: request.update_commands(&plan.products.plain_lists()),

@@ -62,7 +62,7 @@ impl KnownFailures {
                 return Vec::new();
             }
         };
-        let command = &self.context.test_command;
+        let command = &self.context.run_command;
         let mut lines = vec![format!(
             "Work on the first cause: {command} --watch --show-known --test-list {list}"
         )];

@@ -76,6 +76,8 @@ pub struct Context {
     /// The shortest command that, when followed by a test name, reruns that test from the run's
     /// working directory. Empty if unknown.
     pub test_command: String,
+    /// The same command with the run's machines and exclusions, for runs that may use peers.
+    pub run_command: String,
     /// For each of `lists`, the command that updates it for the same tests. May be empty.
     pub update_commands: Vec<String>,
     /// The run's plain lists: [`RunInfo::lists`].
@@ -164,6 +166,8 @@ impl Context {
             again: words(&info.again_argv),
             again_env: info.again_env.clone(),
             test_command: info.test_command.clone(),
+            // A record doesn't have the run's exclusions.
+            run_command: format!("{} --no-network", info.test_command),
             update_commands: info.update_commands.clone(),
             lists: info.lists.clone(),
             all_variants: info.all_variants.clone(),
@@ -182,6 +186,7 @@ impl Context {
             builtin: vec!["runner".into(), "shell".into()],
             again: vec!["runner".into()],
             test_command: "runner".into(),
+            run_command: "runner".into(),
             shard: (0, 1),
             ..Self::default()
         }
