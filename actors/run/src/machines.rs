@@ -26,8 +26,8 @@ pub struct MachineReport {
     pub rows: Vec<ExecutorRow>,
     /// Whether a machine that the run would try to use is unusable.
     pub has_unusable: bool,
-    /// The size in bytes of each top-level entry that peers would get. Only the paths of files
-    /// outside the root are absolute.
+    /// The size in bytes of each top-level entry that peers would get, or with `--verbose` of each file.
+    /// Only the paths of files outside the root are absolute.
     pub sent: BTreeMap<PathBuf, u64>,
     /// Why suites stay on this machine, and other remarks about the inputs.
     pub notes: Vec<String>,

@@ -2,6 +2,7 @@
 
 use clap::{Command, CommandFactory};
 use flotilla_messages::ExitCode;
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_options::heading;
 use flotilla_report::Console;
 use flotilla_report::format::bytes;
@@ -26,7 +27,7 @@ pub fn command() -> Command {
         .override_usage("runner peers [OPTIONS] [TESTS]...")
         .about("Shows which machines would be used, why others would not, and which files they would get")
         .after_help(
-            "All run options are accepted. Each machine is contacted, but receives no inputs or tests; --slurm submits no job, \
+            "All run options are accepted, and -v lists every file. Each machine is contacted, but receives no inputs or tests; --slurm submits no job, \
              but the commands of --launch are run.\n\n\
              Exit codes:\n  0  all machines that the run would contact can be used\n  1  some cannot\n  2  an invalid option, or no checkout\n  \
              5  the checkout cannot be read",
@@ -43,17 +44,19 @@ pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
         slots: local_slots(request)?,
         program: request.environment.program.path()?,
     })?;
-    let mut text = table(&machines.rows);
+    let console = Console::monochrome();
+    let mut text = console.fitted(4, &table(&machines.rows));
     if !machines.sent.is_empty() {
         text += "\nOther machines would get:\n";
     }
     for (path, size) in &machines.sent {
-        text += &format!("{:>10}  {}\n", bytes(*size), path.display());
+        let path = untrusted_text(path.as_os_str().as_encoded_bytes(), LONG);
+        text += &format!("{:>10}  {path}\n", bytes(*size));
     }
     for note in &machines.notes {
-        text += &format!("\nnote: {note}\n");
+        text += &console.fitted(4, &format!("\nnote: {note}\n"));
     }
-    print(&Console::monochrome().fitted(4, &text))?;
+    print(&text)?;
     Ok(if machines.has_unusable {
         ExitCode::Failed
     } else {

@@ -887,3 +887,22 @@ fn suggested_commands_keep_exclusions_and_limits_but_no_tokens() {
         assert!(!command.contains("token"), "{command}");
     }
 }
+
+#[test]
+fn runner_peers_lists_every_file_that_a_worker_gets() {
+    let project = Project::new(
+        "find * -type f | sort | cmp - .listed",
+        "inputs = ['.listed']",
+    );
+    for file in [".listed", "web/certs/a.pem", "web/app/certs/a.pem"] {
+        project.tree.file(file, "");
+    }
+    project
+        .tree
+        .file("runner.toml", "inputs = ['!web/certs/*.pem']");
+    let printed = run(project.subcommand("peers").arg("-v")).stdout();
+    let (_, files) = printed.split_once(".listed\n").expect(&printed);
+    let paths = files.lines().map(|line| format!("{}\n", &line[12..]));
+    project.tree.file(".listed", String::from_iter(paths));
+    says(&run(&mut project.command("")), 0, &["1 passed"]);
+}

@@ -120,7 +120,16 @@ fn describe_inputs(
         .extend(distribution.notices.iter().map(ToString::to_string));
     let mut cache = StatCache::load(Found::none(needs.request).cache);
     for Shipment { selection, .. } in &distribution.shipments {
-        for (path, size) in scan(selection, &mut cache)?.part_sizes() {
+        let tree = scan(selection, &mut cache)?;
+        for place in tree.programs.stubs.keys() {
+            report.notes.push(format!("tests that start {} run here: it would not load the same libraries on other machines", place.display()));
+        }
+        let sizes = if needs.request.outputs.is_verbose() {
+            tree.file_sizes()
+        } else {
+            tree.part_sizes()
+        };
+        for (path, size) in sizes {
             let name = path.strip_prefix(&selection.root).unwrap_or(path);
             let largest = report.sent.entry(name.into()).or_default();
             *largest = size.max(*largest);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -410,12 +410,9 @@ impl Network {
     /// peers. These files differ in every run, so the action cache would never hit.
     pub fn withhold_outputs(&mut self, files: &ReportFiles, request: &Request) {
         let root = &request.subject.root;
-        let cache = request.environment.cache_directory.clone();
         let Ok(peers) = &mut self.peers else { return };
-        let streams = ["/dev/stdout", "/dev/stderr"].map(PathBuf::from);
         for (_, inputs) in &mut peers.platforms {
-            let outputs = files.paths().chain(streams.clone()).chain(cache.clone());
-            inputs.withheld.extend(outputs);
+            inputs.withheld.extend(files.paths());
             // Reports from an earlier run already existed when the inputs were selected, so they
             // may have to be removed from the selection.
             inputs

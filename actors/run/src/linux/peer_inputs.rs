@@ -88,6 +88,10 @@ fn project(request: &Request, asks_for_machines: bool) -> Project {
             pattern: pattern.into(),
             typed_in: is_typed.then(|| here.clone()),
         });
+    let mut withheld = credential_files(machines, root);
+    // These may be in the project, and change in every run.
+    withheld.extend(["/dev/stdout", "/dev/stderr"].map(PathBuf::from));
+    withheld.extend(request.environment.cache_directory.clone());
     Project {
         root: root.clone(),
         is_root_named: request.subject.is_root_named,
@@ -98,7 +102,7 @@ fn project(request: &Request, asks_for_machines: bool) -> Project {
         data_dirs: omitted::data_dirs()
             .map(|dir| root.join("test").join(dir))
             .collect(),
-        withheld: credential_files(machines, root),
+        withheld,
         key_dir: home_with_key(machines.home.clone(), root),
         user_home: std::env::home_dir().and_then(|home| home.real_path().ok()),
         search_path: request.environment.variable("PATH").map(Into::into),

@@ -34,14 +34,23 @@ pub struct Tree {
 }
 
 impl Tree {
+    /// Returns the size in bytes of each file and each symlink to one, by its path on disk.
+    pub fn file_sizes(&self) -> BTreeMap<&Path, u64> {
+        // A run hands `scanned` over to its watch. Identical files then count once, as in a transfer.
+        let mut files =
+            BTreeMap::from_iter(self.files.values().map(|file| (&*file.path, file.size)));
+        files.extend(
+            self.scanned
+                .iter()
+                .map(|file| (&*file.path, file.stat.size)),
+        );
+        files
+    }
+
     /// Returns the size in bytes of each entry of the root, and of each file outside it.
     pub fn part_sizes(&self) -> BTreeMap<&Path, u64> {
         let mut sizes = BTreeMap::new();
-        // A run hands `scanned` over to its watch. Identical files then count once, as in a transfer.
-        let mut files =
-            BTreeMap::from_iter(self.files.values().map(|file| (&file.path, file.size)));
-        files.extend(self.scanned.iter().map(|file| (&file.path, file.stat.size)));
-        for (path, size) in files {
+        for (path, size) in self.file_sizes() {
             if !path.is_symlink() {
                 let top = path
                     .ancestors()
