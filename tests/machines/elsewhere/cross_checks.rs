@@ -95,9 +95,9 @@ fn a_failure_of_a_worker_that_leaves_is_reported_but_not_written_to_expectations
     pair.worker.kill().unwrap();
     pair.run.wait_for("lost ");
     let (ran, junit) = pair.end();
-    says(&ran, 1, &["is unconfirmed"]);
+    says(&ran, 0, &["(only on "]);
     assert!(
-        junit.contains("unconfirmed") && junit.contains("CLUE42"),
+        junit.contains("<flakyFailure") && junit.contains("CLUE42"),
         "{junit}"
     );
     assert!(

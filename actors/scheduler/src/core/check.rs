@@ -18,7 +18,7 @@ use flotilla_pool::executor::ExecutorId;
 use super::SchedulerCore;
 use super::effect::Effect;
 use super::executors::Executor;
-use super::further::{Reason, Section, Trail};
+use super::further::{OpenTest, Reason, Section, Trail};
 use super::table::Index;
 use crate::aggregator::{AggregatorMsg, Attempt};
 use crate::options::CheckPolicy;
@@ -404,6 +404,12 @@ impl SchedulerCore {
             } else if needs_check && self.health.has_broken_machine() {
                 // The result was waiting for a peer that never worked, so no check was prevented.
                 true
+            } else if held.stage == Stage::Repeat
+                && self.runs_locally(index)
+                && !self.has_refused(reporter, &test.trail)
+            {
+                self.skip_repeats(index, effects);
+                continue;
             } else {
                 self.cancel_attempt(index, effects);
                 continue;
@@ -416,6 +422,42 @@ impl SchedulerCore {
             }
         }
         self.stop_at_limit(now, effects);
+    }
+
+    /// Whether a peer is still in the run, but could not run a test.
+    fn has_refused(&self, peer: &Place, trail: &Trail) -> bool {
+        let mut refusers = trail
+            .refusals
+            .keys()
+            .filter_map(|id| self.executors.get(*id));
+        refusers.any(|executor| executor.place == *peer && executor.credit > 0)
+    }
+
+    /// Goes on as if the remaining repeats had failed, because their peer has left. Its departure must
+    /// not change the verdict of a deterministic test.
+    fn skip_repeats(&mut self, index: Index, effects: &mut Vec<Effect>) {
+        let Some(OpenTest {
+            reason: Reason::CrossCheck(mut held),
+            trail,
+            ..
+        }) = self.further.remove(index)
+        else {
+            return;
+        };
+        let local_check = held.check.take_if(|check| check.place == Place::Local);
+        if local_check.is_some() {
+            self.accept_held(
+                index,
+                *held,
+                local_check,
+                Some(Finding::Overruled),
+                trail,
+                effects,
+            );
+        } else {
+            held.stage = Stage::Local;
+            self.further.push(index, Reason::CrossCheck(held), trail);
+        }
     }
 
     /// Whether an executor gets no new tests until more of its results are checked. A machine that

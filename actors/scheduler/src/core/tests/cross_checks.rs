@@ -231,35 +231,38 @@ fn a_failure_is_unconfirmed_if_the_run_stops_first() {
 }
 
 #[test]
-fn a_failure_whose_machine_leaves_before_the_repeat_is_unconfirmed_and_does_not_stop_the_run() {
-    let options = SchedulerOptions {
-        failure_limit: failure_limit(1),
-        ..SchedulerOptions::default()
-    };
-    let mut run = bob_has_a_test(options, 3);
-    run.fail(BOB);
-    run.lose(BOB);
-    assert_eq!(
-        run.pass(HERE).verdicts(),
-        [failed(1).on(BOB).found(Finding::Unconfirmed)]
-    );
-    assert_eq!(
-        run.tick()
-            .stops_after_failures()
-            .or(run.all.stops_after_failures()),
-        None
-    );
+fn the_local_check_counts_if_the_peer_leaves_or_drains_before_its_repeats() {
+    for drains in [false, true] {
+        for (check, verdict) in [
+            (Pass, passed(1).found(Finding::Overruled)),
+            (Fail, failed(1).found(Finding::Reproduced)),
+        ] {
+            let mut run = checked_here();
+            run.fail(BOB);
+            if drains {
+                run.set_credit(BOB, 0);
+            } else {
+                run.lose(BOB);
+            }
+            play(&mut run, &[(HERE, check)]);
+            assert_eq!(run.all.verdicts(), [verdict]);
+        }
+    }
 }
 
 #[test]
 fn a_failed_retry_confirms_an_unconfirmed_failure() {
-    let mut run = bob_has_a_test(with_one_retry(), 3);
+    let mut run = bob_has_a_test(with_one_retry(), 0);
+    add_working_peer(&mut run);
     run.fail(BOB);
     run.lose(BOB);
-    let verdicts = play(&mut run, &[(HERE, Pass), (HERE, Fail)]);
+    let verdicts = play(&mut run, &[(ADA, Pass), (ADA, Fail)]);
     assert_eq!(
         verdicts,
-        [failed(1).after_retries(1).found(Finding::Reproduced)]
+        [failed(1)
+            .on(ADA)
+            .after_retries(1)
+            .found(Finding::Reproduced)]
     );
 }
 
