@@ -35,8 +35,8 @@ pub struct Lease {
     /// Whether this is a serial test being retried with nothing else running. If so, it runs
     /// without a private network namespace.
     pub alone: bool,
-    /// See [`TestCase::is_repeat`].
-    pub is_repeat: bool,
+    /// See [`TestCase::uses_extra_slot`].
+    pub uses_extra_slot: bool,
     /// See [`TestCase::retires_engines`].
     pub retires_engines: bool,
 }
@@ -50,7 +50,7 @@ impl Lease {
         match catch_unwind(AssertUnwindSafe(|| cases.case(self.test))) {
             Ok(Ok(case)) => Ok(Box::new(TestCase {
                 earlier_attempts: self.attempt.saturating_sub(1),
-                is_repeat: self.is_repeat,
+                uses_extra_slot: self.uses_extra_slot,
                 retires_engines: self.retires_engines,
                 ..case
             })),

@@ -215,10 +215,10 @@ pub struct TestCase {
     /// The number of earlier attempts at this test.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub earlier_attempts: u32,
-    /// Whether this attempt repeats a failure for a cross-check. No other machine can run it, so a
-    /// peer does so even if it has no free slot.
+    /// Whether a peer runs this attempt even if it has no free slot, because no other machine may:
+    /// a repeat for a cross-check, or some retries.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub is_repeat: bool,
+    pub uses_extra_slot: bool,
     /// Whether the executor shuts down its warm engines instead of running the test. Their exits
     /// are judged by this case's rules.
     #[serde(default, skip_serializing_if = "crate::is_default")]
@@ -265,7 +265,7 @@ impl TestCase {
             random_seed: None,
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
-            is_repeat: false,
+            uses_extra_slot: false,
             retires_engines: false,
             records_local_failures: false,
         }

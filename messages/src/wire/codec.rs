@@ -197,7 +197,7 @@ mod tests {
         TestCase {
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
-            is_repeat: false,
+            uses_extra_slot: false,
             retires_engines: false,
             records_local_failures: false,
             name: TestName {

@@ -63,7 +63,7 @@ impl Needs {
         };
         Self {
             exclusion,
-            this_machine: case.is_repeat || case.retires_engines,
+            this_machine: case.uses_extra_slot || case.retires_engines,
         }
     }
 }

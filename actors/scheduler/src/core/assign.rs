@@ -142,9 +142,11 @@ impl SchedulerCore {
             && executor.has_room()
         {
             let is_full = executor.leased >= limit || executor.is_full();
+            let has_only_extra_slot = executor.is_full();
             let is_throttled = self.is_throttled(id, executor);
             if executor.has_room_for_cross_check()
-                && self.lease_further(now, id, Section::CrossChecks)
+                && (self.lease_further(now, id, Section::CrossChecks)
+                    || (has_only_extra_slot && self.lease_further(now, id, Section::Reruns)))
             {
                 continue;
             }
@@ -200,7 +202,10 @@ impl SchedulerCore {
     pub(super) fn lease(&mut self, now: Instant, id: ExecutorId, index: Index) {
         let test = self.table.id(index);
         let constraint = self.table.constraint(index);
-        let is_cross_check = self.further.section_of(index) == Some(Section::CrossChecks);
+        let uses_extra_slot = self.uses_extra_slot(index);
+        // A retry in the extra slot takes turns with the repeats, so it is counted like one.
+        let is_cross_check =
+            uses_extra_slot || self.further.section_of(index) == Some(Section::CrossChecks);
         let (lease, attempt) = self
             .leases
             .add(now, id, index, constraint.group, is_cross_check);
@@ -226,7 +231,7 @@ impl SchedulerCore {
             attempt,
             urgent,
             alone,
-            is_repeat: self.further.is_repeat(index),
+            uses_extra_slot,
             retires_engines: false,
         };
         self.outbox.assignments.entry(id).or_default().push(order);

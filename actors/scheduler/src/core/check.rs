@@ -284,7 +284,13 @@ impl SchedulerCore {
     ) {
         // A user with local slots expects every failure to be checked.
         if self.runs_locally(index) {
-            effects.extend(self.health.unchecked_notice(&attempt.place));
+            effects.extend(
+                self.health
+                    .unchecked_notice(&attempt.place, "this machine cannot keep up"),
+            );
+        } else if self.would_wait_for_owners(index, &attempt.place, &trail) {
+            let why = "the other peers are busy with their owners' runs";
+            effects.extend(self.health.unchecked_notice(&attempt.place, why));
         }
         self.accept_attempt(index, attempt, trail, effects);
     }
@@ -358,21 +364,42 @@ impl SchedulerCore {
     }
 
     /// Whether a result counts without a check, because that would be up to another peer and there
-    /// is none.
+    /// is none, or none that is worth waiting for.
     fn stands_unchecked(&self, index: Index, original: &Attempt, trail: &Trail) -> bool {
         let reporter = &original.place;
         let is_up_to_peers = !self.runs_locally(index)
             || (self.delegates_check(index) && self.health.seems_to_work(reporter));
-        is_up_to_peers && !self.has_other_peer(index, reporter, trail)
+        is_up_to_peers
+            && (!self.has_other_peer(index, reporter, trail)
+                || self.would_wait_for_owners(index, reporter, trail))
+    }
+
+    /// Whether only full peers could check a working peer's failure. Without local slots, it would stand
+    /// whatever they found.
+    fn would_wait_for_owners(&self, index: Index, reporter: &Place, trail: &Trail) -> bool {
+        let others = || self.other_peers(index, reporter, trail);
+        !self.runs_locally(index)
+            && self.health.has_passed(reporter)
+            && others().any(Executor::is_full)
+            && others().all(|peer| peer.is_full() || !self.health.has_passed(&peer.place))
     }
 
     /// Whether a peer other than `reporter` can run the test.
     fn has_other_peer(&self, index: Index, reporter: &Place, trail: &Trail) -> bool {
-        self.executors.iter().any(|(id, executor)| {
-            !executor.is_local()
-                && executor.place != *reporter
-                && self.can_run(id, executor, index, trail)
-        })
+        self.other_peers(index, reporter, trail).next().is_some()
+    }
+
+    fn other_peers(
+        &self,
+        index: Index,
+        reporter: &Place,
+        trail: &Trail,
+    ) -> impl Iterator<Item = &Executor> {
+        self.executors
+            .iter()
+            .filter(move |(id, executor)| self.can_run(*id, executor, index, trail))
+            .map(|(_, executor)| executor)
+            .filter(move |executor| !executor.is_local() && executor.place != *reporter)
     }
 
     /// Ends the queued cross-checks that no machine in the run is going to continue. `is_stalled`

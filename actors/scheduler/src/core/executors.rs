@@ -232,8 +232,8 @@ impl Executor {
         !self.suspected && self.credit > 0 && !self.is_full()
     }
 
-    /// Whether the machine's owner is using all of its slots. It then only gets repeats, but other
-    /// attempts may wait for it.
+    /// Whether the machine's owner is using all of its slots. It then only gets attempts for its
+    /// extra slot, but others may wait for it.
     pub(super) fn is_full(&self) -> bool {
         self.offered_slots == 0
     }

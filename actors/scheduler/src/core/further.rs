@@ -176,12 +176,6 @@ impl FurtherAttempts {
         Some(self.get(index)?.reason.section())
     }
 
-    /// Whether a test's next attempt is a repeat on the peer that reported its failure.
-    pub(super) fn is_repeat(&self, index: Index) -> bool {
-        let reason = self.get(index).map(|test| &test.reason);
-        matches!(reason, Some(Reason::CrossCheck(held)) if held.stage == Stage::Repeat)
-    }
-
     /// Whether a test is being cross-checked or rerun.
     pub(super) fn has_result(&self, index: Index) -> bool {
         matches!(
@@ -263,7 +257,7 @@ impl SchedulerCore {
         if !self.is_eligible(id, executor, index) {
             return false;
         }
-        if executor.is_full() && !self.further.is_repeat(index) {
+        if executor.is_full() && !self.uses_extra_slot(index) {
             return false;
         }
         let constraint = self.table.constraint(index);
@@ -274,6 +268,19 @@ impl SchedulerCore {
             self.executors.admits(id, constraint, &self.leases)
         };
         meets_constraint && (executor.leased == 0 || !self.needs_isolation(id, index))
+    }
+
+    /// Whether a test's next attempt may use a full peer's extra slot, because it would otherwise wait
+    /// for that peer's owner.
+    pub(super) fn uses_extra_slot(&self, index: Index) -> bool {
+        match self.further.get(index).map(|test| &test.reason) {
+            Some(Reason::CrossCheck(held)) => held.stage == Stage::Repeat,
+            Some(Reason::Retry) => self
+                .executors
+                .iter()
+                .all(|(id, executor)| executor.is_full() || !self.is_eligible(id, executor, index)),
+            _ => false,
+        }
     }
 
     /// Whether the next attempt at a test may run on this executor, regardless of its load.

@@ -119,13 +119,13 @@ impl Health {
         ))
     }
 
-    /// Returns the notice for a peer's first failure that this machine had no time to check.
-    pub(super) fn unchecked_notice(&mut self, place: &Place) -> Option<Effect> {
+    /// Returns the notice for a peer's first failure that counts without a check.
+    pub(super) fn unchecked_notice(&mut self, place: &Place, why: &str) -> Option<Effect> {
         if std::mem::replace(&mut self.record_mut(place).has_unchecked_notice, true) {
             return None;
         }
         Some(Effect::notice(format!(
-            "some failures on {place} count without a check, because this machine cannot keep up"
+            "some failures on {place} count without a check, because {why}"
         )))
     }
 

@@ -42,7 +42,7 @@ impl SchedulerCore {
                     attempt: 1,
                     urgent: true,
                     alone: false,
-                    is_repeat: false,
+                    uses_extra_slot: false,
                     retires_engines: true,
                 }];
                 effects.push(Effect::Assign { executor, leases });

@@ -540,7 +540,7 @@ impl CaseContext<'_> {
         TestCase {
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
-            is_repeat: false,
+            uses_extra_slot: false,
             retires_engines: false,
             records_local_failures: false,
             name: self.name,

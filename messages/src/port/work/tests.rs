@@ -19,7 +19,7 @@ fn messages() -> Vec<WorkMessage> {
     let case = TestCase {
         reason_patterns: Vec::new(),
         earlier_attempts: 0,
-        is_repeat: false,
+        uses_extra_slot: false,
         retires_engines: false,
         records_local_failures: false,
         name: name.clone(),

@@ -541,7 +541,7 @@ impl Proxy {
                 Effect::Make(leases) => {
                     let make = |lease: &Lease| {
                         let case = TestCase {
-                            is_repeat: lease.is_repeat,
+                            uses_extra_slot: lease.uses_extra_slot,
                             earlier_attempts: lease.attempt - 1,
                             ..room.plan.test(lease.test).case()
                         };

@@ -278,7 +278,7 @@ impl WorkPort {
                 .map(|running| &running.case)
         };
         let slots = room.plan.machines[here].slots;
-        let extra = usize::from(cases().any(|case| case.is_repeat));
+        let extra = usize::from(cases().any(|case| case.uses_extra_slot));
         assert!(
             cases().count() <= usize::from(slots) + extra,
             "capacity: m{here} runs more than {slots} tests"

@@ -29,7 +29,7 @@ fn lease(id: u64) -> Lease {
         attempt: 1,
         urgent: false,
         alone: false,
-        is_repeat: false,
+        uses_extra_slot: false,
         retires_engines: false,
     }
 }

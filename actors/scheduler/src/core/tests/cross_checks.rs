@@ -503,3 +503,29 @@ fn a_failure_that_only_peers_reproduce_is_not_known_to_be_genuine() {
     play(&mut run, &[(HERE, Fail), (ADA, Fail)]);
     assert_eq!(run.core.genuine_streak, 3);
 }
+
+#[test]
+fn only_a_working_peers_failure_stands_while_the_other_peer_is_full() {
+    for (first, verdicts) in [(Pass, vec![failed(2).on(BOB)]), (Fail, vec![])] {
+        let mut run = bob_has_a_test(SchedulerOptions::default(), 0);
+        play(&mut run, &[(BOB, first)]);
+        add_working_peer(&mut run);
+        run.report(ADA, ExecutorEventKind::Slots(0));
+        run.find(plain([2]));
+        let effects = run.fail(BOB);
+        assert_eq!(effects.verdicts(), verdicts);
+        assert_eq!(effects.notices().len(), verdicts.len());
+    }
+}
+
+#[test]
+fn a_retry_uses_the_extra_slot_of_the_full_peer_on_which_it_failed() {
+    let mut run = bob_has_a_test(with_one_retry(), 0);
+    run.report(BOB, ExecutorEventKind::Slots(0));
+    let assigned = run.fail(BOB).assigned();
+    assert!(matches!(&assigned[..], [(BOB, lease)] if lease.uses_extra_slot));
+    assert_eq!(
+        run.fail(BOB).verdicts(),
+        [failed(1).on(BOB).after_retries(1)]
+    );
+}

@@ -113,7 +113,7 @@ fn a_full_peer_repeats_its_failure() {
     assert_eq!(run.end(BOB, 1, Outcome::Fail).given(), [(HERE, 1, 2)]);
     let effects = run.end(HERE, 2, Outcome::Pass);
     assert!(
-        matches!(&effects[..], [.., Effect::Assign { executor: BOB, leases }] if leases[0].is_repeat)
+        matches!(&effects[..], [.., Effect::Assign { executor: BOB, leases }] if leases[0].uses_extra_slot)
     );
 }
 

@@ -867,7 +867,7 @@ impl From<TestCase> for CaseForm {
             source,
             reason_patterns: _,
             earlier_attempts: _,
-            is_repeat: _,
+            uses_extra_slot: _,
             retires_engines: _,
             records_local_failures: _,
             serial,
