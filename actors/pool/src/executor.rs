@@ -73,6 +73,9 @@ pub enum Order {
     /// Cancel these leases, stopping any that are running. Each is answered with
     /// [`LeaseResult::Withdrawn`], or with its result if it finished first.
     Withdraw(Vec<LeaseId>),
+    /// The run could go on without this [suspected](ExecutorEventKind::Suspected) executor. If it is
+    /// still silent and can rejoin later, it reports itself as lost. May be repeated.
+    DropIfSilent,
     /// Withdraw all leases, including any still in flight. Also sent to a peer that is abandoned
     /// mid-run; its later messages are ignored.
     Stop {

@@ -110,6 +110,7 @@ impl Handler<Order> for LocalPool {
             Order::Withdraw(leases) => {
                 self.control().withdraw(&leases);
             }
+            Order::DropIfSilent => {}
             Order::Stop { kill } => self.control().stop(kill),
         }
     }

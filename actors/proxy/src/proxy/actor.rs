@@ -484,6 +484,9 @@ impl Handler<Order> for PeerProxy {
         let input = match order {
             Order::Assign(leases) => Input::Assign(leases),
             Order::Withdraw(leases) => Input::Withdraw(leases),
+            // Only a daemon is cheap to dial again.
+            Order::DropIfSilent if self.target.reach.address().is_none() => return,
+            Order::DropIfSilent => Input::DropIfSilent,
             Order::Stop { .. } => Input::Stop,
         };
         self.input(input, context);

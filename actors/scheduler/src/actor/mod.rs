@@ -164,6 +164,7 @@ impl CoreActor for Scheduler {
                 self.order(executor, Order::Assign(leases));
             }
             Effect::Withdraw { executor, leases } => self.order(executor, Order::Withdraw(leases)),
+            Effect::DropIfSilent(executor) => self.order(executor, Order::DropIfSilent),
             Effect::StopExecutor { executor, kill } => self.order(executor, Order::Stop { kill }),
             Effect::Tell(message) => {
                 self.note(&message);

@@ -62,6 +62,8 @@ pub enum Effect {
         /// The leases, in no particular order.
         leases: Vec<LeaseId>,
     },
+    /// Tell a suspected executor that the run could go on without it.
+    DropIfSilent(ExecutorId),
     /// Tell an executor to terminate all of its tests.
     StopExecutor {
         /// The executor's number.

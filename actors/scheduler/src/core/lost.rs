@@ -14,6 +14,7 @@ use super::effect::Effect;
 use super::executors::Executor;
 use super::further::Trail;
 use super::leases::Leased;
+use super::table::Constraint;
 use crate::aggregator::AggregatorMsg;
 
 /// The number of lost executors that makes a test a suspect.
@@ -104,6 +105,37 @@ impl SchedulerCore {
             self.withdraw(lease);
             self.further.put_back(index);
         }
+    }
+
+    /// Gives up on suspected peers that an idle local slot would otherwise wait for. While this machine
+    /// is busy, they have time to recover.
+    pub(super) fn drop_silent_peers(&self, effects: &mut Vec<Effect>) {
+        let Some(here) = self.executors.local().filter(|here| here.has_free_slot()) else {
+            return;
+        };
+        for (id, executor) in self.executors.iter() {
+            if executor.suspected && self.can_take_over(here, id) {
+                effects.push(Effect::DropIfSilent(id));
+            }
+        }
+    }
+
+    /// Whether this machine could run all of a peer's tests, and start one of them now.
+    fn can_take_over(&self, here: &Executor, peer: ExecutorId) -> bool {
+        let mut constraints = Vec::new();
+        for (_, leased) in self.leases.held_by(peer).filter(|(_, leased)| leased.live) {
+            // The peer's lease is what blocks the test's group.
+            constraints.push(Constraint {
+                group: None,
+                ..self.table.constraint(leased.index)
+            });
+        }
+        // Even without tests, a peer can hold up repeats, a group, or the end of a warm run.
+        constraints.is_empty()
+            || (constraints.iter().all(|constraint| here.fits(*constraint))
+                && constraints
+                    .iter()
+                    .any(|constraint| here.may_have(*constraint, &self.leases)))
     }
 
     /// Removes a lost executor, and reassigns its tests.

@@ -219,6 +219,7 @@ impl SchedulerCore {
         self.rebalance(now, last_sent, is_tick);
         if is_tick {
             self.quarantine_unresponsive_holders(now, effects);
+            self.drop_silent_peers(effects);
         }
         self.give_up_refused(now, effects);
         self.abort_if_unfit(now, effects);

@@ -1,4 +1,5 @@
-//! Checks the promise of `docs/design/sharing.md`: other owners hardly slow a run down.
+//! Checks the promise of `docs/design/sharing.md`: other owners hardly slow a run down, and neither
+//! do machines that vanish.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +18,14 @@ pub struct Timing {
 pub fn check_promise(seed: u64, timings: &BTreeMap<usize, Timing>) {
     let mut plan = Plan::new(seed, Mode::Office);
     plan.has_network = false;
+    // If the run's own machine vanishes, it waits for all peers at once.
+    let absences = std::mem::take(&mut plan.faults).len() as u64;
     let (_, local_timings) = World::new(plan, false).run();
     for (run, shared) in timings {
         let local = local_timings[run].took;
         assert!(
-            shared.took <= local + local / 10 + SECOND + shared.longest_on_peer,
+            shared.took
+                <= local + local / 10 + SECOND + shared.longest_on_peer + absences * 4 * SECOND,
             "office: run{run} takes {local} µs with --no-network, but has {shared:?}"
         );
     }

@@ -56,7 +56,7 @@ pub enum Mode {
     Safety,
     /// All faults end. Runs must end by themselves, and the daemons must settle.
     Liveness,
-    /// There are no faults, and each machine's owner starts a run. The runs are timed.
+    /// Each machine's owner starts a run, and some machines vanish for a while. The runs are timed.
     Office,
 }
 
@@ -289,6 +289,9 @@ impl Plan {
         };
         if mode == Mode::Office {
             plan.add_owners(dice);
+            for _ in 0..dice.u32(..3) {
+                plan.add_absence(dice);
+            }
             return plan;
         }
         (0..pick(dice, &[1, 1, 2, 3])).for_each(|_| plan.add_run(dice));
@@ -420,6 +423,18 @@ impl Plan {
             flaky_fails: dice.bool(),
             failure_limit: NonZeroU64::new(pick(dice, &[0, 0, 0, 0, 1, 3])),
         });
+    }
+
+    /// Takes a machine off the network, like a laptop whose lid is closed and opened again.
+    fn add_absence(&mut self, dice: &mut Rng) {
+        let machine = dice.u32(..self.machines.len() as u32) as usize;
+        let fault = Fault {
+            kind: FaultKind::CableOut,
+            machine,
+            other: machine,
+            lasts: dice.u64(SECOND..30 * SECOND),
+        };
+        self.faults.push((dice.u64(2 * SECOND..10 * SECOND), fault));
     }
 
     fn add_fault(&mut self, kind: FaultKind, dice: &mut Rng) {

@@ -291,7 +291,9 @@ impl Runner {
                     self.ask(room, daemon);
                 }
             }
-            Step::AskPermits => self.ask_permits(room, daemon.expect("an office has no faults")),
+            Step::AskPermits => {
+                self.ask_permits(room, daemon.expect("an office's daemons keep running"));
+            }
             other => unreachable!("{other:?} in a runner"),
         }
         if let Some(slots) = self.scheduler.local_slots_wanted() {
@@ -380,6 +382,7 @@ impl Runner {
                     Step::Proxy(executor, proxy::Input::Withdraw(leases))
                 }
                 StopExecutor { executor, .. } => Step::Proxy(executor, proxy::Input::Stop),
+                DropIfSilent(executor) => Step::Proxy(executor, proxy::Input::DropIfSilent),
                 Tell(message) => Step::Aggregator(message),
                 Stuck { .. } => continue,
             });

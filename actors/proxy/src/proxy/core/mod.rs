@@ -71,6 +71,8 @@ pub enum Input {
     Received(WorkMessage),
     /// Whether the peer has been silent for several seconds. `false` means that it has recovered.
     Suspected(bool),
+    /// The run could go on without the peer, if that is still suspected.
+    DropIfSilent,
     /// The link was closed, or could not be established.
     Ended(End),
     /// A worker cannot be started, or the service behind a gateway cannot be used.
@@ -230,6 +232,8 @@ pub struct ProxyCore {
     reported_draining: bool,
     /// Whether the peer left gracefully after its last test.
     has_drained: bool,
+    /// Whether the peer has joined, and has been silent for several seconds.
+    is_suspected: bool,
     share: KnownShare,
     keep_output: bool,
     /// The number of the peer's Work port.
@@ -308,13 +312,17 @@ impl ProxyCore {
                 self.give_up(reason, effects);
             }
             Input::Suspected(suspected) if self.state == ProxyState::Serving => {
+                self.is_suspected = suspected;
                 effects.push(Effect::ToScheduler(if suspected {
                     ExecutorEventKind::Suspected
                 } else {
                     ExecutorEventKind::Recovered
                 }));
             }
-            Input::Suspected(_) => {}
+            Input::DropIfSilent if self.is_suspected => {
+                self.end("it stopped responding".into(), Retry::Later, effects);
+            }
+            Input::Suspected(_) | Input::DropIfSilent => {}
             Input::Queued(is_queued) => self.stall.is_queued = is_queued,
             Input::Tick => self.tick(effects),
             Input::Transferred(bytes) => self.stall.credit_transfer(bytes),

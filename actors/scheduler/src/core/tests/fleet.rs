@@ -307,7 +307,7 @@ impl History {
                     returned.extend(gone.iter().map(|lease| (executor, lease.id)));
                 }
                 Effect::Tell(message) => self.told(message),
-                Effect::StopExecutor { .. } => {}
+                Effect::StopExecutor { .. } | Effect::DropIfSilent(_) => {}
                 Effect::Stuck { reason } => panic!("{reason}"),
             }
         }

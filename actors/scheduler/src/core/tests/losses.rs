@@ -275,3 +275,23 @@ fn a_peer_stays_however_many_tests_cannot_be_sent_to_it() {
     run.join(HERE, 1);
     assert_eq!(run.tests_at(HERE), [0]);
 }
+
+#[test]
+fn a_silent_peer_is_only_dropped_for_an_idle_slot_that_could_run_its_test() {
+    for (local_credit, local_tests, is_dropped) in [
+        (4, vec![], true),
+        (0, vec![], false),
+        (1, plain([2]), false),
+        (4, heavy([2]), false),
+    ] {
+        let mut run = Run::new();
+        run.starts_at_once = true;
+        run.join(BOB, 1);
+        run.find(heavy([1]));
+        run.join(HERE, local_credit);
+        run.find_last(local_tests);
+        assert!(!run.tick().contains(&Effect::DropIfSilent(BOB)));
+        run.report(BOB, ExecutorEventKind::Suspected);
+        assert_eq!(run.tick().contains(&Effect::DropIfSilent(BOB)), is_dropped);
+    }
+}
