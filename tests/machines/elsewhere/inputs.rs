@@ -53,7 +53,7 @@ fn a_rebuilt_file_travels_as_a_difference_unless_its_base_is_damaged_or_gone() {
         );
         let (ran, sent) = on_worker(&tree, &home, &[]);
         says(&ran, 0, &["1 passed"]);
-        assert_eq!(large_files(home.path("cache/flotilla/bases")).len(), 1);
+        assert!(large_files(home.path("cache/flotilla/bases")).len() <= 9);
         sent
     };
     assert!(rebuilt_and_sent() > SIZE);
@@ -75,6 +75,27 @@ fn a_rebuilt_file_travels_as_a_difference_unless_its_base_is_damaged_or_gone() {
             assert!(rebuilt_and_sent() < SIZE / 10, "{dir}");
         }
     }
+}
+
+#[test]
+fn a_worker_that_missed_builds_gets_a_difference_from_the_one_it_has() {
+    let tree = Fixture::with(&[("a", "")]);
+    let home = Fixture::new();
+    let mut engine = vec![0; SIZE];
+    fastrand::Rng::with_seed(1).fill(&mut engine);
+    for build in 0..4 {
+        engine[build] ^= 1;
+        tree.file("test/mjsunit/engine.bin", &engine);
+        says(&on_worker(&tree, &home, &[]).0, 0, &[]);
+        if build == 0 {
+            fs::rename(home.path("store"), home.path("asleep")).unwrap();
+        }
+    }
+    fs::rename(home.path("store"), home.path("awake")).unwrap();
+    fs::rename(home.path("asleep"), home.path("store")).unwrap();
+    let (ran, sent) = on_worker(&tree, &home, &[]);
+    says(&ran, 0, &["1 passed"]);
+    assert!(sent < SIZE / 10, "{sent}");
 }
 
 /// Returns a tree with two tests and two builds: `own`, and `foreign` for a processor on which

@@ -5,8 +5,9 @@
 //! DIR/<digest of the file's path>-<digest of its content>
 //! ```
 //!
-//! There is one copy per path, and its mtime is the time of its last use. The cache is best-effort:
-//! if anything goes wrong, the file is sent in full.
+//! A path has copies of its last few versions, since a peer may have missed some builds. A copy's
+//! mtime is when it was last current. The cache is best-effort: if anything goes wrong, the file is
+//! sent in full.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -23,48 +24,51 @@ use flotilla_os::files::{create_private_dirs, open_unfollowed};
 
 use super::tree::{Source, Tree};
 
-/// Maximum total size of the copies in bytes. The least recently used ones are evicted.
+/// Maximum total size of the copies in bytes.
 const MAX_BYTES: u64 = 1 << 30;
+/// The number of versions that are kept for a path, besides the current one.
+const MAX_EARLIER_VERSIONS: usize = 8;
 
 /// The delta bases for the large files of one tree. The default has no bases and caches nothing.
 #[derive(Debug, Default)]
 pub struct Bases {
     dir: PathBuf,
-    /// The files that differ from their cached copy or have none, by digest.
-    changed: BTreeMap<Digest, ChangedFile>,
+    /// The large files, by digest.
+    files: BTreeMap<Digest, LargeFile>,
+    /// The other versions of those files, the most recent first.
+    offered: Vec<CachedCopy>,
 }
 
 #[derive(Debug)]
-struct ChangedFile {
+struct LargeFile {
     source: Source,
-    base: Option<Base>,
     /// Shared by all peers of a run, so that the work for each file is only done once.
     state: Mutex<FileState>,
 }
 
 #[derive(Debug, Default)]
 struct FileState {
-    /// The base, until the delta has been computed. It is held open because the new copy will soon
-    /// replace it.
-    base: Option<File>,
-    difference: Option<Arc<[u8]>>,
-    /// Whether caching the new version was attempted, successfully or not.
-    keep_attempted: bool,
+    /// The delta from each base that was tried, or `None` if there is no useful one.
+    differences: BTreeMap<Digest, Option<Arc<[u8]>>>,
+    /// Whether this version has yet to be cached. That is only attempted once.
+    needs_copy: bool,
 }
 
 /// A file in the cache.
+#[derive(Debug)]
 struct CachedCopy {
     path: PathBuf,
     /// The digest of the original's path.
     key: Digest,
     base: Base,
     last_used: SystemTime,
+    /// The number of more recent copies of the same path.
+    age: usize,
 }
 
 impl Bases {
     /// Finds the bases for the largest files of a tree in this directory. Reads no content.
     pub fn open(dir: &Path, tree: &Tree) -> Self {
-        let copies = copies(dir);
         let is_suitable = |source: &Source| (LARGE_BLOB..=MAX_PATCHED_SIZE).contains(&source.size);
         let mut files: Vec<_> = tree
             .files
@@ -72,80 +76,98 @@ impl Bases {
             .filter(|(_, source)| is_suitable(source))
             .collect();
         files.sort_by_key(|(_, source)| std::cmp::Reverse(source.size));
-        let mut changed = BTreeMap::new();
+        let mut large = BTreeMap::new();
+        let mut current = BTreeMap::new();
         for (digest, source) in files.into_iter().take(MAX_BASES) {
             let key = key_of(&source.path);
-            let copy = copies.iter().rfind(|copy| copy.key == key);
-            let file = copy.and_then(|copy| open_and_touch(&copy.path).ok());
-            if copy.is_some_and(|copy| copy.base.digest == *digest) {
-                continue;
-            }
-            let changed_file = ChangedFile {
-                source: source.clone(),
-                base: copy.map(|copy| copy.base),
-                state: Mutex::new(FileState {
-                    base: file,
-                    ..FileState::default()
-                }),
-            };
-            changed.insert(*digest, changed_file);
+            let state = Mutex::new(FileState {
+                needs_copy: touch(&dir.join(format!("{key}-{digest}"))).is_err(),
+                ..FileState::default()
+            });
+            large.insert(
+                *digest,
+                LargeFile {
+                    source: source.clone(),
+                    state,
+                },
+            );
+            current.insert(key, *digest);
         }
+        let mut offered = copies(dir);
+        offered.retain(|copy| {
+            current
+                .get(&copy.key)
+                .is_some_and(|digest| *digest != copy.base.digest)
+        });
+        // Each file gets one base before any gets a second.
+        offered.sort_by_key(|copy| copy.age);
+        offered.truncate(MAX_BASES);
         Self {
             dir: dir.to_owned(),
-            changed,
+            files: large,
+            offered,
         }
     }
 
-    /// Returns the bases of the files that have changed.
+    /// Returns the bases to offer to a peer.
     pub fn all(&self) -> Vec<Base> {
-        self.changed.values().filter_map(|file| file.base).collect()
+        self.offered.iter().map(|copy| copy.base).collect()
     }
 
-    /// Prepares to send a blob to a peer that has the bases `held`, and caches a copy for the next
-    /// run. Returns the base and the delta, or `None` if the blob must be sent in full. Blocking.
+    /// Prepares to send a blob to a peer that has the bases `held`, and caches a copy for later
+    /// runs. Returns the most recent of those bases and the delta from it, or `None` if the blob must be
+    /// sent in full. Blocking.
     pub fn prepare(&self, blob: &Digest, held: &[Digest]) -> Option<(Digest, Arc<[u8]>)> {
-        let file = self.changed.get(blob)?;
-        let base = file.base.filter(|base| held.contains(&base.digest));
+        let file = self.files.get(blob)?;
+        let key = key_of(&file.source.path);
+        let copy = self
+            .offered
+            .iter()
+            .find(|copy| copy.key == key && held.contains(&copy.base.digest));
         let mut state = flotilla_os::lock(&file.state);
-        if let Err(error) = self.update(blob, &file.source, base, &mut state) {
+        if let Err(error) = self.update(blob, &file.source, copy, &mut state) {
             log::info!("no difference for {}: {error}", file.source.path.display());
         }
-        Some((base?.digest, state.difference.clone()?))
+        let base = copy?.base.digest;
+        Some((base, state.differences.get(&base)?.clone()?))
     }
 
-    /// Computes the delta from this base and caches the new copy. Each is attempted only once.
+    /// Computes the delta from an earlier copy and caches the new one. Each is attempted only once.
     fn update(
         &self,
         blob: &Digest,
         source: &Source,
-        base: Option<Base>,
+        earlier: Option<&CachedCopy>,
         state: &mut FileState,
     ) -> io::Result<()> {
-        let earlier = base.and_then(|base| Some((base, state.base.take()?)));
-        let was_attempted = std::mem::replace(&mut state.keep_attempted, true);
-        if was_attempted && earlier.is_none() {
+        let earlier = earlier.filter(|copy| !state.differences.contains_key(&copy.base.digest));
+        let needs_copy = std::mem::take(&mut state.needs_copy);
+        if !needs_copy && earlier.is_none() {
             return Ok(());
         }
+        // Open the base first, since the new copy may evict it.
+        let earlier = earlier.map(|copy| (copy.base.digest, open_unfollowed(&copy.path)));
         let content = read_verified(open_unfollowed(&source.path)?, blob)?;
-        if !was_attempted && let Err(error) = self.keep(key_of(&source.path), blob, &content) {
+        if needs_copy && let Err(error) = self.keep(key_of(&source.path), blob, &content) {
             log::info!("cannot keep a copy of {}: {error}", source.path.display());
         }
         if let Some((base, file)) = earlier {
-            let bytes = difference(&read_verified(file, &base.digest)?, &content)?;
+            let known = state.differences.entry(base).or_default();
+            let bytes = difference(&read_verified(file?, &base)?, &content)?;
             if bytes.len() as u64 <= max_difference_size(source.size) {
-                state.difference = Some(bytes.into());
+                *known = Some(bytes.into());
             }
         }
         Ok(())
     }
 
-    /// Writes the copy for a path, evicting the path's previous copy and any others that exceed the
-    /// limit.
+    /// Writes a copy for a path, and evicts those that exceed the limits.
     fn keep(&self, key: Digest, digest: &Digest, content: &[u8]) -> io::Result<()> {
         create_private_dirs(&self.dir)?;
         let mut bytes = content.len() as u64;
-        for copy in copies(&self.dir).into_iter().rev() {
-            if copy.key != key && bytes + copy.base.size <= MAX_BYTES {
+        for copy in copies(&self.dir) {
+            let is_too_old = copy.key == key && copy.age >= MAX_EARLIER_VERSIONS;
+            if !is_too_old && bytes + copy.base.size <= MAX_BYTES {
                 bytes += copy.base.size;
             } else {
                 fs::remove_file(&copy.path)?;
@@ -159,11 +181,17 @@ fn key_of(path: &Path) -> Digest {
     Digest::from_content(path.as_os_str().as_encoded_bytes())
 }
 
-/// Returns the cached files, least recently used first.
+/// Returns the cached files, most recently used first.
 fn copies(dir: &Path) -> Vec<CachedCopy> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let mut copies: Vec<_> = entries.filter_map(|entry| copy_at(&entry)).collect();
-    copies.sort_by_key(|copy| copy.last_used);
+    copies.sort_by_key(|copy| std::cmp::Reverse(copy.last_used));
+    let mut counts = BTreeMap::new();
+    for copy in &mut copies {
+        let count = counts.entry(copy.key).or_default();
+        copy.age = *count;
+        *count += 1;
+    }
     copies
 }
 
@@ -179,13 +207,12 @@ fn copy_at(entry: &fs::DirEntry) -> Option<CachedCopy> {
             size: found.len(),
         },
         last_used: found.modified().ok()?,
+        age: 0,
     })
 }
 
-fn open_and_touch(path: &Path) -> io::Result<File> {
-    let file = open_unfollowed(path)?;
-    file.set_modified(SystemTime::now())?;
-    Ok(file)
+fn touch(path: &Path) -> io::Result<()> {
+    open_unfollowed(path)?.set_modified(SystemTime::now())
 }
 
 fn read_verified(file: File, digest: &Digest) -> io::Result<Vec<u8>> {
