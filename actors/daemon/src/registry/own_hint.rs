@@ -44,11 +44,14 @@ impl OwnHint {
     }
 
     /// Updates the addresses of this machine's interfaces.
-    pub fn set_interfaces(&mut self, hosts: Vec<IpAddr>) {
-        if hosts != self.interfaces {
-            self.interfaces = hosts;
-            self.seen_at.clear();
+    /// Returns whether they have changed.
+    pub fn set_interfaces(&mut self, hosts: Vec<IpAddr>) -> bool {
+        if hosts == self.interfaces {
+            return false;
         }
+        self.interfaces = hosts;
+        self.seen_at.clear();
+        true
     }
 
     /// Records that a peer sees this machine at `host`.

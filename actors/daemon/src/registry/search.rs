@@ -82,6 +82,13 @@ impl Search {
         self.missing.insert(key, Attempts { due, failures: 0 });
     }
 
+    /// Ends the backoff of all missing peers, because this machine may now be on their network.
+    pub fn restart(&mut self, now: Instant) {
+        for key in Vec::from_iter(self.missing.keys().copied()) {
+            self.begin(now, key);
+        }
+    }
+
     /// Stops searching for a peer, because it is linked.
     pub fn end(&mut self, key: Fingerprint) {
         self.missing.remove(&key);

@@ -175,7 +175,11 @@ impl RegistryCore {
         match input {
             Input::Restore { trusted, book } => self.restore(now, trusted, book),
             Input::Located(key, address) => self.record_address(now, key, address),
-            Input::Interfaces(hosts) => self.own_hint.set_interfaces(hosts),
+            Input::Interfaces(hosts) => {
+                if self.own_hint.set_interfaces(hosts) {
+                    self.search.restart(now);
+                }
+            }
             Input::Heard(heard) => self.heard(now, &heard, effects),
             Input::Decision(decision) => self.decided(now, decision, effects),
             Input::OwnKey(heard) => {

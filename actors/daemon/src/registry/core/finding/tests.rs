@@ -228,3 +228,17 @@ fn a_lost_peer_is_dialed_and_its_closed_work_port_is_remembered() {
     let checked = &registry.core.table.get(&key).unwrap().checked;
     assert_eq!(*checked, Some((address, failure)));
 }
+
+#[test]
+fn a_missing_peer_is_dialed_at_once_when_this_machines_addresses_change() {
+    let mut registry = Registry::new([CARL], AddressBook::default());
+    registry.handle(Input::Located(key(CARL), at(3)));
+    registry.handle(Input::Interfaces(vec![at(1).ip()]));
+    for _ in 0..7 {
+        while registry.tick().is_empty() {}
+    }
+    registry.handle(Input::Interfaces(vec![at(1).ip()]));
+    assert_eq!(registry.tick(), []);
+    registry.handle(Input::Interfaces(vec![at(9).ip()]));
+    assert_eq!(registry.tick(), [at(3)]);
+}
