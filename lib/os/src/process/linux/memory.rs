@@ -21,6 +21,10 @@ pub fn can_limit_memory() -> bool {
 #[derive(Default)]
 pub(crate) struct MemoryWatch {
     has_raised_oom_scores: bool,
+    /// The bytes in use at the last measurement.
+    last_total: u64,
+    /// Whether that had not changed. Such a command is probably asleep, so one check is skipped.
+    is_steady: bool,
 }
 
 impl MemoryWatch {
@@ -32,7 +36,7 @@ impl MemoryWatch {
         orphans: Option<(&Orphans, LeaseId)>,
         limit: Option<MemoryLimit>,
     ) -> Option<u64> {
-        if self.has_raised_oom_scores && limit.is_none() {
+        if std::mem::take(&mut self.is_steady) || (self.has_raised_oom_scores && limit.is_none()) {
             return None;
         }
         let mut roots = vec![leader];
@@ -55,6 +59,9 @@ impl MemoryWatch {
                 bytes
             }
         };
-        (total_memory(&processes, bytes) > bytes).then_some(bytes)
+        let total = total_memory(&processes, bytes);
+        self.is_steady = total == self.last_total;
+        self.last_total = total;
+        (total > bytes).then_some(bytes)
     }
 }
