@@ -352,6 +352,16 @@ fn a_rejection_only_excuses_the_usual_exit_of_a_finished_test() {
         ("", "echo Test262:End; exit 2", 1),
         ("", "echo Test262:End; exit 134", 1),
         ("flags: [async]", usual, 1),
+        (
+            "flags: [async]",
+            "echo Test262:AsyncTestComplete; exit 1",
+            1,
+        ),
+        (
+            "flags: [async]",
+            "echo Test262:End; echo Test262:AsyncTestComplete; exit 1",
+            0,
+        ),
         ("flags: [raw]", "exit 1", 1),
     ] {
         let tree = with_special_test(

@@ -264,10 +264,9 @@ fn failure(
             marks_end,
             ..
         } => {
-            let proof = match marks_end {
-                true => test262::Proof::EndMark,
-                false if *asynchronous => test262::Proof::AsyncMessage,
-                false => test262::Proof::None,
+            let proof = test262::Proof {
+                end_mark: *marks_end,
+                async_message: *asynchronous,
             };
             let host = HostPatterns { uncaught, regexes };
             test262::failure(

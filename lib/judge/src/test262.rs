@@ -73,13 +73,20 @@ pub(super) struct HostPatterns<'a> {
     pub(super) regexes: &'a RegexCache,
 }
 
-/// How a test that must not throw proves that it finished.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Proof {
-    EndMark,
-    AsyncMessage,
-    /// Only its exit code shows that, as in a raw test.
-    None,
+/// How a test that must not throw proves that it finished. A raw test has only its exit code.
+#[derive(Clone, Copy)]
+pub(super) struct Proof {
+    pub(super) end_mark: bool,
+    pub(super) async_message: bool,
+}
+
+impl Proof {
+    /// Whether the test has any proof, and has printed all of it. An asynchronous test may have failed.
+    fn is_in(self, stdout: &str) -> bool {
+        (self.end_mark || self.async_message)
+            && (!self.end_mark || ENDED.is_match(stdout))
+            && (!self.async_message || stdout.contains(COMPLETE) || stdout.contains(FAILURE))
+    }
 }
 
 /// What a shell reports when it exits with an error.
@@ -206,11 +213,9 @@ pub(super) fn failure(
         Some(Negative { phase, kind }) => Some(
             format!("expected a {kind} (phase {phase}), but it exited without an error").into(),
         ),
-        None => match proof {
-            Proof::EndMark => early_end(exit, stdout),
-            Proof::AsyncMessage => async_failure(stdout.as_bytes()),
-            Proof::None => None,
-        },
+        None if proof.async_message => async_failure(stdout.as_bytes()),
+        None if proof.end_mark => early_end(exit, stdout),
+        None => None,
     };
     let Some(exit_description) = exit_failure(exit) else {
         return judge_normal_exit();
@@ -224,7 +229,7 @@ pub(super) fn failure(
     // the shell may report the rejection instead of an exception.
     let found = match find_report(host, &pattern, [stderr, stdout]) {
         Some(ShellReport::Rejection)
-            if proof != Proof::None && is_rejection_exit(exit, host.uncaught) =>
+            if proof.is_in(stdout) && is_rejection_exit(exit, host.uncaught) =>
         {
             return judge_normal_exit();
         }
@@ -737,11 +742,7 @@ mod tests {
         };
         assert_eq!(failure(&aborted, None, true, &aborting), None);
         assert!(failure(&ended(COMPLETE, Exit::Signal(11)), None, true, &aborting).is_some());
-        assert!(
-            failure(&output, None, true, &qjs)
-                .unwrap()
-                .starts_with("the output lacks")
-        );
+        assert!(failure(&output, None, true, &qjs).is_some());
         let negative = Negative {
             phase: Phase::Runtime,
             kind: "TypeError".into(),

@@ -155,7 +155,12 @@ impl TestSource {
 
     /// Returns the progress marks that the test needs, given the pieces of its compiled file.
     fn marks(&self, host: &Host, goal: &Goal, file: &[Piece]) -> Marks {
-        let is_marked = self.matter.needs_end_mark() && has_piece(file, Piece::Mark);
+        // `$DONE` may run although the script threw, and a shell may then report only a rejection.
+        let may_be_excused = self.matter.has_flag("async")
+            && self.matter.negative.is_none()
+            && host.uncaught.pattern.contains("<rejection>");
+        let is_marked =
+            (self.matter.needs_end_mark() || may_be_excused) && has_piece(file, Piece::Mark);
         match (is_marked, goal.has_harness(file)) {
             (true, true) => Marks::End,
             (true, false) => Marks::BareEnd,
