@@ -53,7 +53,8 @@ pub use judging::{Judging, judge, strip_judge_markers};
 pub use masks::Masks;
 pub use python_regex::{PythonPattern, PythonPatternError};
 pub use reason::{
-    FailedAttempt, NativeFrame, has_native_stack, test_file_line, without_scratch_paths,
+    FailedAttempt, NativeFrame, has_native_stack, test_file_line, test262_message,
+    without_scratch_paths,
 };
 pub use regexes::RegexCache;
 pub use subtests::{DriverError, UnexpectedSubtest, check_driver, unexpected_subtests};

@@ -106,7 +106,7 @@ impl FailedAttempt<'_> {
             Judge::Test262 { uncaught, .. }
                 if reason.is_exit() && (uncaught.aborts || !is_abnormal_exit(exit)) =>
             {
-                test262_message(printed)
+                test262_message(self.output)
             }
             // The judge quotes one line, which may only open an object.
             Judge::Test262 { .. } if reason.message.ends_with("Error {") => {
@@ -346,9 +346,10 @@ impl FailedAttempt<'_> {
 }
 
 /// Returns what an engine printed about a failed test262 test, without the harness's markers.
-fn test262_message(printed: &[Cow<'_, [u8]>]) -> Option<String> {
+pub fn test262_message(output: &Output) -> Option<String> {
     static MARKERS: LazyLock<regex::bytes::Regex> =
         LazyLock::new(|| error_report::constant_pattern(r"Test262:\w+:?"));
+    let printed = &[&output.stderr, &output.stdout].map(|stream| as_plain_text(&stream.bytes));
     let unmarked = Vec::from_iter(printed.iter().map(|text| MARKERS.replace_all(text, b"")));
     message_property(printed).or_else(|| informative_line(&unmarked))
 }

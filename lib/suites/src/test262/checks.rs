@@ -146,7 +146,7 @@ pub const MODULE_END: HostCheck = passes(
 const GLOBAL_SCRIPT: HostCheck = passes(
     "tests are global scripts",
     "",
-    "var own = 1;\nassert(Function('return this')().own === 1);",
+    "var own = 1;\nassert(Function('return typeof own')() === 'number');",
 );
 const STRICT_MODE: HostCheck = passes(
     "strict mode",

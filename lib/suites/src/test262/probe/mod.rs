@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_lines, untrusted_text};
 use flotilla_messages::{
-    Arg, Exit, Judge, ListCommand, Outcome, Output, Program, Recipe, SmokeTest, System, shell_words,
+    Arg, Exit, Judge, ListCommand, Outcome, Output, Program, Reason, Recipe, SmokeTest, System,
+    shell_words,
 };
 use flotilla_os::{ReadRoot, WriteRoot};
 use tempfile::TempDir;
@@ -727,9 +728,14 @@ impl ShellProbe {
                 Some("the shell exits with 0".into())
             }
             (false, false) => {
-                let why = judged
+                let mut why = judged
                     .explanation()
                     .unwrap_or_else(|| judged.outcome.to_string());
+                if judged.why.as_ref().is_some_and(Reason::is_exit)
+                    && let Some(message) = flotilla_judge::test262_message(&output)
+                {
+                    why = format!("{why}: {message}");
+                }
                 // Some engines print the path of the check's file. Strip it, because the file is
                 // deleted by the time the user reads this.
                 let in_file = format!(" in {}", self.dir.path().display());
