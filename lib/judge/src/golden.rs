@@ -147,6 +147,20 @@ mod tests {
     }
 
     #[test]
+    fn only_a_pattern_with_a_return_ends_inside_a_line_end() {
+        for (pattern, expected) in [
+            (r"\r$", "a!\nb!\n"),
+            (r"[ \r]+$", "a!\nb!\n"),
+            ("$", "a!\r\nb!\r\n!"),
+        ] {
+            assert_eq!(
+                replaced(&[(pattern, "!")], b"a\r\nb\r\n").unwrap(),
+                expected.as_bytes()
+            );
+        }
+    }
+
+    #[test]
     fn a_stream_cannot_grow_without_end() {
         let long = "a".repeat(1000);
         let result = replaced(&[("a", &long), ("a", &long)], long.as_bytes());

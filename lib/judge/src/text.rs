@@ -75,15 +75,23 @@ pub(super) fn with_any_line_end(pattern: &str) -> String {
         for (span, replacement) in edits.into_iter().rev() {
             // In `\r\n` or `[^\r]\n`, the author means exactly one byte.
             let before = pattern[..span.start.offset].trim_end_matches(']');
-            if replacement != ANY_NEWLINE || !(before.ends_with(r"\r") || before.ends_with('\r')) {
-                changed.replace_range(span.start.offset..span.end.offset, replacement);
-            }
+            let ends_in_return = |text: &str| text.ends_with(r"\r") || text.ends_with('\r');
+            let replacement = match replacement {
+                ANY_NEWLINE if ends_in_return(before) => continue,
+                ANY_LINE_END if ends_in_return(before.trim_end_matches([']', ')', '+'])) => {
+                    LINE_END_AFTER_RETURN
+                }
+                _ => replacement,
+            };
+            changed.replace_range(span.start.offset..span.end.offset, replacement);
         }
     }
     changed
 }
 
 const ANY_LINE_END: &str = "(?:(?R:$)|$)";
+/// This also matches between CR and LF if the whole pattern has the `R` flag.
+const LINE_END_AFTER_RETURN: &str = "(?:(?R:$)|(?-R:$))";
 const ANY_NEWLINE: &str = r"(?:\r?\n)";
 
 /// The line ends in a pattern, outside character classes, with their replacements.
