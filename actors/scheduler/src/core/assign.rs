@@ -194,6 +194,16 @@ impl SchedulerCore {
                     .group
                     .is_none_or(|group| !reserved.contains(&group))
         };
+        // With one slot, a test is only blocked by the one before it. If others overtook it, the order
+        // would depend on the selection, and on how far the listing has got.
+        let is_sequential =
+            self.table.keeps_order() && executor.is_local() && executor.slots() == 1;
+        if is_sequential
+            && executor.leased > 0
+            && self.table.has_constrained(|constraint| !may(constraint))
+        {
+            return None;
+        }
         self.table.pop_next(may, max_seconds)
     }
 

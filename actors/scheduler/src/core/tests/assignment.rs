@@ -180,3 +180,24 @@ fn an_unrunnable_suite_fails_the_run_after_the_other_tests() {
     run.answer(BOB, 1, LeaseResult::Judged(judged(Outcome::Pass, 10)));
     assert!(run.all.is_stuck());
 }
+
+#[test]
+fn one_slot_keeps_the_listed_order_however_late_tests_are_found() {
+    for is_listing_slow in [false, true] {
+        let mut run = Run::with(SchedulerOptions {
+            unsorted: true,
+            ..SchedulerOptions::default()
+        });
+        run.join(HERE, 2);
+        run.report(HERE, ExecutorEventKind::Slots(1));
+        run.find(heavy([1, 2]));
+        if is_listing_slow {
+            run.pass(HERE);
+        }
+        run.find_last(plain([3]));
+        while !run.live_leases(HERE).is_empty() {
+            run.pass(HERE);
+        }
+        assert_eq!(run.all.verdicts(), [1, 2, 3].map(passed));
+    }
+}
