@@ -7,7 +7,7 @@ declare -A packages=(
   [x86_64-w64-mingw32-gcc]=gcc-mingw-w64-x86-64-win32 [podman]=podman [catatonit]=catatonit [debootstrap]=debootstrap
   [runc]=runc [systemd-analyze]=systemd [nginx]=nginx-light [valgrind]=valgrind [qemu-aarch64]=qemu-user
   [aarch64-linux-gnu-gcc]=crossbuild-essential-arm64 [mmdebstrap]=mmdebstrap [qemu-system-x86_64]=qemu-system-x86
-  [rsync]=rsync
+  [rsync]=rsync [strace]=strace
   [mkfs.ext4]=e2fsprogs [mujs]=mujs [duk]=duktape [njs]=njs
 )
 missing=()

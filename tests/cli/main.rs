@@ -17,6 +17,7 @@ mod checkout;
 mod ci_jobs;
 mod classic;
 mod console;
+mod costs;
 mod diff;
 mod expectations;
 mod failures;

@@ -37,6 +37,7 @@ impl Instance<'_> {
 impl Tree {
     /// Returns the ids of the instances that are divided among the shards.
     pub(super) fn divided_ids(&self) -> impl Iterator<Item = String> {
+        self.read_ahead();
         let instances = self.tests().filter_map(Test::instances_to_shard).flatten();
         instances.map(|instance| instance.name().id())
     }

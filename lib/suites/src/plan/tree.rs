@@ -113,7 +113,7 @@ impl Tree {
 
     /// Prefetches the sources that determine the selected tests' instances, so that no thread has
     /// to read one again to list or name its test.
-    fn read_ahead(&self) {
+    pub(super) fn read_ahead(&self) {
         for suite in self
             .suites
             .iter()

@@ -1,0 +1,39 @@
+//! A small run only reads what it selects.
+
+use support::runs::text;
+use support::test262::checkout;
+use support::{Fixture, Ran, runner_path, says, until};
+
+/// Runs `runner`, and returns the paths that it and its children opened.
+fn opened(tree: &Fixture, args: &[&str]) -> String {
+    let mut strace = tree.in_environment("strace");
+    strace
+        .args(["-fy", "-o.trace", "-etrace=/^open", runner_path()])
+        .args(args);
+    says(
+        &Ran(strace.current_dir(tree.root()).output().unwrap()),
+        0,
+        &[],
+    );
+    text(tree, ".trace")
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn a_shard_opens_only_its_own_files() {
+    let tree = checkout();
+    for number in 0..400 {
+        tree.file(
+            &format!("test/own/t{number}.js"),
+            "/*---\nflags: [noStrict]\n---*/",
+        );
+    }
+    until("the frontmatter is cached", || {
+        !opened(&tree, &["--list", "own"]).contains("own/t")
+    });
+    let trace = opened(&tree, &["--shard=1/20", "own"]);
+    let count = (0..400)
+        .filter(|number| trace.contains(&format!("own/t{number}.js")))
+        .count();
+    assert!((1..50).contains(&count), "{count}");
+}
