@@ -37,3 +37,20 @@ fn a_shard_opens_only_its_own_files() {
         .count();
     assert!((1..50).contains(&count), "{count}");
 }
+
+#[test]
+#[ignore = "needs strace"]
+fn one_test_reads_no_unrelated_directory() {
+    let tree = checkout();
+    tree.file("test/built-ins/unrelated/a.js", "");
+    let lines = (0..20).map(|number| format!("test262/gone/{number} FAIL\n"));
+    tree.file("known-failures.txt", String::from_iter(lines));
+    tree.git(&["init"]);
+    assert!(!opened(&tree, &["built-ins/Array/pass"]).contains("/unrelated"));
+    assert!(opened(&tree, &["built-ins/Array/pass", "--warn-unused"]).contains("/unrelated"));
+    assert!(
+        tree.subcommand(&["--list"])
+            .all()
+            .contains("20 of 20 lines match no test")
+    );
+}

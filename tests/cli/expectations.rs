@@ -173,7 +173,7 @@ fn the_configuration_of_another_runner_is_refused() {
 }
 
 #[test]
-fn a_list_that_mostly_matches_no_test_is_a_warning_whatever_is_selected() {
+fn a_list_that_mostly_matches_no_test_is_a_warning_if_the_whole_suite_is_selected() {
     let tree = Fixture::with(&[("good", "exit 0")]);
     for number in 0..10 {
         tree.file(&format!("test/mjsunit/d/{number}.js"), "exit 0");
@@ -198,9 +198,10 @@ fn a_list_that_mostly_matches_no_test_is_a_warning_whatever_is_selected() {
             lines("webkit/", of_other_suite),
         ];
         tree.file("known.txt", list.concat());
-        for selection in [
-            &["mjsunit/good"][..],
-            &["mjsunit", "--shard-count=2", "--shard-run=1"],
+        for (selection, warns) in [
+            (&["mjsunit/good"][..], false),
+            (&["mjsunit"], warns),
+            (&["mjsunit", "--shard-count=2", "--shard-run=1"], warns),
         ] {
             let ran = run(&tree, &["known.txt"], selection);
             says(&ran, 0, &[]);

@@ -48,9 +48,36 @@ pub struct Change {
     pub words: BTreeMap<Vec<u8>, f32>,
 }
 
+/// Where to look for new tests.
+pub struct SelectedTests {
+    /// The test root.
+    pub root: PathBuf,
+    /// The tests' files, or `None` for everything.
+    pub files: Option<Vec<PathBuf>>,
+}
+
+impl SelectedTests {
+    /// Returns a limited number of paths that contain the files, relative to the root.
+    fn covering_paths(&self) -> Vec<&str> {
+        let Some(files) = &self.files else {
+            return vec!["."];
+        };
+        let mut paths = Vec::from_iter(files.iter().flat_map(|file| file.strip_prefix(&self.root)));
+        while paths.len() > MAX_FILES {
+            paths = paths.into_iter().filter_map(Path::parent).collect();
+            paths.sort();
+            paths.dedup_by(|path, outer| path.starts_with(outer));
+        }
+        let names = paths.into_iter().filter_map(Path::to_str);
+        names
+            .map(|name| if name.is_empty() { "." } else { name })
+            .collect()
+    }
+}
+
 impl Change {
     /// Reads the change given with `--changes`: either a diff file, or a revision to compare with
-    /// the working tree of `repository`. For a revision, untracked files under `tests` are
+    /// the working tree of `repository`. For a revision, untracked files among `tests` are
     /// included.
     ///
     /// # Errors
@@ -59,7 +86,7 @@ impl Change {
         name: &Path,
         git: &Git<'_>,
         repository: &Path,
-        tests: &Path,
+        tests: &SelectedTests,
     ) -> Result<Self, ChangeError> {
         let is_file = name.exists() && !name.is_dir();
         let diff = if is_file {
@@ -83,8 +110,8 @@ impl Change {
         Ok(change)
     }
 
-    /// Queries git for the latest change in `repository`, including untracked files under `tests`.
-    pub fn latest(mut git: Git<'_>, repository: &Path, tests: &Path) -> Self {
+    /// Queries git for the latest change in `repository`, including untracked files among `tests`.
+    pub fn latest(mut git: Git<'_>, repository: &Path, tests: &SelectedTests) -> Self {
         git.timeout = GIT_TIMEOUT;
         let diff = git.first_diff(repository, &[&["HEAD"], &["HEAD^", "HEAD"]], MAX_DIFF_BYTES);
         let mut change = Self::default();
@@ -100,8 +127,12 @@ impl Change {
         change
     }
 
-    fn add_untracked(&mut self, git: &Git<'_>, tests: &Path) {
-        match git.untracked(tests) {
+    fn add_untracked(&mut self, git: &Git<'_>, tests: &SelectedTests) {
+        let paths = tests.covering_paths();
+        if paths.is_empty() {
+            return;
+        }
+        match git.untracked(&tests.root, &paths) {
             Ok(files) if files.len() <= MAX_FILES => self.files.extend(files),
             Ok(_) => {}
             Err(error) => log::info!("no untracked tests are known: {error}"),

@@ -116,13 +116,15 @@ impl<'a> Git<'a> {
     }
 
     /// Returns the absolute paths of the files under `dir` that are neither tracked nor ignored.
+    /// Only searches the relative paths in `within`.
     ///
     /// # Errors
     /// Fails if git fails.
-    pub fn untracked(&self, dir: &Path) -> Result<Vec<PathBuf>, GitError> {
+    pub fn untracked(&self, dir: &Path, within: &[&str]) -> Result<Vec<PathBuf>, GitError> {
         // Fails unless `dir` is in a working tree.
         self.top_level(dir)?;
-        Ok(paths(dir, &self.run(dir, &UNTRACKED)?).collect())
+        let args = [&["--literal-pathspecs"], &UNTRACKED[..], &["--"], within].concat();
+        Ok(paths(dir, &self.run(dir, &args)?).collect())
     }
 
     /// Returns the absolute paths of the files in the tree's repository that differ from a

@@ -373,7 +373,10 @@ impl Plan {
             .and_then(repository_of)
             .or_else(|| repository_of(root));
         let git = Git::new(root, request);
-        let tests = omitted::test_root(subject);
+        let tests = change::SelectedTests {
+            root: omitted::test_root(subject),
+            files: self.products.selected_files(),
+        };
         let change = match (&policy.changes, repository) {
             (Some(name), _) => Change::named(name, &git, repository.unwrap_or(root), &tests)?,
             (None, Some(repository)) => Change::latest(git, repository, &tests),

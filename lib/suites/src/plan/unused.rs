@@ -53,7 +53,7 @@ impl Tree {
 
 /// Returns the warnings about an `--expectations` file that are shown even without `--warn-unused`:
 /// the first thing in it that was not understood, the first variant that is not in `variants`, and
-/// a warning if most of its entries for the selected suites match no test.
+/// a warning if most of its entries match no test. That takes a walk, so it only covers whole suites.
 pub fn file_warnings(
     file: &Arc<EntryFile>,
     suites: &[Suite],
@@ -61,7 +61,7 @@ pub fn file_warnings(
     variants: &[&str],
 ) -> Vec<String> {
     let mut warnings = Vec::from_iter(file.warnings.first().cloned());
-    let elsewhere = elsewhere(file, suites, directories);
+    let mut elsewhere = elsewhere(file, suites, directories);
     for (entry, is_elsewhere) in file.entries.iter().zip(&elsewhere) {
         // Unless records define modes, an unknown word in parentheses is a misspelled variant.
         let has_any_modes = suites
@@ -94,6 +94,13 @@ pub fn file_warnings(
         let message = no_match_message(&file.path, entry.line, &entry.text, "");
         warnings.push(format!("{message}; start it with the name of a suite"));
     }
+    let (whole, partial): (Vec<_>, Vec<_>) =
+        suites.iter().partition(|suite| suite.filter.matches_all());
+    for (entry, is_elsewhere) in file.entries.iter().zip(&mut elsewhere) {
+        *is_elsewhere |= partial
+            .iter()
+            .any(|suite| file.within(&suite.name, entry).is_some());
+    }
     // Count entries the same way as the unmatched ones, where an entry for several variants is
     // counted once.
     let entry_count = file.unused_warnings(&elsewhere).len();
@@ -101,7 +108,7 @@ pub fn file_warnings(
         return warnings;
     }
     let unmatched = file
-        .unused_warnings(&with_matches(file, suites, elsewhere))
+        .unused_warnings(&with_matches(file, whole, elsewhere))
         .len();
     if 2 * unmatched > entry_count {
         let path = file.path.display();
@@ -175,7 +182,11 @@ fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>)
 }
 
 /// Also marks the entries as `used` that match a test of the suites, selected or not.
-fn with_matches(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Vec<bool> {
+fn with_matches<'a>(
+    file: &Arc<EntryFile>,
+    suites: impl IntoIterator<Item = &'a Suite>,
+    mut used: Vec<bool>,
+) -> Vec<bool> {
     for suite in suites {
         if !file
             .entries

@@ -22,7 +22,7 @@ use super::narrow::IneffectiveExclusions;
 use super::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed, shuffled};
 use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
-use crate::kind::{Conventions, Layout, Scoring};
+use crate::kind::{Conventions, Layout, Scoring, Source};
 use crate::kit::error::{EngineError, OpenError, ReadError};
 use crate::kit::unique;
 
@@ -259,6 +259,24 @@ impl Products {
     /// Returns whether any test runs in the system's time zone if `TZ` is unset.
     pub fn uses_system_time_zone(&self) -> bool {
         !self.suites().all(|suite| suite.info.has_portable_results)
+    }
+
+    /// Returns the files of the selected tests, or `None` if finding them would take a walk of a whole
+    /// suite.
+    pub fn selected_files(&self) -> Option<Vec<PathBuf>> {
+        if self
+            .suites()
+            .any(|suite| suite.filter.prefixes().any(str::is_empty))
+        {
+            return None;
+        }
+        let mut files = Vec::new();
+        for test in self.trees().flat_map(Tree::tests) {
+            if let Source::File(file) = test.source() {
+                files.push(file);
+            }
+        }
+        Some(files)
     }
 
     /// Returns whether the run stops after many unexpected outcomes by default.
