@@ -54,3 +54,20 @@ fn one_test_reads_no_unrelated_directory() {
             .contains("20 of 20 lines match no test")
     );
 }
+
+#[test]
+#[ignore = "needs strace"]
+fn a_glob_searches_only_suites_and_reads_their_settings_once() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "dir = '../../src/checks'\nfiles = '*.js'",
+    );
+    tree.file("node_modules/unrelated/a.js", "");
+    for number in 0..50 {
+        tree.file(&format!("src/checks/{number}.js"), "");
+    }
+    let trace = opened(&tree, &["--list", "**/*.js"]);
+    assert!(!trace.contains("/unrelated"));
+    assert!(trace.matches("suite.toml").count() < 20);
+}

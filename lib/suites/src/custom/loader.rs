@@ -1,8 +1,9 @@
 //! Recognizes and opens a custom suite: resolves its program, lists its tests and reads its
 //! expectations.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program, Service, SetupCommand, with_bytes_shown};
@@ -34,6 +35,8 @@ pub struct CustomLoader {
     run: Arc<RunFacts>,
     /// The suites specified with `--gtest`.
     binaries: Vec<BinarySuite>,
+    /// The configuration in each directory that a path was matched against. A glob has many paths.
+    configs: Mutex<HashMap<PathBuf, Option<Arc<Config>>>>,
 }
 
 impl CustomLoader {
@@ -42,7 +45,19 @@ impl CustomLoader {
         let paths = run.options.suites.gtest.iter();
         let binaries =
             unique(paths.map(|path| BinarySuite::new(&normalize(&run.root().join(path)))));
-        Self { run, binaries }
+        Self {
+            run,
+            binaries,
+            configs: Mutex::default(),
+        }
+    }
+
+    /// Returns the configuration of the suite at `dir`, if it is a custom one. An invalid file is
+    /// reported when the suite is opened.
+    pub fn config_at(&self, dir: &Path) -> Option<Arc<Config>> {
+        let mut configs = flotilla_os::lock(&self.configs);
+        let read = || Some(Arc::new(config(self.run.root(), dir).ok()?.0));
+        configs.entry(dir.into()).or_insert_with(read).clone()
     }
 
     /// Returns the names of the suites specified with `--gtest`.
@@ -70,13 +85,8 @@ pub fn has_test_file(dir: &Path, file: &Path) -> bool {
         .is_some_and(|inside| config.has_test_file(inside))
 }
 
-/// Returns what an existing absolute path selects in the suite at `dir`, which need not be a custom
-/// one.
-pub fn match_path(root: &ReadRoot, dir: &Path, path: &Path) -> PathMatch {
-    // An invalid file is reported when the suite is opened.
-    let Ok((config, _)) = config(root, dir) else {
-        return PathMatch::Outside;
-    };
+/// Returns what an existing absolute path selects in the suite at `dir`.
+pub fn match_path(config: &Config, dir: &Path, path: &Path) -> PathMatch {
     let tests = normalize(&dir.join(&config.test_dir));
     let has_records = config.has_records();
     let keeps_extensions = match config.kind {
@@ -142,10 +152,7 @@ impl Loader for CustomLoader {
         if inside.is_empty() {
             return Some(Pattern::All);
         }
-        // An invalid file is reported when the suite is opened.
-        let (config, _) = config(self.run.root(), dir)
-            .inspect_err(|error| log::debug!("paths select nothing: {error}"))
-            .ok()?;
+        let config = self.config_at(dir)?;
         let keep_extensions = match config.kind {
             CustomKind::Files {
                 keep_extensions, ..

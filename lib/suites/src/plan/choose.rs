@@ -557,7 +557,7 @@ impl<'a> SelectionContext<'a> {
         if !text.contains('*') || self.kind_specific_selectors(text).is_some() {
             return selectors;
         }
-        for file in self.path_resolver().expand(text) {
+        for file in self.path_resolver().expand(text, &self.known_suites) {
             for selector in self.selectors_without_expansion(&file) {
                 if self.known_suites.contains(&selector.suite) {
                     selectors.push(selector.with_text(text));

@@ -7,9 +7,9 @@ use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
-use walkdir::WalkDir;
+use walkdir::{DirEntry, WalkDir};
 
-use super::project::Project;
+use super::project::{Project, TestLocations};
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kind::{PathMatch, TypedPath};
 use crate::syntax::glob::{Glob, has_extension, split_directory};
@@ -54,10 +54,10 @@ impl PathResolver<'_> {
     }
 
     /// Returns the absolute paths of the files that a glob matches. Without an extension, the glob is
-    /// matched against paths without theirs.
+    /// matched against paths without theirs. Only directories that may hold tests of `suites` are searched.
     ///
     /// Returns nothing for a glob that only needs to be matched against names, which is faster.
-    pub fn expand(&self, text: &str) -> Vec<String> {
+    pub fn expand(&self, text: &str, suites: &[String]) -> Vec<String> {
         let Some((dir, rest)) = split_directory(text) else {
             return Vec::new();
         };
@@ -80,7 +80,15 @@ impl PathResolver<'_> {
         let glob = Glob::new(&rest.replace(MAIN_SEPARATOR, "/"));
         let mut files = Vec::new();
         let entries = WalkDir::new(&dir).follow_links(true).sort_by_file_name();
-        for entry in entries {
+        let locations = self.project.test_locations(suites);
+        // Records may name any file: in the project, or below a directory that the glob spells out.
+        let of_records = if rest == text { self.root } else { &dir };
+        let is_searched = |entry: &DirEntry| {
+            !entry.file_type().is_dir()
+                || entry.depth() == 0
+                || may_hold_tests(entry, &locations, of_records)
+        };
+        for entry in entries.into_iter().filter_entry(is_searched) {
             let path = match entry {
                 Ok(entry) if entry.file_type().is_file() => entry.into_path(),
                 // Select what cannot be read, so that its suite reports the error.
@@ -234,6 +242,23 @@ impl PathResolver<'_> {
         let found = Selector::new(&format!("{}/{dir}{text}", here.suite), Origin::Named);
         Some(found.with_text(text))
     }
+}
+
+/// Whether a directory is in one of the `locations`, or leads to one. For records, everything below
+/// `of_records` counts too, except for links and the directories of git and npm.
+fn may_hold_tests(dir: &DirEntry, locations: &TestLocations, of_records: &Path) -> bool {
+    let is_related = |path: &Path| {
+        locations
+            .dirs
+            .iter()
+            .any(|tests| path.starts_with(tests) || tests.starts_with(path))
+    };
+    let path = dir.path();
+    let is_foreign =
+        dir.path_is_symlink() || path.ends_with("node_modules") || path.ends_with(".git");
+    is_related(path)
+        || path.real_path().is_ok_and(|real| is_related(&real))
+        || (locations.has_records && path.starts_with(of_records) && !is_foreign)
 }
 
 #[cfg(test)]

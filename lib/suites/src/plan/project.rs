@@ -4,10 +4,11 @@
 //! checkout comes with its own suites. test262, WPT and `suite.toml` suites can be in any layout,
 //! and are independent of each other.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
+use flotilla_os::PathExt;
 
 use super::layout::{Checkout, default_test_root};
 use crate::custom::{self, CustomLoader};
@@ -16,6 +17,14 @@ use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::test262::{self, Test262Loader};
 use crate::wpt::{self, WptLoader};
+
+/// Where the files of some suites' tests are.
+pub struct TestLocations {
+    /// Absolute directories, both as they are named and without links.
+    pub dirs: Vec<PathBuf>,
+    /// Whether a suite has records, which may also name files elsewhere.
+    pub has_records: bool,
+}
 
 /// A project, read for one run. None of its suites is open yet.
 #[derive(Debug)]
@@ -143,7 +152,36 @@ impl Project {
 
     /// Returns what an existing absolute path selects in a suite, if that has a `suite.toml`.
     pub fn match_path(&self, suite: &str, path: &Path) -> PathMatch {
-        custom::match_path(self.run.root(), &self.run.test_root.join(suite), path)
+        let dir = self.run.test_root.join(suite);
+        match self.custom.config_at(&dir) {
+            Some(config) => custom::match_path(&config, &dir, path),
+            None => PathMatch::Outside,
+        }
+    }
+
+    /// Returns where a path can select tests of these suites.
+    pub fn test_locations(&self, suites: &[String]) -> TestLocations {
+        let root = self.run.root();
+        let mut dirs = Vec::from_iter(
+            self.run
+                .options
+                .suites
+                .checkouts()
+                .map(|dir| root.join(dir)),
+        );
+        let mut has_records = false;
+        if test262::is_root(root) || wpt::is_root(root) {
+            dirs.push(root.to_path_buf());
+        }
+        for dir in suites.iter().map(|suite| self.run.test_root.join(suite)) {
+            if let Some(config) = self.custom.config_at(&dir) {
+                dirs.push(normalize(&dir.join(&config.test_dir)));
+                has_records |= config.has_records();
+            }
+            dirs.push(dir);
+        }
+        dirs.extend(Vec::from_iter(dirs.iter().flat_map(|dir| dir.real_path())));
+        TestLocations { dirs, has_records }
     }
 
     /// Whether all suites come from a `suite.toml` or from `--gtest`.
