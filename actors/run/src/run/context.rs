@@ -1,14 +1,12 @@
 //! The state shared by all runs of one command.
 
-use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use flotilla_messages::StopReason;
 use flotilla_os::interrupts::InterruptWatch;
 
-use super::record::{RunError, Stop};
+use super::record::{ContextError, RunError, Stop};
 use crate::outputs::EventsFile;
 use crate::plan::{Intent, Plan, plan};
 use crate::request::{Outputs, Request};
@@ -25,7 +23,7 @@ const STACK_BYTES: usize = 8 << 20;
 /// current run and every later one instead.
 pub struct RunContext {
     /// The signal watch, or the error from setting up this context, which each run then reports.
-    signals: Result<InterruptWatch, Arc<io::Error>>,
+    signals: Result<InterruptWatch, ContextError>,
     pub(super) events: EventsFile,
 }
 
@@ -36,11 +34,11 @@ impl RunContext {
         let signals = InterruptWatch::start(StopReason::signal_exit_code);
         match EventsFile::new(outputs) {
             Ok(events) => Self {
-                signals: signals.map_err(Arc::new),
+                signals: signals.map_err(|error| ContextError::Signals(error.into())),
                 events,
             },
             Err(error) => Self {
-                signals: Err(Arc::new(error)),
+                signals: Err(ContextError::Events(error.into())),
                 events: EventsFile::default(),
             },
         }
@@ -71,7 +69,7 @@ impl RunContext {
     /// Returns the signal watch, or the error if the process had no descriptor or thread left to
     /// create it.
     pub(super) fn signals(&self) -> Result<InterruptWatch, RunError> {
-        self.signals.clone().map_err(RunError::Signals)
+        self.signals.clone().map_err(RunError::Context)
     }
 
     /// Waits for a signal. Returns immediately if one was already received.

@@ -49,6 +49,15 @@ impl RunRecord {
     }
 }
 
+/// Why the context of a command's runs could not be set up.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum ContextError {
+    #[error("cannot catch signals: {0}")]
+    Signals(#[source] Arc<io::Error>),
+    #[error("cannot reserve standard output for --events: {0}")]
+    Events(#[source] Arc<io::Error>),
+}
+
 /// Why a run could not start or was aborted.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
@@ -62,8 +71,8 @@ pub enum RunError {
     #[error(transparent)]
     Program(#[from] ProgramError),
     /// The process is out of file descriptors or threads.
-    #[error("cannot catch signals: {0}")]
-    Signals(#[source] Arc<io::Error>),
+    #[error(transparent)]
+    Context(ContextError),
     /// The process cannot spawn another thread.
     #[error("cannot start a thread for listing: {0}")]
     Thread(#[source] io::Error),
@@ -90,7 +99,7 @@ impl RunError {
             Self::Report(error) => error.exit_code(),
             Self::Executors(_) | Self::NoExecutors(_) => ExitCode::Usage,
             Self::Program(_)
-            | Self::Signals(_)
+            | Self::Context(_)
             | Self::Thread(_)
             | Self::Slots(_)
             | Self::Actors(_) => ExitCode::Broken,
