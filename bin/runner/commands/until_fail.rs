@@ -47,8 +47,8 @@ fn next_round(first: &Request, passed: &RunRecord, time_spent: Duration) -> Requ
     // Reuse the selection snapshot: the history now shows these tests as passing, so
     // `--rerun-failed` would no longer select them.
     next.selection.snapshot.clone_from(&passed.snapshot);
-    next.policy.time_spent = time_spent;
-    next.policy.cut_off = CutOff::Repetition;
+    next.policy.command.time_spent = time_spent;
+    next.policy.command.cut_off = CutOff::Repetition;
     // Replace the previous record, or passing rounds would soon evict all other runs.
     next.outputs.replaced_record = passed.number;
     if let Some(console) = &mut next.outputs.console {

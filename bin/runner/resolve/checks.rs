@@ -134,7 +134,7 @@ fn conflict(given: &ResolveInputs<'_>, request: &Request) -> Option<&'static str
             "--update cannot be used with --write-expectations, which would list the updated tests as failures\nhelp: run --update first",
         );
     }
-    let baseline = request.policy.baseline.as_ref()?;
+    let baseline = request.policy.command.baseline.as_ref()?;
     if request.machines.local_jobs == Some(0) {
         return Some(
             "--baseline cannot be used with --local-jobs=0: the baseline runs unconfined, on this machine",

@@ -9,8 +9,8 @@ use flotilla_options::Values;
 use flotilla_os::PathExt;
 use flotilla_report::{GithubStep, ProgressStyle};
 use flotilla_run::request::{
-    BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines, Order,
-    Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
+    BaselinePolicy, CacheMode, CommandPolicy, CutOff, Environment, Invocation, LaunchTable,
+    Machines, Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
 use flotilla_suites::expectations::{KNOWN_FAILURES, may_be_plain_list};
 use flotilla_suites::{
@@ -253,13 +253,17 @@ impl ResolveInputs<'_> {
             path,
             tolerates_failures: control.baseline_ok,
         });
-        let mut policy = Policy {
+        let command = CommandPolicy {
             repeats: self.repeats(),
             hunts_flaky_tests: self.runs_tests_again(),
-            max_fail: self.max_fail(),
             shuffle: args.shuffle,
             changes: control.changes.clone(),
             baseline,
+            ..CommandPolicy::default()
+        };
+        let mut policy = Policy {
+            max_fail: self.max_fail(),
+            command,
             ..settings.policy.clone()
         };
         if self.expectations_to_write().is_some() {
@@ -268,7 +272,7 @@ impl ResolveInputs<'_> {
         }
         let asks_for_retries =
             args.settings.invocation.node.flaky_tests == Some(FlakyTests::KeepRetrying);
-        if policy.hunts_flaky_tests && !asks_for_retries {
+        if policy.command.hunts_flaky_tests && !asks_for_retries {
             // Configured retries would hide the failures that the user is looking for.
             policy.retries = args.settings.policy.retries.or(Some(0));
         }
@@ -278,7 +282,7 @@ impl ResolveInputs<'_> {
         match mode {
             // The total timeout is the normal way for --until-fail to finish, but only once every
             // test has run.
-            Mode::UntilFail => policy.cut_off = CutOff::Fails,
+            Mode::UntilFail => policy.command.cut_off = CutOff::Fails,
             // A changed engine starts a new run instead.
             Mode::Watch => policy.changing_inputs = None,
             _ => {}

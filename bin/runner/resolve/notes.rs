@@ -66,7 +66,11 @@ pub fn of_options(
     let cold_option = match &args.control {
         control if control.rerun_failed.is_some() => Some("--rerun-failed"),
         control if control.until_fail => Some("--until-fail"),
-        _ => request.policy.hunts_flaky_tests.then_some("--stress"),
+        _ => request
+            .policy
+            .command
+            .hunts_flaky_tests
+            .then_some("--stress"),
     };
     if let Some(option) = cold_option
         && args.settings.invocation.test262.warm.is_some()

@@ -195,7 +195,9 @@ impl Resolved {
             let word = value.trim_matches(['(', ')', '[', ']', '}', ',']);
             if !word.ends_with('{') && !matches!(word, "" | ".." | "Some" | "None") {
                 let names: Vec<&str> = path.iter().map(|(_, name)| *name).collect();
-                let known = fields.entry(names.join(".")).or_default();
+                // Whether a setting or the command decided a policy makes no difference to a run.
+                let name = names.join(".").replace("policy.command.", "policy.");
+                let known = fields.entry(name).or_default();
                 *known = format!("{known} {word}").trim().to_owned();
             }
         }

@@ -115,7 +115,7 @@ impl NetworkSetup {
     /// Fails if some tests cannot run anywhere.
     pub async fn connect(self, needs: &NetworkNeeds<'_>) -> Result<Network, NoExecutors> {
         if let Some(build) = self.foreign.first()
-            && needs.request.policy.baseline.is_some()
+            && needs.request.policy.command.baseline.is_some()
         {
             return Err(NoExecutors::Baseline(build.clone()));
         }

@@ -211,7 +211,7 @@ impl Plan {
             plan.cases = plan.runnable_cases(request)?;
         }
         if intent == Intent::Run {
-            if let Some(policy) = &request.policy.baseline {
+            if let Some(policy) = &request.policy.command.baseline {
                 plan.for_run.baseline = Some(baseline::find(policy, &plan.products)?);
             }
             plan.for_run.change = plan.change(request)?;
@@ -355,8 +355,8 @@ impl Plan {
         let Request {
             subject, policy, ..
         } = request;
-        if policy.start_order() != Some(Order::Likely) || policy.repeats.is_several() {
-            if policy.changes.is_some() && request.outputs.prints_header() {
+        if policy.start_order() != Some(Order::Likely) || policy.command.repeats.is_several() {
+            if policy.command.changes.is_some() && request.outputs.prints_header() {
                 request
                     .warn("--changes has no effect: likely failures do not come first in this run");
             }
@@ -377,7 +377,7 @@ impl Plan {
             root: omitted::test_root(subject),
             files: self.products.selected_files(),
         };
-        let change = match (&policy.changes, repository) {
+        let change = match (&policy.command.changes, repository) {
             (Some(name), _) => Change::named(name, &git, repository.unwrap_or(root), &tests)?,
             (None, Some(repository)) => Change::latest(git, repository, &tests),
             (None, None) => Change::default(),
@@ -420,8 +420,8 @@ fn open(
     request: &Request,
     selectors: &[String],
 ) -> Result<Arc<Products>, PlanError> {
-    let mut products = setup.open(request.policy.repeats)?;
-    if let Some(seed) = request.policy.shuffle {
+    let mut products = setup.open(request.policy.command.repeats)?;
+    if let Some(seed) = request.policy.command.shuffle {
         products = products
             .shuffled(seed.unwrap_or_else(|| setup::random_seed().unsigned_abs() % SHUFFLE_SEEDS));
     }

@@ -183,7 +183,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
             .write_expectations
             .as_ref()
             .map(|list| root.destination(list).path().to_owned()),
-        expects_passes: request.policy.expects_passes,
+        expects_passes: request.policy.command.expects_passes,
         no_sorting: request.policy.start_order() == Some(Order::Listed),
         cache: request.cache_directory().map(PathBuf::from),
         here: environment.here.clone(),
@@ -195,7 +195,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
 fn warming(request: &Request) -> Option<Warming> {
     // Disable warm mode, because its cold reruns would hide the rare failure that this run is
     // looking for.
-    if request.policy.hunts_flaky_tests {
+    if request.policy.command.hunts_flaky_tests {
         return None;
     }
     let options = &request.invocation.test262;

@@ -54,6 +54,7 @@ impl Request {
         // without these options.
         if let Some(baseline) = self
             .policy
+            .command
             .baseline
             .as_ref()
             .filter(|baseline| baseline.tolerates_failures)

@@ -40,7 +40,8 @@ pub use self::invocation::Invocation;
 pub use self::machines::{ExecutorOptions, Machines};
 pub use self::outputs::{ConsoleOutput, LiveOptions, Outputs, ReportOptions};
 pub use self::policy::{
-    BaselinePolicy, ChangingInputs, Confirm, CutOff, DEFAULT_MAX_FAILURES, Flaky, Order, Policy,
+    BaselinePolicy, ChangingInputs, CommandPolicy, Confirm, CutOff, DEFAULT_MAX_FAILURES, Flaky,
+    Order, Policy,
 };
 pub use self::selection::Selection;
 pub use self::subject::{BUILTIN, Builds, Subject};

@@ -69,46 +69,47 @@ option_group! {
         #[arg(long, value_name = "on|off", help_heading = heading::OTHER_MACHINES)]
         pub confirm_failures: Option<Confirm>,
 
-        /// How many times each test runs, regardless of its outcome.
+        /// What the command decides, as opposed to the settings above.
         #[arg(skip)] #[serde(skip)]
-        pub repeats: Repeats [none],
-
-        /// Whether the run looks for rare failures. Disables what would hide them: warm mode, and
-        /// retrying a failed test with nothing else running.
-        #[arg(skip)] #[serde(skip)]
-        pub hunts_flaky_tests: bool [none],
-
-        /// Whether every test is expected to pass on its first attempt, regardless of its marks.
-        #[arg(skip)] #[serde(skip)]
-        pub expects_passes: bool [none],
-
-        /// Start tests in random order instead of `order`, with this seed or a new one.
-        #[arg(skip)] #[serde(skip)]
-        pub shuffle: Option<Option<u32>> [none],
-
-        /// A git revision or diff file. Tests related to its changes start first. Defaults to the
-        /// latest change.
-        #[arg(skip)] #[serde(skip)]
-        pub changes: Option<PathBuf> [none],
-
-        /// How much of the total timeout earlier rounds have used.
-        #[arg(skip)] #[serde(skip)]
-        pub time_spent: Duration [none],
-
-        /// How to treat tests that the total timeout cuts off.
-        #[arg(skip)] #[serde(skip)]
-        pub cut_off: CutOff [none],
-
-        /// The earlier build on which failed tests are also run.
-        #[arg(skip)] #[serde(skip)]
-        pub baseline: Option<BaselinePolicy> [none],
+        pub command: CommandPolicy [none],
     }
+}
+
+/// The part of a [`Policy`] that no file or variable can set. It follows from options such as
+/// `--stress`, or from a command that repeats runs, such as `bisect`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CommandPolicy {
+    /// How many times each test runs, regardless of its outcome.
+    pub repeats: Repeats,
+
+    /// Whether the run looks for rare failures. Disables what would hide them: warm mode, and
+    /// retrying a failed test with nothing else running.
+    pub hunts_flaky_tests: bool,
+
+    /// Whether every test is expected to pass on its first attempt, regardless of its marks.
+    pub expects_passes: bool,
+
+    /// Start tests in random order instead of `order`, with this seed or a new one.
+    pub shuffle: Option<Option<u32>>,
+
+    /// A git revision or diff file. Tests related to its changes start first. Defaults to the
+    /// latest change.
+    pub changes: Option<PathBuf>,
+
+    /// How much of the total timeout earlier rounds have used.
+    pub time_spent: Duration,
+
+    /// How to treat tests that the total timeout cuts off.
+    pub cut_off: CutOff,
+
+    /// The earlier build on which failed tests are also run.
+    pub baseline: Option<BaselinePolicy>,
 }
 
 impl Policy {
     /// Returns the order in which tests start, or `None` if it is random.
     pub fn start_order(&self) -> Option<Order> {
-        match self.shuffle {
+        match self.command.shuffle {
             Some(_) => None,
             None => Some(self.order.unwrap_or(Order::Likely)),
         }
@@ -118,19 +119,19 @@ impl Policy {
     pub fn total_timeout(&self) -> Option<Duration> {
         // 0 means no limit, as in V8.
         let Seconds(limit) = self.total_timeout_sec.filter(|limit| !limit.0.is_zero())?;
-        Some(limit.saturating_sub(self.time_spent))
+        Some(limit.saturating_sub(self.command.time_spent))
     }
 
     /// Returns which results from other machines are checked.
     pub fn check_policy(&self, writes_expectations: bool) -> CheckPolicy {
         // Only a run that its caller repeats has a cut-off of its own.
-        let is_repeated = self.cut_off != CutOff::AsInTree;
-        if self.baseline.is_some() {
+        let is_repeated = self.command.cut_off != CutOff::AsInTree;
+        if self.command.baseline.is_some() {
             // Only this machine has the baseline, so every failure on a peer must be rerun here.
             CheckPolicy::Local
         } else if self.confirm_failures == Some(Confirm::Off) {
             CheckPolicy::Off
-        } else if self.repeats.is_several() || is_repeated {
+        } else if self.command.repeats.is_several() || is_repeated {
             // Tests are repeated to find rare failures, so every failure counts.
             CheckPolicy::EnvironmentOnly
         } else if writes_expectations {

@@ -107,7 +107,7 @@ impl Execution<'_> {
         if let Some(history) = &self.plan.for_run.history
             && request.outputs.history
         {
-            let keeps_unrun = request.policy.cut_off != CutOff::Repetition;
+            let keeps_unrun = request.policy.command.cut_off != CutOff::Repetition;
             let recorder = history.recorder(&self.plan.products, &cases, keeps_unrun);
             reporters.add(Stage::History, recorder);
         }
@@ -205,7 +205,7 @@ impl Execution<'_> {
     /// all its tests have already passed.
     fn with_cut_off(&self, mut end: RunEnd) -> RunEnd {
         let summary = &mut end.summary;
-        if self.request.policy.cut_off == CutOff::Repetition
+        if self.request.policy.command.cut_off == CutOff::Repetition
             && summary.stopped == Some(StopReason::TotalTimeout)
         {
             summary.stopped = Some(StopReason::NoTimeLeft);
@@ -298,7 +298,7 @@ impl Execution<'_> {
                 max_tests: policy
                     .rerun_failures_max
                     .unwrap_or(DEFAULT_RERUN_FAILURES_MAX),
-                never_alone: policy.hunts_flaky_tests,
+                never_alone: policy.command.hunts_flaky_tests,
             },
             flaky: match policy.flaky.unwrap_or(Flaky::Auto) {
                 Flaky::Auto if !products.follows(Conventions::FLAKY_FAILS) => {
@@ -307,7 +307,7 @@ impl Execution<'_> {
                 Flaky::Auto | Flaky::Fail => FlakyPolicy::Fail,
                 Flaky::Pass => FlakyPolicy::Pass,
             },
-            total_timeout_fails: match policy.cut_off {
+            total_timeout_fails: match policy.command.cut_off {
                 CutOff::AsInTree => !products.follows(Conventions::TOTAL_TIMEOUT_PASSES),
                 CutOff::Fails => true,
                 CutOff::Repetition => false,

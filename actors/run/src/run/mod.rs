@@ -86,7 +86,7 @@ fn finish_with_error(
         }
         // The total timeout killed the command that lists the tests.
         RunError::Plan(PlanError::Open(_))
-            if is_out_of_time && policy.cut_off == CutOff::Repetition =>
+            if is_out_of_time && policy.command.cut_off == CutOff::Repetition =>
         {
             RunEnd::unstarted(StopReason::NoTimeLeft, elapsed, None)
         }

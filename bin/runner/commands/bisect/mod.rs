@@ -160,7 +160,9 @@ fn check_options(request: &Request) -> Result<(), BisectError> {
             "options that write reports or other files",
         ));
     }
-    if policy.repeats != configured.policy.repeats || policy.retries != configured.policy.retries {
+    if policy.command.repeats != configured.policy.command.repeats
+        || policy.retries != configured.policy.retries
+    {
         return Err(BisectError::Option(
             "options for repeats: it determines how many are needed",
         ));
@@ -170,7 +172,7 @@ fn check_options(request: &Request) -> Result<(), BisectError> {
             "--listen: workers exit after the first run\nhelp: pass --no-network",
         ));
     }
-    if policy.baseline.is_some() {
+    if policy.command.baseline.is_some() {
         return Err(BisectError::Option("--baseline"));
     }
     if policy.total_timeout() != configured.policy.total_timeout() {

@@ -8,7 +8,7 @@ use flotilla_judge::{Masks, identify};
 use flotilla_messages::{EventKind, Outcome, Output, StopReason, TestReport};
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{RecordStore, RunRef};
-use flotilla_run::request::{Order, Outputs, Policy, Selection};
+use flotilla_run::request::{CommandPolicy, Order, Outputs, Policy, Selection};
 use flotilla_run::tree::engines::fixed_engines;
 use flotilla_run::tree::omitted;
 use flotilla_run::{Intent, Request, RunContext, Stop, history};
@@ -46,9 +46,12 @@ impl<'a> Tester<'a> {
         let mut invocation = request.invocation;
         invocation.node.flaky_tests = Some(FlakyTests::Run);
         let policy = Policy {
-            expects_passes: true,
+            command: CommandPolicy {
+                expects_passes: true,
+                hunts_flaky_tests: true,
+                ..CommandPolicy::default()
+            },
             retries: Some(0),
-            hunts_flaky_tests: true,
             order: Some(Order::Listed),
             list_timeout: request.policy.list_timeout,
             confirm_failures: request.policy.confirm_failures,
@@ -149,7 +152,10 @@ impl<'a> Tester<'a> {
         let request = Request {
             selection: self.selection(tests),
             policy: Policy {
-                repeats,
+                command: CommandPolicy {
+                    repeats,
+                    ..self.request.policy.command.clone()
+                },
                 no_history: true,
                 max_fail: Some(ends_at_failure.into()),
                 ..self.request.policy.clone()

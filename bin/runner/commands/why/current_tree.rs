@@ -31,7 +31,7 @@ impl CurrentTree {
         let mut setup = TreeSetup::for_tests(&request, Intent::List)?;
         setup.options.tests = PrintedNames::selectors(&[text.to_owned()]);
         setup.options.allow_substring = true;
-        let products = setup.open(request.policy.repeats)?;
+        let products = setup.open(request.policy.command.repeats)?;
         products
             .find_tests()
             .map_err(|error| PlanError::Unreadable(error.to_string()))?;
