@@ -17,6 +17,7 @@
 
 pub mod choose;
 pub mod description;
+mod upstream_query;
 mod upstream_suite;
 
 mod engines;

@@ -13,7 +13,7 @@ use super::project::Project;
 use super::test::{Cache, Skipped};
 use super::tree::{Gaps, Suite, Tree};
 use super::unused::{file_warnings, lost_flags_warning, other_suites_warning};
-use super::upstream_suite::{QueryError, UpstreamQuerier};
+use super::upstream_query::{QueryError, UpstreamQuerier};
 use crate::expectations::entries::Layer;
 use crate::expectations::{EntryFile, Expectations, Purpose, Reading, read_user_file};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
