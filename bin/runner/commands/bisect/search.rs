@@ -212,13 +212,31 @@ impl Search {
                 .iter()
                 .all(|(_, index)| self.commits[*index].mark == Some(Mark::OtherFailure))
             {
-                return None;
+                return self.unmarked_beside(ends.map(|(_, index)| *index), suspects, cleared);
             }
             gap = gaps.into_iter().max_by_key(|gap| gap.len())?;
         }
         let middle = gap.first()?.0.midpoint(gap.last()?.0);
         let (_, index) = gap.iter().min_by_key(|(rank, _)| rank.abs_diff(middle))?;
         Some(*index)
+    }
+
+    /// Returns the middle one of the unmarked suspects that are not between two commits, but on
+    /// another branch.
+    fn unmarked_beside(
+        &self,
+        [oldest, newest]: [usize; 2],
+        suspects: &[usize],
+        cleared: &[bool],
+    ) -> Option<usize> {
+        let mut is_between = vec![false; self.commits.len()];
+        for index in self.suspects(newest, cleared) {
+            let parents = &self.commits[index].parents;
+            is_between[index] = index == oldest || parents.iter().any(|&parent| is_between[parent]);
+        }
+        let mut beside = suspects.to_vec();
+        beside.retain(|&index| !is_between[index] && self.commits[index].mark.is_none());
+        beside.get(beside.len() / 2).copied()
     }
 
     /// Returns `(rank, index)` for each suspect, sorted by rank: the number of suspects that remain
@@ -243,6 +261,17 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_merged_branch_is_not_between_two_other_failures() {
+        let mut search = Search::new(
+            "old good\nbranch good\nmerge old branch\nstart merge",
+            "good",
+        );
+        search.mark("old", Mark::OtherFailure);
+        search.mark("merge", Mark::OtherFailure);
+        assert_eq!(search.next_step(), Step::Judge("branch".into()));
+    }
 
     /// Searches to the end, from the good commit `0`. Returns the answer, and the number of commits
     /// that were judged.
