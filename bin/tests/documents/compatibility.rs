@@ -1,7 +1,7 @@
 //! Checks that every name from a released version still exists, as docs/reference/compatibility.md
 //! promises.
 //!
-//! `tests/released/VERSION/names.txt` lists the options, settings keys and event fields of that
+//! `tests/released/VERSION/names.txt` lists the stable options, settings keys and event fields of that
 //! version.
 
 use std::collections::BTreeSet;
@@ -24,6 +24,13 @@ fn every_name_of_a_released_version_still_exists() {
         add_keys(&mut names, &format!("{file}:"), &schema, &schema, &[]);
     }
 
+    for provisional in provisional_names() {
+        assert!(names.remove(&provisional), "{provisional} does not exist");
+        names.retain(|name| !name.starts_with(&format!("{provisional} ")));
+        // A key of `runner.toml` may be an option too.
+        names.remove(&provisional.replace(": ", " --"));
+    }
+
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     for version in std::fs::read_dir(released).unwrap() {
         let file = version.unwrap().path().join("names.txt");
@@ -39,6 +46,18 @@ fn every_name_of_a_released_version_still_exists() {
             .collect();
         assert_eq!(gone, [""; 0], "of {}", file.display());
     }
+}
+
+/// Returns the commands and keys that the book calls provisional, as `names.txt` would spell them.
+fn provisional_names() -> Vec<String> {
+    let page = include_str!("../../../docs/reference/compatibility.md");
+    let mut names = Vec::new();
+    for row in page.lines().filter(|line| line.starts_with('|')) {
+        let mut quoted = row.split('`').skip(1).step_by(2);
+        let owner = quoted.next().unwrap_or_default().replace(".toml", ":");
+        names.extend(quoted.map(|name| format!("{owner} {}", name.replace('.', " "))));
+    }
+    names
 }
 
 /// Adds a line for each spelling of each option, such as `runner why --json`. If a subcommand
