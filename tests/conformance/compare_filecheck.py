@@ -101,7 +101,8 @@ def of_tree(tree):
             test = file.read()
         asked, excluded = made_up(test.decode())
         lines = [line for _, line in asked]
-        text = lambda lines: "".join(line + "\n" for line in lines).encode()
+        def text(lines):
+            return "".join(line + "\n" for line in lines).encode()
         yield f"{name}: as asked", test, text(lines), True
         yield f"{name}: no last newline", test, text(lines)[:-1], True
         yield f"{name}: CRLF", test, text(lines).replace(b"\n", b"\r\n"), True

@@ -27,7 +27,6 @@ import argparse
 import collections
 import hashlib
 import json
-import os
 import pathlib
 import re
 import subprocess

@@ -8,7 +8,15 @@ usage: harnesses.py RUNNER jit-test CHECKOUT JS    a checkout of SpiderMonkey wi
 
 Takes a random sample of 500 files, prints the CPU time of each side, and exits with 1 if a result differs.
 """
-import collections, json, os, random, re, resource, subprocess, sys, tempfile
+import collections
+import json
+import os
+import random
+import re
+import resource
+import subprocess
+import sys
+import tempfile
 from pathlib import Path
 
 SAMPLE = 500

@@ -22,7 +22,6 @@ import ast
 import dataclasses
 import json
 import pathlib
-import re
 import shutil
 import subprocess
 import sys
@@ -289,7 +288,8 @@ def main():
                 for root, seen in zip(roots, (v8, ours)):
                     (root / "output").write_text(seen.output)
             same += not found
-            show = lambda seen: f"{seen.exit}, {'-' if seen.ran() is None else seen.ran()}"
+            def show(seen):
+                return f"{seen.exit}, {'-' if seen.ran() is None else seen.ran()}"
             print(f"| {scenario.name} | {show(v8)} | {show(ours)} | {'no' if found else 'yes'} |", flush=True)
             details += [f"{scenario.name}: {text}" for text in found]
     finally:

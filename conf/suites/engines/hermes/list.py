@@ -1,8 +1,15 @@
 """Prints Hermes' lit tests as records. Each command is the script that lit itself would run in bash."""
-import json, os, re, sys
+import json
+import os
+import re
+import sys
 lit_dir, test_dir, *params = sys.argv[1:]
 sys.path.insert(0, lit_dir)
-import lit.discovery, lit.formats, lit.LitConfig, lit.Test, lit.TestRunner as runner
+import lit.discovery
+import lit.formats
+import lit.LitConfig
+import lit.Test
+import lit.TestRunner as runner
 
 config = lit.LitConfig.LitConfig("lit", [], True, False, False, [], False, False, False, dict(p.split("=", 1) for p in params))
 prefixes = tuple(os.environ["FLOTILLA_TEST_PREFIXES"].split("\n"))

@@ -1,5 +1,9 @@
 """Prints SpiderMonkey's jit-tests as records. The judges follow check_output() in js/src/tests/lib/jittests.py."""
-import json, os, re, sys, types
+import json
+import os
+import re
+import sys
+import types
 source, shell = sys.argv[1:]
 sys.path.insert(0, f"{source}/tests")
 from lib import jittests
