@@ -127,14 +127,19 @@ enum JobOrder {
     Reclaim,
 }
 
-/// A frame from the job process. The numbers are lease IDs.
+/// A frame from the job process. The numbers are lease IDs. A client's test could forge one, so this is
+/// public for the fuzzer.
 #[derive(Debug, Serialize, Deserialize)]
-enum JobEvent {
+pub enum JobEvent {
     /// The job process is confined, and the probes have succeeded.
     Ready,
+    /// A test has started.
     Started(u64),
+    /// A lease has ended.
     Finished {
+        /// The lease.
         lease: u64,
+        /// Its result.
         ending: Box<RemoteEnding>,
     },
     /// The reply to `Reclaim`. No results will be sent for these leases.
