@@ -70,8 +70,17 @@ impl TestName {
         self.variation_parts().collect::<Vec<_>>().join(", ")
     }
 
+    /// The [variation](Self::variation), or an empty string if the printed name omits it.
+    pub fn printed_variation(&self) -> String {
+        if self.omits_variant() {
+            String::new()
+        } else {
+            self.variation()
+        }
+    }
+
     /// Whether the printed name omits the parenthesized variant, although the test has one.
-    pub fn omits_variant(&self) -> bool {
+    fn omits_variant(&self) -> bool {
         self.is_only_variant && self.detail.is_none()
     }
 

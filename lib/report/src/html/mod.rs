@@ -29,6 +29,7 @@ use crate::html::timeline::{Span, Timeline, Track, TrackMark};
 use crate::results::context::Context;
 use crate::results::failed_tests::FailedTests;
 use crate::results::failure;
+use crate::results::label::Label;
 use crate::results::page::{self, StringTable, embedded, shown};
 use crate::results::summary::summary_line;
 use crate::text::format::{clause, counted, sentence};
@@ -201,16 +202,11 @@ impl HtmlReport {
                 .extend(attempts.map(|attempts| (report.test, attempts)));
         }
         let message = self.budgeted_message(&message(report));
-        let verdict = if report.flaky() {
-            "FLAKY"
-        } else {
-            report.verdict().as_str()
-        };
         self.tests.push(PageTest {
             id: Some(report.test),
             name: report.name.clone(),
             category: category(report),
-            verdict,
+            verdict: Label::of(report).into(),
             message,
         });
     }
@@ -560,7 +556,7 @@ impl PageRows {
         rows.texts.intern("");
         tests.sort_by(|one, other| one.name.cmp(&other.name));
         for test in tests {
-            let name = rows.intern_name(&test.name.path(), &printed_variation(&test.name));
+            let name = rows.intern_name(&test.name.path(), &test.name.printed_variation());
             let index = rows.add(name, [test.category.key(), test.verdict, &test.message]);
             rows.by_id.extend(test.id.map(|id| (id, index)));
         }
@@ -622,7 +618,7 @@ impl PageRows {
         for group in matrix.groups() {
             let mut rows = Vec::new();
             for (name, cells) in group.rows {
-                let variation = self.texts.intern(&printed_variation(name));
+                let variation = self.texts.intern(&name.printed_variation());
                 let index = |cell: &Option<Cell>| self.by_id.get(&cell.as_ref()?.test);
                 rows.push(json!([variation, Vec::from_iter(cells.iter().map(index))]));
             }
@@ -671,15 +667,6 @@ impl PageRows {
         let path = path.replace('\x1b', "\\x1b");
         let (directory, file) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
         [directory, file, variation].map(|text| self.texts.intern(text))
-    }
-}
-
-/// Returns the part of a test's printed name that is in parentheses.
-fn printed_variation(name: &TestName) -> String {
-    if name.omits_variant() {
-        String::new()
-    } else {
-        name.variation()
     }
 }
 

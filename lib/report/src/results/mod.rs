@@ -6,6 +6,7 @@ pub mod context;
 pub mod failed_tests;
 pub mod failure;
 pub mod fixed_tests;
+pub mod label;
 pub mod page;
 pub mod slowest;
 pub mod source_place;

@@ -8,17 +8,18 @@ use flotilla_messages::{
     untrusted_text,
 };
 use flotilla_suites::Provenance;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
-use super::{Sheet, machine, time};
+use super::{Sheet, time};
 use crate::results::failure::{MAX_SUBTESTS, cross_check_note, remaining_subtests};
+use crate::results::label::Label;
 use crate::results::summary::SubtestCounts;
 use crate::text::format::clause;
 
-const SKIPPED: &str = "SKIPPED";
-const NO_RESULT: &str = "NO RESULT";
-/// The maximum number of lines shown of a failure's output, and the maximum characters per line.
-const EXCERPT: (usize, usize) = (4, 160);
+/// The maximum number of lines shown of a failure's output.
+const MAX_OUTPUT_LINES: usize = 4;
+/// The maximum number of characters in each of those lines.
+const MAX_LINE_CHARS: usize = 160;
 
 /// The test that the user asked about.
 #[derive(Clone, Debug)]
@@ -86,8 +87,8 @@ impl AskedTest {
 /// The result of one instance of the test.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Finding {
-    /// The name as reports print it.
-    name: String,
+    #[serde(serialize_with = "as_printed")]
+    name: TestName,
     /// The stable ID, which is shared by repeats.
     #[serde(skip)]
     pub id: Option<String>,
@@ -118,6 +119,10 @@ pub struct Finding {
     shortcut: Option<Shortcut>,
     #[serde(flatten)]
     past: TestPast,
+}
+
+fn as_printed<S: Serializer>(name: &TestName, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(name)
 }
 
 /// Looks for a test in the events of a run.
@@ -181,8 +186,8 @@ impl<'a> TestSearch<'a> {
         self.found.sort_by_cached_key(|finding| {
             (
                 !finding.unexpected,
-                finding.run_result.verdict != FLAKY,
-                finding.name.clone(),
+                finding.run_result.verdict != Label::Flaky,
+                finding.name.to_string(),
             )
         });
         self.found
@@ -192,10 +197,8 @@ impl<'a> TestSearch<'a> {
         let mut tests: BTreeMap<String, Vec<&mut Finding>> = BTreeMap::new();
         for finding in self.found.iter_mut().filter(|finding| finding.id.is_some()) {
             // The last part of a name is the round, so strip it to group the repeats of a test.
-            let shared = finding
-                .name
-                .rsplit_once(", ")
-                .map_or(&*finding.name, |(shared, _)| shared);
+            let name = finding.name.to_string();
+            let shared = name.rsplit_once(", ").map_or(&*name, |(shared, _)| shared);
             tests.entry(shared.to_owned()).or_default().push(finding);
         }
         for repeats in tests.into_values() {
@@ -217,7 +220,8 @@ impl<'a> TestSearch<'a> {
                 let because = error
                     .or_else(|| end.cause.clone())
                     .or_else(|| end.summary.stopped.map(|reason| reason.to_string()));
-                self.found.push(self.finding(&name, NO_RESULT, because));
+                self.found
+                    .push(self.finding(&name, Label::NoResult, because));
             }
         }
         for skipped in cases
@@ -231,13 +235,13 @@ impl<'a> TestSearch<'a> {
             };
             self.found.push(self.finding(
                 &skipped.name,
-                SKIPPED,
+                Label::Skipped,
                 Some(format!("{}{override_hint}", skipped.skip)),
             ));
         }
     }
 
-    fn finding(&self, name: &TestName, verdict: &'static str, reason: Option<String>) -> Finding {
+    fn finding(&self, name: &TestName, verdict: Label, reason: Option<String>) -> Finding {
         let run_result = RunResult {
             run: self.run.to_owned(),
             commit: self.commit.map(String::from),
@@ -247,7 +251,7 @@ impl<'a> TestSearch<'a> {
             ..RunResult::default()
         };
         Finding {
-            name: name.to_string(),
+            name: name.clone(),
             run_result,
             reason,
             ..Finding::default()
@@ -255,16 +259,8 @@ impl<'a> TestSearch<'a> {
     }
 
     fn finding_of_report(&self, report: &TestReport) -> Finding {
-        let verdict = if report.flaky() {
-            FLAKY
-        } else {
-            report.verdict().as_str()
-        };
-        let mut finding = self.finding(
-            &report.name,
-            verdict,
-            report.explanation().or_else(|| exit_description(report)),
-        );
+        let reason = report.explanation().or_else(|| exit_description(report));
+        let mut finding = self.finding(&report.name, Label::of(report), reason);
         finding.run_result.peer = report.place.peer().map(String::from);
         finding.run_result.duration = report
             .output
@@ -325,8 +321,8 @@ fn excerpt(attempt: &TestReport) -> Vec<String> {
         .map(<[u8]>::trim_ascii_end);
     lines
         .filter(|line| !line.is_empty())
-        .take(EXCERPT.0)
-        .map(|line| untrusted_text(line, EXCERPT.1))
+        .take(MAX_OUTPUT_LINES)
+        .map(|line| untrusted_text(line, MAX_LINE_CHARS))
         .collect()
 }
 
@@ -351,36 +347,40 @@ fn exit_description(report: &TestReport) -> Option<String> {
 impl Finding {
     /// Compares with the findings of earlier runs, oldest first.
     pub fn compare_with_earlier(&mut self, runs: &[Vec<Self>]) {
-        // The name of a test that is skipped entirely has no variant, so compare names by prefix.
-        let is_same = |other: &&Self| {
-            self.name.starts_with(&other.name)
-                || other.name.starts_with(&self.name)
-                || self.id.is_some() && other.id == self.id
-        };
-        let same = runs.iter().filter_map(|run| {
-            run.iter()
-                .filter(|found| found.run_result.verdict != NO_RESULT)
-                .find(is_same)
-        });
-        self.past = TestPast::new(same.map(Self::overall).collect(), &self.overall());
+        let mut earlier = Vec::new();
+        for run in runs {
+            let same = run.iter().find(|other| self.is_comparable_to(other));
+            earlier.extend(same.map(Self::overall));
+        }
+        self.past = TestPast::new(earlier, &self.overall());
+    }
+
+    /// Whether a finding of the same test in another run is a result of the same instance.
+    fn is_comparable_to(&self, other: &Self) -> bool {
+        if other.run_result.verdict == Label::NoResult {
+            return false;
+        }
+        let own = self.name.printed_variation();
+        let theirs = other.name.printed_variation();
+        // A test that is skipped entirely has no variation, and stands for all its instances.
+        own.is_empty()
+            || theirs.is_empty()
+            || own == theirs
+            || self.id.is_some() && other.id == self.id
     }
 
     /// Returns the test's overall result in its run, across all repeats.
     fn overall(&self) -> RunResult {
-        let verdict = if self.failed_repeats.is_some() {
-            FLAKY
-        } else {
-            self.run_result.verdict
-        };
-        RunResult {
-            verdict,
-            ..self.run_result.clone()
+        let mut result = self.run_result.clone();
+        if self.failed_repeats.is_some() {
+            result.verdict = Label::Flaky;
         }
+        result
     }
 
     /// Returns the name and exact duration, which identify this result in a merged
     /// run.
-    pub fn signature(&self) -> (String, Option<u64>) {
+    pub fn signature(&self) -> (TestName, Option<u64>) {
         (
             self.name.clone(),
             self.run_result.duration.map(f64::to_bits),
@@ -396,9 +396,7 @@ impl Finding {
     pub fn agrees_with(&self, other: &Self) -> bool {
         let details = |finding: &Self| {
             let mut timeless = finding.clone();
-            for earlier in &mut timeless.past.earlier {
-                earlier.duration = None;
-            }
+            timeless.past.forget_durations();
             let mut sheet = Sheet::default();
             timeless.write(&mut sheet);
             (finding.run_result.verdict, sheet.text)
@@ -408,14 +406,12 @@ impl Finding {
 
     /// Returns `mjsunit/a (default): PASS on bob in 40 ms`.
     pub fn headline(&self) -> String {
-        let RunResult {
-            verdict,
-            peer,
-            duration,
-            ..
-        } = &self.run_result;
-        let ran = duration.map(|secs| format!(" on {} in {}", machine(peer.as_ref()), time(secs)));
-        format!("{}: {verdict}{}", self.name, ran.unwrap_or_default())
+        let result = &self.run_result;
+        let mut line = format!("{}: {}", self.name, result.verdict);
+        if let Some(seconds) = result.duration {
+            line += &format!(" on {} in {}", result.machine(), time(seconds));
+        }
+        line
     }
 
     /// Adds the lines below the headline.
@@ -449,7 +445,7 @@ impl Finding {
             "attempts",
             (self.attempts.len() > 1).then(|| self.attempts.join(", ")),
         );
-        if self.run_result.verdict != NO_RESULT {
+        if self.run_result.verdict != Label::NoResult {
             sheet.rows("check", &self.cross_check);
             sheet.rows("changed", self.past.changes());
         }
@@ -464,9 +460,6 @@ impl Finding {
     }
 }
 
-/// The label for a test that both failed and passed in one run.
-pub const FLAKY: &str = "FLAKY";
-
 /// A test's result in one run.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct RunResult {
@@ -474,8 +467,8 @@ pub struct RunResult {
     pub run: String,
     /// The commit that was checked out.
     pub commit: Option<String>,
-    /// The verdict's label, [`FLAKY`], `SKIPPED` or `NO RESULT`.
-    pub verdict: &'static str,
+    /// The verdict, or why there is none.
+    pub verdict: Label,
     /// The peer that ran the test.
     pub peer: Option<String>,
     /// The duration of the test's process, in seconds.
@@ -490,6 +483,22 @@ pub struct RunResult {
     /// misses.
     #[serde(skip)]
     pub is_repeated: bool,
+}
+
+impl RunResult {
+    /// The name of the peer, or `this machine`.
+    pub fn machine(&self) -> &str {
+        self.peer.as_deref().unwrap_or("this machine")
+    }
+
+    /// Formats `; only run 3 used --gc-stress`, or nothing if `other` had all of this run's options.
+    fn own_options(&self, other: &Self) -> String {
+        let own = Vec::from_iter(self.options.difference(&other.options).cloned());
+        if own.is_empty() {
+            return String::new();
+        }
+        format!("; only run {} used {}", self.run, own.join(" "))
+    }
 }
 
 /// The point at which a test's result changed.
@@ -520,7 +529,7 @@ impl TestPast {
         };
         // A flaky test alternates between results, which does not count as a change.
         let differs = |run: &RunResult| {
-            run.verdict != now.verdict && ![run.verdict, now.verdict].contains(&FLAKY)
+            run.verdict != now.verdict && ![run.verdict, now.verdict].contains(&Label::Flaky)
         };
         let same_after = |at| {
             (at..earlier.len())
@@ -534,12 +543,19 @@ impl TestPast {
         let flaky = earlier
             .iter()
             .chain([now])
-            .position(|run| run.verdict == FLAKY)
+            .position(|run| run.verdict == Label::Flaky)
             .map(point);
         Self {
             changed,
             flaky,
             earlier,
+        }
+    }
+
+    /// Removes the durations, which differ even between otherwise equal histories.
+    pub fn forget_durations(&mut self) {
+        for run in &mut self.earlier {
+            run.duration = None;
         }
     }
 
@@ -558,22 +574,18 @@ impl TestPast {
             return None;
         }
 
-        let streaks = self
-            .earlier
-            .chunk_by(|a, b| a.verdict == b.verdict)
-            .filter_map(|streak| match streak {
-                [] => None,
-                [one] => Some(format!("{} in run {}", one.verdict, one.run)),
-                [first, .., last] => Some(format!(
-                    "{} in {} runs ({} to {})",
-                    first.verdict,
-                    streak.len(),
-                    first.run,
-                    last.run
-                )),
+        let mut streaks = Vec::new();
+        for streak in self.earlier.chunk_by(|a, b| a.verdict == b.verdict) {
+            let RunResult { verdict, run, .. } = &streak[0];
+            streaks.push(match streak {
+                [_, .., last] => {
+                    format!("{verdict} in {} runs ({run} to {})", streak.len(), last.run)
+                }
+                _ => format!("{verdict} in run {run}"),
             });
+        }
         let usual = median(&self.earlier).map(time);
-        Some(streaks.collect::<Vec<_>>().join(", ") + &clause("; median ", usual, ""))
+        Some(streaks.join(", ") + &clause("; median ", usual, ""))
     }
 }
 
@@ -583,22 +595,11 @@ impl TurningPoint {
         let Some(before) = before else {
             return format!("{} since at least run {}", since.verdict, since.run);
         };
-        let only_in = |(one, other): (&RunResult, &RunResult)| {
-            let own: Vec<&str> = one
-                .options
-                .difference(&other.options)
-                .map(String::as_str)
-                .collect();
-            (!own.is_empty()).then(|| format!("; only run {} used {}", one.run, own.join(" ")))
-        };
-        let options: String = [(since, before), (before, since)]
-            .into_iter()
-            .filter_map(only_in)
-            .collect();
+        let options = since.own_options(before) + &before.own_options(since);
         let cause = match (&before.commit, &since.commit) {
             _ if before.may_vary && since.may_vary => "; the rules allow both".into(),
             _ if !options.is_empty() => options,
-            _ if since.verdict == FLAKY && since.is_repeated && !before.is_repeated => {
+            _ if since.verdict == Label::Flaky && since.is_repeated && !before.is_repeated => {
                 ", which ran it only once".into()
             }
             (Some(old), Some(new)) if old == new => {
@@ -608,13 +609,11 @@ impl TurningPoint {
             _ => String::new(),
         };
         // If the runs used different machines, name them, since that may be the cause.
-        let [now_on, before_on] = [since, before].map(|run| {
-            clause(
-                " on ",
-                (since.peer != before.peer).then(|| machine(run.peer.as_ref())),
-                "",
-            )
-        });
+        let [now_on, before_on] = if since.peer == before.peer {
+            Default::default()
+        } else {
+            [since, before].map(|run| format!(" on {}", run.machine()))
+        };
         format!(
             "{} since run {}{now_on}, {} in run {}{before_on}{cause}",
             since.verdict, since.run, before.verdict, before.run
@@ -630,14 +629,16 @@ fn median(runs: &[RunResult]) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::Verdict;
+
     use super::*;
 
-    fn past(runs: &[(&'static str, Option<&str>, f64)]) -> TestPast {
+    fn past(runs: &[(&str, Option<&str>, f64)]) -> TestPast {
         let run_result =
             |(run, &(verdict, peer, duration)): (u32, &(_, Option<&str>, _))| RunResult {
                 run: run.to_string(),
                 commit: Some(format!("c{}", run / 2)),
-                verdict,
+                verdict: Verdict::named(verdict).map_or(Label::Flaky, Label::Verdict),
                 peer: peer.map(String::from),
                 duration: Some(duration),
                 options: Arc::default(),

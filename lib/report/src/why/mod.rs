@@ -351,8 +351,3 @@ fn grouped(pairs: Vec<(String, String)>) -> Vec<(String, Vec<String>)> {
     }
     groups
 }
-
-/// The name of a peer, or `this machine`.
-pub fn machine(peer: Option<&String>) -> &str {
-    peer.map_or("this machine", String::as_str)
-}
