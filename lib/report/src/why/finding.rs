@@ -7,7 +7,7 @@ use flotilla_messages::{
     CaseId, Cases, Event, EventKind, Exit, Outcome, RunEnd, Shortcut, TestName, TestReport,
     untrusted_text,
 };
-use flotilla_suites::Provenance;
+use flotilla_suites::{Provenance, Repeats};
 use serde::{Serialize, Serializer};
 
 use super::{Sheet, time};
@@ -132,7 +132,7 @@ pub struct TestSearch<'a> {
     run: &'a str,
     commit: Option<&'a str>,
     options: Arc<BTreeSet<String>>,
-    is_repeated: bool,
+    repeats: Repeats,
     /// The tests that were placed and have no verdict.
     in_flight: BTreeSet<CaseId>,
     found: Vec<Finding>,
@@ -151,7 +151,7 @@ impl<'a> TestSearch<'a> {
             run,
             commit,
             options: Arc::new(options),
-            is_repeated: false,
+            repeats: Repeats::Once,
             in_flight: BTreeSet::new(),
             found: Vec::new(),
         }
@@ -161,9 +161,7 @@ impl<'a> TestSearch<'a> {
     /// run.
     pub fn event(&mut self, event: &Event, cases: &dyn Cases) {
         match &event.kind {
-            EventKind::RunStarted(header) => {
-                self.is_repeated = header.rounds.is_some_and(|rounds| rounds.count != Some(1));
-            }
+            EventKind::RunStarted(header) => self.repeats = Repeats::from_rounds(header.rounds),
             EventKind::Placed(placement) => {
                 self.in_flight.insert(placement.test);
             }
@@ -180,7 +178,7 @@ impl<'a> TestSearch<'a> {
 
     /// Returns what was found, unexpected outcomes first.
     pub fn finish(mut self) -> Vec<Finding> {
-        if self.is_repeated {
+        if self.repeats.is_several() {
             self.count_repeats();
         }
         self.found.sort_by_cached_key(|finding| {
@@ -194,12 +192,10 @@ impl<'a> TestSearch<'a> {
     }
 
     fn count_repeats(&mut self) {
-        let mut tests: BTreeMap<String, Vec<&mut Finding>> = BTreeMap::new();
+        let mut tests: BTreeMap<TestName, Vec<&mut Finding>> = BTreeMap::new();
         for finding in self.found.iter_mut().filter(|finding| finding.id.is_some()) {
-            // The last part of a name is the round, so strip it to group the repeats of a test.
-            let name = finding.name.to_string();
-            let shared = name.rsplit_once(", ").map_or(&*name, |(shared, _)| shared);
-            tests.entry(shared.to_owned()).or_default().push(finding);
+            let shared = self.repeats.shared_name(&finding.name);
+            tests.entry(shared).or_default().push(finding);
         }
         for repeats in tests.into_values() {
             let failed = repeats.iter().filter(|finding| finding.unexpected).count();
@@ -247,7 +243,7 @@ impl<'a> TestSearch<'a> {
             commit: self.commit.map(String::from),
             verdict,
             options: Arc::clone(&self.options),
-            is_repeated: self.is_repeated,
+            is_repeated: self.repeats.is_several(),
             ..RunResult::default()
         };
         Finding {
@@ -648,6 +644,24 @@ mod tests {
         let mut all: Vec<RunResult> = (1..).zip(runs).map(run_result).collect();
         let now = all.pop().unwrap();
         TestPast::new(all, &now)
+    }
+
+    #[test]
+    fn repeats_are_counted_although_their_names_omit_the_variant() {
+        let mut report = TestReport::for_tests("a");
+        report.name.is_only_variant = true;
+        let test = AskedTest {
+            path: report.name.path(),
+            variation: None,
+        };
+        let mut search = TestSearch::new(&test, "1", None, BTreeSet::new());
+        search.repeats = Repeats::Same(2.try_into().unwrap());
+        for round in [1, 2] {
+            report.name.detail = Some(format!("run {round} of 2"));
+            report.as_expected = round == 1;
+            search.found.push(search.finding_of_report(&report));
+        }
+        assert_eq!(search.finish()[0].failed_repeats, Some((1, 2)));
     }
 
     #[test]
