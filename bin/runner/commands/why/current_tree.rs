@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_report::why::TreeAnswer;
-use flotilla_report::why::finding::AskedTest;
+use flotilla_report::why::{AskedTest, TreeAnswer};
 use flotilla_run::plan::{PrintedNames, TreeSetup};
 use flotilla_run::request::Environment;
 use flotilla_run::tree::omitted;

@@ -14,8 +14,7 @@ use flotilla_messages::nearest::hint;
 use flotilla_report::Console;
 use flotilla_report::printable::{for_stdout, printable_json};
 use flotilla_report::record::{RunReader, RunRef};
-use flotilla_report::why::finding::AskedTest;
-use flotilla_report::why::{TEXT_COLUMN, TestAnswer, some_of};
+use flotilla_report::why::{AskedTest, TEXT_COLUMN, TestAnswer, some_of};
 use flotilla_run::request::{Environment, Selection};
 
 use self::current_tree::CurrentTree;

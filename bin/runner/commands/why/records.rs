@@ -12,8 +12,7 @@ use flotilla_messages::{Cases, EventKind};
 use flotilla_options::args_for_option;
 use flotilla_report::format::{command_line, date};
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
-use flotilla_report::why::RunLabel;
-use flotilla_report::why::finding::{AskedTest, Finding, TestSearch};
+use flotilla_report::why::{AskedTest, Finding, RunLabel, TestSearch};
 use flotilla_run::request::IdParts;
 
 /// The recorded options that select variants or locate the build, but do not affect outcomes.

@@ -12,8 +12,7 @@ use insta::assert_snapshot;
 use super::play;
 use crate::Blocks;
 use crate::files::ReportFile;
-use crate::why::finding::{AskedTest, TestSearch};
-use crate::why::{RunLabel, TestAnswer};
+use crate::why::{AskedTest, RunLabel, TestAnswer, TestSearch};
 use crate::*;
 
 /// A writer whose text can be read afterwards.

@@ -1,4 +1,4 @@
-//! Everything that one run recorded about one test, and how it compares with earlier runs.
+//! Everything that one run recorded about one test.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,82 +7,20 @@ use flotilla_messages::{
     CaseId, Cases, Event, EventKind, Exit, Outcome, RunEnd, Shortcut, TestName, TestReport,
     untrusted_text,
 };
-use flotilla_suites::{Provenance, Repeats};
+use flotilla_suites::Repeats;
 use serde::{Serialize, Serializer};
 
-use super::{Sheet, time};
+use super::asked::AskedTest;
+use super::past::{RunResult, TestPast};
+use super::sheet::{Sheet, time};
 use crate::results::failure::{MAX_SUBTESTS, cross_check_note, remaining_subtests};
 use crate::results::label::Label;
 use crate::results::summary::SubtestCounts;
-use crate::text::format::clause;
 
 /// The maximum number of lines shown of a failure's output.
 const MAX_OUTPUT_LINES: usize = 4;
 /// The maximum number of characters in each of those lines.
 const MAX_LINE_CHARS: usize = 160;
-
-/// The test that the user asked about.
-#[derive(Clone, Debug)]
-pub struct AskedTest {
-    /// `suite/name`.
-    pub path: String,
-    /// The part in parentheses. `None` matches any variation.
-    pub variation: Option<String>,
-}
-
-impl AskedTest {
-    /// Returns the name with the variant, if one was given.
-    pub fn name(&self) -> String {
-        format!(
-            "{}{}",
-            self.path,
-            clause(" (", self.variation.as_ref(), ")")
-        )
-    }
-
-    /// Whether a variation matches. `default` includes `default, strict`. A test that is skipped
-    /// entirely has an empty variation, which always matches.
-    pub fn includes(&self, variation: &str) -> bool {
-        let fits = |asked: &String| {
-            variation
-                .strip_prefix(asked)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with(','))
-        };
-        variation.is_empty() || self.variation.as_ref().is_none_or(fits)
-    }
-
-    /// Removes the information about other variants. Returns `None` if the tree does not have the
-    /// requested variant.
-    pub fn narrow(&self, mut test: Provenance) -> Option<Provenance> {
-        let Some(asked) = &self.variation else {
-            return Some(test);
-        };
-        // A printed name may also include a build or a round, which the tree does not know about.
-        let begins_it = |part: &str| {
-            asked
-                .strip_prefix(part)
-                .is_some_and(|rest| rest.starts_with(','))
-        };
-        let is_known = test
-            .instances
-            .iter()
-            .any(|instance| self.includes(&instance.variation));
-        let is_meant = |part: &str| self.includes(part) || !is_known && begins_it(part);
-        test.instances
-            .retain(|instance| is_meant(&instance.variation));
-        for lacked in &mut test.lacks {
-            lacked.variants.retain(|variant| is_meant(variant));
-        }
-        test.lacks.retain(|lacked| !lacked.variants.is_empty());
-        (!test.instances.is_empty() || !test.lacks.is_empty() || test.excluded.is_some())
-            .then_some(test)
-    }
-
-    fn is(&self, name: &TestName) -> bool {
-        self.path.split_once('/') == Some((&name.suite, &name.name))
-            && self.includes(&name.variation())
-    }
-}
 
 /// The result of one instance of the test.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -411,7 +349,7 @@ impl Finding {
     }
 
     /// Adds the lines below the headline.
-    pub fn write(&self, sheet: &mut Sheet) {
+    pub(super) fn write(&self, sheet: &mut Sheet) {
         sheet.rows(
             "reason",
             self.reason.iter().filter_map(|why| why.lines().next()),
@@ -456,195 +394,9 @@ impl Finding {
     }
 }
 
-/// A test's result in one run.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct RunResult {
-    /// The run, as it is named on the command line.
-    pub run: String,
-    /// The commit that was checked out.
-    pub commit: Option<String>,
-    /// The verdict, or why there is none.
-    pub verdict: Label,
-    /// The peer that ran the test.
-    pub peer: Option<String>,
-    /// The duration of the test's process, in seconds.
-    pub duration: Option<f64>,
-    /// The options of the run that can change an outcome, each with its value.
-    #[serde(skip)]
-    pub options: Arc<BTreeSet<String>>,
-    /// Whether the outcome is one of several that the rules allow.
-    #[serde(skip)]
-    pub may_vary: bool,
-    /// Whether the run repeated the test, and so could detect flakiness that a single attempt
-    /// misses.
-    #[serde(skip)]
-    pub is_repeated: bool,
-}
-
-impl RunResult {
-    /// The name of the peer, or `this machine`.
-    pub fn machine(&self) -> &str {
-        self.peer.as_deref().unwrap_or("this machine")
-    }
-
-    /// Formats `; only run 3 used --gc-stress`, or nothing if `other` had all of this run's options.
-    fn own_options(&self, other: &Self) -> String {
-        let own = Vec::from_iter(self.options.difference(&other.options).cloned());
-        if own.is_empty() {
-            return String::new();
-        }
-        format!("; only run {} used {}", self.run, own.join(" "))
-    }
-}
-
-/// The point at which a test's result changed.
-#[derive(Clone, Debug, Serialize)]
-pub struct TurningPoint {
-    /// The last run before the change, if one is recorded.
-    before: Option<RunResult>,
-    since: RunResult,
-}
-
-/// A test's history in earlier runs.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct TestPast {
-    /// Oldest first.
-    earlier: Vec<RunResult>,
-    /// The most recent change of verdict.
-    changed: Option<TurningPoint>,
-    /// The first run in which the test was flaky.
-    flaky: Option<TurningPoint>,
-}
-
-impl TestPast {
-    /// Compares a run with those before it, oldest first.
-    pub fn new(earlier: Vec<RunResult>, now: &RunResult) -> Self {
-        let point = |at: usize| TurningPoint {
-            before: at.checked_sub(1).and_then(|at| earlier.get(at)).cloned(),
-            since: earlier.get(at).unwrap_or(now).clone(),
-        };
-        // A flaky test alternates between results, which does not count as a change.
-        let differs = |run: &RunResult| {
-            run.verdict != now.verdict && ![run.verdict, now.verdict].contains(&Label::Flaky)
-        };
-        let same_after = |at| {
-            (at..earlier.len())
-                .find(|at| earlier[*at].verdict == now.verdict)
-                .unwrap_or(earlier.len())
-        };
-        let changed = earlier
-            .iter()
-            .rposition(differs)
-            .map(|at| point(same_after(at)));
-        let flaky = earlier
-            .iter()
-            .chain([now])
-            .position(|run| run.verdict == Label::Flaky)
-            .map(point);
-        Self {
-            changed,
-            flaky,
-            earlier,
-        }
-    }
-
-    /// Removes the durations, which differ even between otherwise equal histories.
-    pub fn forget_durations(&mut self) {
-        for run in &mut self.earlier {
-            run.duration = None;
-        }
-    }
-
-    /// Returns the lines about changes.
-    pub fn changes(&self) -> Vec<String> {
-        if self.earlier.is_empty() {
-            return Vec::new();
-        }
-        let points = self.changed.iter().chain(&self.flaky);
-        points.map(TurningPoint::text).collect()
-    }
-
-    /// Returns `PASS in runs 1 to 7, FAIL in run 8; median 40 ms`.
-    pub fn overview(&self) -> Option<String> {
-        if self.earlier.is_empty() {
-            return None;
-        }
-
-        let mut streaks = Vec::new();
-        for streak in self.earlier.chunk_by(|a, b| a.verdict == b.verdict) {
-            let RunResult { verdict, run, .. } = &streak[0];
-            streaks.push(match streak {
-                [_, .., last] => {
-                    format!("{verdict} in {} runs ({run} to {})", streak.len(), last.run)
-                }
-                _ => format!("{verdict} in run {run}"),
-            });
-        }
-        let usual = median(&self.earlier).map(time);
-        Some(streaks.join(", ") + &clause("; median ", usual, ""))
-    }
-}
-
-impl TurningPoint {
-    fn text(&self) -> String {
-        let Self { before, since } = self;
-        let Some(before) = before else {
-            return format!("{} since at least run {}", since.verdict, since.run);
-        };
-        let options = since.own_options(before) + &before.own_options(since);
-        let cause = match (&before.commit, &since.commit) {
-            _ if before.may_vary && since.may_vary => "; the rules allow both".into(),
-            _ if !options.is_empty() => options,
-            _ if since.verdict == Label::Flaky && since.is_repeated && !before.is_repeated => {
-                ", which ran it only once".into()
-            }
-            (Some(old), Some(new)) if old == new => {
-                format!(", both at commit {old:.10}, not counting uncommitted changes")
-            }
-            (Some(old), Some(new)) => format!(": commits {old:.10}..{new:.10}"),
-            _ => String::new(),
-        };
-        // If the runs used different machines, name them, since that may be the cause.
-        let [now_on, before_on] = if since.peer == before.peer {
-            Default::default()
-        } else {
-            [since, before].map(|run| format!(" on {}", run.machine()))
-        };
-        format!(
-            "{} since run {}{now_on}, {} in run {}{before_on}{cause}",
-            since.verdict, since.run, before.verdict, before.run
-        )
-    }
-}
-
-fn median(runs: &[RunResult]) -> Option<f64> {
-    let mut times: Vec<f64> = runs.iter().filter_map(|run| run.duration).collect();
-    times.sort_by(f64::total_cmp);
-    times.get(times.len().checked_sub(1)? / 2).copied()
-}
-
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::Verdict;
-
     use super::*;
-
-    fn past(runs: &[(&str, Option<&str>, f64)]) -> TestPast {
-        let run_result =
-            |(run, &(verdict, peer, duration)): (u32, &(_, Option<&str>, _))| RunResult {
-                run: run.to_string(),
-                commit: Some(format!("c{}", run / 2)),
-                verdict: Verdict::named(verdict).map_or(Label::Flaky, Label::Verdict),
-                peer: peer.map(String::from),
-                duration: Some(duration),
-                options: Arc::default(),
-                may_vary: false,
-                is_repeated: false,
-            };
-        let mut all: Vec<RunResult> = (1..).zip(runs).map(run_result).collect();
-        let now = all.pop().unwrap();
-        TestPast::new(all, &now)
-    }
 
     #[test]
     fn repeats_are_counted_although_their_names_omit_the_variant() {
@@ -662,30 +414,5 @@ mod tests {
             search.found.push(search.finding_of_report(&report));
         }
         assert_eq!(search.finish()[0].failed_repeats, Some((1, 2)));
-    }
-
-    #[test]
-    fn the_last_change_and_the_first_flaky_run_are_named() {
-        let changes = |verdicts: &'static str| {
-            past(
-                &verdicts
-                    .split(' ')
-                    .map(|verdict| (verdict, None, 1.0))
-                    .collect::<Vec<_>>(),
-            )
-            .changes()
-            .join("; ")
-        };
-        assert_eq!(changes("PASS PASS"), "");
-        assert_eq!(changes("FLAKY"), "");
-        assert_eq!(
-            changes("FAIL PASS FAIL FAIL"),
-            "FAIL since run 3, PASS in run 2, both at commit c1, not counting uncommitted changes"
-        );
-        assert_eq!(
-            changes("PASS FLAKY PASS FLAKY PASS"),
-            "FLAKY since run 2, PASS in run 1: commits c0..c1"
-        );
-        assert_eq!(changes("FLAKY PASS"), "FLAKY since at least run 1");
     }
 }

@@ -1,22 +1,26 @@
 //! The output of `runner why`, which docs/how-to/why.md describes. `--json`
 //! serializes the types in this module.
 //!
-//! The output is computed by folding over a run's events. [`finding`] collects everything about one
-//! test. This module combines that with the current state of the tree, and lays out the text on a
-//! [`Sheet`]. Times are in seconds.
+//! The output is computed by folding over a run's events. [`TestSearch`] collects everything about
+//! one test. This module combines that with the current state of the tree, and lays out the text.
+//! Times are in seconds.
 
-pub mod finding;
+mod asked;
+mod finding;
+mod past;
+mod sheet;
 
 use std::collections::HashMap;
-use std::fmt::Display;
-use std::time::Duration;
 
-use finding::Finding;
-use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_messages::untrusted::untrusted_text;
 use flotilla_suites::{Cause, InstanceProvenance, MatchedRule, Provenance};
 use serde::Serialize;
 
-use crate::text::format::{clause, date, seconds};
+pub use self::asked::AskedTest;
+pub use self::finding::{Finding, TestSearch};
+use self::sheet::Sheet;
+pub use self::sheet::TEXT_COLUMN;
+use crate::text::format::{clause, date};
 
 /// The maximum number of groups of agreeing results shown in detail.
 const MAX_DETAILED: usize = 4;
@@ -276,57 +280,6 @@ fn lines(
 
 /// The maximum number of names in a list. `--json` includes all of them.
 const MAX_NAMES: usize = 4;
-
-/// The column at which the text of a labeled line starts.
-pub const TEXT_COLUMN: usize = 11;
-
-/// A builder for text with labeled rows.
-#[derive(Debug, Default)]
-pub struct Sheet {
-    text: String,
-    /// The label of the last line, which is not repeated.
-    label: &'static str,
-}
-
-impl Sheet {
-    /// Adds a line.
-    pub fn line(&mut self, line: &str) {
-        self.text.push_str(untrusted_text(line, LONG).trim_end());
-        self.text.push('\n');
-        self.label = "";
-    }
-
-    /// Adds a line that begins a paragraph.
-    pub fn heading(&mut self, line: &str) {
-        if !self.text.is_empty() {
-            self.text.push('\n');
-        }
-        self.line(line);
-    }
-
-    /// Adds a line with a label.
-    pub fn row(&mut self, label: &'static str, text: &str) {
-        let start = format!("  {}", if label == self.label { "" } else { label });
-        self.line(&format!("{start:TEXT_COLUMN$}{text}"));
-        self.label = label;
-    }
-
-    /// Adds lines with the same label.
-    pub fn rows(&mut self, label: &'static str, texts: impl IntoIterator<Item = impl Display>) {
-        for text in texts {
-            self.row(label, &text.to_string());
-        }
-    }
-}
-
-/// Formats a number of seconds as `3 ms` or `1.20 s`.
-pub fn time(secs: f64) -> String {
-    if secs < 0.9995 {
-        format!("{:.0} ms", secs * 1000.0)
-    } else {
-        seconds(Duration::try_from_secs_f64(secs).unwrap_or(Duration::MAX))
-    }
-}
 
 /// Formats a list of names as `a, b, c, d and 7 more`.
 pub fn some_of(names: &[String]) -> String {
