@@ -46,6 +46,7 @@ pub(super) fn style(
     let out = console_of_style(console);
     let blocks = Blocks::new(
         context.clone(),
+        &out,
         Box::new(move |report| novelty(&known, report)),
     );
     if shows_bar(console) {

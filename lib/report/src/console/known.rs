@@ -27,8 +27,8 @@ impl KnownFailures {
     /// Creates a reporter that writes to `console`.
     pub fn new(console: Console, context: Context) -> Self {
         Self {
+            blocks: Blocks::new(context.clone(), &console, Box::new(|_| None)),
             console,
-            blocks: Blocks::new(context.clone(), Box::new(|_| None)),
             context,
             failed: FailedTests::default(),
         }

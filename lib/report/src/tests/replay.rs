@@ -68,7 +68,7 @@ fn reports(
         Box::new(Verbose::new(console(), context(), false)),
         Box::new(Plain::new(
             console(),
-            Blocks::new(context(), Box::new(|_| None)),
+            Blocks::new(context(), &console(), Box::new(|_| None)),
         )),
         Box::new(Dots::new(console(), context())),
         Box::new(Compact::new(console(), context())),

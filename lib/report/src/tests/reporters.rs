@@ -43,7 +43,8 @@ impl Write for Screen {
 }
 
 fn blocks() -> Blocks {
-    Blocks::new(context(), Box::new(|_| None))
+    let log = Screen::default().console(false);
+    Blocks::new(context(), &log, Box::new(|_| None))
 }
 
 fn context() -> Context {

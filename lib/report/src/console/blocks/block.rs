@@ -16,6 +16,7 @@ use super::printed::{Printed, relative};
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{heading, joined};
 use crate::results::failure::{self, MAX_SUBTESTS, style_in_diff};
+use crate::results::label::Label;
 use crate::text::format::{clause, command_line, counted, cut, sentence, shortened};
 use crate::text::stream::{Console, Style};
 
@@ -54,17 +55,17 @@ pub(super) fn failure_line(
     context: &Context,
 ) -> FailureLine {
     let (verdict, severity) = if report.uncounted().contains(attempt) {
-        ("DIFFERS", Severity::Warning)
+        (Label::Differs, Severity::Warning)
     } else if attempt.as_expected {
-        (attempt.verdict().as_str(), Severity::Note)
+        (Label::Verdict(attempt.verdict()), Severity::Note)
     } else if report.fails_as_flaky {
-        ("FLAKY", Severity::Error)
+        (Label::Flaky, Severity::Error)
     } else if report.flaky() {
-        ("FLAKY", Severity::Warning)
+        (Label::Flaky, Severity::Warning)
     } else if context.updates_expected && only_differs_from_file(attempt) {
-        ("CHANGED", Severity::Note)
+        (Label::Changed, Severity::Note)
     } else {
-        (attempt.verdict().as_str(), Severity::Error)
+        (Label::Verdict(attempt.verdict()), Severity::Error)
     };
     FailureLine::new(attempt, verdict, severity, context)
 }
@@ -158,11 +159,6 @@ impl Block {
         }
     }
 
-    /// Returns the test's name without its mode or variant.
-    pub(super) fn path(&self) -> String {
-        self.attempt.name.path()
-    }
-
     /// Returns the key by which blocks are sorted.
     pub(super) fn order(&self) -> (TestName, u32) {
         (self.attempt.name.clone(), self.attempt.attempt)
@@ -170,7 +166,7 @@ impl Block {
 
     /// Renders the verdict and the names.
     pub(super) fn heading(&self, console: &Console) -> String {
-        heading(self.line.verdict, &self.line.names, console)
+        heading(self.line.verdict.into(), &self.line.names, console)
     }
 
     /// Renders the block, followed by a blank line, or only its line if the user asked for that.

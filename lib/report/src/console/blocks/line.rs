@@ -5,6 +5,7 @@ use flotilla_messages::{Outcome, Reason, SourceLine, TestName, TestReport};
 use super::printed::relative;
 use crate::results::context::Context;
 use crate::results::failed_tests::name_and_labels;
+use crate::results::label::Label;
 use crate::results::source_place::SourcePlace;
 use crate::text::format::shortened;
 use crate::text::printable::on_one_line;
@@ -26,8 +27,7 @@ pub(super) enum Severity {
 
 /// The essentials of a failure that one or more modes and variants of a file share.
 pub(super) struct FailureLine {
-    /// The label, such as `FAIL`.
-    pub verdict: &'static str,
+    pub verdict: Label,
     pub severity: Severity,
     /// The names, sorted.
     pub names: Vec<TestName>,
@@ -39,7 +39,7 @@ pub(super) struct FailureLine {
 impl FailureLine {
     pub fn new(
         attempt: &TestReport,
-        verdict: &'static str,
+        verdict: Label,
         severity: Severity,
         context: &Context,
     ) -> Self {
@@ -51,6 +51,11 @@ impl FailureLine {
             place: place(attempt, context),
             message: shortened(message.lines().next().unwrap_or_default(), MAX_COLUMNS).into(),
         }
+    }
+
+    /// Returns the test's name without its mode or variant.
+    pub fn path(&self) -> String {
+        self.names[0].path()
     }
 
     /// Adds another mode or variant.

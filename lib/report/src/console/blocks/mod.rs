@@ -3,10 +3,12 @@
 //!
 //! Blocks are buffered for a while, for two reasons. Other modes and variants of the same file may
 //! fail in the same way and be merged into the block. And it is only clear at the end of a run
-//! whether there are few failures (all are shown) or many (a sample is shown). Logs show more
-//! blocks than terminals, and a line for further failures, since the log is all that survives a CI job.
+//! whether there are few failures (all are shown) or many (a sample is shown). The size of
+//! that sample is the run's [`Extent`].
 
 mod block;
+mod extent;
+mod fixed;
 mod line;
 mod printed;
 #[cfg(test)]
@@ -21,24 +23,20 @@ use std::time::Duration;
 use flotilla_messages::{Event, EventKind, RunStatus, RunningTest, TestReport};
 
 use self::block::Block;
+use self::extent::{Extent, MAX_BLOCKS_IN_LOG, MAX_LINES_IN_LOG, SAMPLED_CAUSES};
+use self::fixed::FixedBlocks;
 use self::line::FailureLine;
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{MAX_BLOCKS, heading};
 use crate::results::failure;
+use crate::results::label::Label;
 use crate::text::format::counted;
 use crate::text::stream::{Console, Style};
 
-/// The number of causes that are shown when there are many failures. The first failure with each
-/// verdict is shown too.
-const SAMPLED_CAUSES: usize = 3;
 /// How long a block is buffered while the run is in progress.
 const HOLD_TIME: Duration = Duration::from_secs(10);
 /// Roughly the maximum number of blocks that are buffered.
 const MAX_HELD: usize = 100;
-/// The maximum number of blocks in a log, unless all were requested.
-const MAX_IN_LOG: usize = 20;
-/// The maximum number of further failures that get a line in a log.
-const MAX_LINES_IN_LOG: usize = 100;
 
 /// A callback that describes whether a failure is new. Returns `None` if the run history is
 /// inconclusive.
@@ -47,6 +45,7 @@ pub type HistoryNote = Box<dyn Fn(&TestReport) -> Option<String>>;
 /// Buffers a run's failures and decides which to print, and when.
 pub struct Blocks {
     context: Context,
+    extent: Extent,
     history_note: HistoryNote,
     held: Vec<Held>,
     /// All failures so far, with their causes. Failures that would share a block have the same key.
@@ -54,11 +53,7 @@ pub struct Blocks {
     /// The number of failures with each cause.
     causes: HashMap<String, usize>,
     shown: Vec<Shown>,
-    /// The first unexpected passes. They are kept apart, so that they never take a failure's place.
-    fixed: Vec<Block>,
-    /// Further unexpected passes, for which a log has a line.
-    fixed_lines: Vec<FailureLine>,
-    has_more_fixed: bool,
+    fixed: FixedBlocks,
     /// Whether the empty line above the first block was printed.
     has_gap: bool,
 }
@@ -66,7 +61,7 @@ pub struct Blocks {
 /// A block that was printed.
 struct Shown {
     key: u64,
-    verdict: &'static str,
+    verdict: Label,
     cause: Option<String>,
 }
 
@@ -90,18 +85,18 @@ struct Held {
 }
 
 impl Blocks {
-    /// Creates an empty buffer.
-    pub fn new(context: Context, history_note: HistoryNote) -> Self {
+    /// Creates an empty buffer for failures that are printed on `console`.
+    pub fn new(context: Context, console: &Console, history_note: HistoryNote) -> Self {
+        let extent = Extent::new(context.shows.blocks, console);
         Self {
             context,
+            extent,
             history_note,
             held: Vec::new(),
             failures: HashMap::new(),
             causes: HashMap::new(),
             shown: Vec::new(),
-            fixed: Vec::new(),
-            fixed_lines: Vec::new(),
-            has_more_fixed: false,
+            fixed: FixedBlocks::new(extent),
             has_gap: false,
         }
     }
@@ -127,12 +122,13 @@ impl Blocks {
     pub fn tick(&mut self, status: &RunStatus, console: &Console) -> String {
         self.release(console, |blocks, held| {
             let has_waited = status.elapsed.saturating_sub(held.since) >= HOLD_TIME;
-            let may_join = |test: &RunningTest| test.name.path() == held.block.path();
+            let may_join = |test: &RunningTest| test.name.path() == held.block.line.path();
             // With many failures, the most common causes are only known at the end of the run, so
             // until then only print blocks that show a new verdict.
-            let is_due =
-                !blocks.has_shown_verdict(held) || (blocks.are_few() && blocks.is_in_sample(held));
-            has_waited && (is_due || blocks.shows_all()) && !status.running.iter().any(may_join)
+            let is_due = blocks.extent == Extent::All
+                || !blocks.has_shown_verdict(held)
+                || (blocks.shows_each() && blocks.is_in_sample(held));
+            has_waited && is_due && !status.running.iter().any(may_join)
         })
     }
 
@@ -171,7 +167,7 @@ impl Blocks {
             return String::new();
         }
         if report.is_fixed() && attempt.is_fixed() {
-            self.add_fixed(report, attempt, console);
+            self.fixed.add(report, attempt, &self.context, console);
             return String::new();
         }
         let line = block::failure_line(report, attempt, &self.context);
@@ -208,15 +204,11 @@ impl Blocks {
             .iter()
             .any(|held| held.block.line.verdict == verdict);
         let is_new_cause = cause.is_some() && self.count_with_cause(cause.as_ref()) == 1;
-        let is_wanted = is_new_cause || self.belongs_in_log(cause.as_ref(), console);
+        let is_wanted = is_new_cause || self.belongs_in_log(cause.as_ref());
         // A new cause may turn out to be the most common, so reserve space for it even when the
         // buffer is full.
         let room = if is_new_cause { 2 * MAX_HELD } else { MAX_HELD };
-        if is_new_verdict
-            || (is_wanted && self.held.len() < room)
-            || self.are_few()
-            || self.shows_all()
-        {
+        if is_new_verdict || (is_wanted && self.held.len() < room) || self.shows_each() {
             self.held.push(Held {
                 key,
                 cause,
@@ -225,39 +217,10 @@ impl Blocks {
                 block: Block::new(report, attempt, (self.history_note)(report), &self.context),
             });
         }
-        if self.shows_all() && self.held.len() >= MAX_HELD {
+        if self.extent == Extent::All && self.held.len() >= MAX_HELD {
             return self.release(console, |_, _| true);
         }
         String::new()
-    }
-
-    fn add_fixed(&mut self, report: &TestReport, attempt: &TestReport, console: &Console) {
-        let path = report.name.path();
-        let room = if console.columns().is_some() {
-            SAMPLED_CAUSES
-        } else {
-            MAX_BLOCKS
-        };
-        if let Some(block) = self.fixed.iter_mut().rfind(|block| block.path() == path) {
-            block.join(report, attempt, &self.context, console);
-        } else if self.fixed.len() < room || self.shows_all() {
-            self.fixed
-                .push(Block::new(report, attempt, None, &self.context));
-        } else {
-            self.add_fixed_line(report, attempt, console);
-        }
-    }
-
-    fn add_fixed_line(&mut self, report: &TestReport, attempt: &TestReport, console: &Console) {
-        let is_same_file = |line: &&mut FailureLine| line.names[0].path() == report.name.path();
-        if let Some(line) = self.fixed_lines.iter_mut().rfind(is_same_file) {
-            line.join(&attempt.name);
-        } else if console.columns().is_none() && self.fixed_lines.len() < MAX_LINES_IN_LOG {
-            self.fixed_lines
-                .push(block::failure_line(report, attempt, &self.context));
-        } else {
-            self.has_more_fixed = true;
-        }
     }
 
     /// Merges another mode or variant into a failure. If the block was already printed, returns a
@@ -276,7 +239,11 @@ impl Blocks {
                 return block::failure_line(report, attempt, &self.context)
                     .text(&self.context, console);
             }
-            let heading = heading(shown.verdict, slice::from_ref(&attempt.name), console);
+            let heading = heading(
+                shown.verdict.into(),
+                slice::from_ref(&attempt.name),
+                console,
+            );
             return format!("{heading}\n  Fails in the same way as above.\n\n");
         }
         String::new()
@@ -290,21 +257,14 @@ impl Blocks {
             .unwrap_or_default()
     }
 
-    /// Whether the output is a log, and the failure's cause is not
-    /// shared by many others.
-    fn belongs_in_log(&self, cause: Option<&String>, console: &Console) -> bool {
-        console.columns().is_none() && self.count_with_cause(cause) <= MAX_BLOCKS
+    /// Whether the output is a log, and the failure's cause is not shared by many others.
+    fn belongs_in_log(&self, cause: Option<&String>) -> bool {
+        self.extent == Extent::Log && self.count_with_cause(cause) <= MAX_BLOCKS
     }
 
-    fn shows_all(&self) -> bool {
-        matches!(
-            self.context.shows.blocks,
-            BlockCount::All | BlockCount::Lines
-        )
-    }
-
-    fn are_few(&self) -> bool {
-        self.failures.len() <= MAX_BLOCKS
+    /// Whether every failure so far gets a block.
+    fn shows_each(&self) -> bool {
+        self.extent == Extent::All || self.failures.len() <= MAX_BLOCKS
     }
 
     /// Whether a block belongs in the sample: its verdict is new, or its cause is new and fits.
@@ -325,39 +285,30 @@ impl Blocks {
 
     /// Returns the text of the remaining blocks that are to be shown.
     pub(super) fn end(&mut self, console: &Console) -> String {
-        let mut text = String::new();
         // Unexpected passes come first, and are only named if they would scroll failures away.
-        let has_room = self.shown.is_empty() || console.columns().is_none() || self.shows_all();
-        self.fixed.sort_by_cached_key(Block::order);
-        for block in &self.fixed {
-            if has_room {
-                text.push_str(&block.text(&self.context, console));
-            } else {
-                text.push_str(&format!("{}\n\n", block.heading(console)));
-            }
-        }
-        self.fixed_lines.sort_by(|a, b| a.names.cmp(&b.names));
-        for line in &self.fixed_lines {
-            text.push_str(&line.text(&self.context, console));
-        }
-        if !self.fixed_lines.is_empty() {
-            text.push('\n');
-        }
-        if self.has_more_fixed {
-            text.push_str("More tests passed unexpectedly; --show-output=failed shows them.\n\n");
-        }
-        if !self.has_gap && !text.is_empty() {
-            text.insert(0, '\n');
-            self.has_gap = true;
-        }
-        text + &self.remaining_failures(console)
+        let is_brief = self.extent == Extent::Sample && !self.shown.is_empty();
+        let fixed = self.fixed.text(is_brief, &self.context, console);
+        self.after_gap(fixed) + &self.remaining_failures(console)
     }
 
     fn remaining_failures(&mut self, console: &Console) -> String {
         self.held.sort_by_cached_key(|held| held.block.order());
-        if self.are_few() || self.shows_all() {
+        if self.shows_each() {
             return self.release(console, |_, _| true);
         }
+        let mut text = self.rest_of_sample(console);
+        if self.extent == Extent::Log {
+            text += &self.rest_of_log(console);
+        } else if self.shown.len() < self.failures.len() {
+            let note = "Not all failures are shown; --show-output=failed shows them.";
+            text += &console.styled(Style::Faint, &console.wrapped("", note));
+            text += "\n\n";
+        }
+        text
+    }
+
+    /// Returns the blocks that complete the sample, the most common cause first.
+    fn rest_of_sample(&mut self, console: &Console) -> String {
         let mut held = std::mem::take(&mut self.held);
         held.sort_by_key(|held| {
             (
@@ -366,35 +317,22 @@ impl Blocks {
             )
         });
         self.held = held;
-        let first = self.held.first().map(|held| held.key);
-        let is_log = console.columns().is_none();
         // The blocks printed during the run may all have had rare causes, so make sure the most
         // common one is shown.
-        let text = self.release(console, |blocks, held| {
+        let first = self.held.first().map(|held| held.key);
+        self.release(console, |blocks, held| {
             blocks.is_in_sample(held) || (Some(held.key) == first && !blocks.has_shown_cause(held))
-        });
-        if is_log {
-            return text + &self.rest_of_log(console);
-        }
-        if self.shown.len() == self.failures.len() {
-            return text;
-        }
-
-        let line = console.wrapped(
-            "",
-            "Not all failures are shown; --show-output=failed shows them.",
-        );
-        format!("{text}{}\n\n", console.styled(Style::Faint, &line))
+        })
     }
 
     /// Returns what a log has beyond a terminal's sample: more blocks, then lines, then a count.
     fn rest_of_log(&mut self, console: &Console) -> String {
         // Every cause gets a block before any gets a second one.
         let mut text = self.release(console, |blocks, held| {
-            blocks.shown.len() < MAX_IN_LOG && !blocks.has_shown_cause(held)
+            blocks.shown.len() < MAX_BLOCKS_IN_LOG && !blocks.has_shown_cause(held)
         });
         text += &self.release(console, |blocks, held| {
-            blocks.shown.len() < MAX_IN_LOG && blocks.belongs_in_log(held.cause.as_ref(), console)
+            blocks.shown.len() < MAX_BLOCKS_IN_LOG && blocks.belongs_in_log(held.cause.as_ref())
         });
         for shown in &self.shown {
             self.failures.remove(&shown.key);
@@ -429,16 +367,21 @@ impl Blocks {
                 self.held.push(held);
                 continue;
             }
-            if !self.has_gap {
-                self.has_gap = true;
-                text.push('\n');
-            }
             text.push_str(&held.block.text(&self.context, console));
             self.shown.push(Shown {
                 key: held.key,
                 verdict: held.block.line.verdict,
                 cause: held.cause,
             });
+        }
+        self.after_gap(text)
+    }
+
+    /// Puts an empty line above the first text that is printed.
+    fn after_gap(&mut self, mut text: String) -> String {
+        if !self.has_gap && !text.is_empty() {
+            self.has_gap = true;
+            text.insert(0, '\n');
         }
         text
     }

@@ -11,7 +11,7 @@ fn console() -> Console {
 }
 
 fn blocks() -> Blocks {
-    Blocks::new(Context::for_tests(), Box::new(|_| None))
+    Blocks::new(Context::for_tests(), &console(), Box::new(|_| None))
 }
 
 fn failure(name: &str, why: &str, stderr: &str) -> TestReport {
@@ -184,7 +184,8 @@ fn of_many_failures_only_one_is_printed_before_the_end() {
 
 #[test]
 fn a_terminal_names_an_unexpected_pass_after_a_failure_was_shown() {
-    let mut blocks = blocks();
+    let terminal = console().with_columns(|| Some(80));
+    let mut blocks = Blocks::new(Context::for_tests(), &terminal, Box::new(|_| None));
     fail(&mut blocks, failure("broken", "wrong", ""));
     assert!(tick(&mut blocks, HOLD_TIME, &[]).contains("broken"));
     fail(
@@ -194,7 +195,7 @@ fn a_terminal_names_an_unexpected_pass_after_a_failure_was_shown() {
             ..TestReport::for_tests("repaired")
         },
     );
-    assert_eq!(blocks.fixed.len(), 1);
-    let terminal = console().with_columns(|| Some(80));
-    assert!(blocks.end(&terminal).contains("repaired"));
+    let text = blocks.end(&terminal);
+    assert!(text.contains("repaired"), "{text}");
+    assert_eq!(text.trim().lines().count(), 1, "{text}");
 }
