@@ -7,8 +7,8 @@ use flotilla_judge::UnexpectedSubtest;
 use flotilla_messages::name::{SLOPPY, STRICT, quote_if_ambiguous};
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
 use flotilla_messages::{
-    Diff, Exit, Judge, Outcome, Reason, ReasonKind, SourceExcerpt, SourceLine, Stream,
-    SubtestStatus, TestName, TestReport,
+    Diff, Exit, Judge, Outcome, ReasonKind, SourceExcerpt, SourceLine, Stream, SubtestStatus,
+    TestName, TestReport,
 };
 
 use super::line::{FailureLine, Severity, reason};
@@ -209,22 +209,21 @@ impl Block {
             text: String::new(),
         };
         let attempt = &self.attempt;
-        let Reason {
-            kind,
-            place,
-            message,
-        } = reason(attempt);
+        let reason = reason(attempt);
         let Some(output) = &attempt.output else {
-            lines.add_message(&self.line, &relative(&message, &context.root), context);
+            lines.add_message(
+                &self.line,
+                &relative(&reason.message, &context.root),
+                context,
+            );
             return lines;
         };
         let source = output
             .diagnosis
             .as_ref()
             .and_then(|found| found.source.as_ref());
-        let mut printed = Printed::new(output, &context.root);
-        let column = place.as_ref().and_then(|place| printed.column(place));
-        let mut message = printed.take_message(&message, place.as_ref(), source.is_some());
+        let mut printed = Printed::new(output, &reason, source.is_some(), &context.root);
+        let mut message = printed.message.clone();
         let difference = attempt
             .difference
             .as_ref()
@@ -235,7 +234,7 @@ impl Block {
         let (first, others) = subtests.split_at(subtests.len().min(1));
         let mut unshown_first = first;
         let mut title = difference.map(|difference| self.title_of(difference));
-        if kind == ReasonKind::OutputDiffers && difference.is_some_and(is_plainly_visible) {
+        if reason.kind == ReasonKind::OutputDiffers && difference.is_some_and(is_plainly_visible) {
             message = title.take().unwrap_or_default();
         } else if let ([subtest], Outcome::Fail, None) = (first, attempt.outcome, difference) {
             message = subtest_message(subtest);
@@ -248,15 +247,15 @@ impl Block {
         }) {
             printed.drop_tap();
         }
-        if let Some(place) =
-            place.filter(|place| !difference.is_some_and(|diff| is_in_expected(place, diff)))
+        if let Some(place) = reason.place
+            && !difference.is_some_and(|diff| is_in_expected(&place, diff))
         {
             if self.line.place.as_ref() != Some(&place)
                 && (source.is_some() || !printed.has_located_frames())
             {
                 lines.add(INDENT, Style::Place, &format!("at {place}"));
             }
-            lines.add_source(place.line, column, source);
+            lines.add_source(place.line, printed.column, source);
         }
         if source.is_some() && !others.is_empty() {
             lines.add_gap();

@@ -6,11 +6,13 @@
 //! whether there are few failures (all are shown) or many (a sample is shown). The size of
 //! that sample is the run's [`Extent`].
 
+mod already_shown;
 mod block;
 mod extent;
 mod fixed;
 mod line;
 mod printed;
+mod stack;
 #[cfg(test)]
 mod tests;
 
