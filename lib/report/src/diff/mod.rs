@@ -3,13 +3,11 @@
 mod results;
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::{Outcome, Verdict};
 use serde::Serialize;
 
-use crate::text::format::{and_more, sentence};
+use crate::text::format::{and_more, as_printed, sentence};
 use crate::text::printable::on_one_line;
 
 pub use results::{NamedTest, RecordedResult, Results};
@@ -20,11 +18,12 @@ pub struct ChangedTest {
     /// The test.
     #[serde(flatten)]
     pub test: NamedTest,
-    /// The result in the earlier run: a verdict such as FAIL or XFAIL, or a description such as
-    /// `not run`.
-    pub before: String,
+    /// The result in the earlier run.
+    #[serde(serialize_with = "as_printed")]
+    pub before: RecordedResult,
     /// The result in the later run.
-    pub now: String,
+    #[serde(serialize_with = "as_printed")]
+    pub now: RecordedResult,
 }
 
 /// The difference between two runs, based on actual outcomes rather than expectations. A test
@@ -72,8 +71,8 @@ impl Difference {
             if new.flaky_failures.contains(test) && !had_failed {
                 difference.newly_failing.push(ChangedTest {
                     test: test.clone(),
-                    before: describe(&before),
-                    now: "flaky".into(),
+                    before,
+                    now: RecordedResult::Flaky,
                 });
             } else {
                 difference.add(test, before, new.result_of(test));
@@ -135,32 +134,15 @@ impl Difference {
         };
         list.push(ChangedTest {
             test: test.clone(),
-            before: describe(&before),
-            now: describe(&now),
+            before,
+            now,
         });
     }
 
     /// Returns the number of tests that failed in both runs and are known failures now.
     fn count_still_failing_as_expected(&self) -> usize {
-        let is_expected =
-            |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
-        self.still_failing
-            .iter()
-            .filter(|test| is_expected(&test.now))
-            .count()
-    }
-}
-
-/// Describes a test's result, in a form that can follow "was ".
-fn describe(seen: &RecordedResult) -> String {
-    match seen {
-        RecordedResult::Verdict(Verdict {
-            outcome: Outcome::Pass,
-            as_expected: true,
-        }) => "PASS".into(),
-        RecordedResult::Verdict(verdict) => verdict.as_str().into(),
-        RecordedResult::Skipped(rule) => format!("skipped: {rule}"),
-        RecordedResult::NotRun => "not run".into(),
+        let is_expected = |test: &&ChangedTest| matches!(test.now, RecordedResult::Verdict(now) if now.as_expected);
+        self.still_failing.iter().filter(is_expected).count()
     }
 }
 
@@ -181,48 +163,26 @@ const MAX_NAMED: usize = 20;
 impl Difference {
     /// Formats the difference as text.
     pub fn text(&self) -> String {
-        let mut lines = Vec::new();
         let now = |entry: &ChangedTest| format!("{}: {}", entry.test, entry.now);
         let before = |entry: &ChangedTest| format!("{}: was {}", entry.test, entry.before);
-        section(
-            &mut lines,
-            "newly failing",
-            self.newly_failing.iter().map(changed),
-            usize::MAX,
-        );
-        section(
-            &mut lines,
-            "newly passing",
-            self.newly_passing.iter().map(before),
-            usize::MAX,
-        );
-        section(
-            &mut lines,
-            "no longer expected",
-            self.not_expected_any_more.iter().map(changed),
-            usize::MAX,
-        );
-        section(
-            &mut lines,
-            "now expected",
-            self.expected_now.iter().map(changed),
-            MAX_NAMED,
-        );
-        section(&mut lines, "flaky", self.flaky.iter(), usize::MAX);
-        self.add_still_failing(&mut lines);
-        section(
-            &mut lines,
-            "now skipped",
-            self.skipped_now.iter().map(now),
-            MAX_NAMED,
-        );
-        section(
-            &mut lines,
-            "no longer run",
-            self.not_run_any_more.iter(),
-            MAX_NAMED,
-        );
-        section(&mut lines, "new", self.new_tests.iter(), MAX_NAMED);
+        let name = NamedTest::to_string;
+        let mut lines = [
+            section("newly failing", &self.newly_failing, changed, usize::MAX),
+            section("newly passing", &self.newly_passing, before, usize::MAX),
+            section(
+                "no longer expected",
+                &self.not_expected_any_more,
+                changed,
+                usize::MAX,
+            ),
+            section("now expected", &self.expected_now, changed, MAX_NAMED),
+            section("flaky", &self.flaky, name, usize::MAX),
+            self.still_failing_section(),
+            section("now skipped", &self.skipped_now, now, MAX_NAMED),
+            section("no longer run", &self.not_run_any_more, name, MAX_NAMED),
+            section("new", &self.new_tests, name, MAX_NAMED),
+        ]
+        .concat();
         if lines.is_empty() {
             let among = if self.is_partial {
                 " among the tests that ran in both"
@@ -237,10 +197,10 @@ impl Difference {
         lines.join("\n") + "\n"
     }
 
-    /// Adds the number of tests that still fail, and lists those that now fail differently.
-    fn add_still_failing(&self, lines: &mut Vec<String>) {
+    /// Returns the number of tests that still fail, and lists those that now fail differently.
+    fn still_failing_section(&self) -> Vec<String> {
         if self.still_failing.is_empty() {
-            return;
+            return Vec::new();
         }
         let expected = match self.count_still_failing_as_expected() {
             0 => String::new(),
@@ -258,10 +218,11 @@ impl Difference {
         };
 
         let count = self.still_failing.len();
-        lines.push(format!("{count} still failing{expected}{tail}"));
+        let mut lines = vec![format!("{count} still failing{expected}{tail}")];
         for one in failing_differently {
             lines.push(format!("  {}", changed(one)));
         }
+        lines
     }
 
     /// Formats the difference as one JSON object.
@@ -271,22 +232,17 @@ impl Difference {
     }
 }
 
-/// Adds `3 WHAT:` and one line for each test, at most `limit` of them; nothing if there are none.
-fn section<T: Display>(
-    lines: &mut Vec<String>,
-    what: &str,
-    tests: impl ExactSizeIterator<Item = T>,
-    limit: usize,
-) {
-    let count = tests.len();
-    if count == 0 {
-        return;
+/// Returns `3 WHAT:` and one line for each test, at most `limit` of them; nothing if there are none.
+fn section<T>(what: &str, tests: &[T], describe: fn(&T) -> String, limit: usize) -> Vec<String> {
+    if tests.is_empty() {
+        return Vec::new();
     }
-    lines.push(format!("{count} {what}:"));
-    for test in tests.take(limit) {
-        lines.push(format!("  {test}"));
+    let mut lines = vec![format!("{} {what}:", tests.len())];
+    for test in tests.iter().take(limit) {
+        lines.push(format!("  {}", describe(test)));
     }
-    lines.extend(and_more(count, limit, " (--json shows all)"));
+    lines.extend(and_more(tests.len(), limit, " (--json shows all)"));
+    lines
 }
 
 /// Formats a test with both of its results: `a/b (default): FAIL (was PASS)`.
@@ -296,6 +252,7 @@ fn changed(entry: &ChangedTest) -> String {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::Verdict;
     use proptest::prelude::*;
 
     use super::*;
@@ -387,12 +344,12 @@ mod tests {
             prop_assert!(same.not_run_any_more.is_empty() && same.new_tests.is_empty());
             let there = Difference::between(&old, &new);
             let back = Difference::between(&new, &old);
-            let failing_now = |one: &&ChangedTest| one.before == "not run";
+            let failing_now = |one: &&ChangedTest| one.before == RecordedResult::NotRun;
             let failing = back.newly_failing.iter().filter(failing_now).map(|changed| changed.test.clone());
             let mut new: Vec<NamedTest> = back.new_tests.iter().cloned().chain(failing).collect();
             new.sort();
             prop_assert_eq!(&new, &there.not_run_any_more);
-            let failing = |list: &[ChangedTest]| list.iter().filter(|changed| changed.before != "not run").count();
+            let failing = |list: &[ChangedTest]| list.iter().filter(|changed| changed.before != RecordedResult::NotRun).count();
             prop_assert_eq!(failing(&there.newly_failing), back.newly_passing.len());
             prop_assert_eq!(there.expected_now.len(), back.not_expected_any_more.len());
         }

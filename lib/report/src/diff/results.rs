@@ -41,11 +41,24 @@ impl fmt::Display for NamedTest {
 pub enum RecordedResult {
     /// The test has this verdict.
     Verdict(Verdict),
-
+    /// The test failed and then passed, and that fails the run.
+    Flaky,
     /// The test was skipped, by this rule or option.
     Skipped(String),
     /// The test did not run.
     NotRun,
+}
+
+/// Describes the result in a form that can follow "was ".
+impl fmt::Display for RecordedResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Verdict(verdict) => verdict.fmt(f),
+            Self::Flaky => f.write_str("flaky"),
+            Self::Skipped(rule) => write!(f, "skipped: {rule}"),
+            Self::NotRun => f.write_str("not run"),
+        }
+    }
 }
 
 /// The results of a run.

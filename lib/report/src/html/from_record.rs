@@ -151,12 +151,12 @@ fn changes(
     let before = Results::from_run(&mut earlier)?;
     let mut difference = Difference::between(&before, results);
     let title = run_title(&earlier) + &at_commit(&earlier);
-    for ChangedTest { test, .. } in difference
+    for ChangedTest { test, before, .. } in difference
         .newly_failing
         .iter()
         .chain(&difference.still_failing)
     {
-        if let RecordedResult::Verdict(then) = before.result_of(test)
+        if let RecordedResult::Verdict(then) = before
             && test.subtest.is_empty()
         {
             let key = (test.name.clone(), test.variant.clone());
@@ -174,7 +174,7 @@ fn changes(
         // A test that only one of the runs selected or reached does not count as a change.
         difference
             .newly_failing
-            .retain(|failing| before.result_of(&failing.test) != RecordedResult::NotRun);
+            .retain(|failing| failing.before != RecordedResult::NotRun);
         difference
             .new_tests
             .retain(|test| before.result_of(test) != RecordedResult::NotRun);
@@ -183,23 +183,24 @@ fn changes(
     difference
         .still_failing
         .retain(|failing| failing.before != failing.now);
-    let named = |tests: Vec<NamedTest>| {
-        tests
-            .into_iter()
-            .map(|test| ChangedTest {
-                test,
-                before: String::new(),
-                now: String::new(),
-            })
-            .collect()
+    let changed = |tests: Vec<ChangedTest>| {
+        Vec::from_iter(
+            tests
+                .into_iter()
+                .map(|changed| (changed.test, Some(changed.before))),
+        )
     };
+    let named = |tests: Vec<NamedTest>| Vec::from_iter(tests.into_iter().map(|test| (test, None)));
     let lists = vec![
-        ("newly failing", difference.newly_failing),
-        ("newly passing", difference.newly_passing),
-        ("no longer expected", difference.not_expected_any_more),
-        ("now expected", difference.expected_now),
-        ("failing differently", difference.still_failing),
-        ("now skipped", difference.skipped_now),
+        ("newly failing", changed(difference.newly_failing)),
+        ("newly passing", changed(difference.newly_passing)),
+        (
+            "no longer expected",
+            changed(difference.not_expected_any_more),
+        ),
+        ("now expected", changed(difference.expected_now)),
+        ("failing differently", changed(difference.still_failing)),
+        ("now skipped", changed(difference.skipped_now)),
         ("no longer run", named(difference.not_run_any_more)),
         ("new", named(difference.new_tests)),
     ];

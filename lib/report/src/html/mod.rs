@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::console::matrix::{Cell, Matrix};
-use crate::diff::ChangedTest;
+use crate::diff::{NamedTest, RecordedResult};
 use crate::files::conformance::{Scorer, view_data};
 use crate::html::timeline::{Span, Timeline, Track, TrackMark};
 use crate::results::context::Context;
@@ -520,10 +520,13 @@ pub struct PageChanges {
     /// The name of the earlier run, in a form that can follow "compared with".
     pub against: String,
     /// The tests by their kind of change, such as "newly failing".
-    pub lists: Vec<(&'static str, Vec<ChangedTest>)>,
+    pub lists: Vec<(&'static str, Vec<PageChange>)>,
     /// Notes on the limitations of the comparison.
     pub notes: Vec<String>,
 }
+
+/// A test that has changed, with its earlier result if the page shows that.
+pub type PageChange = (NamedTest, Option<RecordedResult>);
 
 /// A test in the page's lists.
 #[derive(Debug)]
@@ -635,16 +638,15 @@ impl PageRows {
             .iter()
             .map(|[directory, file, variation, ..]| [*directory, *file, *variation]);
         let known: HashMap<[usize; 3], usize> = names.zip(0..).collect();
-        let mut row = |change: &ChangedTest| {
-            let name @ [directory, file, _] =
-                self.intern_name(&change.test.name, &change.test.variant);
+        let mut row = |(test, before): &PageChange| {
+            let name @ [directory, file, _] = self.intern_name(&test.name, &test.variant);
             // A test that is skipped in all variants has one row for them.
             let found = known
                 .get(&name)
                 .or(known.get(&[directory, file, 0]))
                 .copied();
             let test = found.unwrap_or_else(|| self.add(name, ["", "", "not part of this run"]));
-            [test, self.texts.intern(&change.before)]
+            [test, self.texts.intern(&clause("", before.as_ref(), ""))]
         };
         let lists = changes.lists.iter().filter(|(_, tests)| !tests.is_empty());
         let lists: Vec<(_, Vec<_>)> = lists

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use flotilla_messages::shell_words;
+use serde::Serializer;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 pub use flotilla_messages::amount::bytes;
@@ -108,6 +109,11 @@ pub(crate) fn and_more(count: usize, limit: usize, suffix: &str) -> Option<Strin
 /// Formats an optional part of a sentence: the value between `before` and `after`, or nothing.
 pub fn clause(before: &str, value: Option<impl Display>, after: &str) -> String {
     value.map_or_else(String::new, |value| format!("{before}{value}{after}"))
+}
+
+/// Serializes a value as the text that it prints, for `serialize_with`.
+pub(crate) fn as_printed<S: Serializer>(value: &impl Display, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_str(value)
 }
 
 /// Formats a command for pasting into a shell.

@@ -8,7 +8,7 @@ use flotilla_messages::{
     untrusted_text,
 };
 use flotilla_suites::Repeats;
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
 use super::asked::AskedTest;
 use super::past::{RunResult, TestPast};
@@ -16,6 +16,7 @@ use super::sheet::{Sheet, time};
 use crate::results::failure::{MAX_SUBTESTS, cross_check_note, remaining_subtests};
 use crate::results::label::Label;
 use crate::results::summary::SubtestCounts;
+use crate::text::format::as_printed;
 
 /// The maximum number of lines shown of a failure's output.
 const MAX_OUTPUT_LINES: usize = 4;
@@ -57,10 +58,6 @@ pub struct Finding {
     shortcut: Option<Shortcut>,
     #[serde(flatten)]
     past: TestPast,
-}
-
-fn as_printed<S: Serializer>(name: &TestName, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(name)
 }
 
 /// Looks for a test in the events of a run.
