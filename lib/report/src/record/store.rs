@@ -246,11 +246,8 @@ impl RecordStore {
     }
 
     fn repeats_tests(&self, number: u64) -> bool {
-        let rounds = self
-            .open(&RunRef::Number(number))
-            .ok()
-            .and_then(|run| run.header().rounds);
-        rounds.is_some_and(|rounds| rounds.count != Some(1))
+        self.open(&RunRef::Number(number))
+            .is_ok_and(|run| run.header().is_repeated())
     }
 
     /// Returns the size of a record in bytes, or 0 if its file is missing or inaccessible.

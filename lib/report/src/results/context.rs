@@ -146,16 +146,12 @@ impl Context {
     pub fn from_record(reader: &RunReader) -> Self {
         let info = reader.info();
         let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
-        let is_repeated = reader
-            .header()
-            .rounds
-            .is_some_and(|rounds| rounds.count != Some(1));
         Self {
             root: ReadRoot::new(os_string(&info.root)),
             here: None,
             builtin: words(&info.builtin_argv),
             shows: ShownOutput::default(),
-            reported: Reported::new(is_repeated, usize::MAX),
+            reported: Reported::new(reader.header().is_repeated(), usize::MAX),
             kept: info.compiled_dir.as_ref().map(|dir| os_string(dir).into()),
             failed_files: FailedFiles::recorded(reader.cases()),
             selection: info.selection.clone(),
