@@ -156,6 +156,7 @@ fn test_point(number: u64, report: &TestReport) -> String {
     let millis = report.duration().as_secs_f64() * 1000.0;
     let details = match report.unexpected_attempts().next() {
         _ if is_tolerated => details("flaky", report),
+        _ if !report.as_expected && report.outcome == Outcome::Crash => details("crashed", report),
         _ if !report.as_expected => details("fail", report),
         Some(failure) => details("flaky", failure),
         None => String::new(),
@@ -167,11 +168,7 @@ fn test_point(number: u64, report: &TestReport) -> String {
 
 /// Formats the YAML fields of a failed attempt: its severity, exit code, reason and output.
 fn details(severity: &str, attempt: &TestReport) -> String {
-    let is_crash = attempt.outcome == Outcome::Crash && severity != "flaky";
-    let mut text = format!(
-        "  severity: {}\n",
-        if is_crash { "crashed" } else { severity }
-    );
+    let mut text = format!("  severity: {severity}\n");
     if let Some(code) = attempt
         .output
         .as_ref()
