@@ -27,19 +27,24 @@ macro_rules! forms {
     )*};
 }
 
-/// Converts in both directions between a runner type and a form with the same fields. Adding a
-/// field to only one side is a compile error.
-macro_rules! same_fields {
-    ($own:ident, $form:ident { $($field:ident),* }) => {
+/// Converts in both directions between a runner type and its form. Adding a field to only one side
+/// is a compile error.
+///
+/// The first fields are the same on both sides. Each line of `converted` has a field's two names,
+/// the function that converts it for the form, and the function that converts it back.
+macro_rules! convert {
+    ($own:ident, $form:ident { $($field:ident),* $(,)? }
+        $(converted { $($own_field:ident => $form_field:ident: $to:expr, $back:expr;)* })?
+    ) => {
         impl From<$own> for $form {
-            fn from($own { $($field),* }: $own) -> Self {
-                Self { $($field),* }
+            fn from($own { $($field,)* $($($own_field,)*)? }: $own) -> Self {
+                Self { $($field,)* $($($form_field: $to($own_field),)*)? }
             }
         }
 
         impl From<$form> for $own {
-            fn from($form { $($field),* }: $form) -> Self {
-                Self { $($field),* }
+            fn from($form { $($field,)* $($($form_field,)*)? }: $form) -> Self {
+                Self { $($field,)* $($($own_field: $back($form_field),)*)? }
             }
         }
     };
@@ -137,7 +142,7 @@ forms! {
     }
 }
 
-same_fields!(
+convert!(
     TestName,
     TestForm {
         suite,
@@ -214,11 +219,21 @@ pub fn outcome_word(outcome: Outcome) -> Word {
 }
 
 /// The reverse of [`outcome_word`]. An unknown outcome is treated as a failure.
-pub fn outcome_of(word: &str) -> Outcome {
+pub fn outcome_of(word: impl AsRef<str>) -> Outcome {
     Outcome::ALL
         .into_iter()
-        .find(|outcome| outcome_word(*outcome) == word)
+        .find(|outcome| outcome_word(*outcome) == word.as_ref())
         .unwrap_or(Outcome::Fail)
+}
+
+/// Returns the serialized names of several outcomes.
+pub fn outcome_words(outcomes: Vec<Outcome>) -> Vec<Word> {
+    outcomes.into_iter().map(outcome_word).collect()
+}
+
+/// The reverse of [`outcome_words`].
+pub fn outcomes_of(words: Vec<Word>) -> Vec<Outcome> {
+    words.into_iter().map(outcome_of).collect()
 }
 
 forms! {

@@ -1,7 +1,9 @@
 //! The first and last lines of a log: what a run is about to do, and how it ended.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::identity;
 use std::num::NonZeroU64;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_messages::{
@@ -231,8 +233,8 @@ forms! {
     }
 }
 
-same_fields!(Rounds, RoundsForm { seeds, count });
-same_fields!(
+convert!(Rounds, RoundsForm { seeds, count });
+convert!(
     Forecast,
     ForecastForm {
         total,
@@ -289,48 +291,19 @@ impl From<StartForm> for RunHeader {
     }
 }
 
-impl From<BuildHeader> for BuildForm {
-    fn from(
-        BuildHeader {
-            build_dir,
-            detected,
-            product,
-            engine,
-            variants,
-            rules_version,
-        }: BuildHeader,
-    ) -> Self {
-        Self {
-            engine,
-            variants,
-            dir: build_dir.map(text_of),
-            detected,
-            product,
-            rules: rules_version,
-        }
+convert! {
+    BuildHeader, BuildForm { engine, variants, detected, product } converted {
+        build_dir => dir: dir_text, dir_of;
+        rules_version => rules: identity, identity;
     }
 }
 
-impl From<BuildForm> for BuildHeader {
-    fn from(
-        BuildForm {
-            engine,
-            variants,
-            dir,
-            detected,
-            product,
-            rules,
-        }: BuildForm,
-    ) -> Self {
-        Self {
-            build_dir: dir.map(|dir| os_string(&dir).into()),
-            detected,
-            product,
-            engine,
-            variants,
-            rules_version: rules,
-        }
-    }
+fn dir_text(dir: Option<PathBuf>) -> Option<String> {
+    dir.map(text_of)
+}
+
+fn dir_of(text: Option<String>) -> Option<PathBuf> {
+    text.map(|text| os_string(&text).into())
 }
 
 forms! {
@@ -455,15 +428,6 @@ impl EndForm {
             flaky: _,
             updated: _,
         } = end;
-        let error = |InfraError { test, reason }| InfraErrorForm {
-            key: test.into(),
-            reason,
-        };
-
-        let omission = |Omission { reason, exit_code }| OmissionForm {
-            reason,
-            exit_code: exit_code.into(),
-        };
         let mut form = Self {
             duration_ns: nanos(summary.elapsed),
             skipped: summary.skipped,
@@ -473,9 +437,9 @@ impl EndForm {
             reason: cause,
             total_timeout_fails: summary.total_timeout_fails,
             accepted: is_accepted,
-            infrastructure_errors: infra_errors.into_iter().map(error).collect(),
+            infrastructure_errors: each(infra_errors),
             peers: used_peers(&peers),
-            omissions: omissions.into_iter().map(omission).collect(),
+            omissions: each(omissions),
             ..Self::default()
         };
         form.conclude(summary.counts);
@@ -536,21 +500,15 @@ impl EndForm {
     }
 }
 
-impl From<OmissionForm> for Omission {
-    fn from(OmissionForm { reason, exit_code }: OmissionForm) -> Self {
-        Self {
-            reason,
-            exit_code: exit_code.into(),
-        }
+convert! {
+    Omission, OmissionForm { reason } converted {
+        exit_code => exit_code: Into::into, Into::into;
     }
 }
 
-impl From<InfraErrorForm> for InfraError {
-    fn from(InfraErrorForm { key, reason }: InfraErrorForm) -> Self {
-        Self {
-            test: key.into(),
-            reason,
-        }
+convert! {
+    InfraError, InfraErrorForm { reason } converted {
+        test => key: Into::into, Into::into;
     }
 }
 

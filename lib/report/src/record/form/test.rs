@@ -11,8 +11,8 @@ use flotilla_messages::{
 };
 
 use super::{
-    TestForm, TestKey, Word, bounded, each, nanos, os_string, outcome_of, outcome_word, peer_of,
-    place_of, text_of, time_of, unix_micros,
+    TestForm, TestKey, Word, bounded, each, nanos, os_string, outcome_of, outcome_word,
+    outcome_words, outcomes_of, peer_of, place_of, text_of, time_of, unix_micros,
 };
 
 forms! {
@@ -111,32 +111,12 @@ impl PlacedForm {
     }
 }
 
-impl From<RunningTest> for SlowForm {
-    fn from(
-        RunningTest {
-            name,
-            place,
-            since,
-            timeout,
-        }: RunningTest,
-    ) -> Self {
-        Self {
-            test: name.into(),
-            since_ns: nanos(since),
-            timeout_ns: nanos(timeout),
-            peer: peer_of(place),
-        }
-    }
-}
-
-impl From<SlowForm> for RunningTest {
-    fn from(form: SlowForm) -> Self {
-        Self {
-            name: form.test.into(),
-            place: place_of(form.peer),
-            since: Duration::from_nanos(form.since_ns),
-            timeout: Duration::from_nanos(form.timeout_ns),
-        }
+convert! {
+    RunningTest, SlowForm {} converted {
+        name => test: Into::into, Into::into;
+        place => peer: peer_of, place_of;
+        since => since_ns: nanos, Duration::from_nanos;
+        timeout => timeout_ns: nanos, Duration::from_nanos;
     }
 }
 
@@ -425,44 +405,17 @@ impl From<ReasonForm> for Reason {
     }
 }
 
-impl From<Diff> for DiffForm {
-    fn from(
-        Diff {
-            stream,
-            file,
-            is_inline,
-            hunks,
-        }: Diff,
-    ) -> Self {
-        Self {
-            file,
-            hunks,
-            is_stderr: stream == Stream::Stderr,
-            is_inline,
-        }
+convert! {
+    Diff, DiffForm { file, hunks, is_inline } converted {
+        stream => is_stderr: |stream| stream == Stream::Stderr, stream_of;
     }
 }
 
-impl From<DiffForm> for Diff {
-    fn from(
-        DiffForm {
-            file,
-            hunks,
-            is_stderr,
-            is_inline,
-        }: DiffForm,
-    ) -> Self {
-        let stream = if is_stderr {
-            Stream::Stderr
-        } else {
-            Stream::Stdout
-        };
-        Self {
-            stream,
-            file,
-            is_inline,
-            hunks,
-        }
+fn stream_of(is_stderr: bool) -> Stream {
+    if is_stderr {
+        Stream::Stderr
+    } else {
+        Stream::Stdout
     }
 }
 
@@ -637,38 +590,22 @@ impl From<ProcessForm> for Output {
     }
 }
 
-impl From<Subtests> for SubtestsForm {
-    fn from(subtests: Subtests) -> Self {
-        let form = |subtest: Subtest| SubtestForm {
-            status: subtest.status.to_string(),
-            as_expected: subtest.as_expected,
-            name: subtest.name,
-            message: subtest.message,
-            line: subtest.line,
-        };
-        Self {
-            results: subtests.results.into_iter().map(form).collect(),
-            process: outcome_word(subtests.process),
-            missing: subtests.missing,
-        }
+convert! {
+    Subtests, SubtestsForm { missing } converted {
+        results => results: each, each;
+        process => process: outcome_word, outcome_of;
     }
 }
 
-impl From<SubtestsForm> for Subtests {
-    fn from(form: SubtestsForm) -> Self {
-        let subtest = |form: SubtestForm| Subtest {
-            name: form.name,
-            status: SubtestStatus::named(&form.status).unwrap_or(SubtestStatus::Fail),
-            message: form.message,
-            line: form.line,
-            as_expected: form.as_expected,
-        };
-        Self {
-            results: form.results.into_iter().map(subtest).collect(),
-            missing: form.missing,
-            process: outcome_of(&form.process),
-        }
+convert! {
+    Subtest, SubtestForm { name, message, line, as_expected } converted {
+        status => status: |status: SubtestStatus| status.to_string(), status_of;
     }
+}
+
+/// An unknown status is treated as a failure.
+fn status_of(word: impl AsRef<str>) -> SubtestStatus {
+    SubtestStatus::named(word.as_ref()).unwrap_or(SubtestStatus::Fail)
 }
 
 impl From<Captured> for StreamForm {
@@ -701,7 +638,7 @@ impl From<StreamForm> for Captured {
     }
 }
 
-same_fields!(
+convert!(
     Labels,
     LabelsForm {
         area,
@@ -712,9 +649,9 @@ same_fields!(
         is_negative
     }
 );
-same_fields!(SourceExcerpt, SourceForm { first_line, text });
-same_fields!(Stacks, StacksForm { text, has_frames });
-same_fields!(LeftBehind, LeftBehindForm { name, pid });
+convert!(SourceExcerpt, SourceForm { first_line, text });
+convert!(Stacks, StacksForm { text, has_frames });
+convert!(LeftBehind, LeftBehindForm { name, pid });
 
 forms! {
     /// How a test is run, and what is expected of it.
@@ -810,43 +747,22 @@ forms! {
     }
 }
 
-impl From<ListContext> for ListContextForm {
-    fn from(context: ListContext) -> Self {
-        Self {
-            inherited: context.inherited.into_iter().map(outcome_word).collect(),
-            mode: context.mode,
-            other_modes: context.other_modes,
-            variants: context.variants,
-            file: context.file,
-            shares_name: context.shares_name,
-            has_subtests: context.has_subtests,
-            overridden_lists: context.overridden_lists,
-            inherits_message: context.inherits_message,
-            special_variants: context.special_variants,
-            deciding_list: context.deciding_list,
-            warns_if_slow: context.warns_if_slow,
-            inherited_from: context.inherited_from,
-        }
-    }
-}
-
-impl From<ListContextForm> for ListContext {
-    fn from(form: ListContextForm) -> Self {
-        Self {
-            inherited: form.inherited.iter().map(|word| outcome_of(word)).collect(),
-            mode: form.mode,
-            other_modes: form.other_modes,
-            variants: form.variants,
-            file: form.file,
-            shares_name: form.shares_name,
-            has_subtests: form.has_subtests,
-            overridden_lists: form.overridden_lists,
-            inherits_message: form.inherits_message,
-            special_variants: form.special_variants,
-            deciding_list: form.deciding_list,
-            warns_if_slow: form.warns_if_slow,
-            inherited_from: form.inherited_from,
-        }
+convert! {
+    ListContext, ListContextForm {
+        mode,
+        other_modes,
+        variants,
+        file,
+        shares_name,
+        has_subtests,
+        overridden_lists,
+        inherits_message,
+        special_variants,
+        deciding_list,
+        warns_if_slow,
+        inherited_from,
+    } converted {
+        inherited => inherited: outcome_words, outcomes_of;
     }
 }
 
@@ -906,15 +822,11 @@ impl From<TestCase> for CaseForm {
             argv: prefix,
             relative_paths,
             slashed_paths,
-            outcomes: outcomes.into_iter().map(outcome_word).collect(),
+            outcomes: outcome_words(outcomes),
             timeout_ns: nanos(timeout),
             serial,
             marked_flaky: marked_flaky.is_some(),
-            tolerated: marked_flaky
-                .into_iter()
-                .flat_map(|flaky| flaky.tolerated)
-                .map(outcome_word)
-                .collect(),
+            tolerated: marked_flaky.map_or(Vec::new(), |flaky| outcome_words(flaky.tolerated)),
             needs_runner: process.is_some_and(|process| process.needs_runner()),
             builtin: program == Program::Builtin,
             compiled_from: recipe.map(|recipe| recipe.test_file().unwrap_or_default().to_owned()),
@@ -1018,8 +930,7 @@ impl CaseForm {
             .env
             .iter()
             .filter_map(|variable| variable.split_once('='));
-        let outcomes = self.outcomes.iter().map(|word| outcome_of(word)).collect();
-        let tolerated = self.tolerated.iter().map(|word| outcome_of(word)).collect();
+        let tolerated = outcomes_of(self.tolerated);
         TestCase {
             id,
             prefix,
@@ -1032,7 +943,7 @@ impl CaseForm {
                 .collect(),
             unset_env: self.unset_env,
             expectation: Expectation {
-                outcomes,
+                outcomes: outcomes_of(self.outcomes),
                 reason: self.rule,
                 doubt: self.doubt,
                 message: None,
