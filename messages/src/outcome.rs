@@ -77,17 +77,6 @@ impl Verdict {
         }
     }
 
-    /// The inverse of [`Self::as_str`].
-    pub fn named(word: &str) -> Option<Self> {
-        let mut all = Outcome::ALL.into_iter().flat_map(|outcome| {
-            [true, false].map(|as_expected| Self {
-                outcome,
-                as_expected,
-            })
-        });
-        all.find(|verdict| verdict.as_str() == word)
-    }
-
     /// Whether the test failed, crashed or timed out, expected or not.
     pub fn is_failure(self) -> bool {
         !matches!(self.outcome, Outcome::Pass | Outcome::Skip)
@@ -119,13 +108,9 @@ mod tests {
                     outcome,
                     as_expected,
                 };
-                assert_eq!(Verdict::named(verdict.as_str()), Some(verdict));
                 assert!(words.insert(verdict.as_str()));
             }
         }
-        assert_eq!(
-            (Verdict::named("pass"), Outcome::named("XFAIL")),
-            (None, None)
-        );
+        assert_eq!(Outcome::named("XFAIL"), None);
     }
 }

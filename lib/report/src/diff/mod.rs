@@ -252,10 +252,10 @@ fn changed(entry: &ChangedTest) -> String {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::Verdict;
     use proptest::prelude::*;
 
     use super::*;
+    use crate::tests::verdict_named;
 
     /// Returns results in which each of these tests has a verdict: `a PASS`, `b XFAIL`.
     fn results(tests: &[&str]) -> Results {
@@ -267,7 +267,7 @@ mod tests {
                 variant: "v".into(),
                 subtest: String::new(),
             };
-            results.verdicts.insert(test, Verdict::named(word).unwrap());
+            results.verdicts.insert(test, verdict_named(word).unwrap());
         }
         results
     }

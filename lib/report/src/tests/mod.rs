@@ -10,7 +10,7 @@ use flotilla_messages::{
     Arg, BuildHeader, Captured, CaseId, CrossCheck, Diff, EventKind, Exit, Finding, Forecast,
     LeftBehind, Moment, Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress,
     Reason, ReasonKind, Reporter, Rounds, RunHeader, StopReason, Summary, TestCase, TestName,
-    TestReport, Times,
+    TestReport, Times, Verdict,
 };
 
 /// The run's start: 2023-11-14 22:13:20 UTC.
@@ -444,4 +444,20 @@ fn differing() -> TestReport {
         }),
         ..report(12, "differs", Outcome::Pass, 50)
     }
+}
+
+/// Returns the verdict that is printed as this word.
+pub(crate) fn verdict_named(word: &str) -> Option<Verdict> {
+    for outcome in Outcome::ALL {
+        for as_expected in [true, false] {
+            let verdict = Verdict {
+                outcome,
+                as_expected,
+            };
+            if verdict.as_str() == word {
+                return Some(verdict);
+            }
+        }
+    }
+    None
 }

@@ -178,16 +178,15 @@ fn median(runs: &[RunResult]) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::Verdict;
-
     use super::*;
+    use crate::tests::verdict_named;
 
     fn past(runs: &[(&str, Option<&str>, f64)]) -> TestPast {
         let run_result =
             |(run, &(verdict, peer, duration)): (u32, &(_, Option<&str>, _))| RunResult {
                 run: run.to_string(),
                 commit: Some(format!("c{}", run / 2)),
-                verdict: Verdict::named(verdict).map_or(Label::Flaky, Label::Verdict),
+                verdict: verdict_named(verdict).map_or(Label::Flaky, Label::Verdict),
                 peer: peer.map(String::from),
                 duration: Some(duration),
                 options: Arc::default(),
