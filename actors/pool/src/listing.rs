@@ -39,11 +39,8 @@ impl ListProcesses {
     fn run_once(&self, command: &ListCommand, run: &RunId) -> Result<ListOutput, ListRunnerError> {
         let term_before = TERM_BEFORE.min(command.timeout / 4);
         let limits = Limits {
-            timeout: command.timeout - term_before,
             grace: Some(term_before * 3 / 4),
-            abort: false,
-            memory: None,
-            cap: command.max_output,
+            ..Limits::new(command.timeout - term_before, command.max_output)
         };
         let marker = run.value(LeaseId(0));
         let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
@@ -66,13 +63,7 @@ impl ListProcesses {
         files: WarmFiles<'_>,
         run: &RunId,
     ) -> Result<Vec<Output>, ListRunnerError> {
-        let limits = Limits {
-            timeout: command.timeout,
-            grace: None,
-            abort: false,
-            memory: None,
-            cap: command.max_output,
-        };
+        let limits = Limits::new(command.timeout, command.max_output);
         let marker = run.value(LeaseId(0));
         let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
         let (mut worker, switch) = new_worker()?;

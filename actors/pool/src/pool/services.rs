@@ -27,13 +27,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// if another program took one of the chosen ports before the service could bind it.
 const MAX_STARTS: usize = 3;
 /// The limits for a service's process. Its output is only used to explain why it exited.
-const LIMITS: Limits = Limits {
-    timeout: Duration::MAX,
-    grace: None,
-    abort: false,
-    memory: None,
-    cap: 16 << 10,
-};
+const LIMITS: Limits = Limits::new(Duration::MAX, 16 << 10);
 /// Every process is marked with the ID of its lease. Services have no lease, so they use this ID,
 /// which no test gets.
 pub(super) const LEASE: LeaseId = LeaseId(u64::MAX);

@@ -256,11 +256,11 @@ impl StackCollector<'_> {
                 ..self.launch
             };
             let limits = Limits {
-                timeout: deadline.saturating_duration_since(Instant::now()),
-                grace: None,
-                abort: false,
                 memory: memory_limit.map(MemoryLimit::Descendants),
-                cap: MAX_OUTPUT,
+                ..Limits::new(
+                    deadline.saturating_duration_since(Instant::now()),
+                    MAX_OUTPUT,
+                )
             };
             match worker.run(self.launcher, launch, limits, self.switch) {
                 Err(ProcessError::NotInPath(_)) => {}

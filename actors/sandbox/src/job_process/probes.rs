@@ -114,13 +114,7 @@ fn run_command(
 ) -> io::Result<Output> {
     let env = BTreeMap::new();
     let launch = Launch::plain(argv, &env, &[], marker);
-    let limits = Limits {
-        timeout,
-        grace: None,
-        abort: false,
-        memory: None,
-        cap,
-    };
+    let limits = Limits::new(timeout, cap);
     let never = StopSwitch::new()?;
     let ended = Worker::new()?
         .run(launcher, launch, limits, &never)

@@ -44,11 +44,8 @@ impl Process<'_> {
         let env = BTreeMap::new();
         let launch = Launch::plain(self.argv, &env, self.unset_env, &marker);
         let limits = Limits {
-            timeout: self.timeout,
             grace: Some(GRACE),
-            abort: false,
-            memory: None,
-            cap: MAX_OUTPUT,
+            ..Limits::new(self.timeout, MAX_OUTPUT)
         };
         let ended = Worker::new()?.run(&launcher, launch, limits, switch)?;
         Ok(ended.output)

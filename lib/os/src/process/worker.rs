@@ -31,6 +31,20 @@ pub struct Limits {
     pub cap: usize,
 }
 
+impl Limits {
+    /// Returns the limits for a command that is killed at once at its timeout, and may use any
+    /// amount of memory.
+    pub const fn new(timeout: Duration, cap: usize) -> Self {
+        Self {
+            timeout,
+            grace: None,
+            abort: false,
+            memory: None,
+            cap,
+        }
+    }
+}
+
 /// The bytes of resident and swapped memory that a command's processes may use together.
 #[derive(Clone, Copy, Debug)]
 pub enum MemoryLimit {

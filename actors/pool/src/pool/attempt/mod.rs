@@ -241,11 +241,8 @@ impl<'a> Attempt<'a> {
         let env = command.env_at(setup.launcher.root());
         let launch = Launch::plain(&argv, &env, &command.unset_env, &marker);
         let limits = Limits {
-            timeout: command.timeout,
             grace: Some(SETUP_GRACE),
-            abort: false,
-            memory: None,
-            cap: SETUP_OUTPUT_CAP,
+            ..Limits::new(command.timeout, SETUP_OUTPUT_CAP)
         };
         let ended = self
             .worker

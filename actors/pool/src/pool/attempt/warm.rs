@@ -21,13 +21,7 @@ use crate::pool::persistent::SlotProcess;
 
 /// A test that exceeds this timeout in a warm engine is rerun cold. Using the test's full timeout
 /// here would make a hang cost that time twice.
-const LIMITS: Limits = Limits {
-    timeout: Duration::from_secs(10),
-    grace: None,
-    abort: false,
-    memory: None,
-    cap: 64 << 10,
-};
+const LIMITS: Limits = Limits::new(Duration::from_secs(10), 64 << 10);
 /// A warm timeout is treated as a hang if the cold run is at least this many times faster.
 /// Otherwise the test may just be slow.
 const HANG_FACTOR: u32 = 4;

@@ -63,19 +63,7 @@ fn run_script(worker: &mut Worker, script: &str, limits: Limits) -> Ended {
 }
 
 fn whole(script: &str) -> [Ended; 2] {
-    workers().map(|mut worker| {
-        run_script(
-            &mut worker,
-            script,
-            Limits {
-                timeout: LONG,
-                grace: None,
-                abort: false,
-                memory: None,
-                cap: CAP,
-            },
-        )
-    })
+    workers().map(|mut worker| run_script(&mut worker, script, Limits::new(LONG, CAP)))
 }
 
 /// Checks that the process whose number the script printed is gone, or soon will be.
@@ -159,13 +147,7 @@ fn a_grandchild_that_left_the_session_delays_nothing() {
 #[test]
 fn the_deadline_kills_the_group_and_keeps_what_was_printed() {
     for mut worker in workers() {
-        let limits = Limits {
-            timeout: Duration::from_millis(300),
-            grace: None,
-            abort: false,
-            memory: None,
-            cap: CAP,
-        };
+        let limits = Limits::new(Duration::from_millis(300), CAP);
         let ended = run_script(
             &mut worker,
             "sleep 60 & echo $!; trap '' TERM; wait; sleep 60",
@@ -175,17 +157,7 @@ fn the_deadline_kills_the_group_and_keeps_what_was_printed() {
         assert_eq!(ended.output.exit, Exit::Signal(9));
         assert!(ended.output.duration >= limits.timeout);
         assert_ends(&ended.output.stdout.bytes);
-        let next = run_script(
-            &mut worker,
-            "echo next",
-            Limits {
-                timeout: LONG,
-                grace: None,
-                abort: false,
-                memory: None,
-                cap: CAP,
-            },
-        );
+        let next = run_script(&mut worker, "echo next", Limits::new(LONG, CAP));
         assert_eq!(next.output.stdout.bytes, b"next\n");
     }
 }
@@ -195,11 +167,8 @@ const GRACE: Duration = Duration::from_millis(100);
 /// Runs the script up to a deadline of 0.3 s, with SIGTERM first.
 fn late(worker: &mut Worker, grace: Duration, script: &str) -> Ended {
     let limits = Limits {
-        timeout: Duration::from_millis(300),
         grace: Some(grace),
-        abort: false,
-        memory: None,
-        cap: CAP,
+        ..Limits::new(Duration::from_millis(300), CAP)
     };
     let ended = run_script(worker, script, limits);
     assert!(ended.output.timed_out && !ended.stopped, "{ended:?}");
@@ -219,17 +188,7 @@ fn with_a_grace_the_deadline_is_sigterm_and_what_is_printed_then_is_kept() {
         assert_eq!(ended.output.exit, Exit::Code(5));
         let ended = late(&mut worker, LONG, "exec sleep 60");
         assert_eq!(ended.output.exit, Exit::Signal(15));
-        let next = run_script(
-            &mut worker,
-            "echo next",
-            Limits {
-                timeout: LONG,
-                grace: None,
-                abort: false,
-                memory: None,
-                cap: CAP,
-            },
-        );
+        let next = run_script(&mut worker, "echo next", Limits::new(LONG, CAP));
         assert_eq!(next.output.stdout.bytes, b"next\n");
     }
 }
@@ -306,11 +265,8 @@ fn a_run_that_is_killed_does_not_wait_for_the_grace() {
         // The run is killed as soon as the test has received SIGTERM, long before the grace period
         // is over.
         let limits = Limits {
-            timeout: Duration::from_millis(300),
             grace: Some(LONG),
-            abort: false,
-            memory: None,
-            cap: CAP,
+            ..Limits::new(Duration::from_millis(300), CAP)
         };
         let script = "trap ': > $0' TERM; while :; do sleep 0.01; done";
         let (ended, _dir) = while_running_for(limits, worker, script, |switch| {
@@ -326,13 +282,7 @@ fn a_run_that_is_killed_does_not_wait_for_the_grace() {
 #[test]
 fn a_deadline_holds_against_a_flood_of_output() {
     for mut worker in workers() {
-        let limits = Limits {
-            timeout: Duration::from_millis(200),
-            grace: None,
-            abort: false,
-            memory: None,
-            cap: 10,
-        };
+        let limits = Limits::new(Duration::from_millis(200), 10);
         let ended = run_script(&mut worker, "exec cat /dev/zero", limits);
         assert!(ended.output.timed_out);
         assert_eq!(ended.output.stdout.bytes, [0; 10]);
@@ -344,17 +294,7 @@ fn a_deadline_holds_against_a_flood_of_output() {
 fn the_cap_cuts_each_stream_and_counts_it_whole() {
     for mut worker in workers() {
         let script = "head -c 5000000 /dev/zero; echo done >&2";
-        let ended = run_script(
-            &mut worker,
-            script,
-            Limits {
-                timeout: LONG,
-                grace: None,
-                abort: false,
-                memory: None,
-                cap: 1000,
-            },
-        );
+        let ended = run_script(&mut worker, script, Limits::new(LONG, 1000));
         assert_eq!(ended.output.exit, Exit::Code(0));
         assert_eq!(
             (ended.output.stdout.bytes.len(), ended.output.stdout.total),
@@ -375,13 +315,7 @@ fn a_process_that_closes_its_outputs_is_waited_for() {
 fn a_leader_that_leaves_its_group_is_killed_all_the_same() {
     let script = "exec perl -e 'setpgrp(0, getppid()); sleep 60'";
     for mut worker in workers() {
-        let limits = Limits {
-            timeout: Duration::from_millis(200),
-            grace: None,
-            abort: false,
-            memory: None,
-            cap: CAP,
-        };
+        let limits = Limits::new(Duration::from_millis(200), CAP);
         let ended = run_script(&mut worker, script, limits);
         assert!(ended.output.timed_out);
     }
@@ -394,18 +328,7 @@ fn while_running(
     script: &'static str,
     then: impl FnOnce(&StopSwitch),
 ) -> (Ended, tempfile::TempDir) {
-    while_running_for(
-        Limits {
-            timeout: LONG,
-            grace: None,
-            abort: false,
-            memory: None,
-            cap: CAP,
-        },
-        worker,
-        script,
-        then,
-    )
+    while_running_for(Limits::new(LONG, CAP), worker, script, then)
 }
 
 fn while_running_for(
@@ -495,13 +418,7 @@ fn a_program_that_does_not_start_has_a_reason() {
     let missing = dir.path().join("missing");
     let error = |path: &Path| {
         let [mut worker, _] = workers();
-        let limits = Limits {
-            timeout: LONG,
-            grace: None,
-            abort: false,
-            memory: None,
-            cap: CAP,
-        };
+        let limits = Limits::new(LONG, CAP);
         let words = [path.to_str().unwrap()];
         let error =
             run_words(&mut worker, &words, limits, &StopSwitch::new().unwrap()).unwrap_err();
@@ -553,32 +470,12 @@ fn a_shortage_that_passes_is_waited_out_and_other_errors_are_not() {
 fn no_descriptor_is_lost_over_many_runs() {
     let count = || fs::read_dir("/proc/self/fd").unwrap().count();
     let [mut worker, _other] = workers();
-    run_script(
-        &mut worker,
-        "exit 0",
-        Limits {
-            timeout: LONG,
-            grace: None,
-            abort: false,
-            memory: None,
-            cap: CAP,
-        },
-    );
+    run_script(&mut worker, "exit 0", Limits::new(LONG, CAP));
     // Other tests of this process start and end meanwhile, so the lowest of several counts is used.
     let least = |worker: &mut Worker| {
         (0..20)
             .map(|_| {
-                run_script(
-                    worker,
-                    "echo x",
-                    Limits {
-                        timeout: LONG,
-                        grace: None,
-                        abort: false,
-                        memory: None,
-                        cap: CAP,
-                    },
-                );
+                run_script(worker, "echo x", Limits::new(LONG, CAP));
                 count()
             })
             .min()
@@ -586,17 +483,7 @@ fn no_descriptor_is_lost_over_many_runs() {
     };
     let before = least(&mut worker);
     for _ in 0..200 {
-        run_script(
-            &mut worker,
-            "exit 0",
-            Limits {
-                timeout: LONG,
-                grace: None,
-                abort: false,
-                memory: None,
-                cap: CAP,
-            },
-        );
+        run_script(&mut worker, "exit 0", Limits::new(LONG, CAP));
     }
     assert!(least(&mut worker) < before + 200, "descriptors pile up");
 }
