@@ -2,10 +2,9 @@
 
 use flotilla_os::ReadRoot;
 
-use super::{MATCH_CHECKS, ShellProbe, host_of};
+use super::{MATCH_CHECKS, ShellProbe};
 use crate::kit::error::{HostError, OpenError, ProbeError};
 use crate::kit::options::Options;
-use crate::plain;
 use crate::test262::checks;
 use crate::test262::host::Host;
 
@@ -15,9 +14,7 @@ impl ShellProbe {
     /// # Errors
     /// They don't, or the host is invalid.
     pub fn verify_host(options: Options) -> Result<(), OpenError> {
-        let run = plain::facts(options, None)?;
-        let probe = Self::for_run(&run)?;
-        let (host, _) = host_of(&run)?;
+        let (probe, host) = Self::with_host(options)?;
         for check in &MATCH_CHECKS {
             if let Some(problem) = probe.problem(&host, check)? {
                 return Err(probe
@@ -37,9 +34,7 @@ impl ShellProbe {
     /// # Errors
     /// There is no host, or the shell does not start.
     pub fn limits(options: Options) -> Result<Vec<&'static str>, OpenError> {
-        let run = plain::facts(options, None)?;
-        let probe = Self::for_run(&run)?;
-        let (host, _) = host_of(&run)?;
+        let (probe, host) = Self::with_host(options)?;
         let mut relevant = checks::SHELL_LIMITS.to_vec();
         if probe.problem(&host, &checks::HAS_PROMISE)?.is_none() {
             relevant.extend(checks::PROMISE_LIMITS);

@@ -340,14 +340,20 @@ impl ShellProbe {
         )
     }
 
+    /// Returns the probe for the shell that these options specify, and the shell's host.
+    fn with_host(options: Options) -> Result<(Self, Host), OpenError> {
+        let run = plain::facts(options, None)?;
+        let probe = Self::for_run(&run)?;
+        let (host, _) = host_of(&run)?;
+        Ok((probe, host))
+    }
+
     /// Runs all checks on the shell and host that these options specify, and returns the results.
     ///
     /// # Errors
     /// There is no host, or the shell does not start.
     pub fn check_host(options: Options) -> Result<Vec<CheckResult>, OpenError> {
-        let run = plain::facts(options, None)?;
-        let probe = Self::for_run(&run)?;
-        let (host, _) = host_of(&run)?;
+        let (probe, host) = Self::with_host(options)?;
         // If no script runs at all, every check that must fail would appear to work, so stop here.
         if let Some((_, output)) = probe.attempt(&host, &checks::SCRIPT)?
             && !output.exit.success()
