@@ -102,12 +102,16 @@ impl PrivateLibraries {
     fn programs<'a>(&self, executables: &[&'a Path]) -> BTreeMap<&'a Path, Vec<Group>> {
         let mut dirs: BTreeMap<&Path, Vec<Group>> = BTreeMap::new();
         for place in executables {
+            // On some mounts every file is executable, and reading each test again would double
+            // the scan.
+            let path = self.root.join(place);
+            if place.extension() == Some("js".as_ref()) || !is_native_on(&path, self.arch) {
+                continue;
+            }
+            // Libraries are executable too, but have no loader.
             if let Some(dir) = place.parent()
-        // On some mounts every file is executable, and reading each test again would double the scan.
-        && place.extension() != Some("js".as_ref())
-        && is_native_on(&self.root.join(place), self.arch) && let Ok(needs) = self.resolver.requirements(&[self.root.join(place)])
-        // Libraries are executable too, but have no loader.
-        && !needs.loaders.is_empty()
+                && let Ok(needs) = self.resolver.requirements(&[path])
+                && !needs.loaders.is_empty()
             {
                 add_to_group(dirs.entry(dir).or_default(), place, needs);
             }
