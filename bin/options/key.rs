@@ -165,11 +165,15 @@ impl SettingKey {
         // Some lists also accept a single string, which `a,b` must not be mistaken for.
         let is_list = try_value(Value::Array(Vec::new())).is_ok();
         let plain = if is_list {
-            Value::Array(text.split(',').map(|part| part.trim().into()).collect())
+            // `a,$MORE` has an empty entry if that variable is unset.
+            let entries = text.split(',').map(str::trim);
+            Value::from(Vec::from_iter(entries.filter(|entry| !entry.is_empty())))
         } else {
             Value::from(text)
         };
         let result = match Value::from_str(text) {
+            // Splitting an invalid list would turn its brackets and quotes into entries.
+            Ok(list @ Value::Array(_)) if is_list => try_value(list),
             // Keep the first error, which is the most useful.
             Ok(parsed) => try_value(parsed).or_else(|first| try_value(plain).map_err(|_| first)),
             Err(_) => try_value(plain),

@@ -40,7 +40,10 @@ impl Exclusion {
     /// # Errors
     /// [`ExclusionError`].
     pub fn check(text: &str) -> Result<(), ExclusionError> {
-        if [",!", " !", "\n!"].iter().any(|start| text.contains(start)) {
+        if [",!", ";!", ":!", " !", "\n!"]
+            .iter()
+            .any(|start| text.contains(start))
+        {
             return Err(ExclusionError::Several);
         }
         parse(text).map(drop)

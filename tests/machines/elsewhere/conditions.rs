@@ -844,7 +844,8 @@ fn copies_of_v8s_and_nodes_tests_only_send_their_project_on_request() {
 
 #[test]
 fn each_exclusion_in_a_variable_counts_or_is_refused() {
-    let project = Project::new("[ ! -e a.pem -a ! -e a.key ]", "");
+    let project = Project::new("[ ! -e a.pem -a ! -e a.key -a ! -e .env ]", "");
+    project.tree.file(".env", "");
     project.tree.file("a.pem", "");
     project.tree.file("a.key", "");
     for (value, code) in [
@@ -853,6 +854,9 @@ fn each_exclusion_in_a_variable_counts_or_is_refused() {
         ("['!*.{pem,key}']", 0),
         ("!x,!*.{pem,key}", 2),
         ("!*.pem !*.key", 2),
+        ("!*.pem;!*.key", 2),
+        ("!*.pem,,!*.key,", 0),
+        ("['!*.pem', '!*.key', '']", 2),
     ] {
         says(
             &run(project.command("").env("FLOTILLA_RUNNER__INPUTS", value)),

@@ -39,7 +39,12 @@ fn check_input(input: PathBuf) -> Result<PathBuf, ExclusionError> {
 }
 
 fn input_list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<PathBuf>, D::Error> {
-    let checked: Result<_, _> = path_list(from)?.into_iter().map(check_input).collect();
+    let inputs = path_list(from)?;
+    // It would stand for the root, with all of its hidden files.
+    if inputs.contains(&PathBuf::new()) {
+        return Err(D::Error::custom("an input cannot be empty"));
+    }
+    let checked: Result<_, _> = inputs.into_iter().map(check_input).collect();
     checked.map_err(D::Error::custom)
 }
 
