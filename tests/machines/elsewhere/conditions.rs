@@ -910,3 +910,22 @@ fn runner_peers_lists_every_file_that_a_worker_gets() {
     project.tree.file(".listed", String::from_iter(paths));
     says(&run(&mut project.command("")), 0, &["1 passed"]);
 }
+
+#[test]
+fn suggested_commands_neither_fail_nor_ask_for_other_machines_without_local_slots() {
+    let project = Project::new("false", "distribute = true");
+    let store = Fixture::empty();
+    let worker = format!(
+        "{} worker --store {}",
+        runner_path(),
+        store.root().display()
+    );
+    let mut runner = project.tree.in_environment(runner_path());
+    runner
+        .args(["--shell", project.engine])
+        .env("FLOTILLA_RUNNER__LOCAL_JOBS", "0")
+        .env("FLOTILLA_RUNNER__LAUNCH__COMMANDS", worker);
+    let ran = run(runner.current_dir(project.tree.root()));
+    says(&ran, 1, &["--no-capture", "--no-network --rerun-failed"]);
+    assert!(!ran.all().contains("LOCAL_JOBS"), "{}", ran.all());
+}

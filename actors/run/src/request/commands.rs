@@ -43,13 +43,24 @@ const PEER_LIMITS: [&str; 6] = [
     "network-min-seconds",
 ];
 
+/// Environment variables, by name.
+type Variables = BTreeMap<String, String>;
+
+/// What a suggested command needs in order to send no more than the run did.
+#[derive(Default)]
+struct PeerLimits {
+    args: Vec<OsString>,
+    variables: Variables,
+}
+
 impl Request {
     /// Returns the command that reruns the failed tests from the current directory.
     pub fn rerun_command(&self) -> Rerun {
         let mut start = vec![self.typed_program()];
         start.extend(self.selection.selection_args());
         start.extend(self.settings_args());
-        start.extend(self.machine_args());
+        let limits = self.peer_limits();
+        start.extend(limits.args);
         // The history records tolerated failures as failures, so the command would keep failing
         // without these options.
         if let Some(baseline) = self
@@ -76,8 +87,8 @@ impl Request {
             .as_ref()
             .and_then(|configured| configured.policy.max_fail);
         Rerun {
-            command: self.command(&[&start[..], &end].concat()),
-            unlimited: self.command(&[start, unlimited, end].concat()),
+            command: self.command(&limits.variables, &[&start[..], &end].concat()),
+            unlimited: self.command(&limits.variables, &[start, unlimited, end].concat()),
             is_exact,
             limit: NonZeroU64::new(limit.unwrap_or(DEFAULT_MAX_FAILURES)),
             page: self.outputs.record.then(|| self.page_command()),
@@ -124,7 +135,7 @@ impl Request {
         args.extend(self.root_args(self.subject.is_root_named || !suites.is_empty()));
         args.extend(self.source_args());
         args.extend(self.given_among(&RECORD_LOCATION_OPTIONS, here));
-        self.command(&args)
+        self.command(&Variables::new(), &args)
     }
 
     /// Returns the `--root` option for a command in the current directory, or nothing unless
@@ -140,24 +151,24 @@ impl Request {
     /// Returns a command for the current directory that uses the same test settings, followed by
     /// `last_args`. These must keep it on this machine, as `--debugger` does.
     pub fn test_command(&self, last_args: &[&str]) -> String {
-        self.command_with(Vec::new(), last_args)
+        self.command_with(PeerLimits::default(), last_args)
     }
 
     /// Like [`Self::test_command`], but with the run's machines and exclusions, so that the command
     /// sends no more than the run did.
     pub fn run_command(&self, last_args: &[&str]) -> String {
-        self.command_with(self.machine_args(), last_args)
+        self.command_with(self.peer_limits(), last_args)
     }
 
-    fn command_with(&self, machine_args: Vec<OsString>, last_args: &[&str]) -> String {
+    fn command_with(&self, limits: PeerLimits, last_args: &[&str]) -> String {
         let mut args = [
             vec![self.typed_program()],
             self.settings_args(),
-            machine_args,
+            limits.args,
         ]
         .concat();
         args.extend(last_args.iter().map(OsString::from));
-        self.command(&args)
+        self.command(&limits.variables, &args)
     }
 
     /// Returns the options that give tests the same results in a command in the current directory.
@@ -167,7 +178,36 @@ impl Request {
         args
     }
 
-    /// Returns the options that say where tests run, and what is sent there.
+    /// Returns the settings that say where tests run, and what is sent there.
+    fn peer_limits(&self) -> PeerLimits {
+        let is_executor = |name: &OsStr| {
+            let key = name
+                .to_str()
+                .and_then(|name| name.strip_prefix(SETTINGS_PREFIX));
+            key.is_some_and(|key| key.starts_with("LAUNCH") || key.starts_with("REMOTE"))
+        };
+        let machines = &self.machines;
+        let has_only_workers =
+            machines.local_jobs == Some(0) && !machines.network && machines.peer.is_empty();
+        // Without the variable that provides the workers, `--local-jobs 0` asks for paired machines.
+        if has_only_workers
+            && self
+                .environment
+                .variables
+                .iter()
+                .any(|(name, _)| is_executor(name))
+        {
+            return PeerLimits {
+                args: vec!["--no-network".into()],
+                variables: Variables::new(),
+            };
+        }
+        PeerLimits {
+            args: self.machine_args(),
+            variables: self.variables_of(&PEER_LIMITS),
+        }
+    }
+
     fn machine_args(&self) -> Vec<OsString> {
         let here = self.environment.here.as_deref();
         let machines = self.given(|request| Values::of(&request.machines));
@@ -190,13 +230,15 @@ impl Request {
         ));
         args.extend(self.result_affecting_args(None));
         // A typed exclusion may mean less in another directory, and a single test needs no peers.
-        if !self.given_among(&PEER_LIMITS, None).is_empty() {
+        if !self.given_among(&PEER_LIMITS, None).is_empty()
+            || !self.variables_of(&PEER_LIMITS).is_empty()
+        {
             args.push("--no-network".into());
         }
         args
     }
 
-    /// Returns the environment variables for settings that affect results or limit peers. A suggested
+    /// Returns the environment variables for settings that affect results. A suggested
     /// command must include them, because they may have been set for this process only.
     pub fn result_affecting_variables(&self) -> BTreeMap<String, String> {
         let keys = [
@@ -204,13 +246,17 @@ impl Request {
             keys::<SuiteOptions>(),
             keys::<SelectOptions>(),
             keys::<Invocation>(),
-            PEER_LIMITS.map(String::from).into(),
         ];
+        self.variables_of(&keys.concat())
+    }
+
+    /// Returns the environment variables that are set for these settings.
+    fn variables_of(&self, keys: &[impl AsRef<str>]) -> Variables {
         let mut variables = BTreeMap::new();
-        for option in keys.concat() {
+        for key in keys {
             let name = format!(
                 "{SETTINGS_PREFIX}{}",
-                option.to_uppercase().replace('-', "_")
+                key.as_ref().to_uppercase().replace('-', "_")
             );
             if let Some(value) = self.environment.text(&name) {
                 variables.insert(name, value.to_owned());
@@ -286,9 +332,11 @@ impl Request {
         typed.cloned().unwrap_or_else(|| "runner".into())
     }
 
-    fn command(&self, args: &[OsString]) -> String {
-        let command =
-            shell_words::command(System::HOST, &self.result_affecting_variables(), &[], args);
+    /// Formats a command with the variables that affect results, and `more`.
+    fn command(&self, more: &Variables, args: &[OsString]) -> String {
+        let mut variables = self.result_affecting_variables();
+        variables.extend(more.clone());
+        let command = shell_words::command(System::HOST, &variables, &[], args);
         String::from_utf8_lossy(&command).into_owned()
     }
 }
