@@ -929,3 +929,14 @@ fn suggested_commands_neither_fail_nor_ask_for_other_machines_without_local_slot
     says(&ran, 1, &["--no-capture", "--no-network --rerun-failed"]);
     assert!(!ran.all().contains("LOCAL_JOBS"), "{}", ran.all());
 }
+
+#[test]
+fn a_link_at_the_top_of_the_project_is_sent_but_not_followed() {
+    let project = Project::new("./tool && [ ! -e keys/a.pem ]", "");
+    project.tree.program("build/tool", "#!/bin/sh");
+    project.tree.file(".keys/a.pem", "");
+    for (link, target) in [("tool", "build/tool"), ("keys", ".keys")] {
+        symlink(target, project.tree.path(link)).unwrap();
+    }
+    says(&run(&mut project.command("")), 0, &["1 passed"]);
+}

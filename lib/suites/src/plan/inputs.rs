@@ -373,8 +373,15 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
         let name = entry.file_name();
         let kind = entry.file_type().ok()?;
         let hidden = name.as_encoded_bytes().starts_with(b".");
-        let wanted =
-            (kind.is_dir() || kind.is_file()) && !hidden && !outdirs.contains(&Some(name.clone()));
+        // A link is sent as a link, as it is further down.
+        let is_inner_link = kind.is_symlink()
+            && entry
+                .path()
+                .real_path()
+                .is_ok_and(|real| real.starts_with(root));
+        let wanted = (kind.is_dir() || kind.is_file() || is_inner_link)
+            && !hidden
+            && !outdirs.contains(&Some(name.clone()));
         wanted.then(|| name.into())
     })
 }
