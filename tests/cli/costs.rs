@@ -71,3 +71,27 @@ fn a_glob_searches_only_suites_and_reads_their_settings_once() {
     assert!(!trace.contains("/unrelated"));
     assert!(trace.matches("suite.toml").count() < 20);
 }
+
+#[test]
+fn a_glob_selects_records_in_directories_that_it_does_not_search() {
+    let tree = Fixture::empty();
+    let outside = Fixture::empty();
+    outside.file("linked.js", "");
+    std::os::unix::fs::symlink(outside.root(), tree.path("third")).unwrap();
+    tree.file("node_modules/package.js", "");
+    tree.file("node_modules/other.txt", "");
+    tree.file(
+        "test/r/suite.toml",
+        "kind = 'list'\nrecords = true\nlist = 'cat test/r/records'",
+    );
+    tree.file(
+        "test/r/records",
+        r#"{"name": "a", "file": "third/linked.js", "command": ["false"]}
+{"name": "b", "file": "node_modules/package.js", "command": ["true"]}
+{"name": "c", "file": "node_modules/other.txt", "command": ["true"]}
+"#,
+    );
+    let run = |glob| tree.subcommand(&["--no-network", glob]);
+    says(&run("**/*.js"), 1, &["2 tests: 1 passed, 1 failed"]);
+    says(&run("**/*.none"), 2, &["**/*.none"]);
+}

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::subtests::name_without_variant;
+use flotilla_os::PathExt;
 
 use crate::syntax::glob::Glob;
 use crate::syntax::path_pattern::PathPattern;
@@ -47,12 +48,37 @@ pub enum Pattern {
     /// The tests whose source is this absolute path, or is below it. Only an open suite knows their
     /// names.
     Source(PathBuf),
+    /// The tests whose source is below this absolute path, and matches the glob.
+    SourceGlob(PathBuf, FileGlob),
     /// A glob pattern.
     Glob(Glob),
     /// A glob pattern for the full name, including the suite: `mjs*/array*`.
     FullNameGlob(Glob),
     /// A pattern in the syntax of Node's runner, for a suite whose tests only that runner can list.
     Components(Arc<PathPattern>),
+}
+
+/// A glob of paths.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileGlob {
+    /// The absolute directory that the glob starts in.
+    pub dir: PathBuf,
+    /// The rest of the glob.
+    pub glob: Glob,
+    /// Whether paths keep their extensions for matching.
+    pub with_extension: bool,
+}
+
+impl FileGlob {
+    /// Whether an absolute path below the directory matches.
+    pub fn matches(&self, path: &Path) -> bool {
+        let mut name = path.strip_prefix(&self.dir).unwrap_or(path).to_owned();
+        if !self.with_extension {
+            name.set_extension("");
+        }
+        name.to_slashed()
+            .is_some_and(|name| self.glob.matches(&name))
+    }
 }
 
 impl Pattern {
@@ -129,7 +155,7 @@ pub struct NameFilter {
     /// Directories with a trailing slash.
     below: Vec<(String, usize)>,
     globs: Vec<NameGlob>,
-    sources: HashMap<PathBuf, Vec<usize>>,
+    sources: HashMap<PathBuf, Vec<(usize, Option<FileGlob>)>>,
     components: Vec<(Arc<PathPattern>, usize)>,
 }
 
@@ -164,7 +190,8 @@ impl NameFilter {
         for (i, selector) in selectors {
             match &selector.pattern {
                 Pattern::All => filter.all.push(i),
-                Pattern::Source(path) => filter.sources.entry(path.clone()).or_default().push(i),
+                Pattern::Source(path) => filter.add_source(path, i, None),
+                Pattern::SourceGlob(path, glob) => filter.add_source(path, i, Some(glob.clone())),
                 Pattern::Exact(name) => filter.exact.entry(name.clone()).or_default().push(i),
                 Pattern::Below(dir) => filter.below.push((format!("{dir}/"), i)),
                 Pattern::Components(pattern) => filter.components.push((Arc::clone(pattern), i)),
@@ -191,15 +218,25 @@ impl NameFilter {
         filter
     }
 
-    /// Returns the paths of the [`Pattern::Source`] selectors.
+    fn add_source(&mut self, path: &Path, selector: usize, glob: Option<FileGlob>) {
+        self.sources
+            .entry(path.into())
+            .or_default()
+            .push((selector, glob));
+    }
+
+    /// Returns the paths of the selectors for source files.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
         self.sources.keys()
     }
 
     /// Makes the selectors for a source file match the test with this name.
     pub fn add_test_in(&mut self, file: &Path, name: &str) {
-        for selectors in file.ancestors().filter_map(|path| self.sources.get(path)) {
-            self.exact.entry(name.into()).or_default().extend(selectors);
+        let selectors = file.ancestors().filter_map(|path| self.sources.get(path));
+        for (selector, glob) in selectors.flatten() {
+            if glob.as_ref().is_none_or(|glob| glob.matches(file)) {
+                self.exact.entry(name.into()).or_default().push(*selector);
+            }
         }
     }
 

@@ -557,11 +557,27 @@ impl<'a> SelectionContext<'a> {
         if !text.contains('*') || self.kind_specific_selectors(text).is_some() {
             return selectors;
         }
-        for file in self.path_resolver().expand(text, &self.known_suites) {
+        let resolver = self.path_resolver();
+        let Some(glob) = resolver.file_glob(text) else {
+            return selectors;
+        };
+        let expansion = resolver.expand(&glob, &self.known_suites);
+        for file in expansion.files {
             for selector in self.selectors_without_expansion(&file) {
                 if self.known_suites.contains(&selector.suite) {
                     selectors.push(selector.with_text(text));
                 }
+            }
+        }
+        // A record may name a file anywhere. Matching the records is cheaper than searching the disk.
+        for suite in &self.known_suites {
+            if resolver.project.has_records(suite) {
+                selectors.extend(expansion.unsearched.iter().map(|dir| Selector {
+                    text: text.into(),
+                    suite: suite.clone(),
+                    pattern: Pattern::SourceGlob(dir.clone(), glob.clone()),
+                    origin: Origin::Named,
+                }));
             }
         }
         selectors

@@ -9,8 +9,8 @@ use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
 use walkdir::{DirEntry, WalkDir};
 
-use super::project::{Project, TestLocations};
-use crate::files::select::{Origin, Pattern, Selector};
+use super::project::Project;
+use crate::files::select::{FileGlob, Origin, Pattern, Selector};
 use crate::kind::{PathMatch, TypedPath};
 use crate::syntax::glob::{Glob, has_extension, split_directory};
 
@@ -53,44 +53,52 @@ impl PathResolver<'_> {
         Some(found.with_text(text))
     }
 
-    /// Returns the absolute paths of the files that a glob matches. Without an extension, the glob is
-    /// matched against paths without theirs. Only directories that may hold tests of `suites` are searched.
+    /// Interprets a glob of paths. Without an extension, it matches paths without theirs.
     ///
-    /// Returns nothing for a glob that only needs to be matched against names, which is faster.
-    pub fn expand(&self, text: &str, suites: &[String]) -> Vec<String> {
-        let Some((dir, rest)) = split_directory(text) else {
-            return Vec::new();
-        };
+    /// Returns `None` for a glob that only needs to be matched against names, which is faster.
+    pub fn file_glob(&self, text: &str) -> Option<FileGlob> {
+        let (dir, rest) = split_directory(text)?;
         let with_extension = has_extension(rest) || (rest.ends_with(".*") && !dir.is_empty());
         if !with_extension && (dir.is_empty() || self.is_named_like_its_tests(dir)) {
-            return Vec::new();
+            return None;
         }
         let bases = self
             .here
             .into_iter()
             .chain([self.root])
             .chain(has_extension(rest).then_some(self.test_root));
-        let Some(dir) = bases
+        let dir = bases
             .map(|base| normalize(&base.join(dir)))
-            .find(|dir| dir.is_dir())
-        else {
-            return Vec::new();
-        };
+            .find(|dir| dir.is_dir())?;
+        Some(FileGlob {
+            dir,
+            glob: Glob::new(&rest.replace(MAIN_SEPARATOR, "/")),
+            with_extension,
+        })
+    }
 
-        let glob = Glob::new(&rest.replace(MAIN_SEPARATOR, "/"));
+    /// Finds the files that a glob matches. Only searches directories that may hold tests of `suites`.
+    pub fn expand(&self, glob: &FileGlob, suites: &[String]) -> Expansion {
+        let test_dirs = self.project.test_dirs(suites);
         let mut files = Vec::new();
-        let entries = WalkDir::new(&dir).follow_links(true).sort_by_file_name();
-        let locations = self.project.test_locations(suites);
-        // Records may name any file: in the project, or below a directory that the glob spells out.
-        let of_records = if rest == text { self.root } else { &dir };
+        let mut unsearched = Vec::new();
         let is_searched = |entry: &DirEntry| {
-            !entry.file_type().is_dir()
-                || entry.depth() == 0
-                || may_hold_tests(entry, &locations, of_records)
+            let is_unrelated = entry.file_type().is_dir()
+                && entry.depth() > 0
+                && !may_hold_tests(entry.path(), &test_dirs);
+            if is_unrelated {
+                unsearched.push(entry.path().to_owned());
+            }
+            !is_unrelated
         };
+        let entries = WalkDir::new(&glob.dir)
+            .follow_links(true)
+            .sort_by_file_name();
         for entry in entries.into_iter().filter_entry(is_searched) {
-            let path = match entry {
-                Ok(entry) if entry.file_type().is_file() => entry.into_path(),
+            match entry {
+                Ok(entry) if entry.file_type().is_file() && glob.matches(entry.path()) => {
+                    files.extend(entry.path().to_str().map(String::from));
+                }
                 // Select what cannot be read, so that its suite reports the error.
                 Err(error)
                     if error
@@ -98,19 +106,11 @@ impl PathResolver<'_> {
                         .is_some_and(|error| error.kind() == ErrorKind::PermissionDenied) =>
                 {
                     files.extend(error.path().and_then(Path::to_str).map(String::from));
-                    continue;
                 }
-                _ => continue,
-            };
-            let mut name = path.strip_prefix(&dir).unwrap_or(&path).to_owned();
-            if !with_extension {
-                name.set_extension("");
-            }
-            if name.to_slashed().is_some_and(|name| glob.matches(&name)) {
-                files.extend(path.to_str().map(String::from));
+                _ => {}
             }
         }
-        files
+        Expansion { files, unsearched }
     }
 
     /// Whether the names of a directory's tests start with its path below the test root.
@@ -244,21 +244,22 @@ impl PathResolver<'_> {
     }
 }
 
-/// Whether a directory is in one of the `locations`, or leads to one. For records, everything below
-/// `of_records` counts too, except for links and the directories of git and npm.
-fn may_hold_tests(dir: &DirEntry, locations: &TestLocations, of_records: &Path) -> bool {
+/// What a search for a glob has found. All paths are absolute.
+pub struct Expansion {
+    /// The files that match.
+    pub files: Vec<String>,
+    /// The directories that were left out.
+    pub unsearched: Vec<PathBuf>,
+}
+
+/// Whether a directory is in one of `test_dirs`, or leads to one.
+fn may_hold_tests(dir: &Path, test_dirs: &[PathBuf]) -> bool {
     let is_related = |path: &Path| {
-        locations
-            .dirs
+        test_dirs
             .iter()
             .any(|tests| path.starts_with(tests) || tests.starts_with(path))
     };
-    let path = dir.path();
-    let is_foreign =
-        dir.path_is_symlink() || path.ends_with("node_modules") || path.ends_with(".git");
-    is_related(path)
-        || path.real_path().is_ok_and(|real| is_related(&real))
-        || (locations.has_records && path.starts_with(of_records) && !is_foreign)
+    is_related(dir) || dir.real_path().is_ok_and(|real| is_related(&real))
 }
 
 #[cfg(test)]
@@ -293,7 +294,8 @@ mod tests {
             Pattern::Glob(_)
             | Pattern::FullNameGlob(_)
             | Pattern::Components(_)
-            | Pattern::Source(_) => {
+            | Pattern::Source(_)
+            | Pattern::SourceGlob(..) => {
                 format!("{}: glob", selector.suite)
             }
         })

@@ -18,14 +18,6 @@ use crate::kit::options::Options;
 use crate::test262::{self, Test262Loader};
 use crate::wpt::{self, WptLoader};
 
-/// Where the files of some suites' tests are.
-pub struct TestLocations {
-    /// Absolute directories, both as they are named and without links.
-    pub dirs: Vec<PathBuf>,
-    /// Whether a suite has records, which may also name files elsewhere.
-    pub has_records: bool,
-}
-
 /// A project, read for one run. None of its suites is open yet.
 #[derive(Debug)]
 pub struct Project {
@@ -159,8 +151,15 @@ impl Project {
         }
     }
 
-    /// Returns where a path can select tests of these suites.
-    pub fn test_locations(&self, suites: &[String]) -> TestLocations {
+    /// Whether a suite's tests come from records, which may name files anywhere.
+    pub fn has_records(&self, suite: &str) -> bool {
+        let config = self.custom.config_at(&self.run.test_root.join(suite));
+        config.is_some_and(|config| config.has_records())
+    }
+
+    /// Returns the absolute directories of these suites' tests, both as they are named and without
+    /// links.
+    pub fn test_dirs(&self, suites: &[String]) -> Vec<PathBuf> {
         let root = self.run.root();
         let mut dirs = Vec::from_iter(
             self.run
@@ -169,19 +168,17 @@ impl Project {
                 .checkouts()
                 .map(|dir| root.join(dir)),
         );
-        let mut has_records = false;
         if test262::is_root(root) || wpt::is_root(root) {
             dirs.push(root.to_path_buf());
         }
         for dir in suites.iter().map(|suite| self.run.test_root.join(suite)) {
             if let Some(config) = self.custom.config_at(&dir) {
                 dirs.push(normalize(&dir.join(&config.test_dir)));
-                has_records |= config.has_records();
             }
             dirs.push(dir);
         }
         dirs.extend(Vec::from_iter(dirs.iter().flat_map(|dir| dir.real_path())));
-        TestLocations { dirs, has_records }
+        dirs
     }
 
     /// Whether all suites come from a `suite.toml` or from `--gtest`.

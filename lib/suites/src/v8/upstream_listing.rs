@@ -265,6 +265,8 @@ fn selections(selector: &Selector) -> Vec<String> {
         Pattern::Glob(glob) => vec![prefix + &glob.to_fnmatch()],
         Pattern::Exact(name) => vec![prefix + name],
         Pattern::Below(dir) => vec![format!("{prefix}{dir}/*")],
-        Pattern::All | Pattern::Components(_) | Pattern::Source(_) => vec![prefix + "*"],
+        Pattern::All | Pattern::Components(_) | Pattern::Source(_) | Pattern::SourceGlob(..) => {
+            vec![prefix + "*"]
+        }
     }
 }
