@@ -164,17 +164,30 @@ impl Bases {
     /// Writes a copy for a path, and evicts those that exceed the limits.
     fn keep(&self, key: Digest, digest: &Digest, content: &[u8]) -> io::Result<()> {
         create_private_dirs(&self.dir)?;
-        let mut bytes = content.len() as u64;
-        for copy in copies(&self.dir) {
-            let is_too_old = copy.key == key && copy.age >= MAX_EARLIER_VERSIONS;
-            if !is_too_old && bytes + copy.base.size <= MAX_BYTES {
-                bytes += copy.base.size;
-            } else {
-                fs::remove_file(&copy.path)?;
-            }
+        for copy in to_evict(copies(&self.dir), key, content.len() as u64) {
+            fs::remove_file(&copy.path)?;
         }
         flotilla_os::replace(&self.dir.join(format!("{key}-{digest}")), content)
     }
+}
+
+/// Returns the copies that must make room for a new one of this path and size.
+fn to_evict(mut copies: Vec<CachedCopy>, key: Digest, mut bytes: u64) -> Vec<CachedCopy> {
+    for copy in &mut copies {
+        copy.age += usize::from(copy.key == key);
+    }
+    // Each path keeps one version before any keeps a second. Otherwise a few builds in one checkout
+    // would evict the only base of another.
+    copies.sort_by_key(|copy| copy.age);
+    let mut evicted = Vec::new();
+    for copy in copies {
+        if copy.age <= MAX_EARLIER_VERSIONS && bytes + copy.base.size <= MAX_BYTES {
+            bytes += copy.base.size;
+        } else {
+            evicted.push(copy);
+        }
+    }
+    evicted
 }
 
 fn key_of(path: &Path) -> Digest {
@@ -222,4 +235,33 @@ fn read_verified(file: File, digest: &Digest) -> io::Result<Vec<u8>> {
         return Err(io::Error::other("the file or its base has changed"));
     }
     Ok(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_builds_of_one_path_do_not_evict_the_only_base_of_another() {
+        let size = MAX_BYTES / 4;
+        let copy = |path: &str, age| CachedCopy {
+            path: format!("{path}-{age}").into(),
+            key: key_of(path.as_ref()),
+            base: Base {
+                digest: Digest::from_content(b""),
+                size,
+            },
+            last_used: SystemTime::UNIX_EPOCH,
+            age,
+        };
+        let copies = vec![
+            copy("busy", 0),
+            copy("busy", 1),
+            copy("busy", 2),
+            copy("idle", 0),
+        ];
+        let evicted = to_evict(copies, key_of("busy".as_ref()), size);
+        let paths = Vec::from_iter(evicted.iter().map(|copy| &copy.path));
+        assert_eq!(paths, [Path::new("busy-2")]);
+    }
 }
