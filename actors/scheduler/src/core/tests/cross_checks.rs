@@ -251,6 +251,49 @@ fn the_local_check_counts_if_the_peer_leaves_or_drains_before_its_repeats() {
 }
 
 #[test]
+fn a_failure_that_a_repeat_has_shown_to_be_flaky_stands_if_its_peer_leaves() {
+    let mut run = checked_here();
+    play(&mut run, &[(BOB, Fail), (HERE, Pass), (BOB, Pass)]);
+    run.lose(BOB);
+    assert_eq!(
+        run.all.verdicts(),
+        [failed(1).on(BOB).found(Finding::Flaky)]
+    );
+}
+
+#[test]
+fn a_failure_stands_if_its_peer_stays_but_cannot_run_the_repeat() {
+    let mut run = checked_here();
+    play(&mut run, &[(BOB, Fail), (HERE, Pass)]);
+    while let Some(&lease) = run.live_leases(BOB).first() {
+        run.answer(BOB, lease, executor_errors());
+    }
+    run.tick();
+    assert_eq!(
+        run.all.verdicts(),
+        [failed(1).on(BOB).found(Finding::Unconfirmed)]
+    );
+}
+
+#[test]
+fn an_unconfirmed_failure_does_not_stop_the_run() {
+    let options = SchedulerOptions {
+        failure_limit: failure_limit(1),
+        ..SchedulerOptions::default()
+    };
+    let mut run = bob_has_a_test(options, 0);
+    add_working_peer(&mut run);
+    run.fail(BOB);
+    run.lose(BOB);
+    assert_eq!(
+        run.pass(ADA).verdicts(),
+        [failed(1).on(BOB).found(Finding::Unconfirmed)]
+    );
+    run.tick();
+    assert_eq!(run.all.stops_after_failures(), None);
+}
+
+#[test]
 fn a_failed_retry_confirms_an_unconfirmed_failure() {
     let mut run = bob_has_a_test(with_one_retry(), 0);
     add_working_peer(&mut run);
