@@ -22,7 +22,9 @@ fn all_processes_of_a_test_count_towards_its_limit() {
     add_hold(&tree);
     let ran = tree.run(&[LIMIT]);
     says(&ran, 1, &[EXCEEDED, "1 passed, 3 failed (3 timed out)"]);
-    assert!(!ran.all().contains("after 60 s"), "{}", ran.all());
+    for misleading in ["after 60 s", "--debugger"] {
+        assert!(!ran.all().contains(misleading), "{}", ran.all());
+    }
     assert_eq!(tree.processes(), [0; 0]);
 }
 

@@ -331,6 +331,8 @@ impl Block {
             }
             // A debugger would not stop at Valgrind's errors.
             _ if flotilla_judge::valgrind::is_in(&case.prefix) => ("Debug:", &["--no-capture"][..]),
+            // In a debugger, the test would have no memory limit.
+            Outcome::Timeout if !attempt.ran_out_of_time() => ("Debug:", &["--no-capture"][..]),
             // V8's runner reports an abort as an ordinary failure, so check for a signal too.
             outcome if outcome != Outcome::Fail || is_signalled => {
                 ("Debug:", &["--debugger", "gdb --args"][..])
