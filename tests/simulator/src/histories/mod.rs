@@ -198,7 +198,8 @@ fn histories_with_every_fault_and_every_ending_violate_no_invariant() {
 
 #[test]
 fn other_owners_hardly_slow_a_run_down() {
-    let findings = Findings::from_seeds(0..40, Some(Mode::Office));
+    // Only about one office in a hundred loses a machine at a moment that could break the promise.
+    let findings = Findings::from_seeds(0..200, Some(Mode::Office));
     findings.print();
     assert_eq!(findings.violations.len(), 0);
     assert!(findings.tally[&(audit::VERDICTS, "from a peer")] > 100);
