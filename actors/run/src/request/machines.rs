@@ -40,7 +40,7 @@ fn check_input(input: PathBuf) -> Result<PathBuf, ExclusionError> {
 
 fn input_list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<PathBuf>, D::Error> {
     let inputs = path_list(from)?;
-    // It would stand for the root, with all of its hidden files.
+    // An empty path would stand for the root, with all of its hidden files.
     if inputs.contains(&PathBuf::new()) {
         return Err(D::Error::custom("an input cannot be empty"));
     }

@@ -139,7 +139,7 @@ pub enum JobEvent {
     Finished {
         /// The lease.
         lease: u64,
-        /// Its result.
+        /// The lease's result.
         ending: Box<RemoteEnding>,
     },
     /// The reply to `Reclaim`. No results will be sent for these leases.
