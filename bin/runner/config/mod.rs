@@ -422,6 +422,12 @@ fn resolve_from_cwd(mut settings: Settings) -> Result<Settings, ConfigError> {
     for dir in settings.suites.checkouts_mut() {
         *dir = expanded(dir).unwrap_or_else(|| dir.clone());
     }
+    // An input that isn't here starts at the root, which is how messages name it.
+    for input in &mut settings.machines.inputs {
+        if input.exists() {
+            *input = absolute(input.clone());
+        }
+    }
     settings.suites.host = settings
         .suites
         .host

@@ -843,6 +843,18 @@ fn copies_of_v8s_and_nodes_tests_only_send_their_project_on_request() {
 }
 
 #[test]
+fn a_typed_input_starts_at_the_current_directory_or_else_at_the_root() {
+    let mut project = Project::new("[ -e .data/a ]", "");
+    project.engine = "../target/release/myjs";
+    project.tree.file(".data/a", "");
+    for (input, code) in [("../.data", 0), (".data", 0), (".", 1)] {
+        let mut runner = project.command("");
+        runner.current_dir(project.tree.path("test"));
+        says(&run(runner.args(["--inputs", input])), code, &[]);
+    }
+}
+
+#[test]
 fn each_exclusion_in_a_variable_counts_or_is_refused() {
     let project = Project::new("[ ! -e a.pem -a ! -e a.key -a ! -e .env ]", "");
     project.tree.file(".env", "");
