@@ -18,6 +18,12 @@ fn worker(home: &Fixture) -> String {
     )
 }
 
+/// Returns the process id of the last [`worker`] that has started.
+fn worker_pid(home: &Fixture) -> Pid {
+    let text = std::fs::read_to_string(home.path("pid")).unwrap();
+    Pid::from_raw(text.trim().parse().unwrap()).unwrap()
+}
+
 fn ran(root: &Path, home: &Fixture, args: &[&str]) -> Ran {
     Ran(command(root, &home.root(), args).output().unwrap())
 }
@@ -40,17 +46,35 @@ fn a_worker_that_is_killed_is_started_again() {
         ),
         ": pass",
     );
-    let pid = || {
-        std::fs::read_to_string(home.path("pid"))
-            .unwrap()
-            .trim()
-            .parse()
-            .unwrap()
-    };
-    let first = pid();
-    kill_process(Pid::from_raw(first).unwrap(), Signal::KILL).unwrap();
+    let first = worker_pid(&home);
+    kill_process(first, Signal::KILL).unwrap();
     says(&run.end(), 0, &[ALL_PASSED]);
-    assert_ne!(pid(), first);
+    assert_ne!(worker_pid(&home), first);
+}
+
+#[test]
+fn a_silent_worker_has_ten_seconds_although_a_local_slot_is_idle() {
+    let tree = Fixture::empty();
+    let home = Fixture::new();
+    tree.file("test/s/suite.toml", "files = '*.sh'\ncommand = 'sh {file}'");
+    let script = format!(
+        "until [ -e '{}' ]; do sleep 0.05; done",
+        home.path("stopped").display()
+    );
+    tree.file("test/s/a.sh", &script);
+    tree.file("test/s/b.sh", &script);
+    let events = format!("--events={}", home.path("events").display());
+    let args = [&worker(&home), "--local-jobs=1", &events];
+    let run = Running::until(command(&tree.root(), &home.root(), &args), " joined");
+    until("the worker has started a test", || {
+        let events = std::fs::read_to_string(home.path("events")).unwrap();
+        events
+            .lines()
+            .any(|event| event.contains("test_started") && event.contains("launch-1"))
+    });
+    kill_process(worker_pid(&home), Signal::STOP).unwrap();
+    home.file("stopped", "");
+    says(&run.end(), 0, &["no response for 10 s", "2 passed"]);
 }
 
 #[test]

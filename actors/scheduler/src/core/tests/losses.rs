@@ -295,3 +295,23 @@ fn a_silent_peer_is_only_dropped_for_an_idle_slot_that_could_run_its_test() {
         assert_eq!(run.tick().contains(&Effect::DropIfSilent(BOB)), is_dropped);
     }
 }
+
+#[test]
+fn the_failing_test_of_a_dropped_peer_still_fails_the_run() {
+    let mut run = Run::new();
+    run.starts_at_once = true;
+    run.join(BOB, 1);
+    run.find_last(plain([1]));
+    run.join(HERE, 1);
+    run.report(BOB, ExecutorEventKind::Suspected);
+    assert!(run.tick().contains(&Effect::DropIfSilent(BOB)));
+    run.lose(BOB);
+    // The peer's late answer must not replace the local attempt.
+    run.end(BOB, 1, Outcome::Pass);
+    assert!(!run.all.ends_run());
+    run.end(HERE, 2, Outcome::Fail);
+    assert!(run.all.ends_run());
+    let verdicts = run.all.verdicts();
+    assert_eq!(verdicts.len(), 1);
+    assert!(!verdicts[0].as_expected);
+}
