@@ -122,8 +122,10 @@ pub struct Native {
     /// The entries of the client's `PATH` that are inside the root.
     pub path: ProjectPath,
     /// Whether the inputs have stubs in place of some programs. These need the [`STUB_REPORTER`].
-    #[serde(default)]
     pub has_stubs: bool,
+    /// The project's other native programs, which a test may start by their paths. They are relative
+    /// to the root. A peer replaces those that it cannot load with stubs.
+    pub helpers: Vec<String>,
 }
 
 /// The name of the directories in which a peer gets files that have no place in the project.
@@ -270,6 +272,7 @@ impl Native {
             elsewhere: Vec::new(),
             path: ProjectPath::default(),
             has_stubs: false,
+            helpers: Vec::new(),
         }
     }
 

@@ -48,11 +48,14 @@ fn text(word: impl Into<OsString>) -> String {
 }
 
 /// Returns the client's programs, if actions need stubs for some of them.
-fn needing_stubs(engine: &Engine) -> Option<&Native> {
-    match engine {
-        Engine::Native(native) if Stubs::are_needed(native) => Some(native),
-        _ => None,
-    }
+fn needing_stubs(engine: &Engine) -> Option<Native> {
+    let Engine::Native(native) = engine else {
+        return None;
+    };
+    let mut native = native.clone();
+    // An action's inputs may be read-only, so a stub cannot replace one of them.
+    native.helpers.clear();
+    Stubs::are_needed(&native).then_some(native)
 }
 
 impl Planner {
@@ -119,7 +122,7 @@ impl Planner {
         };
         let plan = Plan {
             directory: self.tree.clone(),
-            native: needing_stubs(&self.packet.engine).cloned(),
+            native: needing_stubs(&self.packet.engine),
             links: Vec::new(),
             steps: vec![step],
         };
@@ -166,7 +169,7 @@ impl Planner {
         steps.push(self.step(case));
         let plan = Plan {
             directory: self.tree.clone(),
-            native: needing_stubs(&self.packet.engine).cloned(),
+            native: needing_stubs(&self.packet.engine),
             links,
             steps,
         };

@@ -1,8 +1,9 @@
 //! Ensures that a name which resolves into the project on the client never resolves to one of this
-//! machine's programs.
+//! machine's programs, and that no test gets its verdict from a program that cannot start here.
 //!
 //! Wherever the order of `PATH` does not ensure that already, a *stub* of that name goes first in
-//! `PATH`. This shell script starts the project's program, or reports that it cannot.
+//! `PATH`. This shell script starts the project's program, or reports that it cannot. A program that this
+//! machine cannot load is replaced with a stub, since tests may also start it by its path.
 //!
 //! A stub reports by leaving a file. An exit code would not do, because a negative test or a known
 //! failure would accept it.
@@ -13,14 +14,14 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::packet::{Native, Portability, STUB_REPORTER};
+use flotilla_messages::packet::{Native, PRIVATE_LIBRARIES, Portability, STUB_REPORTER};
 use flotilla_messages::shell_words;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_os::files::has_execute_bit;
 use flotilla_os::process::marker::VARIABLE;
 use flotilla_os::{PathExt, ReadRoot, WriteRoot};
 use flotilla_pool::pool::UnsentPrograms;
-use flotilla_store::engine::{Machine, Resolver};
+use flotilla_store::engine::{Machine, requirements};
 
 /// The number of bytes of a `#!` line that Linux reads.
 const MAX_SHEBANG: u64 = 256;
@@ -41,7 +42,10 @@ pub struct Stubs {
 impl Stubs {
     /// Whether a job with these programs may need any stubs.
     pub fn are_needed(native: &Native) -> bool {
-        native.has_stubs || !native.path.programs.is_empty() || !native.path.after.is_empty()
+        native.has_stubs
+            || !native.helpers.is_empty()
+            || !native.path.programs.is_empty()
+            || !native.path.after.is_empty()
     }
 
     /// Writes the stubs for the project at `root`. `search_path` is the tests' `PATH`, and the caller
@@ -69,7 +73,9 @@ impl Stubs {
         let file = quoted(&stubs.report_file(""));
         let report = format!("echo \"a test starts $1\" >>{file}\"${VARIABLE}\"\nexit 127");
         stubs.put_in_path(STUB_REPORTER.as_ref(), &report)?;
-        stubs.cover_path_programs(native)?;
+        let machine = Machine::detect();
+        stubs.cover_path_programs(native, &machine)?;
+        stubs.cover_helpers(native, &machine)?;
         Ok(stubs)
     }
 
@@ -79,13 +85,11 @@ impl Stubs {
     }
 
     /// Writes the stubs for the names that resolve into the project on the client.
-    fn cover_path_programs(&self, native: &Native) -> io::Result<()> {
-        let resolver = Resolver::new(&join_all(&self.root, &native.libraries), Vec::new());
-        let machine = Machine::detect();
+    fn cover_path_programs(&self, native: &Native, machine: &Machine) -> io::Result<()> {
         for (place, portability) in &native.path.programs {
             let program = self.root.join(place);
             let defect = match portability {
-                Portability::Portable => self.start_error(&program, &resolver, &machine),
+                Portability::Portable => self.start_error(&program, native, machine),
                 Portability::HasAbsolutePath => {
                     Some("it contains the project's absolute path".into())
                 }
@@ -107,19 +111,27 @@ impl Stubs {
         Ok(())
     }
 
-    /// Returns why a program cannot start on this machine, although it is there.
-    fn start_error(
-        &self,
-        program: &Path,
-        resolver: &Resolver,
-        machine: &Machine,
-    ) -> Option<String> {
-        match interpreter(program) {
-            Some(name) if self.find(name.as_ref()).is_none() => {
-                Some(format!("the peer lacks {name}"))
+    /// Replaces the helpers that this machine cannot load. The next job's workspace has them again.
+    fn cover_helpers(&self, native: &Native, machine: &Machine) -> io::Result<()> {
+        for place in &native.helpers {
+            if let Some(defect) = self.start_error(&self.root.join(place), native, machine) {
+                let report = self.report_commands(&format!("{place}, but {defect}"));
+                write_script(&self.root, place.as_ref(), &report)?;
             }
-            _ => machine.load_error(&resolver.requirements(&[program.into()]).ok()?),
         }
+        Ok(())
+    }
+
+    /// Returns why a program cannot start on this machine, although it is there.
+    fn start_error(&self, program: &Path, native: &Native, machine: &Machine) -> Option<String> {
+        if let Some(name) = interpreter(program)
+            && self.find(name.as_ref()).is_none()
+        {
+            return Some(format!("the peer lacks {name}"));
+        }
+        let mut library_path = vec![program.with_file_name(PRIVATE_LIBRARIES)];
+        library_path.extend(join_all(&self.root, &native.libraries));
+        machine.load_error(&requirements(&[program.into()], &library_path).ok()?)
     }
 
     fn find(&self, name: &OsStr) -> Option<PathBuf> {
@@ -133,10 +145,8 @@ impl Stubs {
     }
 
     fn put_in_path(&self, program: &Path, script: &str) -> io::Result<()> {
-        let dir = WriteRoot::open(&self.dir)?;
-        let mut draft = dir.draft(program.file_name().unwrap_or_default().as_ref(), 0o755)?;
-        writeln!(draft.file, "#!/bin/sh\n{script}")?;
-        draft.replace()
+        let name = program.file_name().unwrap_or_default();
+        write_script(&self.dir, name.as_ref(), script)
     }
 
     /// Returns the commands with which a stub reports that it was started instead of `what`.
@@ -179,6 +189,13 @@ impl UnsentPrograms for Stubs {
         }
         None
     }
+}
+
+fn write_script(dir: &Path, place: &Path, script: &str) -> io::Result<()> {
+    let dir = WriteRoot::open(dir)?;
+    let mut draft = dir.draft(place, 0o755)?;
+    writeln!(draft.file, "#!/bin/sh\n{script}")?;
+    draft.replace()
 }
 
 fn join_all(root: &Path, paths: impl IntoIterator<Item: AsRef<Path>>) -> Vec<PathBuf> {

@@ -2,14 +2,15 @@
 //!
 //! On a peer, the libraries of the suites' own programs are in one common directory. A program that
 //! needs others gets them in a directory beside it, which is searched first. If it still would not load
-//! what it loads here, peers get a stub in its place, and the tests that start it run here.
+//! what it loads here, peers get a stub in its place, and the tests that start it run here. Only a peer
+//! knows whether it has the system libraries, so it checks the remaining programs itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::packet::{PRIVATE_LIBRARIES, STUB_DIRECTORY, STUB_REPORTER};
 use flotilla_messages::shell_words;
-use flotilla_store::engine::{Libraries, Requirements, Resolver};
+use flotilla_store::engine::{Libraries, Machine, Requirements, Resolver};
 use flotilla_store::exclusion::{Exclusion, is_included};
 use flotilla_store::inputs::{Placed, ProgramChanges, ProgramRule};
 
@@ -40,19 +41,24 @@ struct Group {
 
 impl ProgramRule for PrivateLibraries {
     fn apply(&self, executables: &[&Path]) -> ProgramChanges {
+        let machine = Machine::detect();
         let mut changes = ProgramChanges::default();
         for (dir, groups) in self.programs(executables) {
             let private = self.private_libraries(&groups);
             let mut searched = self.common.clone();
             searched.extend(private.clone());
             for Group { programs, needs } in groups {
-                if self.works_with(&needs, &searched) {
-                    continue;
-                }
+                let works = self.works_with(&needs, &searched);
                 for place in programs {
-                    if !self.of_suites.contains(&self.root.join(&place)) {
+                    if self.of_suites.contains(&self.root.join(&place)) {
+                        continue;
+                    }
+                    if !works {
                         let script = stub_script(&place);
                         changes.stubs.insert(place, script);
+                    } else if machine.load_error(&needs).is_none() {
+                        // If it doesn't load here either, tests only read it, or provide its libraries.
+                        changes.helpers.push(place.to_string_lossy().into_owned());
                     }
                 }
             }

@@ -227,6 +227,55 @@ fn another_version_of_a_system_library_is_named_or_replaced() {
 }
 
 #[test]
+fn a_program_whose_loader_is_missing_here_too_is_just_a_file() {
+    let project = Project::new("head -c4 tools/myjs | grep ELF", "");
+    let flags = "-Wl,-rpath,'$ORIGIN' -Wl,--dynamic-linker=/nowhere/ld.so";
+    build(&project, "tools", 0, flags);
+    says(&run(&mut project.command("")), 0, &["1 passed"]);
+}
+
+#[test]
+fn a_helper_that_a_worker_cannot_load_only_costs_the_tests_that_start_it() {
+    let project = Project::new("", "");
+    // Only `out`, which isn't sent, has the library.
+    build(&project, "out", 0, "-Wl,-rpath,'$ORIGIN/../out'");
+    sh(&project, "mkdir tools; mv out/myjs tools");
+    says(&run(&mut project.command("")), 0, &["1 passed"]);
+    project.tree.file("test/s/a.sh", "! tools/myjs");
+    says(
+        &run(&mut project.command("")),
+        5,
+        &["a test starts tools/myjs, but the peer lacks libplanted.so.1"],
+    );
+}
+
+#[test]
+fn a_test_may_tell_a_helper_where_its_library_is() {
+    let project = Project::new("LD_LIBRARY_PATH=tools tools/myjs", "");
+    build(&project, "tools", 0, "");
+    says(&run(&mut project.command("")), 0, &["1 passed"]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_negative_test_does_not_pass_because_a_worker_lacks_a_helpers_system_library() {
+    let project = Project::new("! tools/myjs", "");
+    build(&project, "tools", 0, "");
+    let here = with_mount(&format!(
+        "mount -t overlay overlay -o \"lowerdir={}:/usr/lib\" /usr/lib",
+        project.tree.path("tools").display()
+    ));
+    let lacking = project.command_behind(&with_mount("umount -l /usr/lib"), "");
+    says(
+        &run_behind(&here, &lacking),
+        5,
+        &["a test starts tools/myjs, but the peer lacks libplanted.so.1"],
+    );
+    // The stub doesn't outlive its job.
+    says(&run_behind(&here, &project.command("")), 1, &["1 failed"]);
+}
+
+#[test]
 #[ignore = "needs root"]
 fn a_locale_that_only_the_client_has_is_named() {
     const NONE: &str = "mount -t tmpfs none /usr/lib/locale";

@@ -97,7 +97,7 @@ fn check_engine(native: &Native, machine: &Machine) -> Result<(), AdmissionError
             return Err(AdmissionError::Malformed("a probe with a NUL"));
         }
     }
-    for program in native.path.programs.keys() {
+    for program in native.path.programs.keys().chain(&native.helpers) {
         check_below_root("the program", program)?;
     }
     for place in native

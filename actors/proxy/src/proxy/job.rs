@@ -60,6 +60,7 @@ impl JobInputs {
     pub fn new(mut platform: Platform, tree: Tree, bases: Bases, changed: SentChanges) -> Self {
         if let Engine::Native(native) = &mut platform.engine {
             native.has_stubs = !tree.programs.stubs.is_empty();
+            native.helpers.clone_from(&tree.programs.helpers);
             // A peer only sets a library path, which includes the private directories, if one is named.
             if !tree.programs.libraries.is_empty() && native.libraries.is_empty() {
                 native.libraries.push(COMMON_LIBRARIES.into());

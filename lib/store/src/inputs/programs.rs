@@ -15,13 +15,15 @@ pub trait ProgramRule: Debug + Send + Sync {
     fn apply(&self, executables: &[&Path]) -> ProgramChanges;
 }
 
-/// How a tree differs from the selected files.
+/// How a tree differs from the selected files, here or on a peer.
 #[derive(Clone, Debug, Default)]
 pub struct ProgramChanges {
     /// Additional libraries. They must be inside the root, and not excluded.
     pub libraries: Vec<Placed>,
     /// The scripts that are sent instead of the programs at these places.
     pub stubs: BTreeMap<PathBuf, Vec<u8>>,
+    /// See [`Native::helpers`](flotilla_messages::packet::Native::helpers).
+    pub helpers: Vec<String>,
 }
 
 impl ProgramChanges {
