@@ -12,122 +12,95 @@ use toml::Spanned;
 use crate::expectations::table::{Expect, OneOrMany};
 
 /// A test suite for `runner`. See `runner help suites` for examples.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct SuiteToml {
     /// How tests are discovered [default: files].
-    #[serde(default)]
     pub kind: RawKind,
     /// For kind = "files": globs that match the test files, relative to `dir`. `*` matches within
     /// one directory, and `**` across directories.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub files: Option<OneOrMany>,
     /// For kind = "files": globs that match files to exclude from the suite.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub exclude: Option<OneOrMany>,
     /// For kind = "files": whether test names keep the file extension.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub keep_extensions: Option<Spanned<bool>>,
     /// For kind = "gtest": the GoogleTest binary.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub program: Option<Spanned<String>>,
     /// For kind = "list": the command that prints the names of the tests, one per line.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub list: Option<OneOrMany>,
     /// For kind = "list": whether the `list` command prints a JSON record for each test, instead of
     /// only its name.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub records: Option<Spanned<bool>>,
     /// The command that runs one test.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub command: Option<OneOrMany>,
     /// The file to use as a test's standard input, such as `{dir}/{name}.in`. If the file does not
     /// exist, the test has no input.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub stdin: Option<Spanned<String>>,
     /// Whether to run each test in its own empty directory instead of the root.
-    #[serde(default)]
     pub fresh_dir: bool,
     /// The directory that contains the tests, relative to the suite's directory.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub dir: Option<Spanned<String>>,
     /// Flags to pass to every test through the `{flags}` placeholder.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub flags: Vec<Spanned<String>>,
     /// Environment variables to set for tests, the `list` command, setup commands and the service.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
     pub env: BTreeMap<Spanned<String>, String>,
     /// Environment variables to remove.
-    #[serde(default)]
     pub unset_env: Vec<String>,
     /// The timeout for each test, in seconds. Overrides --timeout, and is only scaled by SLOW.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "Seconds"))]
     pub timeout: Option<Spanned<Seconds>>,
     /// A multiplier for the test timeout; must be greater than 0 [default: 1].
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub timeout_factor: Option<Spanned<f64>>,
     /// A command that runs once on each machine, before the first test that needs it.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub setup: Option<OneOrMany>,
     /// The command with which `--update` accepts the output of one failed test, such as
     /// `./run-tests --rebase {file}`.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub update: Option<OneOrMany>,
     /// A server that runs on each machine for the duration of the tests. It must listen on
     /// 127.0.0.1 at `{port}`.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub service: Option<OneOrMany>,
     /// Number of ports that the service listens on [default: 1].
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "usize"))]
     pub service_ports: Option<Spanned<usize>>,
     /// The timeout for each setup command and for starting the service, in seconds [default: 300].
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "Seconds"))]
     pub setup_timeout: Option<Spanned<Seconds>>,
     /// Whether to run each test in every selected variant. The variant's flags are added to
     /// `{flags}`.
-    #[serde(default)]
     pub variants: bool,
     /// Whether the tests may run on other machines, which then get the project's files. By default,
     /// a suite that needs the whole project only runs there if the run asks for other machines.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub distribute: Option<bool>,
     /// Additional files and directories that the tests need, relative to the root.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub inputs: Vec<Spanned<String>>,
     /// For kind = "files": the comment prefix that introduces directives, such as `//`.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub directives: Option<Spanned<String>>,
     /// How the outcome of a test is judged.
-    #[serde(default)]
     pub judge: RawJudge,
     /// Expectations and settings for individual tests.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<Expect>"))]
     pub expect: Vec<Spanned<Expect>>,
     /// For kind = "files": a different command or additional replacements for some tests.
-    #[serde(default, rename = "override")]
+    #[serde(rename = "override")]
     #[cfg_attr(test, schemars(with = "Vec<RawOverride>"))]
     pub overrides: Vec<Spanned<RawOverride>>,
 }
