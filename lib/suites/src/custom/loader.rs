@@ -20,7 +20,7 @@ use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Vocabulary, ta
 use crate::files::select::Pattern;
 use crate::files::{entries, read};
 use crate::kind::{
-    Candidate, DEFAULT, Layout, Loader, Open, OpenContext, Opened, PathMatch, RunFacts, TypedPath,
+    Candidate, DEFAULT, Layout, Loader, OpenContext, Opened, PathMatch, RunFacts, TypedPath,
     program_at,
 };
 use crate::kit::error::{OpenError, ReadError};
@@ -221,21 +221,22 @@ impl Loader for CustomLoader {
         // Selecting a variant must not drop a project's tests. In a V8 checkout, a suite
         // without variants follows the rule of the suites around it.
         let always_runs = !config.uses_variants && run.rules.layout != Layout::V8;
+        let suite = CustomOpening {
+            run,
+            name: name.into(),
+            dir: suite_dir,
+            test_dir,
+            config,
+            placeholder_values,
+            text,
+            has_directory: binary.is_none(),
+        };
         Ok(Candidate {
             name: name.to_owned(),
             dir,
-            needs_build: config.needs_build(),
+            needs_build: suite.config.needs_build(),
             forced_variant: always_runs.then(|| DEFAULT.to_owned()),
-            open: Box::new(CustomOpening {
-                run,
-                name: name.into(),
-                dir: suite_dir,
-                test_dir,
-                config,
-                placeholder_values,
-                text,
-                has_directory: binary.is_none(),
-            }),
+            open: Box::new(|opening| suite.open(opening)),
         })
     }
 }
@@ -346,9 +347,9 @@ pub fn config(root: &ReadRoot, dir: &Path) -> Result<(Config, String), OpenError
     ))
 }
 
-impl Open for CustomOpening<'_> {
+impl CustomOpening<'_> {
     /// Finds the tests on disk or runs the program that lists them, and reads their expectations.
-    fn open(mut self: Box<Self>, opening: &OpenContext<'_>) -> Result<Opened, OpenError> {
+    fn open(mut self, opening: &OpenContext<'_>) -> Result<Opened, OpenError> {
         if !self.test_dir.path().is_dir() {
             let shown = self.test_dir.path().display();
             return Err(self.refuse(format!("no such directory: {shown}")));
@@ -479,9 +480,7 @@ impl Open for CustomOpening<'_> {
             ..Opened::default()
         })
     }
-}
 
-impl CustomOpening<'_> {
     /// Resolves the program of a test command.
     ///
     /// # Errors

@@ -99,20 +99,8 @@ pub enum PathMatch {
     Outside,
 }
 
-/// Opens a suite. For most kinds, a closure is enough.
-pub trait Open {
-    /// Opens the suite.
-    ///
-    /// # Errors
-    /// Fails if one of the suite's files is invalid, or if its tests cannot be listed.
-    fn open(self: Box<Self>, opening: &OpenContext<'_>) -> Result<Opened, OpenError>;
-}
-
-impl<F: FnOnce(&OpenContext<'_>) -> Result<Opened, OpenError>> Open for F {
-    fn open(self: Box<Self>, opening: &OpenContext<'_>) -> Result<Opened, OpenError> {
-        self(opening)
-    }
-}
+/// Opens a suite. Fails if one of the suite's files is invalid, or if its tests cannot be listed.
+pub type Open<'a> = Box<dyn FnOnce(&OpenContext<'_>) -> Result<Opened, OpenError> + 'a>;
 
 /// A suite that was requested, before it is opened.
 pub struct Candidate<'a> {
@@ -125,7 +113,7 @@ pub struct Candidate<'a> {
     /// A variant in which the tests run even if it is not selected.
     pub forced_variant: Option<String>,
     /// Opens the suite.
-    pub open: Box<dyn Open + 'a>,
+    pub open: Open<'a>,
 }
 
 /// The context that a kind needs to open a suite.

@@ -216,7 +216,7 @@ impl Opener<'_> {
     ) -> Result<Option<PendingSuite>, OpenError> {
         let suite_selectors = || selectors_of(self.selectors, &name);
         let filter = NameFilter::new(suite_selectors());
-        let opened = open.open(&OpenContext {
+        let opened = open(&OpenContext {
             filter: &filter,
             name: &name,
             dir: ArgDir::new(self.run.root(), &dir),

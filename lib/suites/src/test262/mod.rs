@@ -211,7 +211,7 @@ impl Loader for Test262Loader {
             dir: self.checkout.to_path_buf(),
             needs_build: false,
             forced_variant: None,
-            open: Box::new(|opening: &OpenContext<'_>| self.open(opening)),
+            open: Box::new(|opening| self.open(opening)),
         })
     }
 }

@@ -203,7 +203,7 @@ impl Loader for WptLoader {
             dir: self.checkout.to_path_buf(),
             needs_build: false,
             forced_variant: None,
-            open: Box::new(|opening: &OpenContext<'_>| self.open(opening)),
+            open: Box::new(|opening| self.open(opening)),
         })
     }
 }
