@@ -307,8 +307,8 @@ impl SuiteKind for Arc<CustomSuite> {
         Ok(())
     }
 
-    fn source(&self, test: TestRef<'_>) -> Source {
-        self.test(test.key)
+    fn source(&self, _: &str, key: TestKey) -> Source {
+        self.test(key)
             .map_or(Source::Text(String::new()), |test| test.source.clone())
     }
 

@@ -62,7 +62,7 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     }
 
     /// Returns a test's source.
-    fn source(&self, test: TestRef<'_>) -> Source;
+    fn source(&self, name: &str, key: TestKey) -> Source;
 
     /// Reads a test's source, for all of the test's instances.
     ///

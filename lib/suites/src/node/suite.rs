@@ -130,11 +130,8 @@ impl SuiteKind for Arc<NodeSuite> {
         Ok(())
     }
 
-    fn source(&self, test: TestRef<'_>) -> Source {
-        Source::File(
-            self.dir
-                .join(self.test(test.key).map_or("", |test| &test.file)),
-        )
+    fn source(&self, _: &str, key: TestKey) -> Source {
+        Source::File(self.dir.join(self.test(key).map_or("", |test| &test.file)))
     }
 
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {

@@ -402,7 +402,7 @@ impl<'a> Instance<'a> {
                     .failed
                     .contains(&history_key(&self.stable_id())),
             ),
-            _ => narrowing.has(test.suite, test.to_ref(), property),
+            _ => narrowing.has(test.suite, test.name, test.key, property),
         };
         !narrowing.exclusions.iter().any(excludes) && narrowing.may_select(&has)
     }

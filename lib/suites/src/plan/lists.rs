@@ -13,12 +13,12 @@ use flotilla_os::PathExt;
 use super::instance::Instance;
 use super::products::Products;
 use super::tree::{Suite, Tree};
+use crate::expectations::EntryFile;
 use crate::expectations::entries::mode_name;
 use crate::expectations::update::UnmatchedLines;
-use crate::expectations::{EntryFile, Outcomes};
 use crate::files::select::Pattern;
 use crate::files::submodules::{Submodule, destination, submodules};
-use crate::kind::{Source, Strictness, TestRef};
+use crate::kind::{Source, Strictness};
 use crate::kit::owned;
 
 impl Products {
@@ -119,11 +119,7 @@ impl TestFiles {
         let mut forms = BTreeSet::new();
         let mut by_stem = HashMap::new();
         suite.visit(&|_| true, &mut |name, key| {
-            let source = suite.source(TestRef {
-                name,
-                key,
-                outcomes: Outcomes::empty(),
-            });
+            let source = suite.source(name, key);
             let (stem, _) = split_variant(name);
             forms.insert(path_form(name, &source).or_else(|| path_form(stem, &source)));
             if let Source::File(path) = source

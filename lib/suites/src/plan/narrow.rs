@@ -15,7 +15,7 @@ use super::choose::SelectionContext;
 use super::test::Test;
 use super::tree::{Suite, Tree};
 use crate::files::select::{NameFilter, Pattern, Selector, Unmatched, suggestion};
-use crate::kind::{RunFacts, Source, TestRef};
+use crate::kind::{RunFacts, Source, TestKey};
 use crate::kit::error::OpenError;
 use crate::kit::options::{FilterFacts, Options};
 use crate::kit::unique;
@@ -172,8 +172,8 @@ impl Narrowing {
     }
 
     /// Returns whether any instance of a test may match the filters.
-    pub fn may_match(&self, suite: &Suite, test: TestRef<'_>) -> bool {
-        let has = |property: &TestProperty| self.has(suite, test, property);
+    pub fn may_match(&self, suite: &Suite, test: &str, key: TestKey) -> bool {
+        let has = |property: &TestProperty| self.has(suite, test, key, property);
         self.may_select(&has)
     }
 
@@ -186,14 +186,20 @@ impl Narrowing {
     }
 
     /// Returns whether a test has a property, if that is the same for all of its instances.
-    pub fn has(&self, suite: &Suite, test: TestRef<'_>, property: &TestProperty) -> Option<bool> {
+    pub fn has(
+        &self,
+        suite: &Suite,
+        test: &str,
+        key: TestKey,
+        property: &TestProperty,
+    ) -> Option<bool> {
         match property {
             TestProperty::Suite(name) => Some(name.matches(&suite.name)),
-            TestProperty::Name(name) => Some(name.matches_test(&suite.name, test.name)),
-            TestProperty::NameRegex(regex) => Some(regex.matches(test.name)),
+            TestProperty::Name(name) => Some(name.matches_test(&suite.name, test)),
+            TestProperty::NameRegex(regex) => Some(regex.matches(test)),
             TestProperty::Changed(revision) => {
                 let changed = self.facts.changed.get(revision)?;
-                Some(match suite.source(test) {
+                Some(match suite.source(test, key) {
                     // The test may be a link to a file that was changed.
                     Source::File(path) => {
                         changed.has_test(&path)

@@ -47,26 +47,22 @@ impl<'a> Test<'a> {
         self.suite.subject(self.name, self.key)
     }
 
-    /// Returns the reference by which the suite's kind identifies the test.
-    pub fn to_ref(self) -> TestRef<'a> {
-        TestRef {
-            name: self.name,
-            key: self.key,
-            outcomes: self.outcomes,
-        }
-    }
-
     /// Returns where the test's source is.
     pub fn source(self) -> Source {
-        self.suite.source(self.to_ref())
+        self.suite.source(self.name, self.key)
     }
 
     /// Returns the data that the test's instances share. Reads the source unless it was read
     /// recently.
     pub fn prepared(self) -> Arc<PrepareResult> {
+        let test = TestRef {
+            name: self.name,
+            key: self.key,
+            outcomes: self.outcomes,
+        };
         self.tree
             .cache
-            .get(self.index, || self.suite.kind.prepare(self.to_ref()))
+            .get(self.index, || self.suite.kind.prepare(test))
     }
 
     /// Calls `query` with the prepared test. Returns `None` if the source cannot be read; the test

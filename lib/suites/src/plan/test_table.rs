@@ -7,7 +7,7 @@ use super::narrow::Narrowing;
 use super::tree::Suite;
 use crate::expectations::Outcomes;
 use crate::files::select::NameFilter;
-use crate::kind::{Strictness, TestKey, TestRef};
+use crate::kind::{Strictness, TestKey};
 use crate::kit::error::ReadError;
 use crate::kit::map_in_parallel;
 
@@ -131,16 +131,7 @@ impl TestTable {
                 return;
             }
             let outcomes = suite.outcomes(name, key);
-            if narrows
-                && !narrowing.may_match(
-                    suite,
-                    TestRef {
-                        name,
-                        key,
-                        outcomes,
-                    },
-                )
-            {
+            if narrows && !narrowing.may_match(suite, name, key) {
                 return;
             }
             // No real tree has 4 GiB of names. Tests beyond that limit are dropped rather than

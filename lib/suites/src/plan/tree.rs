@@ -15,9 +15,7 @@ use super::test_table::{StartOrder, TestTable};
 use super::upstream_suite::{UpstreamInstance, UpstreamSuite};
 use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{
-    Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, TestRef, Variant,
-};
+use crate::kind::{Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, Variant};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::option_groups::FlakyTests;
 
@@ -370,17 +368,15 @@ impl Suite {
     }
 
     /// Returns a test's source.
-    pub fn source(&self, test: TestRef<'_>) -> Source {
-        let upstream_instances = self
-            .upstream_instances(test.name, test.key)
-            .unwrap_or_default();
+    pub fn source(&self, name: &str, key: TestKey) -> Source {
+        let upstream_instances = self.upstream_instances(name, key).unwrap_or_default();
         match upstream_instances
             .first()
             .and_then(|listed| listed.upstream.file.clone())
         {
             Some(file) => Source::File(file),
-            None if test.key == TestKey::UPSTREAM_ONLY => Source::Text(String::new()),
-            None => self.kind.source(test),
+            None if key == TestKey::UPSTREAM_ONLY => Source::Text(String::new()),
+            None => self.kind.source(name, key),
         }
     }
 
@@ -416,11 +412,7 @@ impl Suite {
     pub fn with_files_resolved(&self, mut filter: NameFilter) -> NameFilter {
         if filter.files().next().is_some() {
             self.visit(&|_| true, &mut |name, key| {
-                if let Source::File(file) = self.source(TestRef {
-                    name,
-                    key,
-                    outcomes: Outcomes::empty(),
-                }) {
+                if let Source::File(file) = self.source(name, key) {
                     filter.add_test_in(&file, name);
                 }
             });

@@ -17,7 +17,7 @@ use super::upstream_suite::{Mismatch, UpstreamSuite};
 use crate::expectations::Outcomes;
 use crate::files::python;
 use crate::files::select::Selector;
-use crate::kind::{DEFAULT, RunFacts, RunnerQuery, Source, TestRef, UpstreamTest};
+use crate::kind::{DEFAULT, RunFacts, RunnerQuery, Source, UpstreamTest};
 use crate::kit::error::ListError;
 use crate::kit::map_in_parallel;
 
@@ -147,14 +147,7 @@ impl UpstreamQuerier<'_> {
                     | status.uncertain_outcomes(name, Some(index));
                 let has_variant = *variant == DEFAULT
                     || (only.is_empty() && !outcomes.has(Outcomes::NO_VARIANTS));
-                let is_compiled = matches!(
-                    suite.source(TestRef {
-                        name,
-                        key,
-                        outcomes
-                    }),
-                    Source::Text(_)
-                );
+                let is_compiled = matches!(suite.source(name, key), Source::Text(_));
                 has_any |= is_compiled && has_variant && !outcomes.has(Outcomes::SKIP);
             }
         });

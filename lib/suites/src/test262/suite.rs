@@ -139,8 +139,8 @@ impl SuiteKind for Arc<Test262Suite> {
         Ok(())
     }
 
-    fn source(&self, test: TestRef<'_>) -> Source {
-        Source::File(self.tests_dir().join(format!("{}{EXTENSION}", test.name)))
+    fn source(&self, name: &str, _: TestKey) -> Source {
+        Source::File(self.tests_dir().join(format!("{name}{EXTENSION}")))
     }
 
     fn read_ahead(&self, names: &[&str]) {

@@ -104,8 +104,8 @@ impl SuiteKind for Arc<WptSuite> {
         Ok(())
     }
 
-    fn source(&self, test: TestRef<'_>) -> Source {
-        let (file, _) = file_of(test.name);
+    fn source(&self, name: &str, _: TestKey) -> Source {
+        let (file, _) = file_of(name);
         Source::File(self.checkout.join(file))
     }
 

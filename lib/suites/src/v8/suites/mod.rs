@@ -297,10 +297,10 @@ impl SuiteKind for Arc<V8Suite> {
         Some(cause.found_in(self.run.root(), &self.config_file(), "", part))
     }
 
-    fn source(&self, test: TestRef<'_>) -> Source {
-        match self.listed(test.key) {
+    fn source(&self, name: &str, key: TestKey) -> Source {
+        match self.listed(key) {
             Some(listed) => listed.source.clone(),
-            None => Source::File(self.path(test.name, FileKey::unpack(test.key.0))),
+            None => Source::File(self.path(name, FileKey::unpack(key.0))),
         }
     }
 
