@@ -16,7 +16,7 @@ use super::template::{Placeholder, Template};
 use crate::expectations::{Entry, EntryFile, Naming, Outcomes};
 use crate::files::binary;
 use crate::files::binary::ListingCommand;
-use crate::files::select::NameFilter;
+use crate::files::select::{NameFilter, parent_dirs};
 use crate::files::submodules::{UPDATE_SUBMODULE, destination, submodules};
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::{Layout, Source};
@@ -164,10 +164,8 @@ impl CustomOpening<'_> {
         let may_have_tests = match &self.config.kind {
             CustomKind::Files {
                 include, exclude, ..
-            } => {
-                let mut dirs = prefix.match_indices('/').map(|(end, _)| &prefix[..end]);
-                dirs.all(|dir| include.may_match_in(dir) && !exclude.match_all_in(dir))
-            }
+            } => parent_dirs(&prefix)
+                .all(|dir| include.may_match_in(dir) && !exclude.match_all_in(dir)),
             // Most submodules of a whole project are its dependencies.
             CustomKind::List { .. } => !self.run.root().starts_with(&tests),
             CustomKind::GoogleTest { .. } => false,

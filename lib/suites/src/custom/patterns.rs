@@ -5,6 +5,7 @@ use globset::{Glob, GlobBuilder, GlobSet, GlobSetBuilder};
 use toml::Spanned;
 
 use crate::expectations::table::OneOrMany;
+use crate::files::select::parent_dirs;
 use crate::syntax::python::Problem;
 
 /// Matches any number of directories.
@@ -95,11 +96,7 @@ fn directories(text: &str) -> Vec<String> {
         return vec![ANY.to_owned()];
     }
     let mut found = Vec::new();
-    let ends = text.match_indices('/').map(|(slash, _)| slash);
-    for dir in ends
-        .map(|end| &text[..end])
-        .chain(text.ends_with(DEEP).then_some(text))
-    {
+    for dir in parent_dirs(text).chain(text.ends_with(DEEP).then_some(text)) {
         if dir == DEEP {
             return vec![ANY.to_owned()];
         }

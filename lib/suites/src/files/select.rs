@@ -282,8 +282,8 @@ impl NameFilter {
     /// does.
     pub fn matches_with_ancestors(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
         let mut any_matched = self.matches(name, &mut matched);
-        for (end, _) in name.match_indices('/') {
-            any_matched |= self.matches(&name[..end], &mut matched);
+        for dir in parent_dirs(name) {
+            any_matched |= self.matches(dir, &mut matched);
         }
         any_matched
     }
@@ -355,7 +355,7 @@ pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
     if names.iter().any(|name| name.starts_with(&directory)) {
         return Some(format!("{suite}/{directory}*"));
     }
-    let directories: BTreeSet<&str> = names.iter().flat_map(|name| directories(name)).collect();
+    let directories: BTreeSet<&str> = names.iter().flat_map(|name| parent_dirs(name)).collect();
     if let Some(name) = nearest(bare, names.iter().chain(&directories).copied()) {
         if !names.contains(&name) {
             return Some(format!("{suite}/{name}/*"));
@@ -370,10 +370,9 @@ pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
     Some(quote_if_ambiguous(&format!("{suite}/{elsewhere}")).into_owned())
 }
 
-/// Returns a test's ancestor directories, innermost first.
-fn directories(name: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(name.rsplit_once('/'), |(outer, _)| outer.rsplit_once('/'))
-        .map(|(outer, _)| outer)
+/// Returns the directories above a name or a slash-separated path, starting with the outermost.
+pub fn parent_dirs(name: &str) -> impl Iterator<Item = &str> {
+    name.match_indices('/').map(|(end, _)| &name[..end])
 }
 
 #[cfg(test)]
