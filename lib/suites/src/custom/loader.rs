@@ -464,12 +464,12 @@ impl CustomOpening<'_> {
             dir: self.dir,
             test_dir: self.test_dir,
             config: self.config,
-            text: self.text.clone(),
+            text: self.text,
             placeholder_values: self.placeholder_values,
         };
         suite
-            .check_settings(&self.text)
-            .map_err(|problem| problem.located(&file, &self.text))?;
+            .check_settings()
+            .map_err(|problem| problem.located(&file, &suite.text))?;
         let suite = Arc::new(suite);
         warnings.extend(override_warnings(&suite, opening));
         Ok(Opened {

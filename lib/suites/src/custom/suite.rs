@@ -96,19 +96,23 @@ impl CustomSuite {
         std::iter::once(&self.command).chain(self.override_commands.iter().flatten())
     }
 
-    /// Returns the arguments of the suite's commands, without the values of any one test.
-    fn shared_args(&self) -> impl Iterator<Item = Arg> {
-        let filled = self.commands().flat_map(|command| {
+    /// Returns the arguments of the test commands, without the values of any one test.
+    fn command_args(&self) -> impl Iterator<Item = Arg> {
+        self.commands().flat_map(|command| {
             command
                 .args
                 .fill(&self.placeholder_values)
                 .unwrap_or_default()
-        });
+        })
+    }
+
+    /// Returns the arguments of the suite's commands, without the values of any one test.
+    fn shared_args(&self) -> impl Iterator<Item = Arg> {
         let of_setups = self
             .setup_and_service_commands
             .iter()
             .flat_map(|setup| setup.args.clone());
-        filled.chain(of_setups)
+        self.command_args().chain(of_setups)
     }
 
     fn programs(&self) -> Vec<&Program> {
@@ -151,14 +155,13 @@ impl CustomSuite {
             .is_some_and(|path| table.files.is_match(&path))
     }
 
-    /// Checks the settings against the files in the tree. `text` is the content of the
-    /// `suite.toml`.
+    /// Checks the settings against the files in the tree.
     ///
     /// # Errors
     /// A setting would silently make tests run differently than their author intends.
-    pub fn check_settings(&self, text: &str) -> Result<(), Problem> {
+    pub fn check_settings(&self) -> Result<(), Problem> {
         let config = &self.config;
-        let offset_of = |word: &str| text.find(word).unwrap_or_default();
+        let offset_of = |word: &str| self.text.find(word).unwrap_or_default();
         let is_used = |table| {
             self.listed
                 .iter()
@@ -189,21 +192,15 @@ impl CustomSuite {
         if !config.fresh_dir {
             return Ok(());
         }
-        for command in self.commands() {
-            for arg in command
-                .args
-                .fill(&self.placeholder_values)
-                .unwrap_or_default()
+        for arg in self.command_args() {
+            if let Arg::Text(word) = arg
+                && Path::new(&word).is_relative()
+                && self.run.root().join(&word).is_file()
             {
-                if let Arg::Text(word) = arg
-                    && Path::new(&word).is_relative()
-                    && self.run.root().join(&word).is_file()
-                {
-                    let message = format!(
-                        "with `fresh-dir`, the file {word} will not be found; write {{root}}/{word}"
-                    );
-                    return Err(Problem::new(offset_of(&word), message));
-                }
+                let message = format!(
+                    "with `fresh-dir`, the file {word} will not be found; write {{root}}/{word}"
+                );
+                return Err(Problem::new(offset_of(&word), message));
             }
         }
         Ok(())
