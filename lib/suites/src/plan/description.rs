@@ -98,8 +98,7 @@ const MAX_NAMED_PROGRAMS: usize = 20;
 impl Tree {
     /// Returns a description of this tree and of the selected tests.
     pub fn description(&self) -> Description {
-        let programs = self.suites.iter().flat_map(|suite| &suite.info.programs);
-        let engines: BTreeSet<String> = programs.map(shown).collect();
+        let engines: BTreeSet<String> = self.programs().map(shown).collect();
         Description {
             variants: crate::kit::owned(&self.running_variants()),
             // There is no engine only if all suites are custom ones whose tests are themselves

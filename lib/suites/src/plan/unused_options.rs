@@ -68,7 +68,7 @@ impl Tree {
         self.run.rules.layout.uses_option(key) || declared.any(|other| other == key)
     }
 
-    fn programs(&self) -> impl Iterator<Item = &Program> {
+    pub(super) fn programs(&self) -> impl Iterator<Item = &Program> {
         self.suites.iter().flat_map(|suite| &suite.info.programs)
     }
 

@@ -164,7 +164,7 @@ impl Products {
 
     /// Returns the programs that the selected tests run, without duplicates.
     pub fn programs(&self) -> Vec<&Program> {
-        unique(self.suites().flat_map(|suite| &suite.info.programs))
+        unique(self.trees().flat_map(Tree::programs))
     }
 
     /// Returns the programs that the selected tests run, each with the number of its
@@ -172,8 +172,7 @@ impl Products {
     pub fn programs_of_builds(&self) -> Vec<(u32, &Program)> {
         let mut programs = Vec::new();
         for (build, tree) in (0..).zip(self.trees()) {
-            let of_build = tree.suites.iter().flat_map(|suite| &suite.info.programs);
-            programs.extend(of_build.map(|program| (build, program)));
+            programs.extend(tree.programs().map(|program| (build, program)));
         }
         unique(programs)
     }
