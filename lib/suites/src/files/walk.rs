@@ -40,10 +40,14 @@ impl WalkRules {
 
     /// Whether directories of this name are walked.
     fn walks(&self, name: &OsStr) -> bool {
-        let is_among = |names: &[String]| names.iter().any(|other| name == other.as_str());
-        !is_among(&self.excluded_dirs)
-            && (!name.as_encoded_bytes().starts_with(b".") || is_among(&self.walked_hidden_dirs))
+        !is_among(name, &self.excluded_dirs)
+            && (!name.as_encoded_bytes().starts_with(b".")
+                || is_among(name, &self.walked_hidden_dirs))
     }
+}
+
+fn is_among(name: &OsStr, names: &[String]) -> bool {
+    names.iter().any(|other| name == other.as_str())
 }
 
 /// A test file.
@@ -134,15 +138,8 @@ pub fn walk(
         // If only some directories contain tests, files in the root are not tests.
         let top = directory.prefix.is_empty() && !rules.top_dirs.is_empty();
         if top {
-            files.retain(|(name, dangles)| {
-                *dangles && rules.top_dirs.iter().any(|dir| name == dir.as_str())
-            });
-            subdirectories.retain(|(name, _)| {
-                rules
-                    .top_dirs
-                    .iter()
-                    .any(|dir| name.as_os_str() == dir.as_str())
-            });
+            files.retain(|(name, dangles)| *dangles && is_among(name, &rules.top_dirs));
+            subdirectories.retain(|(name, _)| is_among(name, &rules.top_dirs));
         }
         // A broken link is treated as a file, because its target's type is unknown. But if its name
         // looks like a directory that could contain selected tests, report an error, since the run
