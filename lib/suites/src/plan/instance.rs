@@ -534,15 +534,14 @@ impl<'a> Instance<'a> {
         }
         let status = &suite.status.base;
         let doubt = match status.uncertain_rule(name, self.key.variant) {
-            _ if self.upstream.is_some() => suite.unreliable_reason.clone(),
-            Some((rule, unknown)) => Some(format!(
+            Some((rule, unknown)) if self.upstream.is_none() => Some(format!(
                 "Rule '{}' ({}) in {}:{} may apply: {unknown}.",
                 rule.rule,
                 rule.condition,
                 status.path.display(),
                 rule.line
             )),
-            None => suite.unreliable_reason.clone(),
+            _ => suite.unreliable_reason.clone(),
         };
         Expectation {
             outcomes,
