@@ -275,10 +275,7 @@ impl NodeOptions {
 
     /// Returns how tests marked FLAKY are handled.
     pub(crate) fn on_flaky(&self) -> FlakyTests {
-        match self.flaky_tests {
-            Some(mode) => mode,
-            None => FlakyTests::Run,
-        }
+        self.flaky_tests.unwrap_or_default()
     }
 
     /// Returns the substrings given with `--skip-tests`.
