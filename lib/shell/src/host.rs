@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use rquickjs::function::{IntoJsFunc, Rest, This};
+use rquickjs::object::Property;
 use rquickjs::{
     Coerced, Constructor, Ctx, Error, Exception, Function, Object, Persistent, Result, Value,
 };
@@ -177,13 +178,8 @@ pub fn define_print<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
 
 /// Defines a global property that is not enumerable, as test262 requires of host-defined ones.
 pub fn define_non_enumerable<'js>(ctx: &Ctx<'js>, name: &str, value: Value<'js>) -> Result<()> {
-    let object: Object<'js> = ctx.globals().get("Object")?;
-    let define: Function<'js> = object.get("defineProperty")?;
-    let descriptor = Object::new(ctx.clone())?;
-    descriptor.set("value", value)?;
-    descriptor.set("writable", true)?;
-    descriptor.set("configurable", true)?;
-    define.call((ctx.globals(), name, descriptor))
+    let property = Property::from(value).writable().configurable();
+    ctx.globals().prop(name, property)
 }
 
 pub fn define<'js, P, F: IntoJsFunc<'js, P> + 'js>(
