@@ -72,11 +72,7 @@ pub fn report_uncaught<'js>(
 fn stack<'js>(ctx: &Ctx<'js>, exception: &Value<'js>) -> Option<String> {
     let stack = exception.as_object()?.get::<_, Value<'js>>("stack");
     let stack = stack.unwrap_or_else(|_| ctx.catch());
-    stack
-        .is_string()
-        .then(|| stack.get::<Coerced<String>>().ok())
-        .flatten()
-        .map(|stack| stack.0)
+    stack.as_string()?.to_string().ok()
 }
 
 fn rendered(
