@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use flotilla_messages::{Checks, CompareBy, Reason, Replacement, Stream};
 use regex::bytes::{Regex, RegexBuilder};
 
-use crate::comparison::Comparison;
+use crate::comparison::compare_lines;
 use crate::filecheck;
 use crate::regexes::MAX_COMPILED_BYTES;
 use crate::text::{rstrip, split_lines, with_any_line_end};
@@ -55,8 +55,12 @@ impl<'a> Golden<'a> {
             return filecheck::llvm::failure(&actual, self.text).map(Into::into);
         }
         let by_line = self.by == CompareBy::Lines;
-        let comparison = Comparison::new(self.stream.name(), compared_lines(self.text, by_line));
-        comparison.all(compared_lines(&actual, by_line), <[u8]>::eq)
+        compare_lines(
+            self.stream.name(),
+            compared_lines(self.text, by_line),
+            compared_lines(&actual, by_line),
+            <[u8]>::eq,
+        )
     }
 }
 

@@ -3,7 +3,7 @@
 
 use flotilla_messages::Reason;
 
-use crate::comparison::{Comparison, OUTPUT_LABEL};
+use crate::comparison::{OUTPUT_LABEL, compare_lines};
 use crate::text::{quoted, same_text, split_lines};
 
 /// Markers in the output that identify the kind of build.
@@ -13,8 +13,8 @@ const NON_SHIPPING: &str = "generated from a non-shipping build";
 /// Returns the first difference, or `None` if the outputs are equal or the output says that it is
 /// from a non-shipping build. The exit code is ignored.
 pub(super) fn failure(stdout: &str, expected: &[u8]) -> Option<Reason> {
-    let comparison = Comparison::new(OUTPUT_LABEL, split_lines(expected));
-    let difference = comparison.all(split_lines(stdout.as_bytes()), same_text);
+    let lines = split_lines(stdout.as_bytes());
+    let difference = compare_lines(OUTPUT_LABEL, split_lines(expected), lines, same_text);
     if difference.is_none() || stdout.contains(NON_SHIPPING) {
         return None;
     }

@@ -3,7 +3,7 @@
 
 use flotilla_messages::{LineRules, Reason};
 
-use crate::comparison::{Comparison, OUTPUT_LABEL};
+use crate::comparison::{OUTPUT_LABEL, compare_lines};
 use crate::text::{is_from_valgrind_or_android, same_text, split_lines, strip};
 
 /// Compares the lines of stdout with the expected ones.
@@ -14,7 +14,12 @@ use crate::text::{is_from_valgrind_or_android, same_text, split_lines, strip};
 pub(super) fn failure(stdout: &[u8], expected: &[u8], rules: LineRules) -> Option<Reason> {
     let expected = Vec::from_iter(expected_lines(expected, rules));
     let actual = actual_lines(stdout, &expected, rules)?;
-    Comparison::new(OUTPUT_LABEL, expected.into_iter()).all(actual.into_iter(), same_text)
+    compare_lines(
+        OUTPUT_LABEL,
+        expected.into_iter(),
+        actual.into_iter(),
+        same_text,
+    )
 }
 
 /// Returns the compared lines of the first block that differs from `expected`, falling back to the

@@ -7,7 +7,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Exit, NodeJudge, NodeTemplate, Output, Reason};
 use regex::Regex;
 
-use crate::comparison::{Comparison, OUTPUT_LABEL};
+use crate::comparison::compare_with_template;
 use crate::outcome::exit_failure;
 use crate::template::{TemplateError, interpolate, wildcard_regex};
 use crate::text::{constant_regex, quoted, rstrip, split_lines, strip};
@@ -52,14 +52,10 @@ pub(super) fn failure(
         };
     };
     let text = joined_streams(template, output);
-    let mut comparison = Comparison::new(OUTPUT_LABEL, expected_lines(expected));
-    for line in compared_lines(template, &text) {
-        comparison.line(line, |wanted| {
-            let pattern = line_pattern(template, &String::from_utf8_lossy(wanted));
-            pattern.map(|pattern| pattern.is_match(&String::from_utf8_lossy(line)))
-        });
-    }
-    comparison.finish()
+    let lines = compared_lines(template, &text);
+    compare_with_template(expected_lines(expected), lines, |line| {
+        line_pattern(template, line)
+    })
 }
 
 fn deopt(judge: &NodeJudge, stdout: &str) -> Option<Reason> {

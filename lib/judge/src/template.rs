@@ -4,7 +4,7 @@
 use flotilla_messages::{Exit, Reason, TemplateRules};
 use regex::Regex;
 
-use crate::comparison::{Comparison, OUTPUT_LABEL};
+use crate::comparison::compare_with_template;
 use crate::outcome::exit_failure;
 use crate::text::{is_from_valgrind_or_android, quoted, rstrip, split_lines, strip};
 
@@ -39,14 +39,10 @@ pub(super) fn failure(
     basename: &str,
     rules: &TemplateRules,
 ) -> Option<Reason> {
-    let mut comparison = Comparison::new(OUTPUT_LABEL, expected_lines(template));
-    for line in split_lines(stdout).filter(|line| !is_ignored(line, rules)) {
-        comparison.line(line, |wanted| {
-            let pattern = pattern(&String::from_utf8_lossy(wanted), basename, rules);
-            pattern.map(|pattern| pattern.is_match(&String::from_utf8_lossy(line)))
-        });
-    }
-    comparison.finish()
+    let lines = split_lines(stdout).filter(|line| !is_ignored(line, rules));
+    compare_with_template(expected_lines(template), lines, |line| {
+        pattern(line, basename, rules)
+    })
 }
 
 /// The lines of a template that an output must match.
