@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Captured, Checks, Exit, ExitRule, Output, Patterns, Reason, Stream};
-use regex::Regex;
+use regex::{Captures, Regex};
 
 use crate::crash::{is_abnormal_exit, is_abort};
 use crate::golden::Golden;
 use crate::reason::informative_line;
-use crate::regexes::{Anchors, First, RegexCache};
+use crate::regexes::{Anchors, RegexCache};
 use crate::text::quoted;
 
 /// The patterns for this stream.
@@ -204,9 +204,9 @@ pub(super) fn skip_reason(
             let Ok(regex) = compile(pattern, regexes) else {
                 continue;
             };
-            if let Some(found) = First::find(&regex, printed) {
+            if let Some(found) = regex.captures(printed) {
                 return Some(
-                    skip_message(&found)
+                    skip_message(&found, printed)
                         .unwrap_or_else(|| format!("its output matches \"{pattern}\"")),
                 );
             }
@@ -215,27 +215,20 @@ pub(super) fn skip_reason(
     None
 }
 
-/// Extracts the skip reason from a match: its first group, or else the whole line.
-fn skip_message(found: &First<'_>) -> Option<String> {
-    let whole = found.captures.get(0)?;
-    let line_start = found
-        .text
-        .get(..whole.start())?
+/// Extracts the skip reason from a match in `printed`: its first group, or else the whole line.
+fn skip_message(found: &Captures<'_>, printed: &str) -> Option<String> {
+    let whole = found.get_match();
+    let line_start = printed[..whole.start()]
         .rfind('\n')
         .map_or(0, |end| end + 1);
-    let line_end = found
-        .text
-        .get(whole.end()..)?
+    let line_end = printed[whole.end()..]
         .find('\n')
-        .map_or(found.text.len(), |end| whole.end() + end);
+        .map_or(printed.len(), |end| whole.end() + end);
     let group = found
-        .captures
         .get(1)
         .map(|group| group.as_str().trim())
         .filter(|group| !group.is_empty());
-    let text = group
-        .or_else(|| found.text.get(line_start..line_end))
-        .map(str::trim)?;
+    let text = group.unwrap_or(printed[line_start..line_end].trim());
     (!text.is_empty()).then(|| untrusted_text(text, SHORT))
 }
 

@@ -4,10 +4,9 @@
 use std::sync::LazyLock;
 
 use flotilla_messages::{Exit, Reason};
-use regex::Regex;
+use regex::{Captures, Regex};
 
 use crate::outcome::exit_failure;
-use crate::regexes::First;
 use crate::text::{constant_regex, quoted_or_nothing};
 
 /// Matches d8's report of an uncaught error: `FILE:LINE: ERROR[: TEXT]`. The file may begin with a
@@ -30,11 +29,14 @@ pub(super) fn failure(
     must_complete: bool,
 ) -> Option<Reason> {
     if let Some(expected) = expected {
-        let found = First::find(&REPORT, stdout);
-        if let Some(file) = found.as_ref().and_then(broken_harness_file) {
+        let found = REPORT.captures(stdout);
+        if let Some(file) = found
+            .as_ref()
+            .and_then(|found| broken_harness_file(found, stdout))
+        {
             return Some(format!("the harness did not load: the error is in {file}").into());
         }
-        let reported = found.as_ref().and_then(|found| found.captures.get(1));
+        let reported = found.as_ref().and_then(|found| found.get(1));
         let reported = reported.map(|kind| {
             kind.as_str()
                 .trim_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c'])
@@ -67,11 +69,11 @@ pub(super) fn failure(
 /// A working harness also throws when the test calls it. Such an error either has the test in its
 /// stack trace, or has no trace, like `Test262Error`. Without a trace, only a `SyntaxError` can be
 /// attributed to the harness, because it comes from the parser.
-fn broken_harness_file<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
+fn broken_harness_file<'t>(captures: &Captures<'t>, stdout: &str) -> Option<&'t str> {
     let report = captures.get_match();
     let kind = captures.get(1)?;
     let file = harness_file(report.as_str().lines().last()?)?;
-    let mut frames = text[report.end()..]
+    let mut frames = stdout[report.end()..]
         .lines()
         .filter(|line| line.starts_with("    at "))
         .peekable();

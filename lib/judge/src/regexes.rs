@@ -4,26 +4,13 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use regex::{Captures, Regex};
+use regex::Regex;
 
 use crate::text::output_regex;
 
 /// The maximum compiled size of a pattern in bytes. A limit is needed because patterns may come
 /// from another machine.
 pub(super) const MAX_COMPILED_BYTES: usize = 1 << 20;
-
-/// The first match of a pattern.
-pub(super) struct First<'t> {
-    pub(super) captures: Captures<'t>,
-    /// The text that was searched.
-    pub(super) text: &'t str,
-}
-
-impl<'t> First<'t> {
-    pub(super) fn find(regex: &Regex, text: &'t str) -> Option<Self> {
-        regex.captures(text).map(|captures| Self { captures, text })
-    }
-}
 
 /// The maximum number of cached patterns. Some contain a test's name, and are never reused.
 const MAX_KEPT: usize = 32;

@@ -7,10 +7,10 @@ use flotilla_messages::judge::{END_MARK, ERROR_TAG, HARNESS_LOADED, HarnessRepor
 use flotilla_messages::{
     Captured, Exit, Judge, Negative, Output, Phase, Reason, ReasonKind, Uncaught,
 };
-use regex::Regex;
+use regex::{Captures, Regex};
 
 use crate::outcome::exit_failure;
-use crate::regexes::{Anchors, First, RegexCache};
+use crate::regexes::{Anchors, RegexCache};
 use crate::text::{constant_regex, quoted, split_lines};
 
 /// What an asynchronous test prints when it completes.
@@ -126,7 +126,8 @@ pub fn check_error_patterns(uncaught: &Uncaught) -> Result<(), HostPatternError>
 fn phase_of_error(
     host: HostPatterns<'_>,
     kind: &str,
-    First { captures, text }: &First<'_>,
+    captures: &Captures<'_>,
+    text: &str,
 ) -> Option<Phase> {
     if let Some(phase) = captures.name("phase") {
         return Phase::named(phase.as_str());
@@ -146,23 +147,22 @@ fn phase_of_error(
 /// Finds the shell's error report: the first match on stderr, or else the first on stdout.
 fn find_report(host: HostPatterns<'_>, pattern: &Regex, streams: [&str; 2]) -> Option<ShellReport> {
     for stream in streams {
-        let found = First::find(pattern, stream);
-        if let Some(report) = found.and_then(|found| parse_report(host, pattern, &found)) {
+        if let Some(report) = parse_report(host, pattern, stream) {
             return Some(report);
         }
     }
     None
 }
 
-fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> Option<ShellReport> {
-    let First { captures, text } = found;
+fn parse_report(host: HostPatterns<'_>, pattern: &Regex, text: &str) -> Option<ShellReport> {
+    let captures = pattern.captures(text)?;
     let line_at = |start: usize| shortened(text[start..].lines().next().unwrap_or_default());
     if let Some(kind) = captures.name("type") {
         // A group such as `[^:\n]*` also captures the CR of a CR LF, so strip it.
         let name = kind.as_str().trim_end_matches('\r');
         let untagged = name.strip_prefix(ERROR_TAG);
         let name = untagged.unwrap_or(name);
-        let phase = phase_of_error(host, name, found);
+        let phase = phase_of_error(host, name, &captures, text);
         let tag_length = if untagged.is_some() {
             ERROR_TAG.len()
         } else {
