@@ -21,7 +21,7 @@ use flotilla_messages::name::unquote;
 use flotilla_messages::{Captured, Exit, Judge, Reason, Service, Subtest, SubtestStatus};
 use memchr::memmem;
 
-use super::rejections::Rejections;
+use super::rejections::find_rejections;
 use super::tap::TapReader;
 
 /// The prefix of the marker in the driver's first line.
@@ -97,7 +97,7 @@ impl Records {
 
     /// Adds the rejections from stderr. Call this only if [`Self::checks_stderr`] is set.
     pub fn add_rejections(&mut self, stderr: &str) {
-        self.rejections = Rejections::find(stderr);
+        self.rejections = find_rejections(stderr);
         self.exceeds_limits |= self.rejections.len() > MAX_ERRORS;
     }
 

@@ -17,47 +17,35 @@ const BEFORE_POSITION: &str = " > eval:";
 /// How many stack frames become part of a rejection's name.
 const MAX_FRAMES: usize = 5;
 
-/// The rejections in one process's stderr, as harness errors.
+/// Returns the rejections in one process's stderr, as harness errors. Their names may repeat. The
+/// list stops growing once it exceeds [`MAX_ERRORS`].
 ///
 /// gjs logs the same text for every rejection, followed by the stack that created the promise. The
 /// positions in that stack are added to the error's name, so that a known rejection doesn't hide a
 /// different one.
-#[derive(Debug, Default)]
-pub struct Rejections {
-    /// Stops growing once it exceeds [`MAX_ERRORS`].
-    errors: Vec<Subtest>,
-    /// How many more frames may be added to the last error.
-    frames_left: usize,
-}
-
-impl Rejections {
-    /// Returns the errors in a process's stderr. Their names may repeat.
-    pub(super) fn find(stderr: &str) -> Vec<Subtest> {
-        let mut rejections = Self::default();
-        for line in stderr.lines() {
-            rejections.read_line(line.trim_end());
-        }
-        rejections.errors
-    }
-
-    fn read_line(&mut self, line: &str) {
-        if self.errors.len() > MAX_ERRORS {
-            return;
+pub(super) fn find_rejections(stderr: &str) -> Vec<Subtest> {
+    let mut errors: Vec<Subtest> = Vec::new();
+    // How many more frames may be added to the last error.
+    let mut frames_left = 0;
+    for line in stderr.lines().map(str::trim_end) {
+        if errors.len() > MAX_ERRORS {
+            break;
         }
         if let Some(message) = message_in(line) {
-            self.errors.push(Subtest::harness_error(message.into()));
-            self.frames_left = MAX_FRAMES;
-        } else if self.frames_left > 0
+            errors.push(Subtest::harness_error(message.into()));
+            frames_left = MAX_FRAMES;
+        } else if frames_left > 0
             && let Some(position) = position_in(line)
-            && let Some(name) = self.errors.last_mut().and_then(|error| error.name.as_mut())
+            && let Some(name) = errors.last_mut().and_then(|error| error.name.as_mut())
         {
             name.push_str(&format!(" @{position}"));
-            self.frames_left -= 1;
+            frames_left -= 1;
         } else if !line.contains('@') {
             // The stack has ended. Other frames, such as the driver's, are passed over.
-            self.frames_left = 0;
+            frames_left = 0;
         }
     }
+    errors
 }
 
 /// Returns the first sentence of a rejection message. The text before it may contain a timestamp or
@@ -94,7 +82,7 @@ Uncaught (in promise) Error: 12 is odd";
 
     #[test]
     fn a_rejection_is_named_by_its_message_and_stack() {
-        let errors = Rejections::find(GJS);
+        let errors = find_rejections(GJS);
         let names: Vec<_> = errors
             .iter()
             .filter_map(|error| error.name.as_deref())
