@@ -78,13 +78,13 @@ fn compile(pattern: &str, regexes: &RegexCache) -> Result<Arc<Regex>, PatternErr
     Ok(regexes.get(pattern, Anchors::Lines)?)
 }
 
-/// Returns the reason for the first failed check, or `None` if all pass. `difference` compares the
-/// output with the expected output.
+/// Returns the reason for the first failed check, or `None` if all pass. `expected` is the content
+/// of the expected file.
 pub(super) fn failure(
     output: &Output,
     stdout: &str,
     stderr: &str,
-    difference: impl FnOnce() -> Option<Reason>,
+    expected: &[u8],
     checks: &Checks,
     regexes: &RegexCache,
 ) -> Option<Reason> {
@@ -114,11 +114,26 @@ pub(super) fn failure(
     {
         return Some(format!("the output does not mention {error}").into());
     }
-    if let Some(why) = difference() {
+    if let Some(why) = golden_failure(checks, expected, output) {
         return Some(why);
     }
     pattern_failure(Stream::Stdout, stdout, checks, regexes)
         .or_else(|| pattern_failure(Stream::Stderr, stderr, checks, regexes))
+}
+
+/// Describes the difference in the first stream that does not match its expected output.
+fn golden_failure(checks: &Checks, expected: &[u8], output: &Output) -> Option<Reason> {
+    for (stream, printed) in [
+        (Stream::Stdout, &output.stdout),
+        (Stream::Stderr, &output.stderr),
+    ] {
+        if let Some(golden) = Golden::new(checks, expected, stream)
+            && let Some(why) = golden.failure(checks, &printed.bytes)
+        {
+            return Some(why);
+        }
+    }
+    None
 }
 
 /// Whether `text` has this whole word: `SyntaxError`, but not `MySyntaxErrors`.

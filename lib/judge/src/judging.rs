@@ -4,12 +4,11 @@
 use std::borrow::Cow;
 
 use flotilla_messages::judge::{
-    Checks, END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge, Stream,
+    END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge,
 };
 use flotilla_messages::{Exit, Outcome, Output, Reason, Subtests, TestCase};
 
 use crate::allocations::Allocations;
-use crate::golden::Golden;
 use crate::outcome::{PASS, because, exit_failure};
 use crate::regexes::RegexCache;
 use crate::subtests::{self, Records};
@@ -250,10 +249,7 @@ fn failure(
             forbidden,
             ..
         } => phrase_failure(exit, stdout, required, forbidden),
-        Judge::Checks(checks) => {
-            let difference = || golden_failure(checks, expected, output);
-            checks::failure(output, stdout, stderr, difference, checks, regexes)
-        }
+        Judge::Checks(checks) => checks::failure(output, stdout, stderr, expected, checks, regexes),
         Judge::GrokDump => grokdump::failure(stdout, expected),
         Judge::PlausibleGrokDump => grokdump::implausibility(stdout),
         Judge::Test262 {
@@ -285,21 +281,6 @@ fn failure(
     }
 }
 
-/// Describes the difference in the first stream that does not match its expected output.
-fn golden_failure(checks: &Checks, expected: &[u8], output: &Output) -> Option<Reason> {
-    for (stream, printed) in [
-        (Stream::Stdout, &output.stdout),
-        (Stream::Stderr, &output.stderr),
-    ] {
-        if let Some(golden) = Golden::new(checks, expected, stream)
-            && let Some(why) = golden.failure(checks, &printed.bytes)
-        {
-            return Some(why);
-        }
-    }
-    None
-}
-
 /// Checks stdout for required and forbidden strings (V8 5.4 `test/promises-aplus/testcfg.py`).
 fn phrase_failure(
     exit: Exit,
@@ -328,7 +309,8 @@ mod tests {
     use std::time::Duration;
 
     use flotilla_messages::{
-        Exit, ExitRule, LineRules, SubtestExpectation, SubtestRule, SubtestStatus, TemplateRules,
+        Checks, Exit, ExitRule, LineRules, SubtestExpectation, SubtestRule, SubtestStatus,
+        TemplateRules,
     };
 
     use super::*;
