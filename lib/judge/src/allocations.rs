@@ -13,28 +13,20 @@ const RUNS: u32 = 3;
 const LINE_PREFIX: &str = "### Allocations = ";
 
 /// The results of one test's runs so far.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Allocations {
-    required: bool,
     runs: u32,
     last: Option<String>,
 }
 
 impl Allocations {
-    /// Creates the state for a test that has not run yet. If `required`, a run that prints no
-    /// allocation hash fails. Before V8 6.6, two runs without a hash were considered equal.
-    pub(super) fn new(required: bool) -> Self {
-        Self {
-            required,
-            runs: 0,
-            last: None,
-        }
-    }
-
     /// Records the output of a run. Returns the judgement, or
     /// `None` if the test must run again. The exit code is ignored: a test that fails the same way
     /// every time is still predictable.
-    pub(super) fn record_run(&mut self, output: &Output) -> Option<Judgement> {
+    ///
+    /// If `required`, a run that prints no allocation hash fails. Before V8 6.6, two runs without a
+    /// hash were considered equal.
+    pub(super) fn record_run(&mut self, output: &Output, required: bool) -> Option<Judgement> {
         self.runs += 1;
         if output.timed_out {
             let why = format!("{} in run {}", output.timeout_reason(), self.runs);
@@ -52,7 +44,7 @@ impl Allocations {
         let found = hashes
             .last()
             .map(|line| String::from_utf8_lossy(line).into_owned());
-        if found.is_none() && self.required {
+        if found.is_none() && required {
             let why = format!(
                 "run {} printed no line '{LINE_PREFIX}...', which verification builds print",
                 self.runs

@@ -45,11 +45,10 @@ impl<'a> Judging<'a> {
         // A missing expected file is detected before the test starts, so `None` is not an error
         // here.
         let expected = expected.unwrap_or_default();
-        let allocations = Allocations::new(matches!(judge, Judge::Allocations { required: true }));
         Self {
             judge,
             expected,
-            allocations,
+            allocations: Allocations::default(),
             subtests: None,
             case: None,
         }
@@ -57,8 +56,8 @@ impl<'a> Judging<'a> {
 
     /// Judges a finished run. Returns `None` if the test must run again ([`Judge::Allocations`]).
     pub fn judge(&mut self, output: &Output, regexes: &RegexCache) -> Option<Judgement> {
-        if let Judge::Allocations { .. } = self.judge {
-            return self.allocations.record_run(output);
+        if let Judge::Allocations { required } = self.judge {
+            return self.allocations.record_run(output, *required);
         }
         let judgement = self.judge_streams(output, regexes);
         let judgement = self.with_alternatives(output, judgement, regexes);
