@@ -178,7 +178,11 @@ impl<'t, 'd> Matcher<'t, 'd> {
                     self.match_and_advance(directive, &pattern)?;
                 }
             }
-            DirectiveKind::Next => self.match_next(directive)?,
+            DirectiveKind::Next => {
+                self.move_to_line_end(directive)?;
+                let pattern = self.compile(directive)?;
+                self.match_and_advance(directive, &pattern)?;
+            }
             DirectiveKind::Empty => self.match_empty(directive)?,
             DirectiveKind::Dag => self.match_dag(directive)?,
             DirectiveKind::Label => {
@@ -245,20 +249,13 @@ impl<'t, 'd> Matcher<'t, 'd> {
             within.end = within.end.min(end);
         }
         let Some(found) = self.search(directive, pattern, within.clone())? else {
-            return Err(self.missing(directive, &within));
+            return Err(match directive.kind {
+                DirectiveKind::Next => self.not_next(directive),
+                _ => self.missing(directive, &within),
+            });
         };
         self.move_to(directive, found.range.end)?;
         self.set_variables(directive, pattern, &found)
-    }
-
-    fn match_next(&mut self, directive: &Directive) -> Result<(), Failure> {
-        self.move_to_line_end(directive)?;
-        let pattern = self.compile(directive)?;
-        let Some(found) = self.search(directive, &pattern, self.rest.clone())? else {
-            return Err(self.not_next(directive));
-        };
-        self.move_to(directive, found.range.end)?;
-        self.set_variables(directive, &pattern, &found)
     }
 
     fn match_empty(&mut self, directive: &Directive) -> Result<(), Failure> {
