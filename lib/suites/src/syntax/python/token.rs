@@ -60,8 +60,8 @@ pub fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
     Ok(tokens)
 }
 
-/// Returns the tokens of a code snippet without [`Token::Newline`] and [`Token::End`], so that the
-/// snippet can be searched for in other code. Empty if the snippet cannot be tokenized.
+/// Returns the tokens of Python code without [`Token::Newline`] and [`Token::End`], so that one
+/// piece of code can be searched for in another. Empty if the code cannot be tokenized.
 pub fn bare_tokens(code: &str) -> Vec<Token<'_>> {
     let all = tokenize(code)
         .unwrap_or_default()

@@ -2,8 +2,8 @@
 
 use flotilla_os::ReadRoot;
 
-use super::{between, captures, function, tokens};
-use crate::syntax::python::token::Token;
+use super::{between, captures, function};
+use crate::syntax::python::token::{Token, bare_tokens};
 use crate::v8::dialect::{ConfigKey, ConfigKeys, Dialect};
 use crate::v8::tables::{BASE_RUNNER, BUILD_CONFIG};
 
@@ -146,7 +146,7 @@ pub fn false_variables(root: &ReadRoot) -> Vec<String> {
 /// Finds `self.VARIABLE = build_config['KEY']`, with or without a `not`, and
 /// `"NAME": self.build_config.VARIABLE`, which gives the variable another name in status files.
 fn keys(config: &str, base_runner: &str) -> Vec<Key> {
-    let config = tokens(config);
+    let config = bare_tokens(config);
     let names = status_names(base_runner);
     let mut found: Vec<Key> = Vec::new();
     for at in 0..config.len() {
@@ -217,7 +217,7 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
 
 /// Returns the names of the status variables that mirror a build property, each with that property.
 fn status_names(base_runner: &str) -> Vec<(String, String)> {
-    let tokens = tokens(base_runner);
+    let tokens = bare_tokens(base_runner);
     let mut found = Vec::new();
     for captured in captures(&tokens, "_: self.build_config._ _") {
         if let [

@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 use super::dialect::Part;
 use crate::syntax::python::Module;
-use crate::syntax::python::token::{Spanned, Token, bare_tokens, tokenize};
+use crate::syntax::python::token::{Token, bare_tokens};
 
 mod build_keys;
 mod suite_config;
@@ -21,16 +21,6 @@ mod suite_config;
 use build_keys::CONFIG_FILES;
 pub use build_keys::{Key, Keys, build_keys, false_variables, unbuilt_variables};
 pub use suite_config::SuiteConfig;
-
-/// Returns the tokens of Python source without newlines, or nothing if it cannot be tokenized.
-pub fn tokens(text: &str) -> Vec<Token<'_>> {
-    let spanned: Vec<Spanned<'_>> = tokenize(text).unwrap_or_default();
-    spanned
-        .into_iter()
-        .map(|spanned| spanned.token)
-        .filter(|token| *token != Token::Newline)
-        .collect()
-}
 
 /// Returns the tokens of the first function with this name, from its `(` to the next definition.
 /// Only that part of the source is tokenized, which is a small fraction of V8's runner.
@@ -50,7 +40,7 @@ pub fn function<'a>(text: &'a str, name: &str) -> Option<Vec<Token<'a>>> {
             .filter(|rest| rest.trim_start().starts_with('('))
     };
     let start = text.len() - definitions.find_map(parameters)?.len();
-    Some(tokens(
+    Some(bare_tokens(
         &text[start..definitions.find(|at| *at > start).unwrap_or(text.len())],
     ))
 }
@@ -149,7 +139,7 @@ fn parts(text: &str, method: &str) -> Option<Vec<Part>> {
 pub fn factors(root: &ReadRoot) -> Option<Vec<(String, f64)>> {
     CONFIG_FILES.iter().find_map(|file| {
         let text = root.text(file)?;
-        factors_in_table(&tokens(&text))
+        factors_in_table(&bare_tokens(&text))
             .or_else(|| factors_in_statements(&function(&text, "_timeout_scalefactor")?))
     })
 }
@@ -205,7 +195,7 @@ pub fn status_words(root: &ReadRoot) -> Option<StatusVocabulary> {
 /// `for var in ["CONSTANT", ...]:`.
 fn parse_status_vocabulary(source: &str) -> Option<StatusVocabulary> {
     let module = Module::read(Path::new(STATUS_VOCABULARY_FILE), source).ok()?;
-    let tokens = tokens(source);
+    let tokens = bare_tokens(source);
     let each = |variable| between(&tokens, &format!("for {variable} in ["));
     let words = |list: &[Token<'_>]| {
         let items = list.iter().filter(|token| **token != Token::Op(","));
@@ -237,11 +227,11 @@ mod tests {
         let head = [open.clone(), close.clone(), colon];
         assert_eq!(
             function(text, "b").unwrap(),
-            [&head[..], &[Token::Name("undef"), open, close, Token::End]].concat()
+            [&head[..], &[Token::Name("undef"), open, close]].concat()
         );
         assert_eq!(
             function(text, "c").unwrap(),
-            [&head[..], &[Token::Number("3"), Token::End]].concat()
+            [&head[..], &[Token::Number("3")]].concat()
         );
         assert_eq!(function(text, "A"), None);
     }
@@ -249,7 +239,7 @@ mod tests {
     #[test]
     fn what_brackets_enclose_is_found_with_the_brackets_within() {
         let found = |text: &'static str| {
-            let tokens = tokens(text);
+            let tokens = bare_tokens(text);
             between(&tokens, "in [").map(<[_]>::len)
         };
         assert_eq!(found("for x in [\n 'a', [1, (2)],\n]:\n  pass\n"), Some(10));
@@ -431,7 +421,7 @@ mod tests {
         #[test]
         fn any_text_has_factors_or_none(words in prop::collection::vec(prop::sample::select(FACTOR_WORDS.as_slice()), 0..40)) {
             let text = words.join(" ");
-            let tokens = tokens(&text);
+            let tokens = bare_tokens(&text);
             let _ = (factors_in_table(&tokens), factors_in_statements(&tokens));
         }
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use flotilla_os::ReadRoot;
 
-use super::{after, between, tokens};
+use super::{after, between};
 use crate::syntax::python::token::{Token, bare_tokens};
 use crate::syntax::python::{Module, ModuleValue};
 
@@ -42,7 +42,7 @@ impl SuiteConfig {
             Ok(module) => module,
             Err(problem) => return (Self::default(), vec![format!("{problem}; ignored")]),
         };
-        let tokens = tokens(source);
+        let tokens = bare_tokens(source);
         let mut problems = Vec::new();
         let mut table = |name| match module.get(name) {
             Ok(None) => None,
@@ -155,7 +155,7 @@ fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<Str
 /// else, such as a condition or an operator, could change the value.
 fn is_end_of_statements(rest: &[Token<'_>]) -> bool {
     match rest.first() {
-        None | Some(Token::End | Token::Op("@")) => true,
+        None | Some(Token::Op("@")) => true,
         Some(Token::Name(word)) => matches!(*word, "def" | "class"),
         Some(_) => false,
     }
