@@ -72,11 +72,7 @@ impl SuiteConfig {
         }
         let mut excluded = |name| {
             let found = returned(&tokens, name, &module);
-            if found.is_none()
-                && tokens
-                    .windows(2)
-                    .any(|two| two == [Token::Name("def"), Token::Name(name)])
-            {
+            if found.is_none() && after(&tokens, &format!("def {name}")).is_some() {
                 problems.push(format!(
                     "{}: the result of {name} is not understood; ignored",
                     file.display()
