@@ -5,7 +5,7 @@
 //! [`case`] then assembles its command line in the version's order. If the upstream runner was
 //! queried, the cases are built from its listing instead ([`from_upstream`]).
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ pub struct V8Suite {
     /// The suite's program, which runs every test that does not specify a different shell.
     pub program: Program,
     /// The programs for tests that specify a different shell, keyed by the shell's name.
-    pub programs: Vec<(String, Program)>,
+    pub programs: BTreeMap<String, Program>,
     /// The variants that the tests run in.
     pub variants: VariantChoice,
     /// The files before each test on its command line.
@@ -102,8 +102,8 @@ impl V8Suite {
     /// Returns the program that runs a test.
     pub fn program_of(&self, test: TestKey) -> &Program {
         let shell = self.listed(test).and_then(|test| test.shell.as_ref());
-        let named = shell.and_then(|shell| self.programs.iter().find(|(name, _)| name == shell));
-        named.map_or(&self.program, |(_, program)| program)
+        let named = shell.and_then(|shell| self.programs.get(shell));
+        named.unwrap_or(&self.program)
     }
 
     /// Returns the directory in [`Self::test_dirs`] that contains a test's file.
@@ -229,7 +229,7 @@ fn use_last_dir(mut found: Vec<(String, FileKey)>, staging_once: bool) -> Vec<(S
 impl SuiteKind for Arc<V8Suite> {
     fn info(&self) -> SuiteInfo {
         let suite_program = self.needs_suite_program().then_some(&self.program);
-        let others = self.programs.iter().map(|(_, program)| program);
+        let others = self.programs.values();
         let places = self.test_dirs.iter().chain([&self.dir]);
         let checks_only_d8 = self.tree.dialect().predictable == Predictable::PositiveOnD8;
         let mut options = owned(&V8Options::FOR_V8_SUITES);
@@ -343,12 +343,12 @@ impl SuiteKind for Arc<V8Suite> {
                 }),
         );
         // Python test scripts spawn the suite's program, so it is needed for them too.
-        let interpreted = self.programs.iter().any(|(name, _)| name == PYTHON);
+        let interpreted = self.programs.contains_key(PYTHON);
         let suite_program = (self.needs_suite_program() || interpreted).then_some(&self.program);
         let others = self
             .programs
             .iter()
-            .filter(|(name, _)| name != PYTHON)
+            .filter(|(name, _)| *name != PYTHON)
             .map(|(_, program)| program);
         let engine = |program: &Program| Engine {
             program: program.clone(),
