@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flotilla_messages::{
     Arg, Expectation, Judge, Labels, MarkedFlaky, NodeJudge, NodeTemplate, Outcome, ProcessSetup,
-    Program, Streams, Supplied, System, TestCase,
+    Streams, Supplied, System, TestCase,
 };
 use serde_json::Value;
 
@@ -328,10 +328,7 @@ fn base_case(
 
 /// Returns the index of the binary in a command of the upstream runner.
 fn binary_index(suite: &NodeSuite, upstream: &UpstreamTest) -> Option<usize> {
-    let Program::Shell(binary) = &suite.checkout.program else {
-        return None;
-    };
-    let binary = binary.resolve(suite.checkout.run.root());
+    let binary = suite.checkout.binary.as_os_str();
     upstream
         .argv
         .iter()

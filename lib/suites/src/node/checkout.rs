@@ -25,6 +25,8 @@ pub struct NodeCheckout {
     pub upstream: UpstreamRules,
     /// The binary under test.
     pub program: Program,
+    /// The path of that binary.
+    pub binary: PathBuf,
     /// How to invoke the binary.
     pub runtime: Runtime,
     /// What the binary reports about its build.
@@ -92,6 +94,7 @@ impl NodeCheckout {
             run: Arc::clone(run),
             upstream: UpstreamRules::read(root)?,
             program,
+            binary,
             runtime,
             facts,
             special_command_parts,

@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::{Program, System, TestCase};
+use flotilla_messages::{System, TestCase};
 use flotilla_options::keys;
 use flotilla_os::files::DiskSpace;
 
@@ -73,11 +73,8 @@ pub fn is_serial(class: SuiteClass, checkout: &NodeCheckout) -> bool {
 
 /// Whether the temporary directory has room for three copies of the binary per processor (Node 22
 /// `sea/testcfg.py`). Returns `None` if the size of the binary or the free space is unknown.
-fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Option<bool> {
-    let Program::Shell(binary) = program else {
-        return None;
-    };
-    let size = std::fs::metadata(binary.resolve(run.root())).ok()?.len();
+fn has_room_for_copies(NodeCheckout { run, binary, .. }: &NodeCheckout) -> Option<bool> {
+    let size = std::fs::metadata(binary).ok()?.len();
     let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) as u64;
     let temp_dir = run.options.node_context.temp_dir.clone();
     let disk = DiskSpace::measure(temp_dir.unwrap_or_else(std::env::temp_dir), 0)?;
