@@ -13,8 +13,6 @@ pub struct ComponentPattern {
     literal_prefix: String,
     /// `None` if the pattern is just a literal, as most are.
     regex: Option<PythonPattern>,
-    /// Whether the pattern is `*`.
-    is_any: bool,
 }
 
 impl ComponentPattern {
@@ -25,7 +23,6 @@ impl ComponentPattern {
                 text: text.into(),
                 literal_prefix: text.into(),
                 regex: None,
-                is_any: false,
             });
         };
         let regex = PythonPattern::new(&format!("^{}$", text.replace('*', ".*")))?;
@@ -40,7 +37,6 @@ impl ComponentPattern {
                 String::new()
             },
             regex: Some(regex),
-            is_any: text == "*",
         })
     }
 
@@ -103,7 +99,7 @@ impl PathPattern {
 
     /// Whether the pattern matches every name in a matching suite.
     pub fn matches_whole_suites(&self) -> bool {
-        self.0.len() < 2 || self.0.len() == 2 && self.0[1].is_any
+        self.0.len() < 2 || self.0.len() == 2 && self.0[1].text == "*"
     }
 
     /// Returns the pattern for the first component of a name, as written.
