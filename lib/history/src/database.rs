@@ -12,16 +12,7 @@ use flotilla_os::files::{
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior};
 
-/// The format of one kind of database file.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Schema {
-    /// Distinguishes our files from those of other programs (PRAGMA application_id).
-    pub application: i32,
-    /// The version that this program writes (PRAGMA user_version).
-    pub version: i32,
-    /// The statements that create the tables.
-    pub create: &'static str,
-}
+use crate::schema::{APPLICATION_ID, CREATE_TABLES, VERSION};
 
 /// How long to wait for another process to release a lock. Shards that finish together take turns,
 /// and each commit waits for the disk and for all readers. A run tries at least twice.
@@ -137,7 +128,7 @@ impl DatabaseError {
     }
 }
 
-/// An open file with the tables of a [`Schema`].
+/// An open file with the tables of a history.
 #[derive(Debug)]
 pub(super) struct Database {
     path: PathBuf,
@@ -146,8 +137,8 @@ pub(super) struct Database {
 
 impl Database {
     /// Opens the file for reading and writing; `None` if it does not exist, or has no tables yet.
-    pub fn open(path: &Path, schema: &Schema) -> Result<Option<Self>, DatabaseError> {
-        let database = Self::open_for_reading(path, schema)?;
+    pub fn open(path: &Path) -> Result<Option<Self>, DatabaseError> {
+        let database = Self::open_for_reading(path)?;
         if let Some(database) = &database {
             database.with_connection(configure_writes)?;
         }
@@ -155,25 +146,23 @@ impl Database {
     }
 
     /// Opens the file for reading and writing, and creates it if it does not exist.
-    pub fn open_or_create(path: &Path, schema: &Schema) -> Result<Self, DatabaseError> {
+    pub fn open_or_create(path: &Path) -> Result<Self, DatabaseError> {
         if let Some(directory) = path.parent() {
             flotilla_os::create_dirs(directory).map_err(DatabaseError::io(directory))?;
         }
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
         let mut database = Self::connect(path, flags)?;
         if database.with_connection(Header::snapshot)?.is_empty {
-            database.create_tables(schema)?;
+            database.create_tables()?;
         }
-        database
-            .with_connection(Header::snapshot)?
-            .check(path, schema)?;
+        database.with_connection(Header::snapshot)?.check(path)?;
         database.with_connection(configure_writes)?;
         Ok(database)
     }
 
     /// Opens the file for reading. Neither the file nor its directory has to be writable. Returns
     /// `None` if the file does not exist or has no tables yet.
-    pub fn open_for_reading(path: &Path, schema: &Schema) -> Result<Option<Self>, DatabaseError> {
+    pub fn open_for_reading(path: &Path) -> Result<Option<Self>, DatabaseError> {
         if !path.exists() {
             return Ok(None);
         }
@@ -184,7 +173,7 @@ impl Database {
         if header.is_empty {
             return Ok(None);
         }
-        header.check(path, schema)?;
+        header.check(path)?;
         Ok(Some(database))
     }
 
@@ -209,16 +198,16 @@ impl Database {
     }
 
     /// Creates the tables, unless another process has just done so.
-    fn create_tables(&mut self, schema: &Schema) -> Result<(), DatabaseError> {
+    fn create_tables(&mut self) -> Result<(), DatabaseError> {
         self.with_connection(|connection| {
             // Skip fsync: a new file has no data to lose, and the disk may be slow.
             connection.pragma_update(None, "synchronous", "off")
         })?;
         self.write(|transaction| {
             if Header::read(transaction)?.is_empty {
-                transaction.execute_batch(schema.create)?;
-                transaction.pragma_update(None, "application_id", schema.application)?;
-                transaction.pragma_update(None, "user_version", schema.version)?;
+                transaction.execute_batch(CREATE_TABLES)?;
+                transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
+                transaction.pragma_update(None, "user_version", VERSION)?;
             }
             Ok(())
         })
@@ -304,18 +293,18 @@ impl Header {
         })
     }
 
-    /// Checks that the file at `path` has this schema.
-    fn check(&self, path: &Path, schema: &Schema) -> Result<(), DatabaseError> {
+    /// Checks that the file at `path` has the current schema.
+    fn check(&self, path: &Path) -> Result<(), DatabaseError> {
         let path = path.to_owned();
-        if self.application != schema.application {
+        if self.application != APPLICATION_ID {
             Err(DatabaseError::Foreign { path })
-        } else if self.version < schema.version {
+        } else if self.version < VERSION {
             Err(DatabaseError::Outdated { path })
-        } else if self.version > schema.version {
+        } else if self.version > VERSION {
             Err(DatabaseError::Newer {
                 path,
                 found: self.version,
-                known: schema.version,
+                known: VERSION,
             })
         } else {
             Ok(())
@@ -328,13 +317,13 @@ impl Header {
 ///
 /// # Errors
 /// [`DatabaseError`] if the file cannot be renamed. It then stays in place and remains unusable.
-pub(super) fn move_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>, DatabaseError> {
+pub(super) fn move_aside(path: &Path) -> Result<Option<PathBuf>, DatabaseError> {
     // Two processes may both detect the damage. The second must not rename the new file that the
     // first has created since.
     let lock_path = with_suffix(path, ".lock");
     let lock = open_lock_file(&lock_path).map_err(DatabaseError::io(&lock_path))?;
     lock_with_timeout(&lock).map_err(DatabaseError::io(&lock_path))?;
-    let suffix = match is_intact(path, schema) {
+    let suffix = match is_intact(path) {
         Err(DatabaseError::Outdated { .. }) => "old",
         Ok(false) | Err(DatabaseError::Damaged { .. }) => "damaged",
         Ok(true) | Err(_) => return Ok(None),
@@ -382,8 +371,8 @@ fn lock_with_timeout(lock: &File) -> io::Result<()> {
 }
 
 /// Whether the file passes SQLite's integrity check. A missing file is treated as intact.
-fn is_intact(path: &Path, schema: &Schema) -> Result<bool, DatabaseError> {
-    let Some(database) = Database::open(path, schema)? else {
+fn is_intact(path: &Path) -> Result<bool, DatabaseError> {
+    let Some(database) = Database::open(path)? else {
         return Ok(true);
     };
     let check = |connection: &Connection| {

@@ -1,60 +1,14 @@
 //! The history file of a build: the outcomes and durations of each test, by configuration.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use flotilla_messages::{Outcome, Verdict, history_key};
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
-use crate::database::{self, Database, DatabaseError, Schema};
+use crate::database::{Database, DatabaseError};
 use crate::known::{LastResult, LastResults};
 use crate::record::{Mean, NewVerdict, Record, UnrunTest};
-
-const SCHEMA: Schema = Schema {
-    application: i32::from_be_bytes(*b"FLhs"),
-    version: 2,
-    create: "
-        CREATE TABLE configurations (
-            id INTEGER PRIMARY KEY,
-            name TEXT NOT NULL UNIQUE      -- architecture, mode, engine, and options that change what tests do
-        ) STRICT;
-        CREATE TABLE tests (
-            key INTEGER PRIMARY KEY,       -- FNV-1a of the id
-            id TEXT NOT NULL,              -- the test's stable identity: suite, name, variant
-            variation TEXT NOT NULL        -- the part of the printed name in brackets
-        ) STRICT;
-        CREATE TABLE results (
-            configuration INTEGER NOT NULL,
-            test INTEGER NOT NULL,
-            millis REAL NOT NULL,          -- running mean of its durations
-            samples INTEGER NOT NULL,      -- number of durations in the mean, at most 100
-            outcome TEXT NOT NULL,         -- of the last run: PASS, FAIL, CRASH, TIMEOUT
-            as_expected INTEGER NOT NULL,
-            previous_outcome TEXT,         -- of the run before
-            previous_as_expected INTEGER,
-            runs INTEGER NOT NULL,
-            unexpected INTEGER NOT NULL,   -- of these runs
-            changes INTEGER NOT NULL,      -- runs whose outcome differs from the one before
-            last_run INTEGER NOT NULL,     -- seconds since 1970
-            last_change INTEGER NOT NULL,  -- likewise; 0: never
-            changed_from TEXT,             -- the outcome before the last change
-            flaky INTEGER NOT NULL,        -- runs in which it failed and then passed
-            last_flaky INTEGER NOT NULL,   -- as last_change
-            flaky_last INTEGER NOT NULL,   -- whether it did in the last run
-            PRIMARY KEY (configuration, test)
-        ) STRICT, WITHOUT ROWID;
-        CREATE TABLE unrun (               -- tests that a run ended too early for, and that have not run since
-            configuration INTEGER NOT NULL,
-            test INTEGER NOT NULL,
-            since INTEGER NOT NULL,        -- as results.last_run
-            PRIMARY KEY (configuration, test)
-        ) STRICT, WITHOUT ROWID;
-        CREATE TABLE upkeep (              -- a row for each of the last days with runs
-            pruned INTEGER NOT NULL        -- as results.last_run
-        ) STRICT;
-        INSERT INTO upkeep VALUES (0);
-    ",
-};
 
 /// Selects the row for [`read_record`] by configuration ID and test key.
 const SELECT_RESULT: &str = "SELECT * FROM results WHERE configuration = ?1 AND test = ?2";
@@ -81,16 +35,13 @@ pub(crate) struct HistoryDb {
 impl HistoryDb {
     /// Opens the history in this file; `None` if the file is missing or empty.
     pub fn open(path: &Path, configuration: &str) -> Result<Option<Self>, DatabaseError> {
-        let database = Database::open(path, &SCHEMA)?;
+        let database = Database::open(path)?;
         Ok(database.map(|database| Self::new(database, configuration)))
     }
 
     /// Opens the history in this file, creating the file if necessary.
     pub fn open_or_create(path: &Path, configuration: &str) -> Result<Self, DatabaseError> {
-        Ok(Self::new(
-            Database::open_or_create(path, &SCHEMA)?,
-            configuration,
-        ))
+        Ok(Self::new(Database::open_or_create(path)?, configuration))
     }
 
     fn new(database: Database, configuration: &str) -> Self {
@@ -98,12 +49,6 @@ impl HistoryDb {
             database,
             configuration: configuration.to_owned(),
         }
-    }
-
-    /// Renames a damaged or outdated history, unless another process has already replaced it.
-    /// Returns the new path.
-    pub fn move_aside(path: &Path) -> Result<Option<PathBuf>, DatabaseError> {
-        database::move_aside(path, &SCHEMA)
     }
 
     /// Returns the last result of each test. Stops early with partial results once
@@ -332,7 +277,7 @@ impl HistoryReader {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be used.
     pub fn open(path: &Path) -> Result<Option<Self>, DatabaseError> {
-        match Database::open_for_reading(path, &SCHEMA) {
+        match Database::open_for_reading(path) {
             Err(error @ DatabaseError::Outdated { .. }) => {
                 log::warn!("the history is not read: {error}");
                 Ok(None)

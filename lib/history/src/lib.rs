@@ -18,6 +18,7 @@ mod database;
 mod history_db;
 mod known;
 mod record;
+mod schema;
 #[cfg(test)]
 mod tests;
 mod writer;

@@ -290,7 +290,7 @@ fn a_good_file_is_not_renamed_by_a_process_that_saw_the_damaged_one() {
         .db()
         .write(&[noted("a", Outcome::Pass, 1)], 1)
         .unwrap();
-    assert_eq!(HistoryDb::move_aside(&place.path()).unwrap(), None);
+    assert_eq!(database::move_aside(&place.path()).unwrap(), None);
     assert!(place.db().record("a").unwrap().is_some());
 }
 

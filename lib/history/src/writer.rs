@@ -12,7 +12,7 @@ use flotilla_messages::{
 };
 use flotilla_os::unix_seconds;
 
-use crate::database::DatabaseError;
+use crate::database::{self, DatabaseError};
 use crate::history_db::HistoryDb;
 use crate::known::{KnownResults, LastResults};
 use crate::record::{NewVerdict, UnrunTest};
@@ -329,7 +329,7 @@ impl HistoryThread {
     /// Renames a damaged or outdated file; the next write creates a new one.
     fn move_aside(&mut self, error: &DatabaseError) {
         self.db = None;
-        match HistoryDb::move_aside(&self.path) {
+        match database::move_aside(&self.path) {
             Ok(Some(aside)) => {
                 let name = aside.file_name().unwrap_or_default().display();
                 self.notices.push(format!(

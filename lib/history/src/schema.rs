@@ -1,0 +1,50 @@
+//! The format of the history file.
+
+/// Distinguishes our files from those of other programs (PRAGMA application_id).
+pub(super) const APPLICATION_ID: i32 = i32::from_be_bytes(*b"FLhs");
+
+/// The version that this program writes (PRAGMA user_version).
+pub(super) const VERSION: i32 = 2;
+
+/// The statements that create the tables.
+pub(super) const CREATE_TABLES: &str = "
+        CREATE TABLE configurations (
+            id INTEGER PRIMARY KEY,
+            name TEXT NOT NULL UNIQUE      -- architecture, mode, engine, and options that change what tests do
+        ) STRICT;
+        CREATE TABLE tests (
+            key INTEGER PRIMARY KEY,       -- FNV-1a of the id
+            id TEXT NOT NULL,              -- the test's stable identity: suite, name, variant
+            variation TEXT NOT NULL        -- the part of the printed name in brackets
+        ) STRICT;
+        CREATE TABLE results (
+            configuration INTEGER NOT NULL,
+            test INTEGER NOT NULL,
+            millis REAL NOT NULL,          -- running mean of its durations
+            samples INTEGER NOT NULL,      -- number of durations in the mean, at most 100
+            outcome TEXT NOT NULL,         -- of the last run: PASS, FAIL, CRASH, TIMEOUT
+            as_expected INTEGER NOT NULL,
+            previous_outcome TEXT,         -- of the run before
+            previous_as_expected INTEGER,
+            runs INTEGER NOT NULL,
+            unexpected INTEGER NOT NULL,   -- of these runs
+            changes INTEGER NOT NULL,      -- runs whose outcome differs from the one before
+            last_run INTEGER NOT NULL,     -- seconds since 1970
+            last_change INTEGER NOT NULL,  -- likewise; 0: never
+            changed_from TEXT,             -- the outcome before the last change
+            flaky INTEGER NOT NULL,        -- runs in which it failed and then passed
+            last_flaky INTEGER NOT NULL,   -- as last_change
+            flaky_last INTEGER NOT NULL,   -- whether it did in the last run
+            PRIMARY KEY (configuration, test)
+        ) STRICT, WITHOUT ROWID;
+        CREATE TABLE unrun (               -- tests that a run ended too early for, and that have not run since
+            configuration INTEGER NOT NULL,
+            test INTEGER NOT NULL,
+            since INTEGER NOT NULL,        -- as results.last_run
+            PRIMARY KEY (configuration, test)
+        ) STRICT, WITHOUT ROWID;
+        CREATE TABLE upkeep (              -- a row for each of the last days with runs
+            pruned INTEGER NOT NULL        -- as results.last_run
+        ) STRICT;
+        INSERT INTO upkeep VALUES (0);
+    ";
