@@ -179,9 +179,9 @@ impl Database {
 
     fn connect(path: &Path, flags: OpenFlags) -> Result<Self, DatabaseError> {
         let failed = |source| DatabaseError::from_sqlite(path, source);
-        let (name, safety_flags) = checked_path(path).map_err(DatabaseError::io(path))?;
+        let safety_flags = check_path(path).map_err(DatabaseError::io(path))?;
         let flags = flags | safety_flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let connection = Connection::open_with_flags(name, flags).map_err(failed)?;
+        let connection = Connection::open_with_flags(path, flags).map_err(failed)?;
         disable_embedded_sql(&connection).map_err(failed)?;
         // Don't wait for a lock that the file system will never grant.
         connection.busy_timeout(Duration::ZERO).map_err(failed)?;
@@ -389,21 +389,21 @@ fn with_suffix(path: &Path, more: &str) -> PathBuf {
     path.with_file_name(name)
 }
 
-/// Returns the path and flags with which SQLite may safely open a file. A history inside a checkout
+/// Returns the flags with which SQLite may safely open a file. A history inside a checkout
 /// is checked first, since the checkout or another user may have planted symlinks or files there.
 /// Files in the user's private directories, such as the cache, are not checked.
 ///
 /// # Errors
 /// The file is in a [`BUILD_HISTORY_DIR`], and that directory or anything in it is a symlink or
 /// belongs to another user.
-fn checked_path(path: &Path) -> io::Result<(PathBuf, OpenFlags)> {
+fn check_path(path: &Path) -> io::Result<OpenFlags> {
     let dir = path.parent().filter(|dir| dir.ends_with(BUILD_HISTORY_DIR));
     let Some(dir) = dir else {
-        return Ok((path.to_owned(), OpenFlags::empty()));
+        return Ok(OpenFlags::empty());
     };
     check_not_planted(dir)?;
     for entry in fs::read_dir(dir)? {
         check_not_planted(&entry?.path())?;
     }
-    Ok((path.to_owned(), OpenFlags::SQLITE_OPEN_NOFOLLOW))
+    Ok(OpenFlags::SQLITE_OPEN_NOFOLLOW)
 }
