@@ -66,7 +66,11 @@ impl HistoryWriter {
         let (requests, incoming) = channel();
         let (sender, notices) = channel();
         let for_thread = known.clone();
-        let thread = HistoryThread::new(path, configuration);
+        let thread = HistoryThread {
+            path,
+            configuration,
+            ..HistoryThread::default()
+        };
         let thread_body = move || thread.run(&for_thread, &incoming, &sender);
         std::thread::Builder::new()
             .name("history".into())
@@ -225,6 +229,7 @@ impl Reporter for Recorder {
 }
 
 /// The state of the history thread.
+#[derive(Default)]
 struct HistoryThread {
     path: PathBuf,
     configuration: String,
@@ -247,23 +252,6 @@ struct HistoryThread {
 }
 
 impl HistoryThread {
-    fn new(path: PathBuf, configuration: String) -> Self {
-        Self {
-            path,
-            configuration,
-            db: None,
-            waiting: Vec::new(),
-            unrun: Vec::new(),
-            invalid: Vec::new(),
-            unexpected: Vec::new(),
-            accepted: Vec::new(),
-            lost_count: 0,
-            locked_at: None,
-            given_up: false,
-            notices: Vec::new(),
-        }
-    }
-
     fn run(
         mut self,
         known: &KnownResults,
