@@ -85,12 +85,25 @@ impl HistoryDb {
         })
     }
 
+    /// Runs statements atomically, and passes them the configuration's ID. The configuration is
+    /// inserted if it is missing. The ID is not cached between transactions, because another run
+    /// may prune the configuration.
+    fn transact(
+        &mut self,
+        statements: impl FnOnce(&Connection, i64) -> rusqlite::Result<()>,
+    ) -> Result<(), DatabaseError> {
+        let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
+        self.database.write(|transaction| {
+            let id = transaction.query_row(sql, [&self.configuration], |row| row.get(0))?;
+            statements(transaction, id)
+        })
+    }
+
     /// Atomically records these verdicts at time `now`, on top of whatever other processes have
     /// written in the meantime.
     pub fn write(&mut self, verdicts: &[NewVerdict], now: u64) -> Result<(), DatabaseError> {
         let ordered = by_key(verdicts, |verdict| &verdict.id);
-        self.database.write(|transaction| {
-            let configuration = get_or_insert_configuration(transaction, &self.configuration)?;
+        self.transact(|transaction, configuration| {
             let sql = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
             let any_unrun: bool = transaction.query_row(sql, [configuration], |row| row.get(0))?;
             let mut delete_unrun =
@@ -136,8 +149,7 @@ impl HistoryDb {
 
     /// Atomically records that a run stopped at time `now`, before it reached these tests.
     pub fn write_unrun(&mut self, tests: &[UnrunTest], now: u64) -> Result<(), DatabaseError> {
-        self.database.write(|transaction| {
-            let configuration = get_or_insert_configuration(transaction, &self.configuration)?;
+        self.transact(|transaction, configuration| {
             let mut write_test =
                 transaction.prepare("INSERT OR IGNORE INTO tests VALUES (?1, ?2, ?3)")?;
             let mut write_unrun =
@@ -152,8 +164,7 @@ impl HistoryDb {
 
     /// Marks the last results of the tests with these [keys](history_key) as expected.
     pub fn accept(&mut self, keys: &[u64]) -> Result<(), DatabaseError> {
-        self.database.write(|transaction| {
-            let configuration = get_or_insert_configuration(transaction, &self.configuration)?;
+        self.transact(|transaction, configuration| {
             let mut update = transaction.prepare(
                 "UPDATE results SET as_expected = 1 WHERE configuration = ?1 AND test = ?2",
             )?;
@@ -167,8 +178,7 @@ impl HistoryDb {
     /// Deletes the results of the tests with these [keys](history_key), and marks the tests as not
     /// yet run.
     pub fn forget(&mut self, keys: &[u64], now: u64) -> Result<(), DatabaseError> {
-        self.database.write(|transaction| {
-            let configuration = get_or_insert_configuration(transaction, &self.configuration)?;
+        self.transact(|transaction, configuration| {
             let mut delete = transaction
                 .prepare("DELETE FROM results WHERE configuration = ?1 AND test = ?2")?;
             let mut write_unrun =
@@ -246,13 +256,6 @@ fn by_key<T>(rows: &[T], id: impl Fn(&T) -> &str) -> Vec<(i64, &T)> {
     let mut keyed: Vec<(i64, &T)> = keyed.collect();
     keyed.sort_by_key(|(key, _)| *key);
     keyed
-}
-
-/// Returns a configuration's ID, inserting the configuration if it is missing. The ID is not cached
-/// between transactions, because another run may prune the configuration.
-fn get_or_insert_configuration(connection: &Connection, name: &str) -> rusqlite::Result<i64> {
-    let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
-    connection.query_row(sql, [name], |row| row.get(0))
 }
 
 /// A read-only handle to a history. It never moves a damaged file aside.
