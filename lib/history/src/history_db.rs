@@ -71,9 +71,9 @@ impl HistoryDb {
                 let last = LastResult {
                     millis: Mean::from_stored(row.get(1)?, row.get(2)?).millis(),
                     has_failed: row.get(3)?,
-                    time: row.get::<_, i64>(4)?.try_into().unwrap_or_default(),
+                    time: read_time(row, 4)?,
                     outcome: Outcome::named(row.get_ref(5)?.as_str()?),
-                    last_change: row.get::<_, i64>(6)?.try_into().unwrap_or_default(),
+                    last_change: read_time(row, 6)?,
                 };
                 results.by_key.insert(key.cast_unsigned(), last);
                 results.failed_ids.extend(row.get::<_, Option<String>>(7)?);
@@ -346,10 +346,6 @@ impl HistoryReader {
 
 /// Reads a record from a row that begins with all columns of `results`.
 fn read_record(row: &Row<'_>) -> rusqlite::Result<Record> {
-    let time = |column| {
-        row.get::<_, i64>(column)
-            .map(|time| u64::try_from(time).unwrap_or_default())
-    };
     let previous = match (row.get(6)?, row.get(7)?) {
         (Some(StoredOutcome(outcome)), Some(as_expected)) => Some(Verdict {
             outcome,
@@ -367,15 +363,21 @@ fn read_record(row: &Row<'_>) -> rusqlite::Result<Record> {
         runs: row.get(8)?,
         unexpected: row.get(9)?,
         changes: row.get(10)?,
-        last_run: time(11)?,
-        last_change: time(12)?,
+        last_run: read_time(row, 11)?,
+        last_change: read_time(row, 12)?,
         changed_from: row
             .get::<_, Option<StoredOutcome>>(13)?
             .map(|stored| stored.0),
         flaky_runs: row.get(14)?,
-        last_flaky: time(15)?,
+        last_flaky: read_time(row, 15)?,
         flaky_last: row.get(16)?,
     })
+}
+
+/// Reads a time in seconds since 1970. A negative one is treated as 0.
+fn read_time(row: &Row<'_>, column: usize) -> rusqlite::Result<u64> {
+    let time: i64 = row.get(column)?;
+    Ok(time.try_into().unwrap_or_default())
 }
 
 /// An outcome parsed from a column.
@@ -384,14 +386,8 @@ struct StoredOutcome(Outcome);
 impl FromSql for StoredOutcome {
     fn column_result(value: ValueRef<'_>) -> FromSqlResult<Self> {
         let text = value.as_str()?;
-        let all = [
-            Outcome::Pass,
-            Outcome::Fail,
-            Outcome::Crash,
-            Outcome::Timeout,
-        ];
-        let outcome = all.into_iter().find(|outcome| outcome.as_str() == text);
-        outcome
+        Outcome::named(text)
+            .filter(|outcome| *outcome != Outcome::Skip)
             .map(Self)
             .ok_or_else(|| FromSqlError::Other(format!("'{text}' is not a valid outcome").into()))
     }
