@@ -10,8 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flotilla_messages::{
-    CaseId, Event, EventKind, PeerRole, PeerUpdate, Place, Reporter, TestName, TestReport, Times,
-    Verdict,
+    CaseId, Event, EventKind, PeerRole, PeerUpdate, Place, Reporter, TestReport, Times, Verdict,
 };
 use serde::Serialize;
 
@@ -116,7 +115,7 @@ impl SeenMachine {
 /// An attempt that has started and has no result yet.
 #[derive(Debug)]
 struct OpenSpan {
-    span: Span,
+    start: Duration,
     place: Place,
 }
 
@@ -188,7 +187,7 @@ impl Timeline {
             self.abandon(test);
             return;
         }
-        let started = self.open.remove(&test).map(|open| open.span.start);
+        let started = self.open.remove(&test).map(|open| open.start);
         if report.output.is_none() {
             return;
         }
@@ -196,7 +195,6 @@ impl Timeline {
         let start = started.unwrap_or(ended_at.saturating_sub(duration));
         let span = Span {
             test,
-            name: report.name.clone(),
             start,
             duration,
             verdict: Some(known_failure(report).as_ref().unwrap_or(report).verdict()),
@@ -209,11 +207,17 @@ impl Timeline {
 
     /// Ends the open attempt of a test, if there is one, without a result.
     fn abandon(&mut self, test: CaseId) {
-        let Some(OpenSpan { mut span, place }) = self.open.remove(&test) else {
+        let Some(OpenSpan { start, place }) = self.open.remove(&test) else {
             return;
         };
         let ended_at = self.now;
-        span.duration = ended_at.saturating_sub(span.start);
+        let span = Span {
+            test,
+            start,
+            duration: ended_at.saturating_sub(start),
+            verdict: None,
+            times: Times::default(),
+        };
         self.machine(place.peer())
             .spans
             .push(SeenSpan { span, ended_at });
@@ -254,22 +258,12 @@ impl Reporter for Timeline {
         self.now = now;
         let last_updated_peer = self.last_updated_peer.take();
         match &event.kind {
-            EventKind::Started {
-                test, name, place, ..
-            } => {
+            EventKind::Started { test, place, .. } => {
                 self.abandon(*test);
-                let span = Span {
-                    test: *test,
-                    name: name.clone(),
-                    start: now,
-                    duration: Duration::ZERO,
-                    verdict: None,
-                    times: Times::default(),
-                };
                 self.open.insert(
                     *test,
                     OpenSpan {
-                        span,
+                        start: now,
                         place: place.clone(),
                     },
                 );
@@ -302,8 +296,6 @@ impl Reporter for Timeline {
 pub struct Span {
     /// The test.
     pub test: CaseId,
-    /// The test's name.
-    pub name: TestName,
     /// When the attempt started, relative to the start of the run.
     pub start: Duration,
     /// How long the process ran, or an estimate if there is no verdict.
@@ -393,7 +385,6 @@ fn fit_start_times(mut slot: Vec<SeenSpan>) -> Vec<Span> {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::TestCase;
     use proptest::collection::vec;
     use proptest::prelude::*;
 
@@ -404,10 +395,8 @@ mod tests {
     fn laid_out(attempts: &[[u64; 3]], jobs: Option<usize>) -> Vec<Vec<(u128, u128)>> {
         let seen = |times: &[u64; 3]| {
             let [start, duration, ended_at] = times.map(Duration::from_micros);
-            let name = TestCase::for_tests("a").name;
             let span = Span {
                 test: CaseId(0),
-                name,
                 start,
                 duration,
                 verdict: None,
