@@ -121,7 +121,7 @@ impl ScoreCard<'_> {
             "date": time(self.started),
             "versions": self.versions,
             "total": self.scores.total(),
-            "areas": BTreeMap::from_iter(directories(self.scores, TABLE_DEPTH)),
+            "areas": BTreeMap::from_iter(self.scores.directories(TABLE_DEPTH)),
         });
         if self.scores.scoring == Scoring::ByFeature {
             document["editions"] = json!(BTreeMap::from_iter(self.scores.editions()));
@@ -188,7 +188,7 @@ impl ScoreCard<'_> {
 
 /// Draws the scores for the end of a run: `built-ins  ######....  61.2 %  14000 of 22876`.
 pub fn overview(scores: &Scores, console: &Console) -> String {
-    let mut areas = directories(scores, 1);
+    let mut areas = scores.directories(1);
     areas.push(("all".into(), scores.total()));
     let mut others = scores.other_scopes();
     for (name, _) in &mut others {
@@ -227,15 +227,6 @@ pub fn overview(scores: &Scores, console: &Console) -> String {
     text + "\n"
 }
 
-/// Returns the rows of the directories down to a depth.
-fn directories(scores: &Scores, depth: usize) -> Rows {
-    scores
-        .directories(depth)
-        .into_iter()
-        .map(|(path, score)| (path.join("/"), score))
-        .collect()
-}
-
 /// Returns the rows of the features.
 fn features(scores: &Scores) -> Rows {
     let mut rows = Rows::new();
@@ -247,7 +238,7 @@ fn features(scores: &Scores) -> Rows {
 
 /// Formats the tables of directories, of editions and of other scopes.
 fn tables(scores: &Scores) -> Vec<String> {
-    let mut rows = directories(scores, TABLE_DEPTH);
+    let mut rows = scores.directories(TABLE_DEPTH);
     rows.push(("all".into(), scores.total()));
     let title = match scores.scoring {
         Scoring::ByFeature => "area",

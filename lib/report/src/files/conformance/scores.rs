@@ -269,9 +269,9 @@ impl Scores {
         total
     }
 
-    /// Returns the recursive score of each directory down to `depth`. The keys are path components,
-    /// so each directory sorts directly before its subdirectories.
-    pub fn directories(&self, depth: usize) -> BTreeMap<Vec<&str>, Score> {
+    /// Returns the path and the recursive score of each directory down to `depth`.
+    pub fn directories(&self, depth: usize) -> Vec<(String, Score)> {
+        // The keys are path components, so each directory sorts directly before its subdirectories.
         let mut scores: BTreeMap<Vec<&str>, Score> = BTreeMap::new();
         for file in self.files.values() {
             let mut path = Vec::new();
@@ -281,6 +281,9 @@ impl Scores {
             }
         }
         scores
+            .into_iter()
+            .map(|(path, score)| (path.join("/"), score))
+            .collect()
     }
 
     /// Returns the name and the score of each edition, in order.

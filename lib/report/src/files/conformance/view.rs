@@ -18,16 +18,16 @@ const CAUSE_BUDGET_BYTES: usize = 800_000;
 
 /// Returns the rows of the tables, and the failing files with their causes.
 pub fn view_data(scores: &Scores) -> Value {
-    let directories = scores
-        .directories(DEPTH)
-        .into_iter()
-        .map(|(path, score)| row(&path.join("/"), score, None));
     let features = scores
         .features_with_notes()
         .into_iter()
         .map(|(name, score, note)| row(name, score, note));
-    let [editions, scopes] = [scores.editions(), scores.other_scopes()]
-        .map(|rows| Value::from_iter(rows.iter().map(|(name, score)| row(name, *score, None))));
+    let [editions, directories, scopes] = [
+        scores.editions(),
+        scores.directories(DEPTH),
+        scores.other_scopes(),
+    ]
+    .map(|rows| Value::from_iter(rows.iter().map(|(name, score)| row(name, *score, None))));
     let mut texts = StringTable::default();
     json!({
         "suite": scores.suite(),
@@ -37,7 +37,7 @@ pub fn view_data(scores: &Scores) -> Value {
         "hasModules": scores.scoring == Scoring::ByModule,
         "total": row("all", scores.total(), None),
         "editions": editions,
-        "directories": Value::from_iter(directories),
+        "directories": directories,
         "features": Value::from_iter(features),
         "scopes": scopes,
         "failures": failures(scores, &mut texts),
