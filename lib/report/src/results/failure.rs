@@ -231,7 +231,7 @@ pub fn expectation(report: &TestReport) -> String {
 /// Like [`expectation`], with `why` in place of the colon and the reason.
 pub fn expectation_with(report: &TestReport, why: &str) -> String {
     let expected = match &report.case {
-        Some(case) => names(&case.expectation.outcomes),
+        Some(case) => case.expectation.outcome_names().join(" or "),
         None => "PASS".into(),
     };
     // A test that cannot be judged fails the run even if it is expected to fail, so explain the
@@ -396,15 +396,6 @@ pub fn seed_option(command: &str, seed: Option<i64>) -> Option<String> {
         return None;
     }
     seed.map(|seed| format!("{OPTION}={seed}"))
-}
-
-/// Returns the outcomes as spelled in status files, joined by "or".
-pub fn names(outcomes: &[Outcome]) -> String {
-    outcomes
-        .iter()
-        .map(|outcome| outcome.as_str())
-        .collect::<Vec<_>>()
-        .join(" or ")
 }
 
 /// Returns the last line of a failure, as in V8.

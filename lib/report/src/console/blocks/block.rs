@@ -376,7 +376,7 @@ fn notes(attempt: &TestReport) -> Vec<String> {
     if let Some(expectation) = attempt.case.as_ref().map(|case| &case.expectation)
         && (expectation.outcomes != [Outcome::Pass] || expectation.reason.is_some())
     {
-        let outcomes = failure::names(&expectation.outcomes);
+        let outcomes = expectation.outcome_names().join(" or ");
         let rule = expectation.reason.as_deref().unwrap_or_default();
         // A test that cannot be judged fails the run even if it is expected to fail, so explain the
         // apparent contradiction.
