@@ -34,13 +34,6 @@ pub struct RunHeader {
     pub local_only: Option<String>,
 }
 
-impl RunHeader {
-    /// Whether each test runs more than once.
-    pub fn is_repeated(&self) -> bool {
-        self.rounds.is_some_and(|rounds| rounds.count != Some(1))
-    }
-}
-
 /// One build under test.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuildHeader {

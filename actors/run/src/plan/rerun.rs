@@ -10,7 +10,7 @@ use flotilla_messages::{
 use flotilla_report::Console;
 use flotilla_report::format::counted;
 use flotilla_report::record::RunReader;
-use flotilla_suites::{Products, Repeats};
+use flotilla_suites::Products;
 
 use super::error::PlanError;
 use crate::request::{IdParts, LastRun, Request};
@@ -178,7 +178,7 @@ pub fn tests_to_rerun(mut reader: RunReader, request: &Request) -> Result<LastRu
     reader.check_ended()?;
     reader.check_valid()?;
     // The run was killed while these tests were running.
-    let repeats = Repeats::from_rounds(reader.header().rounds);
+    let repeats = reader.repeats();
     for test in in_flight {
         unrun.insert(repeats.shared_name(&cases.name(test)).id());
     }

@@ -107,7 +107,7 @@ pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandE
     if args.verbose {
         preload_cases(records.open(&run)?, &reader)?;
     }
-    let repeats = Repeats::from_rounds(reader.header().rounds);
+    let repeats = reader.repeats();
     let (shows, reported) = shown(&args.console(), repeats, args.write_expectations.is_some());
     let mut context = Context {
         shows,

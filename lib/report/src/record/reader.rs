@@ -12,6 +12,7 @@ use flotilla_messages::{
     SkippedTest, TestCase, TestName, Unrunnable,
 };
 use flotilla_os::files::is_being_written;
+use flotilla_suites::Repeats;
 use memchr::memmem::Finder;
 
 use super::RecordError;
@@ -167,6 +168,11 @@ impl RunReader {
     /// The header from the run's first event.
     pub fn header(&self) -> RunHeader {
         self.start.clone().into()
+    }
+
+    /// How often the run repeated each test.
+    pub fn repeats(&self) -> Repeats {
+        Repeats::from_rounds(self.header().rounds)
     }
 
     /// When the run started.

@@ -247,7 +247,7 @@ impl RecordStore {
 
     fn repeats_tests(&self, number: u64) -> bool {
         self.open(&RunRef::Number(number))
-            .is_ok_and(|run| run.header().is_repeated())
+            .is_ok_and(|run| run.repeats().is_several())
     }
 
     /// Returns the size of a record in bytes, or 0 if its file is missing or inaccessible.

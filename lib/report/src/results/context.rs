@@ -151,7 +151,7 @@ impl Context {
             here: None,
             builtin: words(&info.builtin_argv),
             shows: ShownOutput::default(),
-            reported: Reported::new(reader.header().is_repeated(), usize::MAX),
+            reported: Reported::new(reader.repeats().is_several(), usize::MAX),
             kept: info.compiled_dir.as_ref().map(|dir| os_string(dir).into()),
             failed_files: FailedFiles::recorded(reader.cases()),
             selection: info.selection.clone(),
