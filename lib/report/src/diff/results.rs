@@ -12,7 +12,7 @@ use crate::Context;
 use crate::record::{RecordError, RunReader};
 
 /// A test or subtest, identified by its name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct NamedTest {
     /// `suite/name`.
     pub name: String,
@@ -80,6 +80,15 @@ pub struct Results {
 }
 
 impl NamedTest {
+    /// Identifies a whole test, rather than one of its subtests.
+    pub(crate) fn new(name: &TestName) -> Self {
+        Self {
+            name: name.path(),
+            variant: name.variation(),
+            subtest: String::new(),
+        }
+    }
+
     /// Returns a subtest of this test, by its label.
     fn subtest(&self, subtest: String) -> Self {
         Self {
@@ -106,11 +115,6 @@ impl Results {
         reader: &mut RunReader,
         watcher: &mut dyn FnMut(&Event),
     ) -> Result<Self, RecordError> {
-        let test = |name: &TestName| NamedTest {
-            name: name.path(),
-            variant: name.variation(),
-            subtest: String::new(),
-        };
         let selection = Context::from_record(reader).selection_with_shard();
         let mut results = Self {
             selection,
@@ -119,23 +123,20 @@ impl Results {
         reader.play(&mut |event| {
             match &event.kind {
                 EventKind::Finished(report) => {
+                    let test = NamedTest::new(&report.name);
                     if report.flaky() {
-                        results.flaky.insert(test(&report.name));
+                        results.flaky.insert(test.clone());
                     }
                     if report.fails_as_flaky {
-                        results.flaky_failures.insert(test(&report.name));
+                        results.flaky_failures.insert(test.clone());
                     }
                     if let Some(reason) = report.skip_reason() {
-                        results
-                            .skipped
-                            .insert(test(&report.name), reason.to_owned());
+                        results.skipped.insert(test.clone(), reason.to_owned());
                     } else {
-                        results
-                            .verdicts
-                            .insert(test(&report.name), report.verdict());
+                        results.verdicts.insert(test.clone(), report.verdict());
                     }
                     for result in report.subtests().iter().flat_map(|all| &all.results) {
-                        let subtest = test(&report.name).subtest(result.label());
+                        let subtest = test.subtest(result.label());
                         results.verdicts.insert(subtest, result.verdict());
                     }
                 }
@@ -151,7 +152,7 @@ impl Results {
             reader
                 .cases()
                 .skipped_tests()
-                .map(|skipped| (test(&skipped.name), skipped.skip.rule)),
+                .map(|skipped| (NamedTest::new(&skipped.name), skipped.skip.rule)),
         );
         Ok(results)
     }

@@ -44,7 +44,7 @@ pub fn page_of(
             && !test.as_expected
             && let Some(note) = history_note(test)
         {
-            failing_since.insert((test.name.path(), test.name.variation()), note);
+            failing_since.insert(NamedTest::new(&test.name), note);
         }
         if let Some(matrix) = &mut matrix {
             matrix.note(event);
@@ -146,7 +146,7 @@ fn predecessor(store: &RecordStore, reader: &RunReader) -> Option<RunReader> {
 fn changes(
     mut earlier: RunReader,
     results: &Results,
-    failing_since: &mut HashMap<(String, String), String>,
+    failing_since: &mut HashMap<NamedTest, String>,
 ) -> Result<PageChanges, RecordError> {
     let before = Results::from_run(&mut earlier)?;
     let mut difference = Difference::between(&before, results);
@@ -159,14 +159,13 @@ fn changes(
         if let RecordedResult::Verdict(then) = before
             && test.subtest.is_empty()
         {
-            let key = (test.name.clone(), test.variant.clone());
             let verb = if then.is_failure() {
                 "also failed"
             } else {
                 "passed"
             };
             // Only the history knows the runs in between, and so whether the failure is new.
-            let note = failing_since.entry(key).or_default();
+            let note = failing_since.entry(test.clone()).or_default();
             *note = format!("{note} It {verb} in {title}.").trim_start().into();
         }
     }

@@ -54,7 +54,7 @@ pub struct AboutRun {
     /// What was tested, such as `v8 at 1a2b3c4d5e`.
     pub project: String,
     /// When each failed test started failing, keyed by path and variation.
-    pub failing_since: HashMap<(String, String), String>,
+    pub failing_since: HashMap<NamedTest, String>,
     /// Names and values for the page's footer.
     pub facts: Vec<(&'static str, String)>,
     /// Whether the log lacks its final line.
@@ -120,13 +120,8 @@ impl HtmlReport {
             .iter()
             .filter(|test| test.category == Category::Failed)
         {
-            failing_since.extend(
-                test.id.zip(
-                    about
-                        .failing_since
-                        .get(&(test.name.path(), test.name.variation())),
-                ),
-            );
+            let note = about.failing_since.get(&NamedTest::new(&test.name));
+            failing_since.extend(test.id.zip(note));
         }
         let mut rows = PageRows::new(self.tests);
         let mut since = BTreeMap::new();
