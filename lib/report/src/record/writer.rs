@@ -162,27 +162,20 @@ struct EventQueue {
     thread: Thread,
 }
 
-impl EventQueue {
-    fn send(&self, event: Event) {
-        let ends = is_last(&event);
-        if let Err(TrySendError::Full(event)) = self.sender.try_send(Box::new(event)) {
-            self.thread.unpark();
-            // If the thread has died, `into_tail` reports it.
-            let _ = self.sender.send(event);
-        }
-        if ends {
-            self.thread.unpark();
-        }
-    }
-}
-
 fn is_last(event: &Event) -> bool {
     matches!(event.kind, EventKind::RunFinished(_))
 }
 
 impl Reporter for EventQueue {
     fn event(&mut self, event: &Event) {
-        self.send(event.clone());
+        if let Err(TrySendError::Full(event)) = self.sender.try_send(Box::new(event.clone())) {
+            self.thread.unpark();
+            // If the thread has died, `into_tail` reports it.
+            let _ = self.sender.send(event);
+        }
+        if is_last(event) {
+            self.thread.unpark();
+        }
     }
 
     /// Requests ticks, because slow tests are only detected on ticks.
