@@ -10,7 +10,7 @@ use flotilla_messages::{
 };
 
 use crate::results::context::Context;
-use crate::text::printable::{CommandBreaker, is_in_github_actions, printable};
+use crate::text::printable::{CommandBreaker, is_in_github_actions, printable_text};
 use crate::text::stream::Console;
 
 /// A reporter that prints the command of each test that starts.
@@ -97,7 +97,7 @@ impl OutputViewer for OutputForwarder {
         let heading = format!("=== {test} ===");
         self.write(
             PrintedTo::Stdout,
-            format!("{}\n", printable(heading.as_bytes(), false)).as_bytes(),
+            format!("{}\n", printable_text(&heading)).as_bytes(),
         );
     }
 

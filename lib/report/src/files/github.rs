@@ -14,7 +14,7 @@ use crate::results::fixed_tests::FixedTests;
 use crate::results::source_place::SourcePlace;
 use crate::results::summary::summary_line;
 use crate::text::format::{and_more, sentence};
-use crate::text::printable::printable;
+use crate::text::printable::printable_text;
 use crate::text::stream::Console;
 
 /// The number of error annotations that GitHub shows per step.
@@ -263,7 +263,7 @@ fn name_list<'a>(label: &str, mut names: impl Iterator<Item = &'a TestName>) -> 
 /// Escapes text for Markdown and puts it on one line.
 fn escape_markdown(text: &str, monospaced: bool) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for char in printable(text.as_bytes(), false).chars() {
+    for char in printable_text(text).chars() {
         match char {
             char if char.is_control() => escaped.push(' '),
             char if char.is_ascii_punctuation()

@@ -12,7 +12,7 @@ use super::ReportFile;
 use crate::results::context::Context;
 use crate::results::failure;
 use crate::text::format::clause;
-use crate::text::printable::printable;
+use crate::text::printable::printable_text;
 
 /// The number of bytes kept from each end of a long text. GitLab rejects files over 30 MB.
 const KEPT_BYTES: usize = 32 * 1024;
@@ -232,7 +232,7 @@ fn streams(report: &TestReport) -> Option<(String, String)> {
 /// Shortens a text, and escapes what the JUnit crate would drop: tabs, and everything after an
 /// unterminated control sequence.
 fn element_text(text: &str) -> String {
-    let text = printable(text.as_bytes(), false).replace('\t', r"\t");
+    let text = printable_text(text).replace('\t', r"\t");
     if text.len() <= 2 * KEPT_BYTES {
         return text;
     }

@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use flotilla_messages::{Diff, Event, EventKind, Outcome, Reporter, RunEnd, TestReport};
 
 use crate::text::format::clause;
-use crate::text::printable::{on_one_line, printable};
+use crate::text::printable::{on_one_line, printable_text};
 use crate::text::stream::Console;
 
 /// The maximum number of results buffered while waiting for the plan. If listing takes longer, the
@@ -34,7 +34,7 @@ impl Destination {
     fn write(&mut self, text: &str) {
         match self {
             Self::Console(console) => console.write(text.as_bytes()),
-            _ => self.use_file(|file| file.write_all(printable(text.as_bytes(), false).as_bytes())),
+            _ => self.use_file(|file| file.write_all(printable_text(text).as_bytes())),
         }
     }
 

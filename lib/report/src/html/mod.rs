@@ -33,7 +33,7 @@ use crate::results::label::Label;
 use crate::results::page::{self, StringTable, embedded, shown};
 use crate::results::summary::summary_line;
 use crate::text::format::{clause, counted, sentence};
-use crate::text::printable::printable;
+use crate::text::printable::{printable, printable_text};
 
 /// The byte budget for failure details. Together with [`MESSAGE_BUDGET_BYTES`], it keeps 80,000
 /// tests below 15 MB even if all fail.
@@ -214,8 +214,7 @@ impl Reporter for HtmlReport {
             EventKind::RunStarted(header) => self.header = (**header).clone(),
             EventKind::Finished(report) => self.add_verdict(report),
             EventKind::Warning(text) => {
-                self.warnings
-                    .insert(printable(text.as_bytes(), false).into());
+                self.warnings.insert(printable_text(text).into());
             }
             EventKind::RunFinished(end) => self.end = Some(((**end).clone(), event.elapsed)),
             _ => {}
@@ -384,10 +383,7 @@ fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
         return Some("This report shows only the recorded part of the run.".into());
     }
     let reason = end.conclusion().incomplete_because()?;
-    let text = format!(
-        "This report is incomplete: {}",
-        printable(reason.as_bytes(), false)
-    );
+    let text = format!("This report is incomplete: {}", printable_text(&reason));
     // The advice after an error may end with a command, which a full stop would break.
     if text.contains('\n') {
         return Some(text);

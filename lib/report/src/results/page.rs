@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-use crate::text::printable::{on_one_line, printable};
+use crate::text::printable::{on_one_line, printable_text};
 
 const STYLE: &str = concat!(
     include_str!("../../assets/base.css"),
@@ -49,7 +49,7 @@ pub fn embedded(value: &impl Serialize) -> String {
 
 /// Puts a string on one line and escapes its control characters.
 pub fn shown(text: &str) -> String {
-    on_one_line(&printable(text.as_bytes(), false)).into_owned()
+    on_one_line(&printable_text(text)).into_owned()
 }
 
 /// The strings of a page's data, which refers to them by index.

@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::io::{self, IsTerminal};
 
-use super::printable::{is_in_github_actions, printable, without_commands};
+use super::printable::{is_in_github_actions, printable_text, without_commands};
 use super::stream::Console;
 use super::terminal;
 
 /// Sanitizes a message for standard error, and neutralises GitHub Actions workflow commands in it.
 /// On a terminal, wraps the first line and any `help: ` lines.
 pub fn for_stderr(text: &str) -> Cow<'_, str> {
-    let text = printable(text.as_bytes(), false);
+    let text = printable_text(text);
     if is_in_github_actions() {
         Cow::Owned(without_commands(&text))
     } else if io::stderr().is_terminal() && !terminal::is_ci() {

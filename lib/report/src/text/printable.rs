@@ -53,6 +53,11 @@ pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
+/// Sanitizes a string like [`printable`], and strips its colors.
+pub fn printable_text(text: &str) -> Cow<'_, str> {
+    printable(text.as_bytes(), false)
+}
+
 /// Whether `text` has only printable ASCII, newlines and tabs, which is the common case. The loop
 /// has no early exit so that it can be vectorised.
 fn is_plain(text: &str) -> bool {
@@ -137,12 +142,12 @@ pub fn on_one_line(name: &str) -> Cow<'_, str> {
 /// programs. In GitHub Actions, workflow commands are always neutralised.
 pub fn for_stdout(text: &str) -> Cow<'_, str> {
     if (text.contains("::") || text.contains("##[")) && is_in_github_actions() {
-        return Cow::Owned(without_commands(&printable(text.as_bytes(), false)));
+        return Cow::Owned(without_commands(&printable_text(text)));
     }
     if is_plain(text) {
         return Cow::Borrowed(text);
     }
-    match printable(text.as_bytes(), false) {
+    match printable_text(text) {
         shown @ Cow::Owned(_) if io::stdout().is_terminal() => shown,
         _ => Cow::Borrowed(text),
     }

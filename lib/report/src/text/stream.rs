@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use crate::text::printable::{is_in_github_actions, printable, without_commands};
+use crate::text::printable::{is_in_github_actions, printable, printable_text, without_commands};
 use crate::text::terminal::{self, Color};
 
 /// The semantic style of a piece of text. Color only adds emphasis: the text must be clear without
@@ -157,7 +157,7 @@ impl Console {
     /// Writes a GitHub Actions workflow command, such as `::error::text`. Commands in all other
     /// output are neutralised.
     pub fn command(&mut self, command: &str) {
-        self.send(&format!("{}\n", printable(command.as_bytes(), false)));
+        self.send(&format!("{}\n", printable_text(command)));
     }
 
     /// Writes text and flushes. Control sequences other than colors are escaped.

@@ -11,7 +11,7 @@ use super::message;
 use crate::console::blocks::Blocks;
 use crate::console::styles::Sending;
 use crate::text::format::{clock, counted, shortened, span};
-use crate::text::printable::printable;
+use crate::text::printable::printable_text;
 use crate::text::stream::{Console, Style};
 use crate::text::terminal;
 
@@ -166,14 +166,11 @@ fn bar_lines(
     if let Some(failure) = state.latest_failure
         && rows > ROWS_PER_TEST
     {
-        let failure = printable(failure.as_bytes(), false);
+        let failure = printable_text(failure);
         lines.push(console.styled(Style::Bad, &shortened(&failure, room)));
     }
     // A peer chooses its own name, so sanitize it.
-    let sending = state
-        .sending
-        .as_ref()
-        .map(|line| printable(line.as_bytes(), false));
+    let sending = state.sending.as_deref().map(printable_text);
     lines.extend(sending.map(|line| shortened(&line, room).into_owned()));
     lines
 }
@@ -240,10 +237,9 @@ fn counts(state: &BarState<'_>, room: usize, console: &Console) -> String {
 fn running_test_line(test: &RunningTest, elapsed: Duration, room: usize) -> String {
     let time = clock(elapsed.saturating_sub(test.since));
     let place = match test.place.peer() {
-        Some(peer) if room + 1 >= NARROW => format!(
-            " on {}",
-            shortened(&printable(peer.as_bytes(), false), room / 4)
-        ),
+        Some(peer) if room + 1 >= NARROW => {
+            format!(" on {}", shortened(&printable_text(peer), room / 4))
+        }
         _ => String::new(),
     };
     let rest = room.saturating_sub(time.len() + 1 + place.width());
@@ -252,10 +248,7 @@ fn running_test_line(test: &RunningTest, elapsed: Duration, room: usize) -> Stri
     } else {
         test.name.path()
     };
-    format!(
-        "{time} {}{place}",
-        shortened(&printable(name.as_bytes(), false), rest)
-    )
+    format!("{time} {}{place}", shortened(&printable_text(&name), rest))
 }
 
 /// The lines currently on screen.

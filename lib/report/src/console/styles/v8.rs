@@ -17,7 +17,7 @@ use crate::console::styles::{self, Sending};
 use crate::results::context::Context;
 use crate::results::failure;
 use crate::text::format::{self, clause};
-use crate::text::printable::{on_one_line, printable};
+use crate::text::printable::{on_one_line, printable_text};
 use crate::text::stream::{Console, Style};
 
 /// The status line is cut after this many characters and `...` is appended, as in V8.
@@ -51,7 +51,7 @@ impl Compact {
             elapsed.len() + percent.len() + passed.len() + failed.len() + "[|||]: ".len();
         let room = WIDTH.saturating_sub(prefix_width);
         let name = on_one_line(name);
-        let name = printable(name.as_bytes(), false);
+        let name = printable_text(&name);
         let name = match name.char_indices().nth(room) {
             Some((cut, _)) => format!("{}...", &name[..cut]),
             None => name.into_owned(),
