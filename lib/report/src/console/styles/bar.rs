@@ -35,26 +35,14 @@ impl Bar {
     /// only whole lines are written.
     pub fn new(console: Console, blocks: Blocks) -> Self {
         Self {
-            may_draw: terminal::in_foreground,
-            ..Self::with_size(console, blocks, terminal::size)
-        }
-    }
-
-    /// Creates a bar on a terminal of this size, in the foreground.
-    pub(crate) fn with_size(
-        console: Console,
-        blocks: Blocks,
-        size: fn() -> (usize, usize),
-    ) -> Self {
-        Self {
             console,
             blocks,
             latest_failure: None,
             frame: Frame::default(),
             estimate: Estimate::default(),
             sending: Sending::default(),
-            size,
-            may_draw: || true,
+            size: terminal::size,
+            may_draw: terminal::in_foreground,
         }
     }
 
@@ -337,6 +325,21 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    impl Bar {
+        /// Creates a bar on a terminal of this size, in the foreground.
+        pub(crate) fn with_size(
+            console: Console,
+            blocks: Blocks,
+            size: fn() -> (usize, usize),
+        ) -> Self {
+            Self {
+                size,
+                may_draw: || true,
+                ..Self::new(console, blocks)
+            }
+        }
+    }
 
     fn running(name: &str, variant: &str, place: Place, since: u64) -> RunningTest {
         let name = TestName {
