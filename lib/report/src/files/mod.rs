@@ -356,15 +356,6 @@ enum Target {
 }
 
 impl ReportFile {
-    /// Checks a file without tracking its delivery.
-    ///
-    /// # Errors
-    /// As for `checked`.
-    #[cfg(test)]
-    pub fn check(path: &Path) -> Result<Self, ReportError> {
-        Self::checked(path, ReadRoot::default().destination(path), Arc::default())
-    }
-
     /// Checks, as far as possible, that the file can be written later. The result is tracked in
     /// `delivery`.
     ///
@@ -544,6 +535,16 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    impl ReportFile {
+        /// Checks a file without tracking its delivery.
+        ///
+        /// # Errors
+        /// As for `checked`.
+        pub fn check(path: &Path) -> Result<Self, ReportError> {
+            Self::checked(path, ReadRoot::default().destination(path), Arc::default())
+        }
+    }
 
     #[test]
     fn each_report_has_a_file_of_its_own_however_it_is_named() {

@@ -175,19 +175,6 @@ impl Context {
         }
     }
 
-    #[cfg(test)]
-    pub(crate) fn for_tests() -> Self {
-        Self {
-            root: "/root-of-tree".into(),
-            builtin: vec!["runner".into(), "shell".into()],
-            again: vec!["runner".into()],
-            test_command: "runner".into(),
-            run_command: "runner".into(),
-            shard: (0, 1),
-            ..Self::default()
-        }
-    }
-
     /// Returns the system that the run executed on, whose shell syntax commands use.
     pub fn system(&self) -> System {
         System::of_path(&self.root)

@@ -13,8 +13,24 @@ use flotilla_messages::{
     TestReport, Times, Verdict,
 };
 
+use crate::Context;
+
 /// The run's start: 2023-11-14 22:13:20 UTC.
 const START: Duration = Duration::from_secs(1_700_000_000);
+
+impl Context {
+    pub(crate) fn for_tests() -> Self {
+        Self {
+            root: "/root-of-tree".into(),
+            builtin: vec!["runner".into(), "shell".into()],
+            again: vec!["runner".into()],
+            test_command: "runner".into(),
+            run_command: "runner".into(),
+            shard: (0, 1),
+            ..Self::default()
+        }
+    }
+}
 
 /// Plays the whole run to a reporter.
 pub fn play(reporter: &mut dyn Reporter, stop: StopReason) {
