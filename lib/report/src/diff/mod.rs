@@ -91,8 +91,8 @@ impl Difference {
     /// different tests. Tests that were merely added to or removed from the tree are an ordinary
     /// difference.
     fn note_selections(&mut self, old: &Results, new: &Results) {
-        let only_old = old.ran().filter(|test| !new.has_run(test)).count();
-        let only_new = new.ran().filter(|test| !old.has_run(test)).count();
+        let only_old = old.count_not_run_in(new);
+        let only_new = new.count_not_run_in(old);
         if old.selection == new.selection || only_old + only_new == 0 {
             return;
         }

@@ -157,14 +157,11 @@ impl Results {
         Ok(results)
     }
 
-    /// Returns the tests that ran.
-    pub fn ran(&self) -> impl Iterator<Item = &NamedTest> {
-        self.verdicts.keys()
-    }
-
-    /// Whether a test is among [those that ran](Self::ran).
-    pub fn has_run(&self, test: &NamedTest) -> bool {
-        self.verdicts.contains_key(test)
+    /// Counts the tests that ran in this run, but not in `other`.
+    pub fn count_not_run_in(&self, other: &Self) -> usize {
+        let ran = self.verdicts.keys();
+        ran.filter(|test| !other.verdicts.contains_key(*test))
+            .count()
     }
 
     /// Returns the tests that ran or were skipped.
