@@ -14,13 +14,13 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::{
 use bazel_remote_apis::google::bytestream::byte_stream_client::ByteStreamClient;
 use bazel_remote_apis::google::bytestream::{ReadRequest, WriteRequest};
 use flotilla_messages::inputs::Digest as LocalDigest;
-use flotilla_store::inputs::Source;
+use flotilla_store::inputs::{BlobReader, SendError, Source};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
 use crate::error::{REQUEST_TIMEOUT, RemoteError, check, with_retries};
-use crate::hashing::{CheckedFile, HashFunction};
+use crate::hashing::HashFunction;
 use crate::server::{MAX_RESPONSE, Server, uuid};
 
 /// The maximum number of digests per FindMissingBlobs request. 4 MiB holds 25,000 of the longest.
@@ -40,6 +40,15 @@ pub enum Content {
     Bytes(Vec<u8>),
     /// A file that had this digest when it was scanned.
     File(LocalDigest, Source),
+}
+
+impl Content {
+    fn reader(&self) -> Result<BlobReader<'_>, SendError> {
+        match self {
+            Self::Bytes(bytes) => Ok(BlobReader::Bytes(bytes)),
+            Self::File(digest, source) => BlobReader::new(*digest, source, flotilla_os::open),
+        }
+    }
 }
 
 /// A set of blobs, keyed by hash.
@@ -81,40 +90,6 @@ fn timeout_for(bytes: usize) -> Duration {
 
 fn failed(error: impl ToString) -> RemoteError {
     RemoteError::Failed(error.to_string())
-}
-
-/// A reader that yields a blob's content in chunks.
-enum Pieces<'a> {
-    Bytes(&'a [u8]),
-    File(Box<CheckedFile>),
-}
-
-impl<'a> Pieces<'a> {
-    fn new(content: &'a Content) -> Result<Self, RemoteError> {
-        Ok(match content {
-            Content::Bytes(bytes) => Self::Bytes(bytes),
-            Content::File(
-                _,
-                Source {
-                    content: Some(bytes),
-                    ..
-                },
-            ) => Self::Bytes(bytes),
-            Content::File(local_digest, source) => {
-                Self::File(Box::new(CheckedFile::open(*local_digest, source)?))
-            }
-        })
-    }
-
-    fn next(&mut self, max: usize) -> Result<Vec<u8>, RemoteError> {
-        match self {
-            Self::Bytes(bytes) => Ok(bytes
-                .split_off(..max.min(bytes.len()))
-                .unwrap_or_default()
-                .to_vec()),
-            Self::File(file) => Ok(file.next(max)?.unwrap_or_default()),
-        }
-    }
 }
 
 impl Server {
@@ -222,8 +197,9 @@ impl Server {
         progress: Progress<'_>,
     ) -> Result<(), RemoteError> {
         let mut requests = Vec::new();
+        let mut buffer = Vec::new();
         for (digest, content) in batch {
-            let mut data = Pieces::new(content)?.next(size(digest))?;
+            let mut data = content.reader()?.read(size(digest), &mut buffer)?.to_vec();
             let mut compressor = compressor::Value::Identity.into();
             if self.compresses_batches
                 && let Ok(packed) = zstd::bulk::compress(&data, 1)
@@ -297,11 +273,12 @@ impl Server {
     ) -> Result<(), RemoteError> {
         let mut encoder = zstd::Encoder::new(Vec::new(), 1).map_err(failed)?;
         let resource_name = self.resource(&format!("uploads/{}/", uuid()), digest);
-        let mut pieces = Pieces::new(content)?;
+        let mut reader = content.reader()?;
+        let mut buffer = Vec::new();
         let mut left = size(digest);
         let mut write_offset = 0;
         while left > 0 {
-            let mut data = pieces.next(PIECE.min(left))?;
+            let mut data = reader.read(PIECE.min(left), &mut buffer)?.to_vec();
             let unpacked = data.len();
             left -= unpacked;
             if self.compresses_streams {

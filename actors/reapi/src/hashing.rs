@@ -1,15 +1,14 @@
 //! The server's digest function, and a cache of the file digests computed with it.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 
 use bazel_remote_apis::build::bazel::remote::execution::v2::Digest;
 use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value;
-use flotilla_messages::inputs::{Digest as LocalDigest, Hasher};
+use flotilla_messages::inputs::Digest as LocalDigest;
 use flotilla_os::checksummed;
-use flotilla_store::inputs::{SendError, Source};
+use flotilla_store::inputs::{BlobReader, SendError, Source};
 use rayon::prelude::*;
 use sha2::digest::DynDigest;
 
@@ -136,14 +135,10 @@ impl HashFunction {
         let Some(mut hasher) = self.hasher() else {
             return Ok(local_digest.to_string());
         };
-        match &source.content {
-            Some(content) => hasher.update(content),
-            None => {
-                let mut file = CheckedFile::open(local_digest, source)?;
-                while let Some(piece) = file.next(256 << 10)? {
-                    hasher.update(&piece);
-                }
-            }
+        let mut reader = BlobReader::new(local_digest, source, flotilla_os::open)?;
+        let mut buffer = Vec::new();
+        while let piece @ [_, ..] = reader.read(256 << 10, &mut buffer)? {
+            hasher.update(piece);
         }
         Ok(hexadecimal(hasher))
     }
@@ -163,55 +158,6 @@ fn save(path: &Path, hashes: &BTreeMap<String, String>) -> io::Result<()> {
     flotilla_os::create_dirs(path.parent().unwrap_or(path))?;
     checksummed::write(path, &MAGIC, lines.collect::<String>().as_bytes())?;
     Ok(())
-}
-
-/// A file reader that fails on the last chunk if the content has changed since the scan.
-pub struct CheckedFile {
-    file: File,
-    path: PathBuf,
-    left: u64,
-    hasher: Hasher,
-    local_digest: LocalDigest,
-}
-
-impl CheckedFile {
-    pub fn open(local_digest: LocalDigest, source: &Source) -> Result<Self, SendError> {
-        let path = source.path.clone();
-        let file = flotilla_os::open(&path).map_err(|source| SendError::Io {
-            path: path.clone(),
-            source,
-        })?;
-        Ok(Self {
-            file,
-            path,
-            left: source.size,
-            hasher: Hasher::new(),
-            local_digest,
-        })
-    }
-
-    /// Reads the next `max` bytes, or the rest.
-    pub fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, SendError> {
-        if self.left == 0 {
-            return Ok(None);
-        }
-        let mut piece = vec![0; self.left.min(max as u64) as usize];
-        self.file
-            .read_exact(&mut piece)
-            .map_err(|source| match source.kind() {
-                io::ErrorKind::UnexpectedEof => SendError::Changed(self.path.clone()),
-                _ => SendError::Io {
-                    path: self.path.clone(),
-                    source,
-                },
-            })?;
-        self.hasher.update(&piece);
-        self.left -= piece.len() as u64;
-        if self.left == 0 && self.hasher.digest() != self.local_digest {
-            return Err(SendError::Changed(self.path.clone()));
-        }
-        Ok(Some(piece))
-    }
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod bases;
 mod file;
 mod packs;
 mod programs;
+mod reader;
 mod stat_cache;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ use flotilla_os::{PathExt, ReadRoot};
 pub use self::bases::Bases;
 pub use self::packs::Packs;
 pub use self::programs::{ProgramChanges, ProgramRule};
+pub use self::reader::BlobReader;
 pub use self::stat_cache::{SaveError, StatCache};
 use self::stat_cache::{StatRecord, today};
 use self::tree::Builder;

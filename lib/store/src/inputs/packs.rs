@@ -1,15 +1,11 @@
 //! Streams the blobs that a peer lacks as a sequence of packs.
 
-use std::fs::File;
-use std::io::Read;
-use std::path::Path;
 use std::vec;
 
-use flotilla_messages::inputs::{Digest, Effort, Hasher, Pack, PackPart, Packer};
+use flotilla_messages::inputs::{Digest, Effort, Pack, PackPart, Packer};
 use flotilla_os::files::open_unfollowed;
 
-use super::SendError;
-use super::tree::{Source, Tree};
+use super::{BlobReader, SendError, Tree};
 
 /// An iterator over packs that together contain each requested blob once. Each step reads files and
 /// compresses up to 1 MiB, which blocks for a few milliseconds.
@@ -36,34 +32,7 @@ struct PartialBlob<'a> {
     digest: Digest,
     total: u64,
     offset: u64,
-    content: BlobContent<'a>,
-}
-
-#[derive(Debug)]
-enum BlobContent<'a> {
-    /// A file that may have changed since the scan, so it is hashed again while it is read.
-    File {
-        file: File,
-        path: &'a Path,
-        hasher: Box<Hasher>,
-    },
-    /// The remainder of content that was cached in memory during the scan.
-    Bytes(&'a [u8]),
-}
-
-impl<'a> BlobContent<'a> {
-    fn open(source: &'a Source) -> Result<Self, SendError> {
-        if let Some(bytes) = &source.content {
-            return Ok(Self::Bytes(bytes));
-        }
-        let path = &source.path;
-        let file = open_unfollowed(path).map_err(|error| SendError::reading(path, error))?;
-        Ok(Self::File {
-            file,
-            path,
-            hasher: Box::new(Hasher::new()),
-        })
-    }
+    content: BlobReader<'a>,
 }
 
 impl<'a> Packs<'a> {
@@ -134,9 +103,9 @@ impl<'a> Packs<'a> {
             return Ok(None);
         };
         let content = match self.tree.directories.get(&digest) {
-            Some(bytes) => BlobContent::Bytes(bytes),
+            Some(bytes) => BlobReader::Bytes(bytes),
             // `new` has made sure that the tree has every blob.
-            None => BlobContent::open(&self.tree.files[&digest])?,
+            None => BlobReader::new(digest, &self.tree.files[&digest], open_unfollowed)?,
         };
         Ok(Some(PartialBlob {
             digest,
@@ -173,27 +142,7 @@ impl PartialBlob<'_> {
         piece: &mut Vec<u8>,
     ) -> Result<(), SendError> {
         let count = room.min(usize::try_from(self.left()).unwrap_or(room));
-        let is_last = count as u64 == self.left();
-        let bytes = match &mut self.content {
-            BlobContent::File { file, path, hasher } => {
-                piece.resize(count.max(piece.len()), 0);
-                let bytes = &mut piece[..count];
-                file.read_exact(bytes)
-                    .map_err(|error| SendError::reading(path, error))?;
-                hasher.update(bytes);
-                // Check the digest here: the peer would reject the blob too, but could not report
-                // which file changed.
-                if is_last && hasher.digest() != self.digest {
-                    return Err(SendError::Changed(path.to_path_buf()));
-                }
-                &*bytes
-            }
-            BlobContent::Bytes(blob) => {
-                let (bytes, rest) = blob.split_at(count);
-                *blob = rest;
-                bytes
-            }
-        };
+        let bytes = self.content.read(count, piece)?;
         let part = PackPart {
             digest: self.digest,
             total: self.total,
