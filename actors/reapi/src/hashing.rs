@@ -155,9 +155,7 @@ fn save(path: &Path, hashes: &BTreeMap<String, String>) -> io::Result<()> {
     let lines = hashes
         .iter()
         .map(|(local_digest, hash)| format!("{local_digest} {hash}\n"));
-    flotilla_os::create_dirs(path.parent().unwrap_or(path))?;
-    checksummed::write(path, &MAGIC, lines.collect::<String>().as_bytes())?;
-    Ok(())
+    checksummed::write(path, &MAGIC, lines.collect::<String>().as_bytes())
 }
 
 #[cfg(test)]
