@@ -130,16 +130,12 @@ impl Directory {
                 entry.name.to_string_lossy().into_owned(),
             ));
         }
-        let size = MAGIC.len()
-            + 4
-            + entries
-                .iter()
-                .map(DirectoryEntry::encoded_size)
-                .sum::<usize>();
+        let directory = Self { entries };
+        let size = directory.encode().len();
         if size > MAX_DIRECTORY_SIZE {
             return Err(DirectoryError::TooLarge(size));
         }
-        Ok(Self { entries })
+        Ok(directory)
     }
 
     /// The entries, sorted by name.
@@ -253,18 +249,6 @@ impl DirectoryEntry {
             other => return Err(DirectoryError::Kind(other)),
         };
         Ok(Self { name, node })
-    }
-
-    fn encoded_size(&self) -> usize {
-        let node_size = match &self.node {
-            EntryKind::File { mode, .. } if file_kind(*mode) == FILE_WITH_MODE => {
-                8 + Digest::SIZE + 2
-            }
-            EntryKind::File { .. } => 8 + Digest::SIZE,
-            EntryKind::Directory { .. } => Digest::SIZE,
-            EntryKind::Symlink { target } => 2 + target.as_bytes().len(),
-        };
-        2 + self.name.as_bytes().len() + node_size
     }
 }
 
