@@ -49,9 +49,7 @@ impl<'a> Reader<'a> {
 
     /// The next `count` bytes.
     fn take(&mut self, count: usize) -> Result<&'a [u8], Truncated> {
-        let (taken, left) = self.0.split_at_checked(count).ok_or(Truncated)?;
-        self.0 = left;
-        Ok(taken)
+        self.0.split_off(..count).ok_or(Truncated)
     }
 
     /// The next `N` bytes.
