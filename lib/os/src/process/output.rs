@@ -125,7 +125,7 @@ pub(super) struct Stream<'a> {
 
 impl<'a> Stream<'a> {
     /// Creates a stream that keeps at most `cap` bytes.
-    pub(super) fn new(source: OutputSource, cap: usize) -> Self {
+    fn new(source: OutputSource, cap: usize) -> Self {
         Self {
             source,
             kept: KeptOutput::new(cap),
@@ -135,12 +135,16 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Also publishes this stream to `output`, if given.
-    pub(super) fn live(self, output: Option<&'a LiveOutput>, to: PrintedTo) -> Self {
-        Self {
-            live: output.map(|output| (output, to)),
-            ..self
-        }
+    /// Creates the streams for stdout and stderr, which are also published to `live`, if given.
+    pub(super) fn pair(
+        [out, err]: [OutputSource; 2],
+        cap: usize,
+        live: Option<&'a LiveOutput>,
+    ) -> [Self; 2] {
+        [(out, PrintedTo::Stdout), (err, PrintedTo::Stderr)].map(|(source, to)| Self {
+            live: live.map(|output| (output, to)),
+            ..Self::new(source, cap)
+        })
     }
 
     /// Reads newly appended data from a file, and frees its disk space. Does nothing for a pipe.

@@ -155,8 +155,7 @@ impl Worker {
         limits: Limits,
         switch: &StopSwitch,
     ) -> Option<Output> {
-        let [out, err] = engine.sources();
-        let streams = [Stream::new(out, limits.cap), Stream::new(err, limits.cap)];
+        let streams = Stream::pair(engine.sources(), limits.cap, None);
         self.close_input_and_wait(&mut engine, streams, limits, switch)
     }
 
@@ -202,8 +201,7 @@ impl Worker {
         limits: Limits,
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
-        let [out, err] = engine.sources();
-        let mut streams = [Stream::new(out, limits.cap), Stream::new(err, limits.cap)];
+        let mut streams = Stream::pair(engine.sources(), limits.cap, None);
         let end = engine.socket.as_fd();
         // Reject output printed between two tests, which could be mistaken for the next test's
         // proof of success.

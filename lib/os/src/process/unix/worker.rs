@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_messages::{Exit, LeaseId, Output, PrintedTo};
+use flotilla_messages::{Exit, LeaseId, Output};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
@@ -177,8 +177,7 @@ impl Worker {
     ) -> Result<Supervised, SuperviseError> {
         let Some(Spawned {
             child,
-            out,
-            err,
+            sources,
             begun,
             started,
         }) = self.start(starter, switch)?
@@ -196,10 +195,7 @@ impl Worker {
         let mut memory = MemoryWatch::default();
         let mut suspension = SuspensionWatch::new(begun);
         let live = self.is_viewed.then_some(&switch.output);
-        let mut streams = [
-            Stream::new(out, limits.cap).live(live, PrintedTo::Stdout),
-            Stream::new(err, limits.cap).live(live, PrintedTo::Stderr),
-        ];
+        let mut streams = Stream::pair(sources, limits.cap, live);
         let has_files = streams.iter().any(Stream::is_file);
         let file_poll_interval = has_files.then_some(FILE_POLL_INTERVAL);
         let mut phase = Phase::Running {
@@ -362,7 +358,7 @@ impl Worker {
         switch: &StopSwitch,
     ) -> Result<Option<Spawned>, SuperviseError> {
         let sources = retry_on_shortage(switch, || starter.connect(&self.null));
-        let Some([out, err]) = sources.map_err(SuperviseError::Connect)? else {
+        let Some(sources) = sources.map_err(SuperviseError::Connect)? else {
             return Ok(None);
         };
         let spawned = retry_on_shortage(switch, || {
@@ -375,8 +371,7 @@ impl Worker {
         let spawned = spawned.map_err(SuperviseError::Spawn)?;
         Ok(spawned.map(|(child, begun, started)| Spawned {
             child,
-            out,
-            err,
+            sources,
             begun,
             started,
         }))
@@ -393,8 +388,8 @@ struct Observers<'a> {
 /// A process that was just started.
 struct Spawned {
     child: Pid,
-    out: OutputSource,
-    err: OutputSource,
+    /// Its stdout and stderr.
+    sources: [OutputSource; 2],
     /// The time just before it started, on the worker's clock.
     begun: Instant,
     /// The same time on the system clock.

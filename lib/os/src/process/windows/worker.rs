@@ -8,7 +8,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, SyncSender};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_messages::{Exit, Output, PrintedTo};
+use flotilla_messages::{Exit, Output};
 use tempfile::NamedTempFile;
 
 use super::job::{Job, KILLED_EXIT_CODE, forbid_dialogs};
@@ -67,16 +67,13 @@ impl Worker {
                 .open_input(launch)?
                 .map_or(Stdio::null(), Stdio::from),
         );
-        let ([out, err], one_pipe) = connect(&mut command, launch.wiring).map_err(|error| {
+        let (sources, one_pipe) = connect(&mut command, launch.wiring).map_err(|error| {
             ProcessError::Setup(format!(
                 "cannot open a file or terminal for its output: {error}"
             ))
         })?;
         let live = self.is_viewed.then_some(&switch.output);
-        let streams = [
-            Stream::new(out, limits.cap).live(live, PrintedTo::Stdout),
-            Stream::new(err, limits.cap).live(live, PrintedTo::Stderr),
-        ];
+        let streams = Stream::pair(sources, limits.cap, live);
         let job = Job::spawn(&mut command)
             .map_err(|source| launcher.explain(launch, &program, source))?;
         // The command holds the write ends, which would keep the pipes from reaching EOF.
