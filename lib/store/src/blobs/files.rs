@@ -99,19 +99,18 @@ pub(super) fn path(dir: &Path, unit: Unit) -> PathBuf {
     }
 }
 
-/// A pack file found at startup.
-pub(super) struct FoundPack {
-    pub path: PathBuf,
-    pub name: Digest,
+/// The file of a blob or a pack, as found on disk.
+pub(super) struct FoundUnit {
+    pub unit: Unit,
     pub size: u64,
     pub last_used: i64,
-    /// The blobs in the pack; `None` if it is damaged.
+    /// The blobs in the file; `None` if it is a damaged pack.
     pub list: Option<BlobList>,
 }
 
 /// Finds the packs in a directory and reads their blob lists. Corruption of the data itself is only
 /// detected when a pack is read.
-pub(super) fn packs(dir: &Path) -> Result<Vec<FoundPack>, DiskError> {
+pub(super) fn packs(dir: &Path) -> Result<Vec<FoundUnit>, DiskError> {
     let index = |(path, name): (PathBuf, Digest)| {
         let io = |error| DiskError::at("read", &path)(error);
         let mut file = File::open(&path).map_err(io)?;
@@ -120,11 +119,10 @@ pub(super) fn packs(dir: &Path) -> Result<Vec<FoundPack>, DiskError> {
             Err(error) if is_damage(&error) => None,
             list => list.map_err(io)?,
         };
-        Ok(FoundPack {
+        Ok(FoundUnit {
+            unit: Unit::Pack(name),
             size: meta.size(),
             last_used: FileStamp::from(&meta).modified,
-            path,
-            name,
             list,
         })
     };
@@ -147,15 +145,8 @@ pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, DiskError
     Ok(found)
 }
 
-/// A blob that has a file of its own.
-pub(super) struct FoundBlob {
-    pub digest: Digest,
-    pub size: u64,
-    pub last_used: i64,
-}
-
 /// Finds the blobs whose digests begin with this byte.
-pub(super) fn list_blobs(dir: &Path, first: u8) -> Result<Vec<FoundBlob>, DiskError> {
+pub(super) fn list_blobs(dir: &Path, first: u8) -> Result<Vec<FoundUnit>, DiskError> {
     let first = format!("{first:02x}");
     let dir = dir.join(&first);
     let entries = match fs::read_dir(&dir) {
@@ -176,10 +167,11 @@ pub(super) fn list_blobs(dir: &Path, first: u8) -> Result<Vec<FoundBlob>, DiskEr
         };
         match digest {
             Some(digest) if meta.is_file() => {
-                blobs.push(FoundBlob {
-                    digest,
+                blobs.push(FoundUnit {
+                    unit: Unit::Blob(digest),
                     size: meta.size(),
                     last_used: FileStamp::from(&meta).modified,
+                    list: Some(vec![(digest, meta.size())]),
                 });
             }
             _ => log::warn!("ignoring {}, which is not a blob", entry.path().display()),

@@ -37,8 +37,8 @@ use rayon::prelude::*;
 
 pub use self::files::Body;
 use self::files::{
-    FoundBlob, FoundPack, Incoming, PACKS, is_intact, list_blobs, pack_file, pack_names, packs,
-    path, read_body, set_last_used,
+    FoundUnit, Incoming, PACKS, is_intact, list_blobs, pack_file, pack_names, packs, path,
+    read_body, set_last_used,
 };
 pub use self::index::PinId;
 use self::index::{BlobIndex, BlobLocation, UnevictableBytes, Unit, day, plan_compaction};
@@ -251,26 +251,18 @@ impl BlobStore {
             .into_par_iter()
             .map(|first| list_blobs(&dir, first))
             .collect::<Result<_, _>>()?;
-        for FoundBlob {
-            digest,
-            size,
-            last_used,
-        } in found.into_iter().flatten()
-        {
-            index.insert(Unit::Blob(digest), size, [(digest, size)], last_used);
-        }
         create_directory(&dir.join(PACKS))?;
-        for FoundPack {
-            path,
-            name,
+        let packs = packs(&dir.join(PACKS))?;
+        for FoundUnit {
+            unit,
             size,
             last_used,
             list,
-        } in packs(&dir.join(PACKS))?
+        } in found.into_iter().flatten().chain(packs)
         {
-            let unit = Unit::Pack(name);
             let is_useful = list.is_some_and(|list| index.insert(unit, size, list, last_used));
             if !is_useful {
+                let path = path(&dir, unit);
                 log::warn!("removing {}, which is damaged or unusable", path.display());
                 remove_file(&path)?;
             }
@@ -799,11 +791,7 @@ fn repack(parts: &[PackPart<'_>]) -> Result<(Digest, Vec<u8>), PackError> {
 pub fn verify_and_clean_store(dir: &Path) -> Result<Findings, BlobError> {
     let mut units = Vec::new();
     for first in 0..=u8::MAX {
-        units.extend(
-            list_blobs(dir, first)?
-                .into_iter()
-                .map(|blob| Unit::Blob(blob.digest)),
-        );
+        units.extend(list_blobs(dir, first)?.into_iter().map(|blob| blob.unit));
     }
     if dir.join(PACKS).exists() {
         units.extend(
