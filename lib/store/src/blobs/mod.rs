@@ -324,7 +324,7 @@ impl BlobStore {
             return self.keep_pack(pack, unpacked);
         }
         for part in whole {
-            self.keep_blob(part)?;
+            self.keep_blob(part.digest, part.bytes)?;
         }
         for part in pieces {
             self.put_piece(owner, part)?;
@@ -340,36 +340,28 @@ impl BlobStore {
         if self.index.location(&digest).is_some() {
             return Ok(());
         }
-        self.keep_blob(PackPart {
-            digest,
-            total: bytes.len() as u64,
-            offset: 0,
-            bytes,
-        })
+        self.keep_blob(digest, bytes)
     }
 
     /// Writes a pack. All its parts must be complete, new and verified.
     fn keep_pack(&mut self, pack: &Pack, unpacked: &Unpacked) -> Result<(), BlobError> {
         let (name, bytes) = pack_file(pack, unpacked);
-        let unit = Unit::Pack(name);
-        self.keep(unit, &bytes)?;
         let blobs = unpacked.parts().map(|part| (part.digest, part.total));
-        self.index
-            .insert(unit, bytes.len() as u64, blobs, unix_nanos());
-        Ok(())
+        self.keep(Unit::Pack(name), &bytes, blobs)
     }
 
     /// Writes a blob, which must be complete, new and verified.
-    fn keep_blob(&mut self, part: PackPart<'_>) -> Result<(), BlobError> {
-        let unit = Unit::Blob(part.digest);
-        self.keep(unit, part.bytes)?;
-        self.index
-            .insert(unit, part.total, [(part.digest, part.total)], unix_nanos());
-        Ok(())
+    fn keep_blob(&mut self, digest: Digest, bytes: &[u8]) -> Result<(), BlobError> {
+        self.keep(Unit::Blob(digest), bytes, [(digest, bytes.len() as u64)])
     }
 
-    /// Writes the file of a unit.
-    fn keep(&mut self, unit: Unit, bytes: &[u8]) -> Result<(), BlobError> {
+    /// Writes the file of a unit, and adds the blobs in it to the index.
+    fn keep(
+        &mut self,
+        unit: Unit,
+        bytes: &[u8],
+        blobs: impl IntoIterator<Item = (Digest, u64)>,
+    ) -> Result<(), BlobError> {
         let size = bytes.len() as u64;
         self.reserve(size)?;
         let written = Incoming::create(self.incoming_path()).and_then(|mut incoming| {
@@ -377,7 +369,9 @@ impl BlobStore {
             incoming.keep(&path(&self.dir, unit))
         });
         self.index.release(size);
-        Ok(written?)
+        written?;
+        self.index.insert(unit, size, blobs, unix_nanos());
+        Ok(())
     }
 
     /// Discards the incomplete blobs of this owner, for example when its connection ends.
