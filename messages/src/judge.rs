@@ -10,9 +10,10 @@ use crate::reason::{Reason, ReasonKind};
 use crate::subtests::SubtestExpectation;
 
 /// How a test's output is judged (V8 9.2 to 13.8 `outproc/*.py`).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Judge {
     /// Exit code 0 passes (V8 `outproc.base`).
+    #[default]
     ExitCode,
     /// Exit code 0 and these codes pass (V8 13.5 `outproc/fuzzer.py`: -1, which is 255).
     ZeroOrExitCodes(Vec<i32>),

@@ -35,11 +35,12 @@ pub struct CaseId(pub u64);
 pub struct LeaseId(pub u64);
 
 /// Which program runs the test.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Program {
     /// An engine's shell: a path below the root, or an absolute path on this machine.
     Shell(Arg),
     /// The built-in shell: the executing machine's own `runner shell`.
+    #[default]
     Builtin,
 }
 
@@ -95,6 +96,12 @@ pub struct Expectation {
     pub list_context: Box<ListContext>,
 }
 
+impl Default for Expectation {
+    fn default() -> Self {
+        Self::pass()
+    }
+}
+
 impl Expectation {
     /// Expects only PASS.
     pub fn pass() -> Self {
@@ -127,7 +134,7 @@ pub struct MarkedFlaky {
 }
 
 /// Everything a machine needs to run one test and judge it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestCase {
     /// The test's suite, name and variant.
     pub name: TestName,
@@ -235,39 +242,9 @@ impl TestCase {
         Self {
             id: name.path(),
             name,
-            prefix: Vec::new(),
             program,
-            args: Vec::new(),
-            env: BTreeMap::new(),
-            unset_env: Vec::new(),
             timeout,
-            memory_limit: None,
-            term_grace: None,
-            judge: Judge::ExitCode,
-            recipe: None,
-            expected_file: None,
-            expectation: Expectation::pass(),
-            slow: false,
-            heavy: false,
-            group: None,
-            retries: None,
-            serial: false,
-            marked_flaky: None,
-            warm: None,
-            process: None,
-            setup: None,
-            service: None,
-            update: None,
-            source: None,
-            relative_paths: false,
-            slashed_paths: false,
-            variant_flags: Vec::new(),
-            random_seed: None,
-            reason_patterns: Vec::new(),
-            earlier_attempts: 0,
-            uses_extra_slot: false,
-            retires_engines: false,
-            records_local_failures: false,
+            ..Self::default()
         }
     }
 
