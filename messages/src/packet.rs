@@ -94,7 +94,7 @@ pub enum Engine {
 }
 
 /// What the client's programs require of a machine, and how they are started there.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Native {
     /// The operating system they are built for, as in [`std::env::consts::OS`].
     pub os: String,
@@ -262,17 +262,7 @@ impl Native {
         Self {
             os: std::env::consts::OS.into(),
             arch: std::env::consts::ARCH.into(),
-            versions: Vec::new(),
-            loaders: BTreeMap::new(),
-            system_libraries: BTreeMap::new(),
-            level: 0,
-            probes: Vec::new(),
-            fingerprints: Vec::new(),
-            libraries: Vec::new(),
-            elsewhere: Vec::new(),
-            path: ProjectPath::default(),
-            has_stubs: false,
-            helpers: Vec::new(),
+            ..Self::default()
         }
     }
 

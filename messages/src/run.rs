@@ -282,7 +282,7 @@ pub enum Asked {
 }
 
 /// The result of a whole run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// The tests that have a verdict.
     pub counts: Counts,
@@ -347,7 +347,7 @@ impl Summary {
 }
 
 /// The end of a run, with the data for the final summary.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunEnd {
     /// The result.
     pub summary: Summary,
@@ -411,13 +411,10 @@ impl RunEnd {
     /// error, if there was one.
     pub fn unstarted(stopped: StopReason, elapsed: Duration, cause: Option<String>) -> Self {
         let summary = Summary {
-            counts: Counts::default(),
-            skipped: 0,
-            not_run: 0,
             listing_complete: stopped == StopReason::NothingToRerun,
             stopped: Some(stopped),
             elapsed,
-            total_timeout_fails: false,
+            ..Summary::default()
         };
         Self {
             cause,
@@ -429,14 +426,7 @@ impl RunEnd {
     pub fn new(summary: Summary) -> Self {
         Self {
             summary,
-            not_run: Vec::new(),
-            infra_errors: Vec::new(),
-            flaky: Vec::new(),
-            peers: BTreeMap::new(),
-            cause: None,
-            omissions: Vec::new(),
-            is_accepted: false,
-            updated: Vec::new(),
+            ..Self::default()
         }
     }
 }

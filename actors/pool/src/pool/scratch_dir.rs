@@ -53,7 +53,7 @@ impl ScratchError {
 }
 
 /// The directory of one thread.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ScratchDir {
     /// The pool's directory.
     scratch: PathBuf,
@@ -89,12 +89,8 @@ impl ScratchDir {
         Self {
             scratch: scratch.to_owned(),
             dir: scratch.join(format!("compiled-{slot}")),
-            file: ReusedFile::default(),
-            harness: ReusedFile::default(),
-            shared: SharedFiles::default(),
-            links: Vec::new(),
             slot,
-            test_dir: None,
+            ..Self::default()
         }
     }
 
