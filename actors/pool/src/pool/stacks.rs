@@ -6,7 +6,7 @@
 
 use std::cell::Cell;
 use std::ffi::OsString;
-use std::fmt::{self, Write};
+use std::fmt::Write;
 use std::io::Read;
 use std::path::Path;
 use std::process::Command;
@@ -274,12 +274,6 @@ impl StackCollector<'_> {
             }
         }
         Err(DebuggerError::NotInstalled)
-    }
-}
-
-impl fmt::Debug for StackCollector<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StackCollector").finish_non_exhaustive()
     }
 }
 

@@ -1,10 +1,8 @@
 //! Inspects the processes of a command that timed out, before they are killed.
 
-use std::fmt::Debug;
-
 /// Inspects hung commands. The time spent inspecting is excluded from their duration. Never called
 /// on Windows.
-pub trait HangInspector: Debug {
+pub trait HangInspector {
     /// Called once at the timeout, on the worker's thread. The command is terminated afterwards.
     fn inspect(&self, hang: &Hang);
 }

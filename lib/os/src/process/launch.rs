@@ -17,7 +17,7 @@ use crate::files::has_execute_bit;
 use crate::{ReadRoot, THREAD_LIMIT_HINT, is_shortage};
 
 /// A command to start.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Launch<'a> {
     /// The program and its arguments. A program without `/` is looked up in the launcher's PATH;
     /// `env` and `unset` do not affect that. A relative path with `/` is resolved against the root.
