@@ -106,9 +106,11 @@ impl Search {
     }
 }
 
-/// Returns the search directories that an object's dependencies inherit from it.
-pub(super) fn passed_on_dirs(path: &Path, object: &Object) -> Vec<PathBuf> {
-    object.rpath.iter().map(|dir| expand(dir, path)).collect()
+/// Returns the search directories that an object's dependencies inherit from it: its own, followed
+/// by those that it has `inherited`.
+pub(super) fn passed_on_dirs(inherited: &[PathBuf], path: &Path, object: &Object) -> Vec<PathBuf> {
+    let own = object.rpath.iter().map(|dir| expand(dir, path));
+    own.chain(inherited.iter().cloned()).collect()
 }
 
 /// Whether a library is in one of the system's directories.
@@ -185,7 +187,7 @@ fn included(pattern: &Path) -> Vec<PathBuf> {
         .flatten()
         .map(|entry| entry.path())
         .filter(|path| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            let name = file_name(path);
             name.len() >= before.len() + after.len()
                 && name.starts_with(before)
                 && name.ends_with(after)

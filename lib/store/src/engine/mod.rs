@@ -291,7 +291,7 @@ impl Resolver {
                 pending.push_back((
                     library.path,
                     library.object,
-                    passed_on(&inherited, &path, &object),
+                    loader::passed_on_dirs(&inherited, &path, &object),
                 ));
             }
         }
@@ -331,12 +331,6 @@ fn have_different_contents(one: &Path, other: &Path) -> bool {
 /// Whether two files are in the same directory.
 fn is_beside(library: &Path, engine: &Path) -> bool {
     library.with_real_parent().parent() == engine.with_real_parent().parent()
-}
-
-fn passed_on(inherited: &[PathBuf], path: &Path, object: &Object) -> Vec<PathBuf> {
-    let mut given = loader::passed_on_dirs(path, object);
-    given.extend_from_slice(inherited);
-    given
 }
 
 /// Returns the highest version of each library and family.
