@@ -60,6 +60,8 @@ pub fn open(fixture: &Fixture, timeout: u32) -> Arc<Tree> {
 pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOptions {
     let marker = ("FIXTURE".into(), root.into());
     RunOptions {
+        root: root.into(),
+        jobs,
         env: vec![("PATH".into(), std::env::var_os("PATH").unwrap()), marker],
         exec: ExecSettings {
             output_cap: 10_000,
@@ -67,7 +69,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
         },
         check_policy: CheckPolicy::Off,
         peers: peers.map(|peers| Box::new(peers) as _),
-        ..RunOptions::new(root.into(), jobs)
+        ..RunOptions::default()
     }
 }
 

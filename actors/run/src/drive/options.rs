@@ -20,7 +20,7 @@ use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{CheckPolicy, Reruns};
 
 /// The options of a run on this machine.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RunOptions {
     /// The tree's root, an absolute path. Commands run in it.
     pub root: ReadRoot,
@@ -61,8 +61,9 @@ pub struct RunOptions {
     pub omissions: Vec<Omission>,
     /// The timeout for the whole run. Tests that are still running when it expires have no verdict.
     pub total_timeout: Option<Duration>,
-    /// When the run began. Reported times include listing the tests.
-    pub begun: Instant,
+    /// When the run began. Reported times include listing the tests. Defaults to the time at which
+    /// the actors start.
+    pub begun: Option<Instant>,
     /// Whether tests start in the order in which they are found, rather than longest first.
     pub unsorted: bool,
     /// The known durations of the tests.
@@ -82,42 +83,6 @@ pub struct RunOptions {
     pub unusable_peers: Vec<PeerUpdate>,
     /// The header of the reports.
     pub header: RunHeader,
-}
-
-impl RunOptions {
-    /// Creates default options for a run in `root`, with `jobs` concurrent tests and an empty
-    /// environment.
-    pub fn new(root: ReadRoot, jobs: usize) -> Self {
-        Self {
-            root,
-            jobs,
-            lacks: Vec::new(),
-            local_suites: BTreeSet::new(),
-            builtin: Vec::new(),
-            env: Vec::new(),
-            exec: ExecSettings::default(),
-            permits: None,
-            isolates_serial: false,
-            temp_dir: None,
-            exit_after_failures: None,
-            check_policy: CheckPolicy::default(),
-            reruns: Reruns::default(),
-            flaky: FlakyPolicy::Pass,
-            total_timeout_fails: false,
-            omissions: Vec::new(),
-            total_timeout: None,
-            begun: Instant::now(),
-            unsorted: false,
-            history: None,
-            reaper: None,
-            keys: TypedKeys::default(),
-            viewer: None,
-            engines: WatchOptions::default(),
-            peers: None,
-            unusable_peers: Vec::new(),
-            header: RunHeader::default(),
-        }
-    }
 }
 
 /// An error that ends a run without a summary.

@@ -5,7 +5,7 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix::{Actor, Addr};
 use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
@@ -262,7 +262,8 @@ fn start_actors(
         scheduling.expected_duration = Box::new(move |key| history.expected_duration(key));
     }
     let watch = DeathWatch::new("aggregator", events.clone());
-    let aggregator = ResultAggregator::new(policy, options.begun, all, reporter, watch).start();
+    let begun = options.begun.unwrap_or_else(Instant::now);
+    let aggregator = ResultAggregator::new(policy, begun, all, reporter, watch).start();
     let header = Box::new(std::mem::take(&mut options.header));
     aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(header)));
     for update in options.unusable_peers.drain(..) {

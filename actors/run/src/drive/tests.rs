@@ -20,12 +20,14 @@ use super::{RunError, RunOptions, StopSource, run};
 
 fn options() -> RunOptions {
     RunOptions {
+        root: "/".into(),
+        jobs: 2,
         env: vec![("PATH".into(), env::var_os("PATH").unwrap())],
         exec: ExecSettings {
             keep_passing_output: true,
             ..ExecSettings::default()
         },
-        ..RunOptions::new("/".into(), 2)
+        ..RunOptions::default()
     }
 }
 

@@ -315,7 +315,7 @@ impl Execution<'_> {
             total_timeout: policy
                 .total_timeout()
                 .map(|limit| limit.saturating_sub(self.begun.elapsed())),
-            begun: self.begun,
+            begun: Some(self.begun),
             omissions: omitted::omissions(products, &request.selection, &plan.selectors),
             unsorted: keeps_order(request),
             history: for_run.history.as_ref().map(History::known),

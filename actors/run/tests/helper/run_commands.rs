@@ -67,6 +67,8 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         .map(|line| line.split_whitespace().map(str::to_owned).collect())
         .collect();
     let options = RunOptions {
+        root: env::current_dir()?.into(),
+        jobs,
         env: env::vars_os().collect(),
         reaper,
         keys: if panics {
@@ -74,7 +76,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         } else {
             TypedKeys::Untouched
         },
-        ..RunOptions::new(env::current_dir()?.into(), jobs)
+        ..RunOptions::default()
     };
     let ended = Rc::new(Notify::new());
     let first = Box::new(Printer {
