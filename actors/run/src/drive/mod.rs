@@ -18,4 +18,4 @@ mod tests;
 
 pub use options::{RunError, RunOptions};
 pub use stop::StopSource;
-pub use supervise::{drive, run};
+pub use supervise::drive;

@@ -32,33 +32,11 @@ use super::terminal::{POLL_INTERVAL, RunTerminal, TerminalInput};
 /// far less, but a thread may be stuck in the kernel, reading from an unreachable file server.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Runs the tests to completion in a new actor system, blocking the caller. Must be called on the
-/// main thread; see [`Orphans`].
-///
-/// # Errors
-/// [`RunError`]. No test process is left behind in any case.
-pub fn run(
-    options: RunOptions,
-    cases: Arc<dyn Cases>,
-    reporter: Box<dyn Reporter>,
-    stop: StopSource,
-) -> Result<RunEnd, RunError> {
-    actix_rt::System::new().block_on(async {
-        let result = drive(options, cases, reporter, stop).await;
-        if result.is_err() {
-            // Lets actors that were created but have not started do so now. Otherwise they would
-            // start while the system is dropped, and panic.
-            actix_rt::task::yield_now().await;
-        }
-        result
-    })
-}
-
 /// The notice for a run that is terminated after an OOM kill. The kernel only counts these for the
 /// whole machine.
 const OUT_OF_MEMORY: &str = "the kernel killed a process for lack of memory, which may be why this run is being terminated; try a lower -j or --memory-limit";
 
-/// Runs the tests in the current actor system.
+/// Runs the tests in the current actor system. Must be called on the main thread; see [`Orphans`].
 ///
 /// # Errors
 /// [`RunError`]. No test process is left behind in any case.

@@ -16,7 +16,7 @@ use flotilla_scheduler::fake::{Fake, case, name};
 use flotilla_scheduler::{RunEvent, StopRequest};
 use tokio::sync::mpsc;
 
-use super::{RunError, RunOptions, StopSource, run};
+use super::{RunError, RunOptions, StopSource, drive};
 
 fn options() -> RunOptions {
     RunOptions {
@@ -44,6 +44,24 @@ impl Reporter for Watcher {
         (self.at)(&event.kind);
         self.seen.borrow_mut().push(event.kind.clone());
     }
+}
+
+/// Runs the tests to completion in a new actor system.
+fn run(
+    options: RunOptions,
+    cases: Arc<dyn flotilla_messages::Cases>,
+    reporter: Box<dyn Reporter>,
+    stop: StopSource,
+) -> Result<RunEnd, RunError> {
+    actix_rt::System::new().block_on(async {
+        let result = drive(options, cases, reporter, stop).await;
+        if result.is_err() {
+            // Lets actors that were created but have not started do so now. Otherwise they would
+            // start while the system is dropped, and panic.
+            actix_rt::task::yield_now().await;
+        }
+        result
+    })
 }
 
 fn run_fake(
