@@ -112,10 +112,9 @@ fn project(request: &Request, asks_for_machines: bool) -> Project {
 
 impl Checkout for NetworkNeeds<'_> {
     fn ignored(&self, entries: &[&str]) -> Vec<PathBuf> {
-        let root = &self.request.root();
         // Outside a repository, nothing is ignored.
-        Git::new(root, self.request)
-            .ignored(root, entries)
+        Git::new(self.request)
+            .ignored(&self.request.subject.root, entries)
             .unwrap_or_default()
     }
 

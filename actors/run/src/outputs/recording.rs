@@ -313,7 +313,7 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
         root: text_of(&request.subject.root),
         cwd: environment.here.as_ref().map(text_of).unwrap_or_default(),
         env_names,
-        commit: Git::new(&request.root(), request).head_commit(&request.subject.root),
+        commit: Git::new(request).head_commit(&request.subject.root),
         ..RunInfo::default()
     }
 }

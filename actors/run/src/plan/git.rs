@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::ListCommand;
-use flotilla_os::{PathExt, ReadRoot, is_repository, repository_of};
+use flotilla_os::{PathExt, is_repository, repository_of};
 use flotilla_suites::submodules;
 
 use super::commands::command_runner;
@@ -60,7 +60,6 @@ pub enum GitError {
 
 /// Runs git for a tree.
 pub struct Git<'a> {
-    root: &'a ReadRoot,
     pub(super) request: &'a Request,
     /// The timeout for each command.
     pub(super) timeout: Duration,
@@ -68,9 +67,8 @@ pub struct Git<'a> {
 
 impl<'a> Git<'a> {
     /// Prepares to run git for the tree of a request.
-    pub fn new(root: &'a ReadRoot, request: &'a Request) -> Self {
+    pub fn new(request: &'a Request) -> Self {
         Self {
-            root,
             request,
             timeout: TIMEOUT,
         }
@@ -144,8 +142,9 @@ impl<'a> Git<'a> {
         if revision.starts_with('-') {
             return Err(GitError::Option);
         }
-        let top = self.top_level(self.root)?;
-        let resolved = self.run(self.root, &["rev-parse", "--revs-only", revision])?;
+        let root = &self.request.subject.root;
+        let top = self.top_level(root)?;
+        let resolved = self.run(root, &["rev-parse", "--revs-only", revision])?;
         if resolved.starts_with(b"^") || resolved.trim_ascii_end().contains(&b'\n') {
             return Err(GitError::Range(revision.into()));
         }

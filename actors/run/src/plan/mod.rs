@@ -372,7 +372,7 @@ impl Plan {
             .as_deref()
             .and_then(repository_of)
             .or_else(|| repository_of(root));
-        let git = Git::new(root, request);
+        let git = Git::new(request);
         let tests = change::SelectedTests {
             root: omitted::test_root(subject),
             files: self.products.selected_files(),

@@ -19,7 +19,7 @@ impl Plan {
         if let Some((checkout, _)) = self.scored_checkout(request)
             && flotilla_os::is_repository(&checkout)
         {
-            versions.suite = Git::new(&self.root, request).head_commit(&checkout);
+            versions.suite = Git::new(request).head_commit(&checkout);
         }
         // Shards are scored once they are merged, so each must record the engine's version.
         let reports = &request.outputs.reports;
@@ -55,7 +55,7 @@ impl Plan {
         let Some((checkout, tests)) = self.scored_checkout(request) else {
             return false;
         };
-        let git = Git::new(&self.root, request);
+        let git = Git::new(request);
         let omitted = git.omitted(&checkout, tests).unwrap_or_else(|error| {
             // This is normal outside a repository, where nothing is omitted.
             log::debug!("cannot tell whether the checkout is sparse: {error}");

@@ -80,7 +80,7 @@ fn facts(
     setup: &TreeSetup,
     request: &Request,
 ) -> Result<FilterFacts, PlanError> {
-    let git = Git::new(&setup.root, request);
+    let git = Git::new(request);
     let mut changed = HashMap::new();
     let mut needs_history = false;
     for filter in filters {

@@ -61,7 +61,7 @@ pub fn stale_submodules(tested: &TestedCommits, request: &Request) -> Vec<StaleS
         let Some(tested) = tested.get(&name) else {
             continue;
         };
-        let pinned = match Git::new(root, request).pinned_commit(&submodule.path) {
+        let pinned = match Git::new(request).pinned_commit(&submodule.path) {
             Ok(Some(commit)) => commit,
             Ok(None) => continue,
             Err(error) => {
@@ -87,7 +87,7 @@ fn checked_out_commit(submodule: &Submodule, request: &Request) -> Option<String
     if !is_repository(&submodule.path) {
         return None;
     }
-    Git::new(&request.root(), request).head_commit(&submodule.path)
+    Git::new(request).head_commit(&submodule.path)
 }
 
 /// Returns a submodule's path in the repository of `root`, which is the same on every machine.

@@ -129,10 +129,9 @@ pub(super) fn report_context(
 /// Returns the function that finds the lines of a list whose tests are gone.
 fn unmatched_finder(request: &Request, plan: &Plan) -> FindUnmatched {
     let request = request.clone();
-    let root = plan.root.clone();
     let products = Arc::clone(&plan.products);
     Box::new(move |list| {
-        let mut sparse = SparseFiles::new(Git::new(&root, &request));
+        let mut sparse = SparseFiles::new(Git::new(&request));
         products.unmatched_lines(list, &mut |path| sparse.may_omit(path))
     })
 }
