@@ -28,7 +28,7 @@ Exit codes:
 
 /// Compare the results of two runs.
 #[derive(Debug, Parser)]
-#[command(name = "runner diff", bin_name = "runner diff", max_term_width = 80, after_help = AFTER_HELP)]
+#[command(max_term_width = 80, after_help = AFTER_HELP)]
 pub(crate) struct Diff {
     /// The earlier run.
     #[arg(default_value = "last~1")]

@@ -55,8 +55,6 @@ const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.tre
 /// Returns the command line of `runner history`.
 pub fn command() -> Command {
     showing_only(HistoryCommand::command(), VISIBLE)
-        .name("runner history")
-        .bin_name("runner history")
         .override_usage("runner history [OPTIONS] [slowest|flaky] [TESTS]...")
         .about("Shows the history of a checkout: its slow and flaky tests")
         .after_help(

@@ -33,7 +33,7 @@ Exit codes:
   5  the shell cannot be used";
 
 #[derive(Debug, Parser)]
-#[command(name = "runner host", bin_name = "runner host", max_term_width = 80, after_help = AFTER_HELP)]
+#[command(max_term_width = 80, after_help = AFTER_HELP)]
 #[command(
     about = "Lists, writes and checks the files that describe how to run test262 and WPT on a shell"
 )]

@@ -50,8 +50,6 @@ const HOST_FILE: &str = "host.toml";
 /// tests.
 #[derive(Debug, Parser)]
 #[command(
-    name = "runner init",
-    bin_name = "runner init",
     max_term_width = 80,
     after_help = "It looks for checkouts of test262 and WPT, your engine, lists of skipped and failing tests, and GoogleTest binaries, \
                   so build the project first. No file is overwritten. Programs that are named like a shell are tried on \

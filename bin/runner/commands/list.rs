@@ -39,8 +39,6 @@ pub fn command() -> Command {
         .action(ArgAction::SetTrue)
         .help_heading(heading::LISTING);
     Args::command()
-        .name("runner list")
-        .bin_name("runner list")
         .override_usage("runner list [OPTIONS] [TESTS]...")
         .about("Lists the tests that a run with these options would run")
         .arg(json.help("Print one JSON object per line, including skipped tests"))

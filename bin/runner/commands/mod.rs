@@ -22,7 +22,7 @@ mod watch;
 pub mod why;
 pub mod worker;
 
-use clap::{Arg, ArgMatches, Command, CommandFactory};
+use clap::{Arg, ArgMatches, Args as _, Command, CommandFactory};
 use flotilla_messages::ExitCode;
 use flotilla_run::request::Environment;
 
@@ -34,7 +34,7 @@ use crate::manual::{self, CompletionsArgs, ManArgs};
 
 /// Returns the command line of one of [`SUBCOMMANDS`].
 pub fn command(name: &str) -> Command {
-    match name {
+    let command = match name {
         "list" => list::command(),
         "init" => init::InitCommand::command(),
         "host" => host::HostCli::command(),
@@ -48,19 +48,18 @@ pub fn command(name: &str) -> Command {
         "worker" => worker::WorkerCommand::command(),
         "shell" => Command::new("shell")
             .about("Runs scripts in the built-in shell: QuickJS with d8's functions"),
-        "completions" => {
-            command_with::<CompletionsArgs>(name).about("Prints completions for a shell")
+        "completions" => CompletionsArgs::augment_args(Command::new("completions"))
+            .about("Prints completions for a shell"),
+        "man" => {
+            ManArgs::augment_args(Command::new("man")).about("Writes manual pages to a directory")
         }
-        "man" => command_with::<ManArgs>(name).about("Writes manual pages to a directory"),
         "help" => Command::new("help")
             .arg(Arg::new("TOPIC").value_parser(help::topics()))
             .about("Prints a guide, or help for one of these commands"),
-        _ => Args::command(),
-    }
-}
-
-fn command_with<A: clap::Args>(name: &str) -> Command {
-    A::augment_args(Command::new("runner")).bin_name(format!("runner {name}"))
+        _ => return Args::command(),
+    };
+    let full_name = format!("runner {name}");
+    command.name(full_name.clone()).bin_name(full_name)
 }
 
 /// Runs one of [`SUBCOMMANDS`] with its parsed arguments. Returns the exit code.
@@ -107,7 +106,7 @@ pub fn whole() -> Command {
     for name in SUBCOMMANDS {
         let subcommand = match name {
             "run" => Command::new(name).about("Runs tests; this is the default command"),
-            _ => command(name).name(name).bin_name(format!("runner {name}")),
+            _ => command(name).name(name),
         };
         whole = whole.subcommand(subcommand);
     }

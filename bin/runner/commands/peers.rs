@@ -22,8 +22,6 @@ use crate::runner::args::help::shown_under;
 pub fn command() -> Command {
     const SHOWN: [&str; 2] = [heading::OTHER_MACHINES, heading::EXECUTORS];
     Args::command()
-        .name("runner peers")
-        .bin_name("runner peers")
         .override_usage("runner peers [OPTIONS] [TESTS]...")
         .about("Shows which machines would be used, why others would not, and which files they would get")
         .after_help(

@@ -237,7 +237,7 @@ fn help_of_runner_why() {
 fn help_of_runner_peers_and_of_worker() {
     let commands = [
         runner::commands::command("peers"),
-        runner::commands::worker::WorkerCommand::command(),
+        runner::commands::command("worker"),
     ];
     assert_snapshot!(commands.map(help).join("\n----------\n\n"));
 }
@@ -249,7 +249,7 @@ fn help_of_runner_diff() {
 
 #[test]
 fn help_of_runner_runs_and_of_replay() {
-    let runs = runner::commands::runs::command();
+    let runs = runner::commands::command("runs");
     let replay = runs.find_subcommand("replay").unwrap().clone();
     assert_snapshot!([runs, replay].map(help).join("\n----------\n\n"));
 }

@@ -84,8 +84,6 @@ impl From<BisectError> for CommandError {
 /// The command line: that of a run, with [`BisectArgs`].
 pub(super) fn command() -> Command {
     BisectArgs::augment_args(args::Args::command())
-        .name("runner bisect")
-        .bin_name("runner bisect")
         .override_usage(
             "runner bisect [OPTIONS] <TESTS>... --build <COMMAND>\n       \
              runner bisect [OPTIONS] --rerun-failed --build <COMMAND>\n       \

@@ -35,7 +35,7 @@ Exit codes:
   5  something could not be written";
 
 #[derive(Debug, Parser)]
-#[command(name = "runner runs", bin_name = "runner runs", max_term_width = 80, after_help = AFTER_HELP)]
+#[command(max_term_width = 80, after_help = AFTER_HELP)]
 #[command(about = "List, replay and merge recorded runs")]
 struct RunsCli {
     #[command(subcommand)]

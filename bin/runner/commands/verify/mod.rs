@@ -29,8 +29,6 @@ pub fn command() -> Command {
     const SHOWN: [&str; 2] = [heading::SELECTION, heading::TREE];
     const HIDDEN: &[&str] = option_ids!(Args: exclude, filter);
     Args::command()
-        .name("runner verify")
-        .bin_name("runner verify")
         .override_usage("runner verify [OPTIONS] [TESTS]...")
         .about("Compares the tests that would run with those of the upstream runner")
         .after_help(

@@ -54,8 +54,6 @@ Exit codes:
 /// Returns the command line of `runner why`.
 pub fn command() -> Command {
     showing_only(WhyCommand::command(), VISIBLE)
-        .name("runner why")
-        .bin_name("runner why")
         .override_usage("runner why [OPTIONS] [TEST [RUN]]")
         .about(
             "Explains why a test was skipped, where its flags come from, and when it started failing",

@@ -16,11 +16,7 @@ use flotilla_options::Seconds;
 /// start it for you. For --launch, write a command that ends in 'runner worker', such as 'docker
 /// exec -i NAME runner worker'.
 #[derive(Debug, Parser)]
-#[command(
-    name = "runner worker",
-    bin_name = "runner worker",
-    max_term_width = 80
-)]
+#[command(max_term_width = 80)]
 pub struct WorkerCommand {
     /// Number of tests to run in parallel [default: one per processor].
     #[arg(short, long, value_name = "N")]
