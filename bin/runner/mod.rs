@@ -40,14 +40,14 @@ pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
 /// Runs a subcommand or the tests. Returns the exit code.
 fn run(words: &[OsString]) -> ExitCode {
     let environment = resolve::current_environment();
-    let (name, rest) = match subcommand::find(words) {
-        Ok(found) => found.unwrap_or(("run", words)),
-        Err(error) => return usage_error(&error),
-    };
     let here = environment.here.clone().unwrap_or_default();
-    if let Err(error) = subcommand::check_not_a_suite(words, &here) {
-        return usage_error(&error);
-    }
+    let (name, rest) = match subcommand::find(words, &here) {
+        Ok(found) => found.unwrap_or(("run", words)),
+        Err(error) => {
+            notice!("runner: {error}");
+            return ExitCode::Usage;
+        }
+    };
     // Don't parse `shell`, whose arguments belong to the script, or `help`, whose arguments need
     // not be valid.
     match name {
@@ -55,11 +55,6 @@ fn run(words: &[OsString]) -> ExitCode {
         "help" => commands::report_and_exit_code(help::main(rest, commands::whole())),
         _ => parse_and_run(name, rest, &environment),
     }
-}
-
-fn usage_error(error: &subcommand::SubcommandError) -> ExitCode {
-    notice!("runner: {error}");
-    ExitCode::Usage
 }
 
 /// Runs a subcommand, or prints its help or usage error.

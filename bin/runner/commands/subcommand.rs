@@ -40,10 +40,15 @@ pub enum SubcommandError {
 }
 
 /// Returns the subcommand's name and the remaining arguments; `None` if there is no subcommand.
+/// `here` is the current directory.
 ///
 /// # Errors
-/// Fails if `--subcommand` is not followed by a known subcommand.
-pub fn find(args: &[OsString]) -> Result<Option<(&'static str, &[OsString])>, SubcommandError> {
+/// Fails if `--subcommand` is not followed by a known subcommand, or if the first argument is both
+/// a subcommand and a suite.
+pub fn find<'a>(
+    args: &'a [OsString],
+    here: &Path,
+) -> Result<Option<(&'static str, &'a [OsString])>, SubcommandError> {
     let Some((first, rest)) = args.split_first() else {
         return Ok(None);
     };
@@ -61,22 +66,13 @@ pub fn find(args: &[OsString]) -> Result<Option<(&'static str, &[OsString])>, Su
     {
         return Ok(Some((subcommand_named(name)?, rest)));
     }
-    Ok(subcommand_named(&first).ok().map(|name| (name, rest)))
-}
-
-/// Checks that the first argument is not both a subcommand and a suite. `here` is the current
-/// directory.
-///
-/// # Errors
-/// [`SubcommandError::Ambiguous`]
-pub fn check_not_a_suite(args: &[OsString], here: &Path) -> Result<(), SubcommandError> {
-    if let Some((first, rest)) = args.split_first()
-        && let Ok(name) = subcommand_named(&first.to_string_lossy())
-        && let Some(suite) = suite(name, rest, here)
-    {
+    let Ok(name) = subcommand_named(&first) else {
+        return Ok(None);
+    };
+    if let Some(suite) = suite(name, rest, here) {
         return Err(SubcommandError::Ambiguous { name, suite });
     }
-    Ok(())
+    Ok(Some((name, rest)))
 }
 
 fn subcommand_named(name: &str) -> Result<&'static str, SubcommandError> {
@@ -125,8 +121,7 @@ mod tests {
 
     /// Returns the subcommand of a command line, with its words.
     fn find(args: &[OsString], here: &Path) -> Result<Option<Vec<OsString>>, SubcommandError> {
-        check_not_a_suite(args, here)?;
-        let found = super::find(args)?;
+        let found = super::find(args, here)?;
         Ok(found.map(|(name, rest)| [&[name.into()], rest].concat()))
     }
 
