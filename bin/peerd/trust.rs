@@ -49,10 +49,11 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
         }
         (None, digits) => {
             let mut offline = Offline::open(home)?;
+            let peers = offline.peers();
             let key = match digits {
                 Some(digits) => {
-                    let fingerprint =
-                        Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, offline.known())?;
+                    let known = peers.iter().map(|peer| peer.fingerprint);
+                    let fingerprint = Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, known)?;
                     offline
                         .trust
                         .key(&fingerprint)
@@ -60,7 +61,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
                 }
                 None => read_key_file(named)?,
             };
-            confirm_if_revoked(Fingerprint::from_key(&key), &offline.peers(), force)?;
+            confirm_if_revoked(Fingerprint::from_key(&key), &peers, force)?;
             offline.change(Fingerprint::from_key(&key), Input::Approve(key))?
         }
     };
@@ -299,15 +300,6 @@ impl Offline {
             peer
         });
         peers.collect()
-    }
-
-    /// The fingerprints of all known keys.
-    pub fn known(&self) -> impl Iterator<Item = Fingerprint> {
-        self.trust
-            .core()
-            .trust_statuses(self.now)
-            .into_iter()
-            .map(|trust_status| trust_status.key)
     }
 
     /// Applies a command to this key and saves the result.
