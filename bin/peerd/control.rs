@@ -61,10 +61,9 @@ pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandEr
         prepare_start(home, &settings, held)
             .map_err(|error| CommandError::NotRestarted(error.into()))?;
     }
-    match shut_down(home, now) {
-        Ok(pid) => print(&format!("peerd has stopped (pid {pid})\n"))?,
-        Err(StopError::NotRunning) => {}
-        Err(error) => return Err(error.into()),
+    match stop(home, now) {
+        Ok(()) | Err(CommandError::Stop(StopError::NotRunning)) => {}
+        Err(error) => return Err(error),
     }
     for key in old_keys {
         if args.set.iter().all(|set| set.key.to_string() != key) {
