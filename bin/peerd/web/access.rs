@@ -125,12 +125,7 @@ pub fn ensure_metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandErr
 }
 
 /// Creates a login for `origin` and removes expired ones. Returns the login's URL and file.
-/// `content` renders the file's contents from the URL.
-fn new_login(
-    home: &Home,
-    origin: &str,
-    content: fn(&str) -> String,
-) -> Result<(String, PathBuf), HomeError> {
+fn new_login(home: &Home, origin: &str) -> Result<(String, PathBuf), HomeError> {
     let files = fs::read_dir(home.path().join(LOGINS))
         .into_iter()
         .flatten()
@@ -147,7 +142,7 @@ fn new_login(
     let login = format!("{}/?token={}", random_token()?, random_token()?);
     let url = format!("{origin}/{login}");
     let file = Path::new(LOGINS).join(login_file_name(&login));
-    home.read_or_create_secret(&file, &content(&url))?;
+    home.read_or_create_secret(&file, &page::redirect_file(&url))?;
     Ok((url, home.path().join(file)))
 }
 
@@ -191,7 +186,7 @@ pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     if let Some(port) = args.port {
         server.set_port(port.get());
     }
-    let (url, file) = new_login(home, &format!("http://{server}"), page::redirect_file)?;
+    let (url, file) = new_login(home, &format!("http://{server}"))?;
     print(&format!("{url}\n"))?;
     if supports_escapes() {
         print(&format!(
