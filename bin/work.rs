@@ -158,11 +158,8 @@ impl Default for Work {
 impl Work {
     /// The number of tests to run in parallel.
     pub fn jobs(&self) -> u16 {
-        let processors = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        self.jobs.map_or_else(
-            || u16::try_from(processors()).unwrap_or(u16::MAX),
-            NonZeroU16::get,
-        )
+        let slots = wanted_slots(self.jobs.map(|jobs| jobs.get().into()));
+        u16::try_from(slots.get()).unwrap_or(u16::MAX)
     }
 
     /// Like [`Self::jobs`], but reduced with a warning if there are too few file descriptors.
