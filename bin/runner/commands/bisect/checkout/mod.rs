@@ -397,9 +397,8 @@ fn save_path(repository: &Repository, path: &Path) -> Result<(), BisectError> {
         let id = repository.text(command.into_iter().chain([path.as_os_str()]))?;
         notice!("  Reverted {name}; see 'git show {id}' for the change.");
     } else if path.is_dir() {
-        for entry in path.read_dir().map_err(BisectError::at("read", path))? {
-            let entry = entry.map_err(BisectError::at("read", path))?;
-            save_path(repository, &entry.path())?;
+        for child in shelf::names(path)? {
+            save_path(repository, &path.join(child))?;
         }
     }
     Ok(())

@@ -203,7 +203,8 @@ pub fn remove(path: &Path) -> Result<(), BisectError> {
     }
 }
 
-fn names(dir: &Path) -> Result<Vec<PathBuf>, BisectError> {
+/// Returns the names of the entries of a directory.
+pub(super) fn names(dir: &Path) -> Result<Vec<PathBuf>, BisectError> {
     let mut names = Vec::new();
     for entry in fs::read_dir(dir).map_err(BisectError::at("read", dir))? {
         let entry = entry.map_err(BisectError::at("read", dir))?;
