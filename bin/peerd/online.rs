@@ -106,7 +106,7 @@ fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>
         |peer: &PeerView| [peer.name.as_deref(), peer.first_name.as_deref()].contains(&Some(name));
     let called = peers
         .iter()
-        .filter(|peer| !peer.chain.is_empty() && is_called(peer));
+        .filter(|peer| peer.is_trusted() && is_called(peer));
     match called.map(|peer| peer.fingerprint).collect::<Vec<_>>()[..] {
         [] => Ok(None),
         [key] => Ok(Some(key)),

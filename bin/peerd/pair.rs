@@ -44,7 +44,7 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
             .peers()
             .await?
             .into_iter()
-            .filter(is_trusted)
+            .filter(PeerView::is_trusted)
             .map(|peer| peer.fingerprint)
             .collect();
         client.ask(Question::Pair { with }).await?;
@@ -72,10 +72,6 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
         }
         Ok(())
     })
-}
-
-fn is_trusted(peer: &PeerView) -> bool {
-    !peer.chain.is_empty()
 }
 
 /// Resolves `host` to a discovered machine by name, address or fingerprint, falling back to a host
@@ -276,7 +272,7 @@ fn idle_message(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
     let one_sided: Vec<&PeerView> = there
         .iter()
         .copied()
-        .filter(|peer| is_trusted(peer) && distrusts_me(peer))
+        .filter(|peer| peer.is_trusted() && distrusts_me(peer))
         .collect();
     if !one_sided.is_empty() {
         let names = one_sided.iter().map(|peer| shown_peer(peer));
@@ -286,7 +282,11 @@ fn idle_message(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
             listed(names)
         ));
     }
-    if there.is_empty() || !there.iter().all(|peer| is_trusted(peer) && trusts_me(peer)) {
+    if there.is_empty()
+        || !there
+            .iter()
+            .all(|peer| peer.is_trusted() && trusts_me(peer))
+    {
         return None;
     }
     let next = match with {
@@ -311,7 +311,7 @@ fn summary(paired: &[PairingPeer], before: &BTreeSet<Fingerprint>, peers: &[Peer
         let is_paired = paired
             .iter()
             .any(|machine| machine.key == Some(peer.fingerprint));
-        is_trusted(peer) && !is_paired && !before.contains(&peer.fingerprint)
+        peer.is_trusted() && !is_paired && !before.contains(&peer.fingerprint)
     };
     let through: Vec<String> = peers.iter().filter(is_new).map(shown_peer).collect();
     if !through.is_empty() {

@@ -89,7 +89,7 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             platform: peer.platform.as_deref(),
             software: peer.software.as_deref(),
             load: peer.load.map(LoadJson::from),
-            i_trust: !peer.chain.is_empty(),
+            i_trust: peer.is_trusted(),
             chain: fingerprints(&peer.chain),
             trusts_me: trusts_me(peer),
             trusts_me_chain: fingerprints(&peer.trusts_me),
@@ -125,7 +125,7 @@ pub fn trusts_me(peer: &PeerView) -> bool {
 
 /// Whether the peer is neither trusted nor revoked, meaning that anybody could have invented it.
 pub fn is_unknown(peer: &PeerView) -> bool {
-    peer.chain.is_empty() && peer.revocation.is_none()
+    !peer.is_trusted() && peer.revocation.is_none()
 }
 
 /// Whether the peer rejected a link because it does not trust this machine.
@@ -173,7 +173,7 @@ fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
     let mut sorted: Vec<&PeerView> = peers.iter().collect();
     sorted.sort_by_key(|peer| {
         (
-            peer.chain.is_empty(),
+            !peer.is_trusted(),
             is_unknown(peer),
             peer.obstacle.is_some(),
             !peer.present,
@@ -186,7 +186,7 @@ fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
 /// any.
 fn ranked_and_capped(peers: &[PeerView]) -> (Vec<&PeerView>, String) {
     let mut shown = ranked(peers);
-    shown.truncate(shown.partition_point(|peer| !peer.chain.is_empty()) + MAX_STRANGERS);
+    shown.truncate(shown.partition_point(|peer| peer.is_trusted()) + MAX_STRANGERS);
     let rest = match peers.len() - shown.len() {
         0 => String::new(),
         1 => "and 1 more that is not trusted (see `peerd peers --all`)\n".to_owned(),

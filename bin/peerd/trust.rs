@@ -194,7 +194,7 @@ pub fn names_of_keys(home: &Home) -> Vec<(String, String)> {
     let known = known_peers(home)
         .inspect_err(|error| log::debug!("no names are known: {error}"))
         .unwrap_or_default();
-    let trusted = known.iter().filter(|peer| !peer.chain.is_empty());
+    let trusted = known.iter().filter(|peer| peer.is_trusted());
     let named = trusted.filter_map(|peer| {
         let name = untrusted_text(peer.name.as_ref()?, NAME);
         Some((

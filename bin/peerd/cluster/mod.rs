@@ -89,7 +89,7 @@ impl Cluster {
     /// Builds the view from the daemon's responses.
     pub fn new(now: u64, overview: Overview, peers: Vec<PeerView>, activities: Activities) -> Self {
         let (mut strangers, mut trusted): (Vec<_>, Vec<_>) =
-            peers.into_iter().partition(|peer| peer.chain.is_empty());
+            peers.into_iter().partition(|peer| !peer.is_trusted());
         let names = distinct_names(&overview, &trusted);
         let reporting: BTreeSet<_> = activities.neighbors.iter().map(|(key, _)| key).collect();
         trusted.sort_by_cached_key(|peer| {

@@ -409,6 +409,13 @@ pub struct PeerView {
     pub refusal: Option<RunRefusal>,
 }
 
+impl PeerView {
+    /// Whether this machine trusts the peer, directly or through others.
+    pub fn is_trusted(&self) -> bool {
+        !self.chain.is_empty()
+    }
+}
+
 /// A peer's last rejection of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunRefusal {

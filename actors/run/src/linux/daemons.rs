@@ -140,7 +140,7 @@ impl DaemonSearch {
             }
         }
         // A trusted peer that is offline now may come back soon, so let peers join later.
-        let others_join = can_start_alone && peers.iter().any(|peer| !peer.chain.is_empty());
+        let others_join = can_start_alone && peers.iter().any(PeerView::is_trusted);
         if targets.is_empty() && !others_join {
             return Err(PeersError::NoneUsable(unusable));
         }
@@ -246,7 +246,7 @@ fn in_dialing_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
 /// Returns why a trusted peer that is online cannot be used. Offline peers are not worth a message
 /// in every run.
 fn reportable_obstacle(peer: &PeerView) -> Option<String> {
-    if peer.present && !peer.chain.is_empty() {
+    if peer.present && peer.is_trusted() {
         obstacle_with_remedy(peer)
     } else {
         None
@@ -259,17 +259,17 @@ fn obstacle_with_remedy(peer: &PeerView) -> Option<String> {
 
 /// Returns why each unusable machine cannot be used, for the run's events.
 fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
-    let trusted = peers.iter().filter(|peer| !peer.chain.is_empty());
+    let trusted = peers.iter().filter(|peer| peer.is_trusted());
     let untrusted = peers
         .iter()
-        .filter(|peer| peer.chain.is_empty() && peer.present);
+        .filter(|peer| !peer.is_trusted() && peer.present);
     let mut updates = Vec::new();
     for peer in trusted.chain(untrusted.take(MAX_UNTRUSTED)) {
         let Some(reason) = obstacle_with_remedy(peer) else {
             continue;
         };
         let mut name = names.name(peer);
-        if peer.chain.is_empty() {
+        if !peer.is_trusted() {
             // An untrusted peer can use the name of a trusted one.
             name += &format!(" ({})", peer.fingerprint.short());
         }
@@ -288,7 +288,7 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
 async fn named_peer(name: &str, known: &[PeerView]) -> Result<Target, PeersError> {
     let names = PeerNames::new(known);
     // An untrusted machine can claim any name.
-    let mut matching = Vec::from_iter(known.iter().filter(|peer| !peer.chain.is_empty()));
+    let mut matching = Vec::from_iter(known.iter().filter(|peer| peer.is_trusted()));
     matching.retain(|peer| peer.name.as_deref() == Some(name) || names.name(peer) == name);
     if matching.len() > 1 {
         let full_names = matching.iter().map(|peer| names.name(peer)).collect();
@@ -319,7 +319,7 @@ async fn named_peer(name: &str, known: &[PeerView]) -> Result<Target, PeersError
 
 /// Returns the keys that the daemon trusts.
 fn trusted_keys(peers: &[PeerView]) -> Vec<Fingerprint> {
-    let trusted = peers.iter().filter(|peer| !peer.chain.is_empty());
+    let trusted = peers.iter().filter(|peer| peer.is_trusted());
     trusted.map(|peer| peer.fingerprint).collect()
 }
 
