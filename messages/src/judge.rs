@@ -469,13 +469,14 @@ pub struct Negative {
 }
 
 /// The phase in which an error occurs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
     /// Parsing the source and checking for early errors.
     Parse,
     /// Resolving modules.
     Resolution,
     /// Running the test.
+    #[default]
     Runtime,
 }
 

@@ -6,6 +6,7 @@ use std::mem::ManuallyDrop;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use flotilla_messages::Phase;
 use flotilla_messages::case::normalize;
 use flotilla_os::machine::max_stack_size;
 use rquickjs::loader::{ImportAttributes, Loader, Resolver};
@@ -13,7 +14,7 @@ use rquickjs::module::Declared;
 use rquickjs::{Context, Ctx, Function, Module, Persistent, Promise, Runtime, Value};
 
 use crate::args::{self, Options, ShellCommand, Source};
-use crate::host::{self, Host, Output, Phase, UNNAMED};
+use crate::host::{self, Host, Output, UNNAMED};
 use crate::{exception, globals};
 
 /// The stack limit for scripts, in bytes. Exceeding it throws a RangeError. d8 allows 1 MiB, but

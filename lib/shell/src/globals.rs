@@ -4,6 +4,7 @@ use std::io::{self, BufRead as _};
 use std::path::Path;
 use std::rc::Rc;
 
+use flotilla_messages::Phase;
 use rquickjs::function::{Opt, Rest, This};
 use rquickjs::{
     ArrayBuffer, Coerced, Context, Ctx, Function, IntoJs, Object, Persistent, Result, Runtime,
@@ -11,7 +12,7 @@ use rquickjs::{
 };
 
 use crate::host::{
-    self, Host, Output, Phase, define, define_non_enumerable, define_print, printer, text, throw,
+    self, Host, Output, define, define_non_enumerable, define_print, printer, text, throw,
 };
 
 /// The result of `version()`.
@@ -213,11 +214,6 @@ fn create_realm<'js>(ctx: &Ctx<'js>, host: &Host) -> Result<Object<'js>> {
 /// Prints an uncaught exception for test262's judge: its phase, the name of its constructor, and
 /// its message.
 pub fn print_uncaught<'js>(ctx: &Ctx<'js>, output: &Output, phase: Phase, exception: &Value<'js>) {
-    let phase = match phase {
-        Phase::Parse => "parse",
-        Phase::Resolution => "resolution",
-        Phase::Runtime => "runtime",
-    };
     let constructor = exception
         .as_object()
         .and_then(|error| error.get::<_, Object<'js>>("constructor").ok());

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use flotilla_messages::Phase;
 use rquickjs::function::{IntoJsFunc, Rest, This};
 use rquickjs::object::Property;
 use rquickjs::{
@@ -21,18 +22,6 @@ pub const UNNAMED: &str = "unnamed";
 
 /// The timeout for preloading a harness.
 const PRELOAD_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// The phase in which an error happened.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Phase {
-    /// Parsing a script or module.
-    Parse,
-    /// Resolving and linking modules.
-    Resolution,
-    /// Running code.
-    #[default]
-    Runtime,
-}
 
 /// State shared by a realm's native functions.
 #[derive(Default)]
