@@ -11,6 +11,7 @@ use flotilla_net::Endpoint;
 use flotilla_net::link::{
     self, Link, LinkUpdate, Listening, Quotas, RefusedConnection, Tls, WireMessage, listen,
 };
+use rustix::io::Errno;
 
 /// The configuration shared by all links of one port, whether accepted or dialed.
 #[derive(Clone)]
@@ -68,6 +69,14 @@ impl Port {
         )
         .await
     }
+}
+
+/// Whether a socket error means that IPv6, or the address in question, is unavailable.
+pub fn has_no_ipv6(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT)
+    )
 }
 
 /// Redirects outgoing connections to other addresses. The default redirects nothing.

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use actix::Recipient;
-use rustix::io::Errno;
 
 use super::sockets::{InterfaceAddress, InterfaceSockets, Network, Received, choose};
+use crate::port::has_no_ipv6;
 
 /// The sockets on the port that all peers share.
 pub(super) struct SharedPort {
@@ -115,10 +115,7 @@ fn warn(warned: &mut BTreeMap<String, String>, subject: String, error: &io::Erro
     const MAX_WARNINGS: usize = 1024;
     // A new IPv6 address is unusable until duplicate address detection has finished, and a sandbox
     // may forbid IPv6 altogether. Discovery works without it, so neither deserves a warning.
-    let is_expected = matches!(
-        Errno::from_io_error(error),
-        Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT)
-    );
+    let is_expected = has_no_ipv6(error);
     let error = error.to_string();
     if warned.get(&subject) != Some(&error) {
         let level = if is_expected {

@@ -4,7 +4,6 @@
 //! starve the Local port, files and jobs. A low limit shrinks the quotas instead of being an error,
 //! because the full quotas exceed even the kernel's default hard limit of 4,096.
 
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -22,7 +21,7 @@ use flotilla_net::trust::TrustedKeys;
 use flotilla_os::machine::raise_open_file_limit;
 
 use super::error::StartError;
-use crate::port::Port;
+use crate::port::{Port, has_no_ipv6};
 use crate::settings::Settings;
 use crate::work::MAX_QUEUED_BYTES;
 
@@ -61,16 +60,6 @@ async fn listen_tcp<M: WireMessage>(
     })?;
     log::info!("{name} port: {}", listening.address());
     Ok(listening)
-}
-
-fn has_no_ipv6(error: &io::Error) -> bool {
-    let code = error
-        .raw_os_error()
-        .map(rustix::io::Errno::from_raw_os_error);
-    matches!(
-        code,
-        Some(rustix::io::Errno::AFNOSUPPORT | rustix::io::Errno::ADDRNOTAVAIL)
-    )
 }
 
 /// The three ports of a daemon.
