@@ -104,14 +104,9 @@ pub enum WorkerError {
     /// The worker cannot run the tests of this run.
     #[error("{0}")]
     Unfit(#[source] CloseReason),
-    /// The runner cannot be reached, or it rejected the worker.
-    #[error("cannot work for a runner at {place}: {reason}")]
-    Runner {
-        /// An address, or standard input.
-        place: String,
-        /// What went wrong.
-        reason: String,
-    },
+    /// The runner cannot be reached over standard input and output.
+    #[error("cannot work for a runner at standard input: {0}")]
+    Stdio(io::Error),
     /// The worker cannot join.
     #[error(transparent)]
     Join(#[from] JoinError),
@@ -349,18 +344,14 @@ impl WorkPort {
                 .unwrap_or_else(|| read_or_create_id(partition));
             return joining.serve(&id, self).await;
         }
-        let failed = |error: io::Error| WorkerError::Runner {
-            place: "standard input".into(),
-            reason: error.to_string(),
-        };
-        let mut stream = stdio().map_err(failed)?;
+        let mut stream = stdio().map_err(WorkerError::Stdio)?;
         match greet(&mut *stream, std::env::consts::ARCH).await {
             Ok(Reception::Begin) => {
                 self.serve(stream).await?;
             }
             Ok(Reception::Leave(_)) => {}
             Err(error) if has_left(&error) => {}
-            Err(error) => return Err(failed(error)),
+            Err(error) => return Err(WorkerError::Stdio(error)),
         }
         Ok(())
     }
