@@ -391,9 +391,7 @@ impl StatusCore {
             }
             return;
         }
-        if let Some(statement) = &self.statement {
-            self.send_own_statement(link, statement.clone(), effects);
-        }
+        self.send_own_statement(link, effects);
         self.report_changes(key, effects);
     }
 
@@ -424,25 +422,25 @@ impl StatusCore {
 
     /// Sends this machine's own statement over a link, or the load instead if the statement is too
     /// large for a peer that may not trust this machine.
-    fn send_own_statement(&self, link: LinkId, statement: ByteBuf, effects: &mut Vec<Effect>) {
-        let Some(live) = self.links.get(&link) else {
+    fn send_own_statement(&self, link: LinkId, effects: &mut Vec<Effect>) {
+        let (Some(statement), Some(live)) = (&self.statement, self.links.get(&link)) else {
             return;
         };
         // Until the link is mutual, the peer may not trust this machine and then accepts only a
         // small message. Send the load instead, which still makes the link mutual.
-        let message = if live.mutual || fits_for_strangers(&statement) {
-            StatusMessage::TrustYouNow(statement)
+        let message = if live.mutual || fits_for_strangers(statement) {
+            StatusMessage::TrustYouNow(statement.clone())
         } else {
             StatusMessage::Load(self.load)
         };
         effects.push(Effect::Send { link, message });
     }
 
-    /// Returns this machine's statement if it is too large to be the first message of a link.
-    fn large_statement(&self) -> Option<ByteBuf> {
+    /// Whether this machine's statement is too large to be the first message of a link.
+    fn has_large_statement(&self) -> bool {
         self.statement
-            .clone()
-            .filter(|own| !fits_for_strangers(own))
+            .as_ref()
+            .is_some_and(|own| !fits_for_strangers(own))
     }
 
     fn message(&mut self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {
@@ -490,8 +488,8 @@ impl StatusCore {
     }
 
     fn became_mutual(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
-        if let Some(statement) = self.large_statement() {
-            self.send_own_statement(link, statement, effects);
+        if self.has_large_statement() {
+            self.send_own_statement(link, effects);
         }
         if self.load != Load::default() {
             effects.push(Effect::Send {
@@ -659,10 +657,9 @@ impl StatusCore {
     fn order(&mut self, order: TrustOrder, effects: &mut Vec<Effect>) {
         match order {
             TrustOrder::Own(statement) => {
-                self.statement = Some(statement.clone());
-                let links: Vec<LinkId> = self.open_links().collect();
-                for link in links {
-                    self.send_own_statement(link, statement.clone(), effects);
+                self.statement = Some(statement);
+                for link in self.open_links() {
+                    self.send_own_statement(link, effects);
                 }
             }
             TrustOrder::Tell { to, statement } => {
