@@ -302,17 +302,14 @@ impl StatusCore {
     /// Returns one mutual link for each responsive neighbor.
     pub fn responding(&self) -> BTreeMap<Fingerprint, LinkId> {
         let links = self
-            .links
-            .iter()
-            .filter(|(_, live)| live.mutual && !live.closing && !live.suspected);
+            .open_links()
+            .filter(|(_, live)| live.mutual && !live.suspected);
         links.map(|(link, live)| (live.key, *link)).collect()
     }
 
     /// Returns the links to this key that are open and trusted.
     fn links_to(&self, key: Fingerprint) -> impl Iterator<Item = (&LinkId, &LiveLink)> {
-        self.links
-            .iter()
-            .filter(move |(_, live)| live.key == key && !live.stranger && !live.closing)
+        self.open_links().filter(move |(_, live)| live.key == key)
     }
 
     fn dial(&mut self, key: Fingerprint, addresses: Vec<SocketAddr>, effects: &mut Vec<Effect>) {
@@ -514,8 +511,8 @@ impl StatusCore {
         let boot = self.links.get(&link).and_then(|live| live.hello.boot);
         self.close_redundant_links(key, boot, effects);
         if self
-            .links_to(key)
-            .any(|(_, live)| live.mutual && live.hello.boot != boot)
+            .mutual_links_to(key)
+            .any(|(_, live)| live.hello.boot != boot)
         {
             // The newly linked daemon needs the list of statements too.
             resend_serials(key, effects);
@@ -543,8 +540,8 @@ impl StatusCore {
         let prefers_dialed = self.own < key;
         let preferred = |link: &LinkId| matches!(link, LinkId::Dialed(_)) == prefers_dialed;
         let mutual: Vec<LinkId> = self
-            .links_to(key)
-            .filter(|(_, live)| live.mutual && live.hello.boot == boot)
+            .mutual_links_to(key)
+            .filter(|(_, live)| live.hello.boot == boot)
             .map(|(link, _)| *link)
             .collect();
         if mutual.len() < 2 {
@@ -658,8 +655,8 @@ impl StatusCore {
         match order {
             TrustOrder::Own(statement) => {
                 self.statement = Some(statement);
-                for link in self.open_links() {
-                    self.send_own_statement(link, effects);
+                for (link, _) in self.open_links() {
+                    self.send_own_statement(*link, effects);
                 }
             }
             TrustOrder::Tell { to, statement } => {
@@ -691,21 +688,16 @@ impl StatusCore {
     }
 
     /// Returns the links to trusted keys that are not closing, whether or not the trust is mutual.
-    fn open_links(&self) -> impl Iterator<Item = LinkId> {
+    fn open_links(&self) -> impl Iterator<Item = (&LinkId, &LiveLink)> {
         self.links
             .iter()
             .filter(|(_, live)| !live.stranger && !live.closing)
-            .map(|(link, _)| *link)
-    }
-
-    fn mutual_links(&self) -> impl Iterator<Item = LinkId> {
-        self.open_links()
-            .filter(|link| self.links.get(link).is_some_and(|live| live.mutual))
     }
 
     fn broadcast(&self, message: &StatusMessage, effects: &mut Vec<Effect>) {
-        effects.extend(self.mutual_links().map(|link| Effect::Send {
-            link,
+        let mutual = self.open_links().filter(|(_, live)| live.mutual);
+        effects.extend(mutual.map(|(link, _)| Effect::Send {
+            link: *link,
             message: message.clone(),
         }));
     }
