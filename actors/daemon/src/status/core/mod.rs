@@ -544,16 +544,11 @@ impl StatusCore {
             .filter(|(_, live)| live.hello.boot == boot)
             .map(|(link, _)| *link)
             .collect();
-        if mutual.len() < 2 {
-            return;
-        }
         // If the same side dialed two links, it has abandoned the older one.
         let best = mutual
             .iter()
             .copied()
-            .filter(preferred)
-            .max()
-            .or(mutual.iter().copied().max());
+            .max_by_key(|link| (preferred(link), *link));
         for link in mutual.into_iter().filter(|link| Some(*link) != best) {
             self.end_link(link, "replaced by another link to this key", effects);
         }
