@@ -320,6 +320,8 @@ impl StatusCore {
             if !dial.closed {
                 dial.rest = addresses.into();
             }
+        } else if addresses.is_empty() {
+            effects.push(Effect::Report(LinkReport::Failed(key)));
         } else {
             self.dials.insert(
                 key,
@@ -328,11 +330,7 @@ impl StatusCore {
                     ..Dial::default()
                 },
             );
-            if !self.try_next(key, effects) {
-                self.dials.remove(&key);
-                effects.push(Effect::Report(LinkReport::Failed(key)));
-                return;
-            }
+            self.try_next(key, effects);
             self.report_view(key, None, effects);
         }
     }
@@ -367,15 +365,13 @@ impl StatusCore {
             let host = live.address.ip().to_canonical();
             effects.push(Effect::Report(LinkReport::DuplicateKey(host)));
         }
-        let dial = self
-            .dials
-            .get_mut(&key)
-            .filter(|dial| link == LinkId::Dialed(dial.number));
-        let closed = dial.as_ref().is_some_and(|dial| dial.closed);
-        if let Some(dial) = dial {
+        if let Some(dial) = self.dials.get_mut(&key)
+            && link == LinkId::Dialed(dial.number)
+        {
             dial.up = true;
+            live.closing = dial.closed;
         }
-        live.closing = closed;
+        let closed = live.closing;
         self.links.insert(link, live);
         if closed {
             return;
