@@ -140,14 +140,11 @@ impl InterfaceSockets {
             is_healthy: true,
         };
 
-        if interface.nic.joins_group {
-            match interface.open_group(network) {
-                Ok(sender) => interface.group = Some(sender),
-                Err(error) => {
-                    interface.is_healthy = false;
-                    warn("multicast", &error);
-                }
-            }
+        if interface.nic.joins_group
+            && let Err(error) = interface.open_group(network)
+        {
+            interface.is_healthy = false;
+            warn("multicast", &error);
         }
         if let Err(error) = interface.open_address(network) {
             interface.is_healthy = false;
@@ -159,7 +156,7 @@ impl InterfaceSockets {
     /// Opens the group's socket, which receives what is sent to the group on this interface only.
     /// The socket is bound to the group's address, with IP_MULTICAST_ALL off: otherwise Linux
     /// delivers the datagrams of every group that any socket of the host has joined.
-    fn open_group(&mut self, network: &Network) -> io::Result<Sender> {
+    fn open_group(&mut self, network: &Network) -> io::Result<()> {
         let (socket, group) = match self.nic.address {
             IpAddr::V4(address) => {
                 let group = SocketAddr::from((network.group_v4, network.port));
@@ -184,7 +181,8 @@ impl InterfaceSockets {
         };
         let socket: UdpSocket = socket.into();
         self.readers.add(socket.try_clone()?, DeliveryMode::Group)?;
-        Ok(Sender { socket, to: group })
+        self.group = Some(Sender { socket, to: group });
+        Ok(())
     }
 
     /// Opens a unicast socket on this address, which is also used for sending, and a socket for
