@@ -12,10 +12,10 @@ mod notes;
 #[cfg(test)]
 mod tests;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_os::PathExt;
+use flotilla_os::{PathExt, xdg_directory};
 use flotilla_run::Request;
 use flotilla_run::request::{CurrentExe, Environment};
 
@@ -169,14 +169,4 @@ pub fn current_environment() -> Environment {
         program: CurrentExe::new(flotilla_os::machine::program_path()),
         warnings: Default::default(),
     }
-}
-
-/// Returns Flotilla's subdirectory of the directory in `variable`, or else of `in_home` in the
-/// user's home.
-fn xdg_directory(variable: &str, in_home: &str) -> Option<PathBuf> {
-    let base = match std::env::var_os(variable).map(PathBuf::from) {
-        Some(path) if path.is_absolute() => path,
-        _ => std::env::home_dir()?.join(in_home),
-    };
-    Some(base.join("flotilla"))
 }

@@ -44,7 +44,7 @@ pub use errors::{
 pub use files::os_string;
 pub use locking::lock;
 pub use machine::host_name;
-pub use paths::PathExt;
+pub use paths::{PathExt, xdg_directory};
 pub use read_root::{OutsideError, ReadRoot, open, read};
 pub use repository::{head_commit, is_linked_worktree, is_repository, repository_of};
 pub use write_root::{Access, Draft, WriteRoot, create_dirs, replace};

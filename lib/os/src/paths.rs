@@ -1,4 +1,4 @@
-//! Portable path conversions.
+//! Portable path conversions, and the user's XDG base directories.
 
 use std::borrow::Cow;
 use std::io;
@@ -57,4 +57,14 @@ impl PathExt for Path {
     fn to_slashed(&self) -> Option<Cow<'_, str>> {
         self.to_str().map(|text| System::HOST.with_slashes(text))
     }
+}
+
+/// Returns Flotilla's subdirectory of the directory in `variable`, or else of `in_home` in the
+/// user's home.
+pub fn xdg_directory(variable: &str, in_home: &str) -> Option<PathBuf> {
+    let base = match std::env::var_os(variable).map(PathBuf::from) {
+        Some(path) if path.is_absolute() => path,
+        _ => std::env::home_dir()?.join(in_home),
+    };
+    Some(base.join("flotilla"))
 }

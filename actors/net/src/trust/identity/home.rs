@@ -28,6 +28,7 @@ use std::time::SystemTime;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::{MAX_APPROVALS, MAX_BYTES, SignedStatement};
+use flotilla_os::xdg_directory;
 
 use super::files::{PRIVATE, PUBLIC};
 use super::{HomeError, Identity, files, public_pem, read_public};
@@ -66,19 +67,10 @@ impl Home {
     /// in the user's data directory (XDG base directories). `None` if there is no data directory
     /// either.
     pub fn find(given: Option<PathBuf>) -> Option<Self> {
-        let path_from_env = |name: &str| {
-            std::env::var_os(name)
-                .map(PathBuf::from)
-                .filter(|path| !path.as_os_str().is_empty())
-        };
-        let data = || {
-            let xdg = path_from_env("XDG_DATA_HOME").filter(|path| path.is_absolute());
-            xdg.or_else(|| std::env::home_dir().map(|home| home.join(".local/share")))
-                .map(|dir| dir.join("flotilla"))
-        };
+        let from_env = std::env::var_os("FLOTILLA_HOME").filter(|path| !path.is_empty());
         given
-            .or_else(|| path_from_env("FLOTILLA_HOME"))
-            .or_else(data)
+            .or(from_env.map(PathBuf::from))
+            .or_else(|| xdg_directory("XDG_DATA_HOME", ".local/share"))
             .map(Self::at)
     }
 
