@@ -229,12 +229,6 @@ impl TrustCore {
         self.trusted.keys()
     }
 
-    /// Returns the chain through which this key is trusted: a key approved here first, the key
-    /// itself last.
-    pub fn chain(&self, key: &Fingerprint) -> Option<Vec<Fingerprint>> {
-        self.trusted.chain(key)
-    }
-
     /// Returns the key with this fingerprint, if it is this machine's own, approved here, or the
     /// issuer of a kept statement.
     pub fn key(&self, fingerprint: &Fingerprint) -> Option<VerifyingKey> {

@@ -161,7 +161,7 @@ fn trust_spreads_along_a_chain_and_is_shown_with_it() {
     let host = Host::with_chain();
     assert_eq!(host.trusted(), [1, 2, 3]);
     assert_eq!(
-        host.core.chain(&name(3)),
+        host.core.trusted.chain(&name(3)),
         Some(vec![name(1), name(2), name(3)])
     );
 }
@@ -221,7 +221,7 @@ fn a_revoked_key_is_barred_however_it_is_reached_until_it_is_approved_again() {
     );
     host.hear(NOW, Input::Approve(secret(2).verifying_key()));
     assert_eq!(host.trusted(), [1, 2, 3]);
-    assert_eq!(host.core.chain(&name(2)), Some(vec![name(2)]));
+    assert_eq!(host.core.trusted.chain(&name(2)), Some(vec![name(2)]));
 }
 
 #[test]
@@ -362,12 +362,12 @@ fn cyclic_approvals_are_handled() {
     );
     assert_eq!(host.trusted(), [1, 2]);
     assert_eq!(
-        host.core.chain(&name(1)),
+        host.core.trusted.chain(&name(1)),
         Some(vec![name(1)]),
         "not by way of 2"
     );
     assert_eq!(
-        host.core.chain(&name(2)),
+        host.core.trusted.chain(&name(2)),
         Some(vec![name(1), name(2)]),
         "not by itself"
     );
