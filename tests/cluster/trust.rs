@@ -217,7 +217,7 @@ async fn invalid_commands_are_refused_with_a_reason() {
         .command(0, Command::ApproveKnown(unknown))
         .await
         .unwrap_err();
-    assert!(matches!(unknown, CommandError::Unknown(_)));
+    assert!(matches!(unknown, CommandError::Unknown));
     // The identity point, for which anybody can sign.
     let mut weak = [0; 32];
     weak[0] = 1;

@@ -96,7 +96,7 @@ pub enum CommandError {
     Key(#[from] flotilla_messages::fingerprint::KeyError),
     /// No key with this fingerprint is known.
     #[error("no machine with that fingerprint was found; `peerd status` lists the known ones")]
-    Unknown(Fingerprint),
+    Unknown,
     /// The core rejected the command.
     #[error(transparent)]
     Refused(#[from] Refusal),
@@ -393,11 +393,9 @@ impl Handler<Command> for TrustStore {
     fn handle(&mut self, command: Command, context: &mut Self::Context) -> Self::Result {
         let (key, input) = match command {
             Command::Approve(bytes) => approving(key_from_bytes(&bytes)?),
-            Command::ApproveKnown(fingerprint) => approving(
-                self.trust
-                    .key(&fingerprint)
-                    .ok_or(CommandError::Unknown(fingerprint))?,
-            ),
+            Command::ApproveKnown(fingerprint) => {
+                approving(self.trust.key(&fingerprint).ok_or(CommandError::Unknown)?)
+            }
             Command::Revoke(fingerprint) => (fingerprint, Input::Revoke(fingerprint)),
         };
         let what = if matches!(input, Input::Revoke(_)) {
