@@ -167,7 +167,7 @@ pub struct KnownPeers {
 impl KnownPeers {
     /// Creates the list from the daemon's initial report.
     pub fn new(peers: &[PeerView]) -> Self {
-        let is_trusted = |peer: &&PeerView| !peer.chain.is_empty() && !peer.barred;
+        let is_trusted = |peer: &&PeerView| peer.is_trusted() && !peer.barred;
         let names = PeerNames::new(peers);
         let usable = |peer: &PeerView| Some((peer.fingerprint, Target::reported(peer, &names)?));
         let trusted = |peer: &PeerView| {
@@ -188,13 +188,13 @@ impl KnownPeers {
         let before = std::mem::replace(self, Self::new(peers));
         let distrusted = before
             .trusted
-            .keys()
-            .filter(|key| !self.trusted.contains_key(key))
-            .map(|key| {
+            .iter()
+            .filter(|(key, _)| !self.trusted.contains_key(key))
+            .map(|(key, (_, through))| {
                 let current = peers.iter().find(|peer| peer.fingerprint == *key);
                 PeerChange::Distrusted {
                     key: *key,
-                    reason: before.reason(key, current),
+                    reason: before.reason(key, through, current),
                 }
             });
         // A peer keeps its original name for the whole run, so only the address is compared.
@@ -210,17 +210,17 @@ impl KnownPeers {
             .collect()
     }
 
-    /// Explains why a key in this list is no longer trusted. `current` is the daemon's current
-    /// entry for it.
-    fn reason(&self, key: &Fingerprint, current: Option<&PeerView>) -> String {
+    /// Explains why a key in this list is no longer trusted. It was trusted `through` these keys, and
+    /// `current` is the daemon's current entry for it.
+    fn reason(
+        &self,
+        key: &Fingerprint,
+        through: &[Fingerprint],
+        current: Option<&PeerView>,
+    ) -> String {
         if let Some(revocation) = current.and_then(|peer| peer.revocation.as_ref()) {
             return format!("its key is no longer trusted here: it was {revocation}");
         }
-        let through = self
-            .trusted
-            .get(key)
-            .map(|(_, through)| through.as_slice())
-            .unwrap_or_default();
         if through.is_empty() {
             return "its key is no longer trusted here".to_owned();
         }
