@@ -14,7 +14,7 @@ use flotilla_store::exclusion::{Exclusion, ExclusionError, is_excluded};
 use flotilla_store::inputs::{Placed, ProgramRule, Selection};
 use flotilla_suites::{Inputs, Outside};
 
-use crate::build_trees::{ProjectChoice, choose_project};
+use crate::build_trees::choose_project;
 use crate::engine_directory::{follow_links, link_chain};
 use crate::environment::PeerEnvironment;
 use crate::local_suites::{LocalReason, LocalSuite, sendable};
@@ -86,7 +86,6 @@ struct PlatformInputs {
     /// The builds that these peers cannot run.
     lacks: Vec<u32>,
     inputs: Inputs,
-    choice: ProjectChoice,
 }
 
 impl Distribution {
@@ -118,9 +117,14 @@ impl Distribution {
             arch,
             lacks,
             mut inputs,
-            choice,
-        } in merge_by_platform(project, checkout, &sent)
+        } in merge_by_platform(&sent)
         {
+            // An input outside the tree is not sent directly. Listing it only allows the tree to
+            // refer to it.
+            for path in &project.included {
+                inputs.chosen.extend(path.path_in(&project.root));
+            }
+            let choice = choose_project(project, checkout, &mut inputs);
             distribution.omitted.extend(choice.omitted);
             distribution
                 .notices
@@ -231,12 +235,7 @@ impl Distribution {
 }
 
 /// Returns the inputs for each architecture among the builds of these suites.
-fn merge_by_platform(
-    project: &Project,
-    checkout: &dyn Checkout,
-    suites: &[SentSuite],
-) -> Vec<PlatformInputs> {
-    let root = &project.root;
+fn merge_by_platform(suites: &[SentSuite]) -> Vec<PlatformInputs> {
     let mut builds = BTreeMap::<u32, Inputs>::new();
     for SentSuite {
         id: (build, _),
@@ -270,17 +269,10 @@ fn merge_by_platform(
                 lacks.push(*build);
             }
         }
-        // An input outside the tree is not sent directly. Listing it only allows the tree to refer to
-        // it.
-        for path in &project.included {
-            inputs.chosen.extend(path.path_in(root));
-        }
-        let choice = choose_project(project, checkout, &mut inputs);
         platforms.push(PlatformInputs {
             arch: peer_arch,
             lacks,
             inputs,
-            choice,
         });
     }
     platforms
