@@ -119,10 +119,16 @@ impl Distribution {
             mut inputs,
         } in merge_by_platform(&sent)
         {
-            // An input outside the tree is not sent directly. Listing it only allows the tree to
-            // refer to it.
             for path in &project.included {
-                inputs.chosen.extend(path.path_in(&project.root));
+                // An input outside the tree is not sent directly. Listing it only allows the tree to
+                // refer to it, so the scan would not notice that it is missing.
+                if let Some(place) = path.path_in(&project.root) {
+                    inputs.chosen.push(place);
+                } else if !path.exists() {
+                    distribution
+                        .notices
+                        .insert(Notice::MissingInput(path.clone()));
+                }
             }
             let choice = choose_project(project, checkout, &mut inputs);
             distribution.omitted.extend(choice.omitted);

@@ -8,6 +8,9 @@ pub enum Notice {
     /// A typed exclusion matches no file in this directory.
     #[error("the input '!{0}' withholds nothing: it has no match in {dir}", dir = .1.display())]
     UnusedExclusion(String, PathBuf),
+    /// An input outside the root does not exist.
+    #[error("the input '{}' adds nothing: it does not exist", .0.display())]
+    MissingInput(PathBuf),
     /// These files are neither the project's nor the system's. The paths are safe to print.
     #[error("tests use files outside the checkout: {}", .0.join(", "))]
     OutsideFiles(Vec<String>),

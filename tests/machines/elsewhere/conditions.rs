@@ -855,6 +855,21 @@ fn a_typed_input_starts_at_the_current_directory_or_else_at_the_root() {
 }
 
 #[test]
+fn an_input_that_does_not_exist_is_named() {
+    let project = Project::new("", "");
+    for (input, code, text) in [
+        ("typo", 5, "typo: No such file"),
+        ("../typo", 0, "typo' adds nothing"),
+    ] {
+        says(
+            &run(project.command("").args(["--inputs", input])),
+            code,
+            &[text],
+        );
+    }
+}
+
+#[test]
 fn each_exclusion_in_a_variable_counts_or_is_refused() {
     let project = Project::new("[ ! -e a.pem -a ! -e a.key -a ! -e .env ]", "");
     project.tree.file(".env", "");

@@ -52,7 +52,7 @@ pub fn distribution(
     let mut distribution = Distribution::new(&project, suites, variables, needs)?;
     for notice in std::mem::take(&mut distribution.notices) {
         match notice {
-            Notice::UnusedExclusion(..) => needs.request.warn(notice),
+            Notice::UnusedExclusion(..) | Notice::MissingInput(_) => needs.request.warn(notice),
             Notice::OutsideFiles(_) => notice!("runner: {notice}"),
             _ => {
                 distribution.notices.insert(notice);
