@@ -74,7 +74,7 @@ pub struct TestSearch<'a> {
 }
 
 impl<'a> TestSearch<'a> {
-    /// Starts a search in the run with this name, commit and [options](RunResult::options).
+    /// Starts a search in the run with this name, commit and options.
     pub fn new(
         test: &'a AskedTest,
         run: &'a str,
