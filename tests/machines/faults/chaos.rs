@@ -324,7 +324,11 @@ fn checked_run(fleet: &Fleet, known: &Known, rival: &Known, seed: u64) -> usize 
         seed,
     };
     let (ended, second) = scene.play(rival);
-    ended.iter().for_each(|ended| ended.is_right(known));
+    match &ended {
+        Some(ended) if scene.has(Fault::PeersOnly) => ended.is_right_on_peers_only(known),
+        Some(ended) => ended.is_right(known),
+        None => {}
+    }
     if let Some(second) = &second {
         assert_eq!(
             (second.status.code(), second.verdicts.len()),

@@ -243,6 +243,7 @@ impl Run {
             return;
         };
         let report = Report::deserialize_from_str(&junit).unwrap();
+        let given_up = ended.given_up();
         let mut failed = Vec::new();
         for case in report
             .test_suites
@@ -250,6 +251,12 @@ impl Run {
             .flat_map(|suite| &suite.test_cases)
         {
             let name = case.name.as_str().trim_end_matches(" (default)").to_owned();
+            // These have no verdict, so the JSON report omits them.
+            if given_up.contains(&name)
+                || (!given_up.is_empty() && name == "every test has a result")
+            {
+                continue;
+            }
             let verdict = match &case.status {
                 TestCaseStatus::Success { .. } => "PASS".to_owned(),
                 TestCaseStatus::NonSuccess { ty, .. } => {
@@ -305,6 +312,32 @@ impl Ended {
         };
         assert_eq!(self.verdicts, known.verdicts, "{}", wrong());
         assert_eq!(self.status.code(), Some(known.code()), "{}", wrong());
+    }
+
+    /// Like [`Self::is_right`], but for a run without local slots. There, a test that loses its
+    /// machine three times is an infrastructure error.
+    pub fn is_right_on_peers_only(&self, known: &Known) {
+        let given_up = self.given_up();
+        if given_up.is_empty() {
+            return self.is_right(known);
+        }
+        let losses = self.out.iter().filter(|line| line.starts_with("lost "));
+        assert!(losses.count() >= 3, "{:#?}", self.told());
+        let mut verdicts = known.verdicts.clone();
+        verdicts.retain(|name, _| !given_up.contains(name));
+        assert_eq!(self.verdicts, verdicts, "{:#?}", self.told());
+        assert_eq!(self.status.code(), Some(5), "{:#?}", self.told());
+    }
+
+    /// Returns the names of the tests that lost their machines too often.
+    fn given_up(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for line in &self.out {
+            if let Some((name, _)) = line.split_once(" (default): its machine was lost 3 times") {
+                names.push(name.trim().to_owned());
+            }
+        }
+        names
     }
 
     /// Returns the printed lines except those of passed tests.
