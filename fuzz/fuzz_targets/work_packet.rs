@@ -34,9 +34,8 @@ fn valid_body() -> Vec<u8> {
         .programs
         .insert("bin/d8".into(), Portability::Portable);
     let packet = WorkPacket {
-        engine: Engine::Native(native),
         env: vec![("TZ".into(), "UTC".into())],
-        ..WorkPacket::blank()
+        ..WorkPacket::new(Engine::Native(native))
     };
     serde_cbor::to_vec(&packet).expect("a packet has a form on the wire")
 }
