@@ -127,6 +127,8 @@ fn expected(path: &Path, id: &str) -> Option<Duration> {
     let writer = start(path);
     let known = writer.known();
     assert!(known.wait(Duration::from_secs(30)));
+    // The thread prunes the file as it ends, which must not overlap with the test's next step.
+    writer.end(Duration::from_secs(30));
     known.expected_duration(history_key(id))
 }
 

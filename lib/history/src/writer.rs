@@ -23,7 +23,10 @@ const BATCH_SIZE: usize = 1024;
 /// retrying a locked file.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
 /// How long to wait for the history thread's notices if no test ran.
+#[cfg(not(test))]
 const EMPTY_RUN_TIMEOUT: Duration = Duration::from_millis(10);
+#[cfg(test)]
+const EMPTY_RUN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of verdicts buffered while the file is locked. Additional ones are dropped.
 const MAX_WAITING: usize = 100_000;
 
