@@ -60,7 +60,8 @@ until_line() {
 
 shown_step() {
   if [[ -n ${TERMINAL:-} && $2 =~ ^(runner|peerd) ]]; then
-    echo "\$ $2" >"$TERMINAL"
+    # On one line, so that no part of the command is taken for output.
+    echo "\$ ${2//$'\n'/ }" >"$TERMINAL"
     : >"$SCRATCH/$1.output"
     TERM=xterm eval "$2" >"$TERMINAL" 2>&1
   else

@@ -25,12 +25,14 @@ pub fn check(page: &Page) -> Result<(), Failed> {
     });
     let controls = Regex::new(r"\x1b\[[0-9;?]*[A-Za-z]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)").unwrap();
     let text = controls.replace_all(&terminal.text(), "").into_owned();
+    // Editors read these lines, so they are never broken.
+    let diagnostic = Regex::new(r"^\S+:\d+: (error|note): ").unwrap();
     let mut problems = Vec::from_iter(transcript.breakdown);
     let mut command = "";
     for line in text.split(['\r', '\n']) {
         if line.starts_with("$ ") {
             command = line;
-        } else if overflows(line) && !prints_data(command) {
+        } else if overflows(line) && !diagnostic.is_match(line) && !prints_data(command) {
             problems.push(format!("{command}\n{line}"));
         }
     }
