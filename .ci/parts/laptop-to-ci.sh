@@ -19,7 +19,7 @@ on() (
 
 dates=(built-ins/Date annexB/built-ins/Date)
 on laptop Europe/Berlin "$RUNNER" init --shell "$(command -v duk)"
-on laptop Europe/Berlin "$RUNNER" --write-expectations "${dates[@]}"
+on laptop Europe/Berlin "$RUNNER" "${dates[@]}" --write-expectations
 on ci Etc/UTC cp -r "$work/laptop/project"/{*.toml,known-failures.txt} .
 on ci Etc/UTC CI=true "$RUNNER" "${dates[@]}"
 if on ci Etc/UTC TZ=Europe/Berlin "$RUNNER" "${dates[@]}"; then
@@ -30,5 +30,5 @@ fi
 on small Etc/UTC "$RUNNER" init --shell "$(command -v njs)"
 # The ulimit only protects this machine if the limit is broken.
 ulimit -d 6000000
-on small Etc/UTC "$RUNNER" -j1 -t60 --write-expectations staging/sm/String/replace-math
+on small Etc/UTC "$RUNNER" -j1 -t60 staging/sm/String/replace-math --write-expectations
 grep 'replace-math TIMEOUT' "$work/small/project/known-failures.txt"
