@@ -6,6 +6,7 @@ builds.py. `runner verify` is the reference, since it leaves V8's loader unpatch
 """
 
 import argparse
+import os
 import pathlib
 import shutil
 import subprocess
@@ -32,6 +33,8 @@ DATA = {
 }
 # `run-tests.py` raises a TypeError in debugging, and fuzzilli has no tests.
 UNUSABLE_UPSTREAM = {"debugging", "fuzzilli"}
+# `runner` queries a suite in up to 16 parts, but in no more than there are processors.
+MAX_PARTS = min(16, len(os.sched_getaffinity(0)))
 
 
 def lay_out(original, test262, tree):
@@ -81,7 +84,9 @@ def main():
         with open(tree / "tools/testrunner/base_runner.py", "a") as runner:
             runner.write("EDITED = True\n")
         results += [agrees(tree, suite, parts=1) for suite in suites]
-        results += [agrees(tree, suite, parts) for suite in suites if suite in ("mjsunit", "test262") for parts in (2, 16)]
+        large_suites = [suite for suite in suites if suite in ("mjsunit", "test262")]
+        for parts in sorted({min(2, MAX_PARTS), MAX_PARTS}):
+            results += [agrees(tree, suite, parts) for suite in large_suites]
     print(f"{sum(results)} of {len(results)} comparisons agree")
     return not all(results)
 
