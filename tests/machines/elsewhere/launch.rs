@@ -74,7 +74,11 @@ fn a_silent_worker_has_ten_seconds_although_a_local_slot_is_idle() {
     });
     kill_process(worker_pid(&home), Signal::STOP).unwrap();
     home.file("stopped", "");
-    says(&run.end(), 0, &["no response for 10 s", "2 passed"]);
+    let ran = run.end();
+    // A stopped process only handles its SIGTERM once it continues.
+    kill_process(worker_pid(&home), Signal::CONT).unwrap();
+    says(&ran, 0, &["no response for 10 s", "2 passed"]);
+    until("the worker has ended", || home.processes().is_empty());
 }
 
 #[test]
