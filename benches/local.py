@@ -20,6 +20,16 @@ import trees  # noqa: E402
 RUN_ALL = ["-j2", "--exit-after-n-failures=0"]
 SOME_FAIL = (0, 1)
 
+# Replaces python3. Before it answers a query of the only part, "0/1", it times that query in 16 parts.
+TIME_PARTS = r"""#!/bin/bash
+if [[ $* = *" --fast 0/1 "* ]]; then
+  for part in {0..15}; do
+    TIMED PYTHON "${@/#0\/1/$part/16}" >/dev/null || exit
+  done
+fi
+exec PYTHON "$@"
+"""
+
 # A process inherits the peak memory of the one that forked it, and Python is larger than runner.
 PEAK_MEMORY = r"""
 #include <stdio.h>
@@ -145,7 +155,7 @@ def query(options, work):
         yield Row(f"{v8_name(tree)}, queried: until the first test of {suite} starts", delay, "s",
                   detail=f"{their_delay:.1f} s with `run-tests.py`")
 
-    times, sizes = zip(*query_parts(on_tree(options.runner, tree, "--outdir", out, "-j16", "--list", "test262"), work))
+    times, sizes = zip(*query_parts(on_tree(options.runner, tree, "--outdir", out, "-j1", "--list", "test262"), work))
     yield Row(f"{v8_name(tree)}, queried: the slowest of {len(times)} parts of test262, against that start of `run-tests.py`",
               max(times) / their_delay, target=0.5, detail=f"{max(times):.1f} s; at most {max(sizes) / 1024:.0f} MiB each")
 
@@ -156,13 +166,16 @@ def link_test262(options, tree):
 
 
 def query_parts(command, work):
-    """Returns the wall time in seconds and the peak memory in KiB of each part of a command's query."""
+    """Returns the wall time in seconds and the peak memory in KiB of each of 16 parts of a command's query.
+
+    `runner` would need 16 processors to split the query that far. So the command must have one job, and its query is
+    repeated for each part in turn.
+    """
     log = work / "parts"
     wrapper = work / "bin/python3"
     wrapper.parent.mkdir()
     timed = shlex.join([need(shutil.which("time"), "GNU time"), "-a", "-o", str(log), "-f", "%e %M"])
-    python = shlex.quote(sys.executable)
-    wrapper.write_text(f'#!/bin/sh\ncase "$*" in *--fast*) exec {timed} {python} "$@";; esac\nexec {python} "$@"\n')
+    wrapper.write_text(TIME_PARTS.replace("TIMED", timed).replace("PYTHON", shlex.quote(sys.executable)))
     wrapper.chmod(0o755)
     run(["env", f"PATH={wrapper.parent}:{os.environ['PATH']}", *command])
     return [tuple(map(float, line.split())) for line in log.read_text().splitlines()]
