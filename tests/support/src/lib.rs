@@ -362,9 +362,13 @@ impl Ran {
         self.0.status.code()
     }
 
-    /// Returns the standard output.
+    /// Returns the standard output, without the progress lines that only a slow machine shows.
     pub fn stdout(&self) -> String {
-        String::from_utf8_lossy(&self.0.stdout).into_owned()
+        static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(r"(?m)^\d+ of \d+( or more)? tests, \d+ failed(, \d+ [a-z ]+)*\n").unwrap()
+        });
+        let text = String::from_utf8_lossy(&self.0.stdout);
+        PROGRESS.replace_all(&text, "").into_owned()
     }
 
     /// Returns the standard error, without the progress message that only a slow machine shows.
