@@ -82,7 +82,7 @@ fn has_no_wrong_verdict(_: &Fixture, ran: &Ran) {
 }
 
 #[test]
-#[ignore = "needs glibc"]
+#[cfg_attr(target_env = "musl", ignore = "a static program preloads nothing")]
 fn a_lost_script_changes_no_verdict() {
     with_each_fault(
         || test262("throw 1"),
@@ -157,7 +157,7 @@ fn replaces_whole_file(project: impl Fn() -> Fixture, args: &[&str], file: &str)
 }
 
 #[test]
-#[ignore = "needs glibc"]
+#[cfg_attr(target_env = "musl", ignore = "a static program preloads nothing")]
 fn a_golden_file_is_never_emptied() {
     let project = || {
         let tree = Fixture::empty();
