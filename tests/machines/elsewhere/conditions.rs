@@ -944,7 +944,7 @@ fn suggested_commands_neither_fail_nor_ask_for_other_machines_without_local_slot
     let store = Fixture::empty();
     let worker = format!(
         "{} worker --store {}",
-        runner_path(),
+        support::quoted_runner(),
         store.root().display()
     );
     let mut runner = project.tree.in_environment(runner_path());
