@@ -31,17 +31,15 @@ fn own_suite(tree: &Fixture, judge: &str) {
     );
 }
 
+/// A busy machine may not run a signal handler within the grace of 0.1 s. So what a handler prints
+/// is checked with a longer grace, in `flotilla-os` and on a peer.
 #[test]
-fn a_test_of_a_custom_suite_can_print_at_its_deadline() {
+fn a_test_of_a_custom_suite_gets_sigterm_and_a_grace_at_its_deadline() {
     let tree = Fixture::new();
     own_suite(&tree, "");
+    tree.file("test/mine/a.sh", "echo started\nexec sleep 60\n");
     tree.file(
-        "test/mine/a.sh",
-        "trap 'echo got TERM; exit 0' TERM\necho started\nwhile :; do sleep 0.01; done\n",
-    );
-    tree.file("test/mine/b.sh", "exec sleep 60\n");
-    tree.file(
-        "test/mine/c.sh",
+        "test/mine/b.sh",
         "trap '' TERM\nwhile :; do sleep 0.01; done\n",
     );
     let (ran, value) = results(&tree, &["-t1", "mine"]);
@@ -54,7 +52,7 @@ fn a_test_of_a_custom_suite_can_print_at_its_deadline() {
             .cloned()
             .unwrap()
     };
-    for (name, exit_code) in [("mine/a", 0), ("mine/b", -15), ("mine/c", -9)] {
+    for (name, exit_code) in [("mine/a", -15), ("mine/b", -9)] {
         let record = of(name);
         assert_eq!(
             (&record["result"], &record["exit_code"]),
@@ -62,12 +60,10 @@ fn a_test_of_a_custom_suite_can_print_at_its_deadline() {
             "{record}"
         );
     }
-    assert_eq!(of("mine/a")["stdout"], "started\ngot TERM\n");
-    assert!(
-        ran.stdout().contains("    started\n    got TERM\n"),
-        "{}",
-        ran.all()
-    );
+    let killed = of("mine/b");
+    assert!(killed["duration"].as_f64().unwrap() >= 1.1, "{killed}");
+    assert_eq!(of("mine/a")["stdout"], "started\n");
+    assert!(ran.stdout().contains("    started\n"), "{}", ran.all());
     support::until("nothing is left", || tree.processes().is_empty());
 }
 
@@ -193,7 +189,7 @@ const FLAKY: &str =
 
 #[test]
 fn a_tree_of_today_ends_tests_by_sigterm_and_counts_flaky_ones() {
-    let late = "trap 'echo got TERM; exit 0' TERM; echo started; while :; do sleep 0.01; done";
+    let late = "exec sleep 60";
     let tree = Fixture::with_version((12, 0), &[("late", late), ("flaky", FLAKY)]);
     let (ran, value) = results(&tree, &["-t1", "--rerun-failures-count=1", "mjsunit/flaky"]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
@@ -214,10 +210,5 @@ fn a_tree_of_today_ends_tests_by_sigterm_and_counts_flaky_ones() {
     ]);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     let (ran, value) = results(&tree, &["-t1", "mjsunit/late"]);
-    assert_eq!(
-        value["results"][0]["stdout"],
-        "started\ngot TERM\n",
-        "{}",
-        ran.all()
-    );
+    assert_eq!(value["results"][0]["exit_code"], -15, "{}", ran.all());
 }
