@@ -97,7 +97,7 @@ const FAULTS: [Fault; 16] = [
 #[rustfmt::skip]
 const RARE_FAULTS: [Fault; 6] = [
     fault("a wrong result, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? 5 : a + b;", ""], "sum", "Test262Error"),
-    fault("a hang, once", ["sum = (a, b) => { while (globalThis.hasMet !== undefined); return a + b; };", ""], "sum", "TIMEOUT"),
+    fault("a hang, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? readline() : a + b;", ""], "sum", "TIMEOUT"),
     fault("a silent exit, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? quit(0) : a + b;", ""], "sum", "exited with code 0"),
     fault("a wrong result in a later test", ["var calls = 0; sum = (a, b) => calls++ ? 5 : a + b;", ""], "sum*", "Test262Error"),
     fault(
@@ -390,6 +390,9 @@ fn warm_with_rare_faults() {
         "--no-history",
         "--flaky=fail",
         "-j1",
+        // A hang only counts if the cold run is four times as fast, which a short timeout would
+        // not allow on a busy machine.
+        "--timeout=60",
     ];
     let rows = RARE_FAULTS.map(|fault| (fault, format!("language/{}", fault.test)));
     check_rows(&project, rows.into(), |tests| {
