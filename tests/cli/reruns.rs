@@ -191,6 +191,11 @@ fn junit_is_as_surefires() {
 #[test]
 fn more_failures_than_the_limit_are_not_run_again() {
     let tree = tree(&[("a", 1), ("b", 1), ("c", 1), ("d", 0)]);
+    // Reruns are leased once the queue is empty. These tests keep it filled until the scheduler
+    // has seen the third failure.
+    for number in 100..200 {
+        tree.test(&format!("q{number}"), "exit 0");
+    }
     let ran = run(&tree, &[TWICE, "--rerun-failures-max=2"]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     assert_eq!(
