@@ -35,6 +35,8 @@ struct Fault {
     test: &'static str,
     /// The words by which a run must name the fault.
     words: &'static str,
+    /// The value of `--timeout`, in seconds.
+    timeout: &'static str,
 }
 
 const fn fault(
@@ -49,6 +51,15 @@ const fn fault(
         defect,
         test,
         words,
+        timeout: "60",
+    }
+}
+
+/// Returns a fault that makes every run of the test time out, so the timeout can be short.
+const fn hang(name: &'static str, defect: [&'static str; 2], test: &'static str) -> Fault {
+    Fault {
+        timeout: "1",
+        ..fault(name, defect, test, "TIMEOUT")
     }
 }
 
@@ -81,7 +92,7 @@ const FAULTS: [Fault; 16] = [
     fault("a silent exit halfway through a module", ["sum = () => quit(0);", ""], "module", "before the end of the test"),
     fault("a lost $262 function", ["delete $262.gc;", ""], "gc", "not a function"),
     fault("lost promise jobs", ["Promise.prototype.then = () => {};", ""], "jobs", "AsyncTestComplete"),
-    fault("a hang", ["sum = () => quit(86);", "[ $code = 86 ] && exec tail -f /dev/null"], "sum", "TIMEOUT"),
+    hang("a hang", ["sum = () => quit(86);", "[ $code = 86 ] && exec tail -f /dev/null"], "sum"),
     fault("a swallowed exit code", ["sum = () => 5;", "code=0"], "sum", "does not fail a failing script"),
     fault("an abort in the place of a known failure", ["", "has KNOWN && kill -ABRT $$"], "known", "SIGABRT"),
     fault(
@@ -97,6 +108,8 @@ const FAULTS: [Fault; 16] = [
 #[rustfmt::skip]
 const RARE_FAULTS: [Fault; 6] = [
     fault("a wrong result, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? 5 : a + b;", ""], "sum", "Test262Error"),
+    // A warm timeout only counts if the cold run is four times as fast, which a short timeout would
+    // not allow on a busy machine.
     fault("a hang, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? readline() : a + b;", ""], "sum", "TIMEOUT"),
     fault("a silent exit, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? quit(0) : a + b;", ""], "sum", "exited with code 0"),
     fault("a wrong result in a later test", ["var calls = 0; sum = (a, b) => calls++ ? 5 : a + b;", ""], "sum*", "Test262Error"),
@@ -123,7 +136,7 @@ const WPT_FAULTS: [Fault; 11] = [
     fault("a silent exit before all subtests", ["begin = () => quit(0);", ""], "", "EMPTY harness"),
     fault("an error outside of all subtests", ["end = null;", ""], "", "ERROR harness"),
     fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#"MISSING "known""#),
-    fault("a subtest that never ends", ["wait = () => new Promise(() => {});", ""], "", "TIMEOUT"),
+    hang("a subtest that never ends", ["wait = () => new Promise(() => {});", ""], ""),
     fault("an exit code after the right output", ["end = () => { forcedExit = 3; };", ""], "", "after the tests"),
     fault("an abort after the right output", ["end = () => { forcedExit = 86; };", "[ $code = 86 ] && kill -ABRT $$"], "", "SIGABRT"),
     fault(
@@ -146,7 +159,7 @@ const TAP_FAULTS: [Fault; 10] = [
     fault("an error outside of all subtests", ["end = null;", ""], "", "has no plan"),
     fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#"MISSING "known""#),
     fault("a subtest that is not in the plan", ["end = () => print(\"ok 3\");", ""], "", "the plan is 1..2"),
-    fault("a hang", ["sum = () => quit(86);", "[ $code = 86 ] && exec tail -f /dev/null"], "", "TIMEOUT"),
+    hang("a hang", ["sum = () => quit(86);", "[ $code = 86 ] && exec tail -f /dev/null"], ""),
     fault("an abort after the right output", ["", "kill -ABRT $$"], "", "SIGABRT"),
     fault("a segfault in a wrapper's child after the right output", ["", "code=139"], "", "crash"),
     fault("a sanitizer's report after the right output", ["", r"printf '==1==ERROR: LeakSanitizer: detected memory leaks\n    #0 0x1 in f a.c:1\n' >&2"], "", "LeakSanitizer"),
@@ -255,8 +268,7 @@ fn check_rows(project: &Project, rows: Vec<(Fault, String)>, run: impl Fn(&[&str
     let mut wrong = Vec::new();
     for (fault, test) in rows {
         project.build(ENGINE, fault.defect);
-        let timeout = if fault.words == "TIMEOUT" { "1" } else { "60" };
-        let ended = run(&[&test, "--timeout", timeout]);
+        let ended = run(&[&test, "--timeout", fault.timeout]);
         let mut green = ended.colors(project);
         green.retain(|(_, is_green)| *is_green);
         if !green.is_empty() {
@@ -390,9 +402,6 @@ fn warm_with_rare_faults() {
         "--no-history",
         "--flaky=fail",
         "-j1",
-        // A hang only counts if the cold run is four times as fast, which a short timeout would
-        // not allow on a busy machine.
-        "--timeout=60",
     ];
     let rows = RARE_FAULTS.map(|fault| (fault, format!("language/{}", fault.test)));
     check_rows(&project, rows.into(), |tests| {
