@@ -7,8 +7,10 @@ use std::process::{Command, Stdio};
 
 use flotilla_messages::shell_words;
 
-use crate::REPOSITORY;
 use crate::page::{Page, Step};
+
+/// The root of the checkout.
+pub const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");
 
 /// How the pages spell the home directory.
 const SHOWN_HOME: &str = "/home/ada";
