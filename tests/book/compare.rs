@@ -22,12 +22,6 @@ static VARYING: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&[dates, clocks, durations, sizes, digests, shares, seeds].join("|")).unwrap()
 });
 
-/// The line that `runner` prints every so often once a run has lasted ten seconds. On a busy
-/// machine, any example can take that long.
-static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r"(?m)^\d+ of \d+( or more)? tests, \d+ failed(, \d+ [a-z ]+)*\n").unwrap()
-});
-
 fn shown(command: &Command, varying: &[Regex]) -> Vec<String> {
     let text = command.shown.as_ref().map_or(OMISSION, |shown| &shown.text);
     comparable(text, varying)
@@ -52,7 +46,7 @@ pub fn fault(command: &Command, ran: &Ran, varying: &[Regex]) -> Option<String> 
         return Some(format!("exit code {}", ran.exit_code));
     }
     let shown = shown(command, varying);
-    let printed = comparable(&PROGRESS.replace_all(&ran.output, ""), varying);
+    let printed = comparable(&support::without_progress(&ran.output), varying);
     if matches(&shown, &printed) {
         return None;
     }

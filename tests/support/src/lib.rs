@@ -364,11 +364,7 @@ impl Ran {
 
     /// Returns the standard output, without the progress lines that only a slow machine shows.
     pub fn stdout(&self) -> String {
-        static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
-            Regex::new(r"(?m)^\d+ of \d+( or more)? tests, \d+ failed(, \d+ [a-z ]+)*\n").unwrap()
-        });
-        let text = String::from_utf8_lossy(&self.0.stdout);
-        PROGRESS.replace_all(&text, "").into_owned()
+        without_progress(&String::from_utf8_lossy(&self.0.stdout))
     }
 
     /// Returns the standard error, without the progress message that only a slow machine shows.
@@ -381,6 +377,15 @@ impl Ran {
     pub fn all(&self) -> String {
         format!("{:?}\n{}\n{}", self.0.status, self.stdout(), self.stderr())
     }
+}
+
+/// Removes the lines that `runner` prints every so often once a run has lasted ten seconds. On a
+/// busy machine, any run can take that long.
+pub fn without_progress(text: &str) -> String {
+    static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?m)^\d+ of \d+( or more)? tests, \d+ failed(, \d+ [a-z ]+)*\n").unwrap()
+    });
+    PROGRESS.replace_all(text, "").into_owned()
 }
 
 /// Asserts that a command has ended with this exit code, and has printed all of `parts`, on either
