@@ -315,12 +315,7 @@ impl Actions {
         {
             *content = bytes;
         }
-        let [report, stderr, stdout] = contents;
-        let report = Report::parse(&report).ok_or_else(invalid)?;
-        let streams = [
-            captured(stdout, report.written[0]).ok_or_else(invalid)?,
-            captured(stderr, report.written[1]).ok_or_else(invalid)?,
-        ];
+        let (report, streams) = wrapper::parse_outputs(contents).ok_or_else(invalid)?;
         Ok(ActionEnd {
             report,
             streams,
@@ -346,14 +341,6 @@ impl Actions {
         );
         action_failed(text.trim_end_matches(": ").into())
     }
-}
-
-/// Rebuilds a stream from its file and the number of bytes that the test wrote. Returns `None` if
-/// the two are inconsistent.
-fn captured(bytes: Vec<u8>, total: u64) -> Option<Captured> {
-    let limit = STREAM_LIMIT as u64;
-    let tail = if total > limit { STREAM_LIMIT / 2 } else { 0 };
-    (bytes.len() as u64 == total.min(limit)).then_some(Captured { bytes, total, tail })
 }
 
 /// Returns the error for a failed action, with a hint if `runner` cannot start on the worker.

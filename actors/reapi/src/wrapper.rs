@@ -19,7 +19,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use flotilla_messages::packet::Native;
-use flotilla_messages::{Exit, LeftBehind, Output, ProcessSetup};
+use flotilla_messages::{Captured, Exit, LeftBehind, Output, ProcessSetup};
 use flotilla_os::process::preparation::PrepareStep;
 use flotilla_os::process::reaper::{self, ReaperGuard};
 use flotilla_os::process::{
@@ -113,19 +113,22 @@ pub(crate) struct Step {
 
 /// How the last command of an action ended.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Report {
+pub struct Report {
     /// The zero-based index of the step.
     pub step: usize,
     /// How the process ended, or why it could not be started.
     pub exit: Result<Exit, String>,
+    /// Whether the process reached its timeout.
     pub timed_out: bool,
+    /// The memory limit in bytes, if the process exceeded it.
     pub exceeded_memory_limit: Option<u64>,
+    /// How long the process ran.
     pub duration: Duration,
     /// The numbers of bytes that the command wrote to standard output and to standard error.
     pub written: [u64; 2],
-    /// The actual value of [`TREE_PATH`].
+    /// The real path of the tree, which replaced `TREE_PATH`.
     pub tree: PathBuf,
-    /// The actual value of [`TMP`].
+    /// The temporary directory, which replaced `TMP`.
     pub tmp: PathBuf,
     /// The processes that outlived the command. They were killed.
     pub left_behind: Vec<LeftBehind>,
@@ -135,7 +138,7 @@ pub(crate) struct Report {
 
 impl Report {
     /// Parses a report from the server. Returns `None` if it is invalid.
-    pub fn parse(json: &[u8]) -> Option<Self> {
+    fn parse(json: &[u8]) -> Option<Self> {
         let report: Self = serde_json::from_slice(json)
             .inspect_err(|error| log::debug!("invalid report of an action: {error}"))
             .ok()?;
@@ -143,6 +146,26 @@ impl Report {
         // arbitrary text.
         (report.tree.is_absolute() && report.tmp.is_absolute()).then_some(report)
     }
+}
+
+/// Parses the contents of an action's output files: the report, standard error and standard output.
+/// Returns the report with standard output and standard error, in that order, or `None` if the files
+/// are invalid or contradict each other.
+pub fn parse_outputs([report, stderr, stdout]: [Vec<u8>; 3]) -> Option<(Report, [Captured; 2])> {
+    let report = Report::parse(&report)?;
+    let streams = [
+        captured(stdout, report.written[0])?,
+        captured(stderr, report.written[1])?,
+    ];
+    Some((report, streams))
+}
+
+/// Rebuilds a stream from its file and the number of bytes that the test wrote. Returns `None` if
+/// the two are inconsistent.
+fn captured(bytes: Vec<u8>, total: u64) -> Option<Captured> {
+    let limit = STREAM_LIMIT as u64;
+    let tail = if total > limit { STREAM_LIMIT / 2 } else { 0 };
+    (bytes.len() as u64 == total.min(limit)).then_some(Captured { bytes, total, tail })
 }
 
 /// Runs the wrapper in an action's input root. `args` are the arguments after [`OPTION`]. The
