@@ -4,7 +4,7 @@
 use std::fs;
 
 use support::machine::Machine;
-use support::{Fixture, repository, says};
+use support::{Fixture, repository, runner_path, says, test262};
 
 /// Returns the directory of each version, relative to the repository.
 fn versions() -> Vec<String> {
@@ -23,6 +23,21 @@ fn a_project_has_the_same_verdicts() {
         let ran = tree.subcommand(&["--profile", "ci"]);
         says(&ran, 0, &["1 passed, 1 known failure, 1 skipped"]);
         assert!(tree.path("results.xml").exists(), "{version}");
+    }
+}
+
+#[test]
+fn a_host_file_runs_and_skips_the_same_tests() {
+    for version in versions() {
+        let tree = test262::checkout();
+        let with_code = |code| format!("/*---\nflags: [noStrict]\n---*/\n{code}\n");
+        tree.file("test/new/passes.js", with_code("assert(hasPrelude);"));
+        tree.file("test/new/fails.js", with_code("assert(false);"));
+        tree.file("test/new/skipped.js", with_code("$262.agent.start('');"));
+        let host = repository(&format!("{version}/host.toml"));
+        let host = host.to_str().unwrap();
+        let ran = tree.run(&["--shell", runner_path(), "--host", host, "new"]);
+        says(&ran, 1, &["new/fails", "1 passed, 1 failed, 1 skipped"]);
     }
 }
 
