@@ -85,7 +85,7 @@ option_group! {
         #[arg(long, value_name = "TIME")]
         pub network_min_seconds: Option<Seconds>,
 
-        /// Stop using a peer if it makes no progress for this beyond the timeouts of
+        /// Stop using a peer if it makes no progress for this long beyond the timeouts of
         /// its tests [default: 120].
         #[arg(skip)]
         pub peer_timeout: Option<Seconds> [key_only],
