@@ -4,7 +4,9 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use flotilla_daemon::Settings;
 use flotilla_messages::port::local::LinkView;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -59,7 +61,11 @@ async fn a_cable_that_stays_cut_over_some_dials_heals_all_the_same() {
 
 #[actix_rt::test]
 async fn a_silent_cable_is_suspected_and_recovers() {
-    let cluster = two_friends().await;
+    // A busy machine could otherwise pause this test for the whole time between suspicion and loss.
+    let never_lost = |_, settings: &mut Settings| settings.timing.lost = Duration::from_secs(3600);
+    let cluster = Cluster::start_with(2, never_lost).await;
+    cluster.befriend(0, 1).await;
+    cluster.until_friends(0, 1).await;
     cluster.cable(0, 1, Cable::Silent);
     let suspected = cluster.until_obstacle(0, 1, "not responding").await;
     assert_eq!(suspected.link, LinkView::Up { suspected: true });
