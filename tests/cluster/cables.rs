@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use flotilla_daemon::Settings;
-use flotilla_messages::port::local::LinkView;
+use flotilla_messages::port::local::{LinkView, PeerView};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,7 +16,22 @@ use tokio::sync::watch;
 use crate::harness::{Cluster, linked, usable};
 
 async fn two_friends() -> Cluster {
-    let cluster = Cluster::start(2).await;
+    two_friends_with(|_, _| {}).await
+}
+
+/// Starts two friends whose links and dials don't time out. Otherwise a busy machine could pause a
+/// test for the whole time that a state lasts.
+async fn two_patient_friends() -> Cluster {
+    let hour = Duration::from_secs(3600);
+    two_friends_with(|_, settings| {
+        settings.timing.handshake = hour;
+        settings.timing.lost = hour;
+    })
+    .await
+}
+
+async fn two_friends_with(change: impl Fn(usize, &mut Settings)) -> Cluster {
+    let cluster = Cluster::start_with(2, change).await;
     cluster.befriend(0, 1).await;
     cluster.until_friends(0, 1).await;
     cluster
@@ -61,11 +76,7 @@ async fn a_cable_that_stays_cut_over_some_dials_heals_all_the_same() {
 
 #[actix_rt::test]
 async fn a_silent_cable_is_suspected_and_recovers() {
-    // A busy machine could otherwise pause this test for the whole time between suspicion and loss.
-    let never_lost = |_, settings: &mut Settings| settings.timing.lost = Duration::from_secs(3600);
-    let cluster = Cluster::start_with(2, never_lost).await;
-    cluster.befriend(0, 1).await;
-    cluster.until_friends(0, 1).await;
+    let cluster = two_patient_friends().await;
     cluster.cable(0, 1, Cable::Silent);
     let suspected = cluster.until_obstacle(0, 1, "not responding").await;
     assert_eq!(suspected.link, LinkView::Up { suspected: true });
@@ -92,8 +103,10 @@ async fn a_cable_that_stays_silent_is_lost_and_comes_back() {
 
 #[actix_rt::test]
 async fn a_stopped_peer_says_goodbye_and_returns_with_other_ports_and_job_slots() {
-    let mut cluster = two_friends().await;
+    let mut cluster = two_patient_friends().await;
     let before = cluster.view(0, 1).await.unwrap();
+    // A lost peer is dialed again at once, and that dial's failure would replace the peer's reason.
+    cluster.cable(0, 1, Cable::HoldsDials);
     cluster.down(1).await;
     let gone = cluster.until_obstacle(0, 1, "left the network").await;
     assert!(!gone.present);
@@ -101,12 +114,14 @@ async fn a_stopped_peer_says_goodbye_and_returns_with_other_ports_and_job_slots(
         panic!("{gone:#?}")
     };
     assert!(reason.contains("the test says so"), "{reason}");
+    cluster.cable(0, 1, Cable::Whole);
     cluster.peers[1].settings.slots = 7;
     cluster.up(1).await;
-    let back = cluster.until_usable(0, 1).await;
+    // The new link may come up before the new Work port is known.
+    let work = Some(cluster.daemon(1).addresses().work.to_string());
+    let is_back = |view: &PeerView| usable(view) && view.address == work;
+    let back = cluster.until("at its new port", 0, 1, is_back).await;
     assert_eq!((back.jobs, back.present), (Some(7), true));
-    let work = cluster.daemon(1).addresses().work;
-    assert_eq!(back.address, Some(work.to_string()));
     assert_ne!(back.address, before.address);
     cluster.until_usable(1, 0).await;
     cluster.end().await;
@@ -156,6 +171,8 @@ pub enum Cable {
     Cut,
     /// Connections end at once, and one dial is refused. Then the cable is whole.
     RefusesOne,
+    /// Open connections carry bytes, but new ones wait until the state changes.
+    HoldsDials,
     /// Connections stay open, but carry no bytes.
     Silent,
 }
@@ -233,8 +250,12 @@ async fn serve(listener: TcpListener, to: SocketAddr, state: watch::Sender<Cable
         if matches!(now, Cable::Cut | Cable::RefusesOne) {
             continue;
         }
-        let state = state.subscribe();
+        let mut state = state.subscribe();
         actix_rt::spawn(async move {
+            let is_released = |cable: &Cable| *cable != Cable::HoldsDials;
+            if state.wait_for(is_released).await.is_err() {
+                return;
+            }
             let Ok(far) = TcpStream::connect(to).await else {
                 return;
             };
@@ -255,7 +276,7 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut state: watch
     loop {
         let now = *state.borrow_and_update();
         match now {
-            Cable::Whole => {}
+            Cable::Whole | Cable::HoldsDials => {}
             Cable::Cut | Cable::RefusesOne => return,
             Cable::Silent => {
                 if state.changed().await.is_err() {
