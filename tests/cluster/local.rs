@@ -6,6 +6,7 @@ use flotilla_messages::port::local::{
 };
 use flotilla_proxy::daemon_client::{AskError, Client, ConnectError};
 
+use crate::cables::Cable;
 use crate::harness::{Cluster, Polls, linked};
 use crate::visitor::{Visitor, name, stranger};
 
@@ -225,6 +226,8 @@ async fn reports_of_runners_about_a_peer_are_checked() {
     cluster.until_friends(0, 1).await;
     let peer = cluster.peers[1].fingerprint;
     let mut client = cluster.client(0).await;
+    // Otherwise a new link could be up before this test has seen the old one close.
+    cluster.cable(0, 1, Cable::HoldsDials);
     let reason = "no results for a minute".to_owned();
     assert_eq!(
         client
@@ -234,6 +237,7 @@ async fn reports_of_runners_about_a_peer_are_checked() {
         Answer::Done
     );
     cluster.until("doubted", 0, 1, |view| !linked(view)).await;
+    cluster.cable(0, 1, Cable::Whole);
     cluster.until_friends(0, 1).await;
     cluster.end().await;
 }
