@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use flotilla_daemon::Settings;
-use flotilla_messages::port::local::{LinkView, PeerView};
+use flotilla_messages::port::local::LinkView;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -117,11 +117,10 @@ async fn a_stopped_peer_says_goodbye_and_returns_with_other_ports_and_job_slots(
     cluster.cable(0, 1, Cable::Whole);
     cluster.peers[1].settings.slots = 7;
     cluster.up(1).await;
-    // The new link may come up before the new Work port is known.
-    let work = Some(cluster.daemon(1).addresses().work.to_string());
-    let is_back = |view: &PeerView| usable(view) && view.address == work;
-    let back = cluster.until("at its new port", 0, 1, is_back).await;
+    let back = cluster.until_usable(0, 1).await;
     assert_eq!((back.jobs, back.present), (Some(7), true));
+    let work = cluster.daemon(1).addresses().work;
+    assert_eq!(back.address, Some(work.to_string()));
     assert_ne!(back.address, before.address);
     cluster.until_usable(1, 0).await;
     cluster.end().await;

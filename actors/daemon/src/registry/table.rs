@@ -73,6 +73,16 @@ impl PeerRecord {
         }
     }
 
+    /// Records a link that has come up.
+    pub fn record_link(&mut self, address: SocketAddr, hello: Hello) {
+        // A restarted peer may have other ports, and its first link brings a new hint.
+        if !self.is_linked() {
+            self.hint
+                .take_if(|signed| Some(signed.hint.serial) < hello.boot);
+        }
+        self.hello = Some((address, hello));
+    }
+
     /// Returns the peer's last self-reported name.
     pub fn name(&self) -> Option<String> {
         let announced = self.sighting.as_ref().map(|peer| peer.presence.label.name);
@@ -149,8 +159,11 @@ impl PeerRecord {
     }
 
     /// Returns the Work port's number, from the peer's datagram or hint, whichever is newer.
+    /// A datagram from before a restart doesn't count.
     fn work_port(&self) -> Option<u16> {
+        let boot = self.hello.as_ref().and_then(|(_, hello)| hello.boot);
         let heard = self.sighting.as_ref().map(|peer| &peer.presence);
+        let heard = heard.filter(|heard| Some(heard.boot) >= boot);
         let hinted = self.hint.as_ref().map(|signed| &signed.hint);
         match (heard, hinted) {
             (Some(heard), Some(hinted)) if heard.boot > hinted.serial => Some(heard.work_port),

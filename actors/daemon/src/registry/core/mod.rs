@@ -270,7 +270,7 @@ impl RegistryCore {
                 hello,
             } => {
                 self.table
-                    .change(now, key, |record| record.hello = Some((address, hello)));
+                    .change(now, key, |record| record.record_link(address, hello));
                 self.greet(key, address, effects);
                 // Keep the previous result until the new check finishes. Otherwise a peer behind
                 // NAT would look usable after each new link, and a run would dial it forever.

@@ -10,6 +10,7 @@ use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
 use flotilla_net::trust::Decision;
 
 use super::*;
+use crate::registry::core::tests::announcement;
 use crate::registry::search::HOST_COOLDOWN;
 use crate::registry::{Input, OwnHint, TICK};
 use crate::status::LinkReport;
@@ -77,8 +78,15 @@ impl Registry {
     }
 
     fn link_to_bob(&mut self, address: SocketAddr) {
+        self.link_to_boot_of_bob(address, 1);
+    }
+
+    fn link_to_boot_of_bob(&mut self, address: SocketAddr, boot: u64) {
         let key = key(BOB);
-        let hello = Hello::for_this_build(4);
+        let hello = Hello {
+            boot: Some(boot),
+            ..Hello::for_this_build(4)
+        };
         self.handle(Input::Link(LinkReport::Linked {
             key,
             address,
@@ -86,6 +94,16 @@ impl Registry {
         }));
         let view = LinkView::Up { suspected: false };
         self.handle(Input::Link(LinkReport::Shown { key, view }));
+    }
+
+    fn unlink_bob(&mut self) {
+        let (key, view) = (key(BOB), LinkView::None);
+        self.handle(Input::Link(LinkReport::Shown { key, view }));
+    }
+
+    fn work_port_of_bob(&self) -> Option<u16> {
+        let bob = self.core.table().get(&key(BOB))?;
+        Some(bob.work_address()?.port())
     }
 
     /// Lets a tick pass, in which all dials fail. Returns the addresses that were dialed.
@@ -123,6 +141,38 @@ fn a_link_is_enough_to_use_a_peer_and_to_find_it_after_a_restart() {
         [],
         "it is no longer trusted"
     );
+}
+
+/// Regression: the link could come up before the new datagram and hint had arrived, and the peer
+/// then counted as usable at its old port.
+#[test]
+fn a_restarted_peer_has_no_work_port_until_it_names_one() {
+    let mut registry = Registry::new([BOB], AddressBook::new());
+    registry.handle(Input::Heard(announcement(key(BOB), 100, 1)));
+    registry.link_to_boot_of_bob(at(2), 100);
+    registry.hinted(hint(100, 2).sign(&secret(BOB)));
+    registry.unlink_bob();
+    registry.link_to_boot_of_bob(at(2), 200);
+    assert_eq!(registry.work_port_of_bob(), None);
+
+    let mut moved = hint(200, 2);
+    moved.work_port = 7000;
+    registry.hinted(moved.sign(&secret(BOB)));
+    assert_eq!(registry.work_port_of_bob(), Some(7000));
+    registry.unlink_bob();
+    registry.link_to_boot_of_bob(at(2), 200);
+    assert_eq!(registry.work_port_of_bob(), Some(7000), "no restart");
+}
+
+/// When one of two daemons with the same key leaves, the other's link is reported again, but no
+/// hint follows.
+#[test]
+fn falling_back_to_another_link_keeps_the_work_port() {
+    let mut registry = Registry::new([BOB], AddressBook::new());
+    registry.link_to_boot_of_bob(at(2), 100);
+    registry.hinted(hint(100, 2).sign(&secret(BOB)));
+    registry.link_to_boot_of_bob(at(3), 200);
+    assert_eq!(registry.work_port_of_bob(), Some(9992));
 }
 
 #[test]
