@@ -9,9 +9,6 @@ use flotilla_messages::shell_words;
 
 use crate::page::{Page, Step};
 
-/// The root of the checkout.
-pub const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");
-
 /// How the pages spell the home directory.
 const SHOWN_HOME: &str = "/home/ada";
 
@@ -58,7 +55,7 @@ pub fn run(page: &Page, terminal: Option<&Path>) -> Transcript {
         .envs([("HOME", &*home), ("SCRATCH", &scratch)])
         .envs(terminal.map(|path| ("TERMINAL", path)))
         .env("PROGRAMS", programs)
-        .env("REPOSITORY", REPOSITORY)
+        .env("REPOSITORY", env!("CARGO_MANIFEST_DIR"))
         .stdin(Stdio::null())
         .stdout(log.try_clone().unwrap())
         .stderr(log)

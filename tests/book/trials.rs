@@ -2,21 +2,20 @@
 
 use std::fmt::Write;
 use std::fs;
-use std::path::Path;
 use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Failed, Trial};
+use support::repository;
 use walkdir::WalkDir;
 
 use crate::page::Page;
-use crate::session::{self, REPOSITORY};
-use crate::{compare, width};
+use crate::{compare, session, width};
 
 /// Runs the tests that the command line selects.
 pub fn run() -> ExitCode {
     let mut trials = Vec::new();
     for name in names_of_pages() {
-        let text = fs::read_to_string(Path::new(REPOSITORY).join(&name)).unwrap();
+        let text = fs::read_to_string(repository(&name)).unwrap();
         let page = Page::parse(&text);
         if page.commands().next().is_none() {
             continue;
@@ -32,10 +31,10 @@ pub fn run() -> ExitCode {
 fn names_of_pages() -> Vec<String> {
     // Without the `./`, a filter for this page would also match docs/README.md.
     let mut names = vec!["./README.md".to_owned()];
-    for entry in WalkDir::new(Path::new(REPOSITORY).join("docs")).sort_by_file_name() {
+    for entry in WalkDir::new(repository("docs")).sort_by_file_name() {
         let path = entry.unwrap().into_path();
         if path.extension().is_some_and(|extension| extension == "md") {
-            let name = path.strip_prefix(REPOSITORY).unwrap();
+            let name = path.strip_prefix(repository("")).unwrap();
             names.push(name.to_str().unwrap().to_owned());
         }
     }
@@ -71,7 +70,7 @@ fn check(name: &str, text: &str, page: &Page) -> Result<(), Failed> {
         for (place, output) in updates.into_iter().rev() {
             lines.splice(place, output.map(str::trim_end));
         }
-        fs::write(Path::new(REPOSITORY).join(name), lines.join("\n") + "\n").unwrap();
+        fs::write(repository(name), lines.join("\n") + "\n").unwrap();
     }
     if let Some(log) = transcript.breakdown {
         writeln!(faults, "{name}: {log}").unwrap();
