@@ -28,9 +28,9 @@ fuzz_target!(|bytes: &[u8]| {
     }
 });
 
-/// Returns the details of the first greeting, or the bytes that were skipped.
-fn find_greeting(mut bytes: &[u8]) -> Result<String, Vec<u8>> {
+/// Looks for a greeting. The error holds the bytes that were skipped.
+fn find_greeting(mut bytes: &[u8]) -> Result<(), Vec<u8>> {
     let found = find_line(&mut bytes, &[WORKER]).now_or_never();
-    let (_, details) = found.expect(NEVER_WAITS)?;
-    Ok(details)
+    found.expect(NEVER_WAITS)?;
+    Ok(())
 }
