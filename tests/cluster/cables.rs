@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use flotilla_daemon::Settings;
+use flotilla_daemon::{Route, Settings};
 use flotilla_messages::port::local::LinkView;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -19,15 +19,12 @@ async fn two_friends() -> Cluster {
     two_friends_with(|_, _| {}).await
 }
 
-/// Starts two friends whose links and dials don't time out. Otherwise a busy machine could pause a
-/// test for the whole time that a state lasts.
-async fn two_patient_friends() -> Cluster {
+/// Keeps links and dials from timing out. Otherwise a busy machine could pause a test for the whole
+/// time that a state lasts.
+fn make_patient(settings: &mut Settings) {
     let hour = Duration::from_secs(3600);
-    two_friends_with(|_, settings| {
-        settings.timing.handshake = hour;
-        settings.timing.lost = hour;
-    })
-    .await
+    settings.timing.handshake = hour;
+    settings.timing.lost = hour;
 }
 
 async fn two_friends_with(change: impl Fn(usize, &mut Settings)) -> Cluster {
@@ -76,7 +73,7 @@ async fn a_cable_that_stays_cut_over_some_dials_heals_all_the_same() {
 
 #[actix_rt::test]
 async fn a_silent_cable_is_suspected_and_recovers() {
-    let cluster = two_patient_friends().await;
+    let cluster = two_friends_with(|_, settings| make_patient(settings)).await;
     cluster.cable(0, 1, Cable::Silent);
     let suspected = cluster.until_obstacle(0, 1, "not responding").await;
     assert_eq!(suspected.link, LinkView::Up { suspected: true });
@@ -103,7 +100,17 @@ async fn a_cable_that_stays_silent_is_lost_and_comes_back() {
 
 #[actix_rt::test]
 async fn a_stopped_peer_says_goodbye_and_returns_with_other_ports_and_job_slots() {
-    let mut cluster = two_patient_friends().await;
+    // If both peers dialed, their spare link could close last, and its reason would be shown.
+    let never_accepts = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+    let dead_end = never_accepts.local_addr().unwrap();
+    let mut cluster = two_friends_with(|number, settings| {
+        make_patient(settings);
+        if number == 1 {
+            settings.route = Route::through(move |_| dead_end);
+        }
+    })
+    .await;
+    let old_work = cluster.daemon(1).addresses().work;
     let before = cluster.view(0, 1).await.unwrap();
     // A lost peer is dialed again at once, and that dial's failure would replace the peer's reason.
     cluster.cable(0, 1, Cable::HoldsDials);
@@ -115,6 +122,9 @@ async fn a_stopped_peer_says_goodbye_and_returns_with_other_ports_and_job_slots(
     };
     assert!(reason.contains("the test says so"), "{reason}");
     cluster.cable(0, 1, Cable::Whole);
+    // The kernel may hand out the old port again. If this fails, another socket has taken it.
+    let _occupant = TcpListener::bind(old_work).await;
+    cluster.peers[1].settings.route = Route::default();
     cluster.peers[1].settings.slots = 7;
     cluster.up(1).await;
     let back = cluster.until_usable(0, 1).await;
