@@ -94,9 +94,12 @@ struct History {
     machines: Vec<Machine>,
     dice: Rng,
     verdicts: BTreeMap<u64, AttemptResult>,
-    /// How many unexpected results the scheduler received, and how many are in verdicts.
+    /// How many unexpected results the scheduler received, and how many are in verdicts. Those that
+    /// were waiting for a check when their peer was dropped don't count.
     failures_seen: usize,
     failures_reported: usize,
+    /// The unexpected results that are waiting for the end of a check, with their machines, by test.
+    held_failures: BTreeMap<u64, Vec<ExecutionPlace>>,
     executions: usize,
     timeouts: usize,
     is_invalid: bool,
@@ -123,6 +126,7 @@ impl History {
             verdicts: BTreeMap::new(),
             failures_seen: 0,
             failures_reported: 0,
+            held_failures: BTreeMap::new(),
             executions: 0,
             timeouts: 0,
             is_invalid: false,
@@ -352,6 +356,13 @@ impl History {
                 let attempts = earlier.iter().chain([&attempt]);
                 self.failures_reported += attempts.filter(|attempt| !attempt.as_expected()).count();
                 assert!(self.verdicts.insert(test.0, attempt).is_none());
+                self.held_failures.remove(&test.0);
+            }
+            AggregatorMsg::Held { test, attempt } if !attempt.as_expected() => {
+                self.held_failures
+                    .entry(test.0)
+                    .or_default()
+                    .push(attempt.place);
             }
             AggregatorMsg::Event(EventKind::Peer(PeerRoleChange {
                 peer,
@@ -362,6 +373,11 @@ impl History {
                 let machine = machines.find(|machine| machine.place == place).unwrap();
                 machine.is_out = true;
                 machine.waiting.clear();
+                for places in self.held_failures.values_mut() {
+                    if places.first() == Some(&place) {
+                        self.failures_seen -= std::mem::take(places).len();
+                    }
+                }
             }
             AggregatorMsg::Event(EventKind::Stopping(StopReason::WrongResults)) => {
                 self.is_invalid = true;
@@ -421,10 +437,7 @@ fn check_healthy_machines(seed: u64) {
         Nature::FailsAsExpected,
     ];
     let run = History::random(seed, &dependent).play();
-    // A peer that only got such tests looks broken. It is dropped along with its waiting results.
-    if !run.has_dropped_healthy_machine() {
-        assert_eq!(run.failures_reported, run.failures_seen, "seed {seed}");
-    }
+    assert_eq!(run.failures_reported, run.failures_seen, "seed {seed}");
     assert!(
         !run.has_local_slots() || run.wrong_verdicts().is_empty(),
         "seed {seed}"
