@@ -1,8 +1,7 @@
 //! Distributed runs produce the same results as local runs.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -17,7 +16,7 @@ use flotilla_messages::{
 use flotilla_net::link::LinkTimeouts;
 use flotilla_net::trust::identity::ListenAddresses;
 use flotilla_proxy::peers::PeersOptions;
-use flotilla_proxy::proxy::{PeerTarget, PeerTransport, PlatformBuilds};
+use flotilla_proxy::proxy::{DifferencePolicy, PeerTarget, PeerTransport, PlatformBuilds};
 use flotilla_run::drive::{DriveError, RunOptions, StopSource, drive};
 use flotilla_scheduler::{CrossCheckPolicy, StopRequest};
 use flotilla_store::inputs::{InputSelection, MappedPath};
@@ -123,7 +122,7 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         launch: Default::default(),
         gateway: None,
         others_join: false,
-        has_discovered_peers: false,
+        difference_policy: DifferencePolicy::Warn,
         suite_locales: Default::default(),
         trusted: Vec::new(),
         after: Duration::ZERO,

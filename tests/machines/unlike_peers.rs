@@ -7,6 +7,7 @@ use support::machine::{Machine, befriend};
 use support::{Fixture, Ran, assert_output};
 
 use crate::elsewhere::differences::{run_behind, with_mount};
+use crate::elsewhere::inputs::{BOTH_BUILDS, with_foreign_build};
 use crate::runs::{runner, with_discovered};
 
 /// Returns a project whose first test blocks its slot until a peer has joined, or the run has given up on it.
@@ -69,6 +70,21 @@ fn an_unsent_variable_of_the_engine_keeps_discovered_peers_out() {
     for option in ["--peer=spare", "--local-jobs=0"] {
         assert_output(&run(&[option]), 0, &["spare joined", "MYJS_GC is not sent"]);
     }
+}
+
+#[test]
+fn a_foreign_build_does_not_let_an_unlike_peer_run_the_native_one() {
+    let (own, _peers) = with_discovered(&["spare"]);
+    let tree = with_foreign_build();
+    let wait = r#"until grep -q '"role":"joined"' events; do sleep 0.05; done"#;
+    tree.test("a", &format!("[ ! -e events ] || {wait}"));
+    for number in 0..20 {
+        tree.test(&format!("gc{number}"), r#"[ -z "$D8_GC" ]"#);
+    }
+    let options = [BOTH_BUILDS, "--infra-wait=0", "--max-fail=0"];
+    let mut command = on_network(&own, &tree, &options);
+    let ran = Ran(command.env("D8_GC", "stress").output().unwrap());
+    assert_output(&ran, 5, &["spare joined", "2 passed", "20 failed"]);
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn a_worker_that_missed_builds_gets_a_difference_from_the_one_it_has() {
 
 /// Returns a tree with two tests and two builds: `own`, and `foreign` for a processor on which
 /// nobody runs these tests.
-fn with_foreign_build() -> Fixture {
+pub(crate) fn with_foreign_build() -> Fixture {
     /// The place of the architecture in an ELF file, and the number of RISC-V.
     const MACHINE: (usize, u8) = (18, 243);
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "exit 0")]);
@@ -118,7 +118,7 @@ fn with_foreign_build() -> Fixture {
     tree
 }
 
-const BOTH_BUILDS: &str = "--outdir=builds/foreign,builds/own";
+pub(crate) const BOTH_BUILDS: &str = "--outdir=builds/foreign,builds/own";
 
 #[test]
 fn each_machine_gets_the_build_that_fits_it_and_the_run_says_that_the_other_is_left() {

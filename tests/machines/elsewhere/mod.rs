@@ -10,7 +10,7 @@ mod conditions;
 mod cross_checks;
 pub(crate) mod differences;
 mod fleet;
-mod inputs;
+pub(crate) mod inputs;
 mod join;
 mod launch;
 mod programs;

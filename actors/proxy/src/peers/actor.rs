@@ -334,7 +334,7 @@ impl Peers {
             dialer: self.dialer.clone(),
             packet: self.packet.clone(),
             limits: self.limits,
-            has_discovered_peers: self.options.has_discovered_peers,
+            difference_policy: self.options.difference_policy.clone(),
             suite_locales: self.options.suite_locales.clone(),
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),

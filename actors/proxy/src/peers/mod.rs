@@ -24,7 +24,9 @@ use self::actor::Peers;
 pub use self::core::{Effect, Input, PeersCore};
 use crate::daemon_client::DaemonSession;
 use crate::launch::LaunchOptions;
-use crate::proxy::{PeerTarget, PeerTransport, PlatformBuilds, ServiceGateway, SuiteLocales};
+use crate::proxy::{
+    DifferencePolicy, PeerTarget, PeerTransport, PlatformBuilds, ServiceGateway, SuiteLocales,
+};
 
 /// The options for running tests on peers.
 #[derive(Clone, Debug)]
@@ -39,9 +41,8 @@ pub struct PeersOptions {
     pub gateway: Option<Arc<dyn ServiceGateway>>,
     /// Whether additional peers are used as soon as the daemon reports them as usable.
     pub others_join: bool,
-    /// Whether the peers with daemons were discovered, rather than named by the user. Such a peer is not
-    /// used if its system differs, unless the run depends on peers.
-    pub has_discovered_peers: bool,
+    /// What to do about a peer with a daemon whose system differs.
+    pub difference_policy: DifferencePolicy,
     /// The keys that are accepted from a peer whose key is not known in advance.
     pub trusted: Vec<Fingerprint>,
     /// The delay between the start of the run and the first use of peers.

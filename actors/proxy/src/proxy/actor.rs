@@ -46,7 +46,7 @@ use super::messages::{KeyDistrusted, ProxyEvent, ProxyEventKind, StopProxy};
 use super::packing::{BlobMessage, PeerPacker};
 use super::size_advice::size_advice;
 use super::stall::TICK;
-use super::system_differences::{DifferenceConsequence, PeerRequirements};
+use super::system_differences::{DifferenceConsequence, DifferencePolicy, PeerRequirements};
 use super::target::{PeerTarget, PeerTransport};
 use super::transfer::{self, InputTransfer};
 use super::waiting_peers::{self, MAX_TURN, PeerQueueTicket};
@@ -78,6 +78,8 @@ pub struct PeerProxy {
     changed: BTreeMap<LeaseId, ChangedInputs>,
     /// The suites that the peer does not get, because it lacks their locale.
     kept_suites: BTreeSet<String>,
+    /// Whether a difference keeps the builds that this machine can run off the peer.
+    has_difference: bool,
     begun: tokio::time::Instant,
     effects: Vec<Effect>,
 }
@@ -154,6 +156,7 @@ impl PeerProxy {
             ticket: PeerQueueTicket::NotTaken,
             changed: BTreeMap::new(),
             kept_suites: BTreeSet::new(),
+            has_difference: false,
             begun: tokio::time::Instant::now(),
             effects: Vec::new(),
         }
@@ -215,13 +218,19 @@ impl PeerProxy {
             .map(String::from)
     }
 
+    /// The user has chosen every machine that is not a daemon.
+    fn difference_policy(&self) -> &DifferencePolicy {
+        match self.target.transport {
+            PeerTransport::Port(_) => &self.job.difference_policy,
+            _ => &DifferencePolicy::Warn,
+        }
+    }
+
     /// Acts on a difference at once, so that a peer that is kept out is sent nothing.
     fn on_difference(&mut self, difference: &SystemDifference, context: &mut Context<Self>) {
-        let is_discovered = self.job.has_discovered_peers
-            && matches!(self.target.transport, PeerTransport::Port(_));
         let requirements = PeerRequirements {
             peer: &self.target.name,
-            accepts_differences: !is_discovered || self.job.limits.is_needed,
+            policy: self.difference_policy(),
             engine: &self.inputs.platform.engine,
             locales: &self.job.suite_locales,
         };
@@ -229,6 +238,10 @@ impl PeerProxy {
             DifferenceConsequence::Warning(text) => Input::Caveat(text),
             DifferenceConsequence::KeepsSuitesOff(suites, text) => {
                 self.kept_suites.extend(suites);
+                Input::Caveat(text)
+            }
+            DifferenceConsequence::KeepsBuildsOff(text) => {
+                self.has_difference = true;
                 Input::Caveat(text)
             }
             DifferenceConsequence::KeepsPeerOut(reason) => Input::LocalError(reason),
@@ -318,12 +331,13 @@ impl PeerProxy {
     /// Offers the peer to the scheduler.
     fn join(&mut self, credit: usize, context: &mut Context<Self>) {
         self.transfer(transfer::Input::Complete, context);
+        let kept_builds = self.difference_policy().kept_builds(self.has_difference);
         self.job.scheduler.do_send(AddExecutor {
             executor: self.executor,
             place: ExecutionPlace::Peer(self.target.name.clone()),
             credit,
             slots: self.core.offered_slots(self.slots),
-            lacks: self.inputs.platform.lacks.clone(),
+            lacks: [&self.inputs.platform.lacks, kept_builds].concat(),
             max_heavy: self.job.packet.exec.max_heavy.into(),
             orders: context.address().recipient(),
         });

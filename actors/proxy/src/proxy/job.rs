@@ -17,7 +17,7 @@ use super::gateway::ServiceGateway;
 use super::messages::ProxyEvent;
 use super::packing::PackCache;
 use super::platform::PlatformBuilds;
-use super::system_differences::SuiteLocales;
+use super::system_differences::{DifferencePolicy, SuiteLocales};
 use super::waiting_peers::WaitingPeerQueue;
 use crate::launch::WorkerLaunchers;
 
@@ -29,8 +29,8 @@ pub struct JobSettings {
     pub packet: WorkPacket,
     /// The limits applied to each peer.
     pub limits: PeerLimits,
-    /// See [`PeersOptions::has_discovered_peers`](crate::peers::PeersOptions::has_discovered_peers).
-    pub has_discovered_peers: bool,
+    /// What to do about a peer with a daemon whose system differs.
+    pub difference_policy: DifferencePolicy,
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
     /// Starts the peers that are workers.

@@ -56,6 +56,6 @@ pub use gateway::{GatewayError, GatewayEvent, GatewayJob, ServiceGateway};
 pub(crate) use job::{InputScan, JobInputs, JobSettings};
 pub(crate) use messages::{KeyDistrusted, ProxyEvent, ProxyEventKind, StopProxy};
 pub use platform::PlatformBuilds;
-pub use system_differences::SuiteLocales;
+pub use system_differences::{DifferencePolicy, SuiteLocales};
 pub use target::{PeerNames, PeerTarget, PeerTransport, shown_address, unused_name};
 pub(crate) use waiting_peers::WaitingPeerQueue;

@@ -13,6 +13,35 @@ use flotilla_store::engine::system_library_path;
 /// For each suite that peers may run, the locales that it cannot do without.
 pub type SuiteLocales = BTreeMap<String, BTreeSet<String>>;
 
+/// What a run does about a peer with a daemon whose system differs from this one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DifferencePolicy {
+    /// The peer is used with a warning, because the user has named it or this machine can run no test.
+    Warn,
+    /// The peer gets none of the tests that the difference may affect.
+    KeepOut,
+    /// The peer only gets the builds that this machine cannot run.
+    KeepBuildsOff {
+        /// The builds that this machine can run.
+        builds: Vec<u32>,
+        /// Whether every peer differs, because it would lack a variable of the engine.
+        has_unsent_variables: bool,
+    },
+}
+
+impl DifferencePolicy {
+    /// Returns the builds that a peer does not get, given whether it has reported a difference.
+    pub(super) fn kept_builds(&self, has_difference: bool) -> &[u32] {
+        match self {
+            Self::KeepBuildsOff {
+                builds,
+                has_unsent_variables,
+            } if has_difference || *has_unsent_variables => builds,
+            _ => &[],
+        }
+    }
+}
+
 /// What follows from a difference. Each has a message to show after the peer's name.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum DifferenceConsequence {
@@ -20,6 +49,8 @@ pub(super) enum DifferenceConsequence {
     Warning(String),
     /// The peer gets no tests of these suites.
     KeepsSuitesOff(BTreeSet<String>, String),
+    /// The peer gets no tests of the builds that this machine can run.
+    KeepsBuildsOff(String),
     /// The peer is not used.
     KeepsPeerOut(String),
 }
@@ -28,8 +59,7 @@ pub(super) enum DifferenceConsequence {
 pub(super) struct PeerRequirements<'a> {
     /// The peer's name.
     pub peer: &'a str,
-    /// Whether the user has chosen the peer, or the run cannot do without peers.
-    pub accepts_differences: bool,
+    pub policy: &'a DifferencePolicy,
     pub engine: &'a EngineSpec,
     pub locales: &'a SuiteLocales,
 }
@@ -53,23 +83,29 @@ impl PeerRequirements<'_> {
             .iter()
             .filter(|(_, needs)| needs.contains(locale));
         let suites = BTreeSet::from_iter(affected.map(|(suite, _)| suite.clone()));
-        if self.accepts_differences || suites.is_empty() {
-            return DifferenceConsequence::Warning(format!(
-                "warning: {lack}, so tests get the C locale there"
-            ));
-        }
         let help = format!(
             "help: install it there, or put env = {{ LC_ALL = \"C\" }} in suite.toml; {}",
             self.advice_to_name_peer()
         );
-        if suites.len() == self.locales.len() {
-            return DifferenceConsequence::KeepsPeerOut(format!("{lack}\n{help}"));
+        let policy = if suites.is_empty() {
+            &DifferencePolicy::Warn
+        } else {
+            self.policy
+        };
+        match policy {
+            DifferencePolicy::Warn => DifferenceConsequence::Warning(format!(
+                "warning: {lack}, so tests get the C locale there"
+            )),
+            DifferencePolicy::KeepBuildsOff { .. } => keeps_builds_off(&lack, &help),
+            DifferencePolicy::KeepOut if suites.len() == self.locales.len() => {
+                DifferenceConsequence::KeepsPeerOut(format!("{lack}\n{help}"))
+            }
+            DifferencePolicy::KeepOut => {
+                let names = Vec::from_iter(suites.iter().map(String::as_str)).join(", ");
+                let text = format!("{lack}, so it gets no tests of {names}\n{help}");
+                DifferenceConsequence::KeepsSuitesOff(suites, text)
+            }
         }
-        let names = Vec::from_iter(suites.iter().map(String::as_str)).join(", ");
-        DifferenceConsequence::KeepsSuitesOff(
-            suites,
-            format!("{lack}, so it gets no tests of {names}\n{help}"),
-        )
     }
 
     fn of_other_library(&self, name: &str, file: &str) -> DifferenceConsequence {
@@ -78,22 +114,36 @@ impl PeerRequirements<'_> {
             EngineSpec::Builtin => None,
         };
         let path = own_file.and_then(|_| system_library_path(name));
-        let text = format!(
-            "it has {} instead of {}\nhelp: to send yours, pass --inputs {}",
+        let difference = format!(
+            "it has {} instead of {}",
             untrusted_text(file, NAME),
             own_file.map_or("your version", String::as_str),
+        );
+        let remedy = format!(
+            "help: to send yours, pass --inputs {}",
             path.map_or("PATH".into(), |path| quoted(&path.to_string_lossy()))
         );
-        if self.accepts_differences {
-            DifferenceConsequence::Warning(format!("warning: {text}"))
-        } else {
-            DifferenceConsequence::KeepsPeerOut(format!("{text}; {}", self.advice_to_name_peer()))
+        let help = format!("{remedy}; {}", self.advice_to_name_peer());
+        match self.policy {
+            DifferencePolicy::Warn => {
+                DifferenceConsequence::Warning(format!("warning: {difference}\n{remedy}"))
+            }
+            DifferencePolicy::KeepOut => {
+                DifferenceConsequence::KeepsPeerOut(format!("{difference}\n{help}"))
+            }
+            DifferencePolicy::KeepBuildsOff { .. } => keeps_builds_off(&difference, &help),
         }
     }
 
     fn advice_to_name_peer(&self) -> String {
         format!("to use it as it is, pass --peer {}", quoted(self.peer))
     }
+}
+
+fn keeps_builds_off(difference: &str, help: &str) -> DifferenceConsequence {
+    DifferenceConsequence::KeepsBuildsOff(format!(
+        "{difference}, so it only gets the builds that this machine cannot run\n{help}"
+    ))
 }
 
 fn quoted(word: &str) -> String {
@@ -106,14 +156,14 @@ mod tests {
 
     #[test]
     fn a_missing_locale_only_keeps_off_the_suites_that_need_it() {
-        let consequence = |accepts_differences, suites: &[(&str, &[&str])]| {
+        let consequence = |policy, suites: &[(&str, &[&str])]| {
             let owned = |locales: &[&str]| locales.iter().map(|&locale| locale.into()).collect();
             let suites = suites
                 .iter()
                 .map(|(name, needs)| (name.to_string(), owned(needs)));
             let requirements = PeerRequirements {
                 peer: "bob",
-                accepts_differences,
+                policy: &policy,
                 engine: &EngineSpec::Builtin,
                 locales: &suites.collect(),
             };
@@ -122,20 +172,32 @@ mod tests {
         let own: (_, &[_]) = ("own", &["de_DE"]);
         let test262: (_, &[_]) = ("test262", &[]);
         assert!(matches!(
-            consequence(false, &[own]),
+            consequence(DifferencePolicy::KeepOut, &[own]),
             DifferenceConsequence::KeepsPeerOut(_)
         ));
         assert!(matches!(
-            consequence(true, &[own]),
+            consequence(DifferencePolicy::Warn, &[own]),
             DifferenceConsequence::Warning(_)
         ));
         assert!(matches!(
-            consequence(false, &[test262]),
+            consequence(DifferencePolicy::KeepOut, &[test262]),
             DifferenceConsequence::Warning(_)
         ));
         assert!(matches!(
-            consequence(false, &[own, test262]),
+            consequence(DifferencePolicy::KeepOut, &[own, test262]),
             DifferenceConsequence::KeepsSuitesOff(suites, _) if suites == ["own".into()].into()
+        ));
+        let mixed = DifferencePolicy::KeepBuildsOff {
+            builds: vec![0],
+            has_unsent_variables: false,
+        };
+        assert!(matches!(
+            consequence(mixed.clone(), &[own]),
+            DifferenceConsequence::KeepsBuildsOff(_)
+        ));
+        assert!(matches!(
+            consequence(mixed, &[test262]),
+            DifferenceConsequence::Warning(_)
         ));
     }
 }

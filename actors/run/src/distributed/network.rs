@@ -19,6 +19,7 @@ use flotilla_plan::slots::descriptors_for;
 use flotilla_pool::pool::DaemonPermits;
 use flotilla_proxy::daemon_client::ProgressReporter;
 use flotilla_proxy::peers::PeersOptions;
+use flotilla_proxy::proxy::DifferencePolicy;
 use flotilla_sandbox::conditions;
 use flotilla_scheduler::ASSUMED_SLOTS;
 use flotilla_scheduler::peers::PeerSource;
@@ -317,8 +318,7 @@ impl PeerSearchSetup {
         let obstacle = match self.environment.local_only.first() {
             Some(name) if !requirement.is_requested() => PeerOptOut::LocalVariable(name.clone()),
             _ if !unsent.is_empty()
-                && requirement != PeerRequirement::Named
-                && !self.is_needed(search_context) =>
+                && self.difference_policy(search_context) == DifferencePolicy::KeepOut =>
             {
                 PeerOptOut::UnsentVariables(unsent.clone())
             }
@@ -329,6 +329,26 @@ impl PeerSearchSetup {
             return Err(PeersError::NoneUsable(Vec::new()).into());
         }
         Err(obstacle.into())
+    }
+
+    fn difference_policy(&self, search_context: &PeerSearchContext<'_>) -> DifferencePolicy {
+        if self.requirement(search_context) == PeerRequirement::Named
+            || search_context.slots == 0
+            || self.can_run_no_build(search_context)
+        {
+            return DifferencePolicy::Warn;
+        }
+        if self.foreign.is_empty() {
+            return DifferencePolicy::KeepOut;
+        }
+        let builds = (0..)
+            .zip(search_context.build_matrix.trees())
+            .map(|(number, _)| number);
+        let is_native = |number: &u32| self.foreign.iter().all(|build| build.number != *number);
+        DifferencePolicy::KeepBuildsOff {
+            builds: builds.filter(is_native).collect(),
+            has_unsent_variables: !self.environment.unsent.is_empty(),
+        }
     }
 
     fn requirement(&self, search_context: &PeerSearchContext<'_>) -> PeerRequirement {
@@ -408,7 +428,7 @@ impl PeerSearchSetup {
             launch: launch.clone(),
             gateway: gateway.clone(),
             others_join: found.others_join,
-            has_discovered_peers: machines.peer.is_empty(),
+            difference_policy: self.difference_policy(search_context),
             trusted: found.trusted,
             after: after.0,
             platforms: distribution
