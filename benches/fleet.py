@@ -1,7 +1,11 @@
 """Benchmarks of large fleets: real workers on this machine, with tests that only sleep."""
 
+import argparse
 import heapq
 import random
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
 
 from latency import Latency
 from measuring import Row, ratio, seconds
@@ -42,6 +46,23 @@ def cross_checks(options, work):
     yield ratio(what, 1, lambda: measure("on"), lambda: measure("off"), target=1.5)
 
 
+def must_fail(options: argparse.Namespace, work: Path) -> Iterator[Row]:
+    """the gain from workers if a tenth of the tests only have to fail, so that this machine runs them again"""
+    count = 20 if options.quick else 200
+    make_tree(work, ["exec sleep 0.25"] * (count - count // 10))
+    suite = work / "tree/test/t"
+    suite.mkdir()
+    (suite / "suite.toml").write_text('files = "*.sh"\ncommand = "bash {file}"\njudge.exit-code = "failure"\n')
+    for number in range(count // 10):
+        (suite / f"{number:05}.sh").write_text("sleep 0.25; exit 1\n")
+
+    alone = partial(seconds, command(options, work, workers=0, remote_slots=0))
+    for workers in 1, 3, 7:
+        shared = partial(seconds, command(options, work, workers, remote_slots=workers * LOCAL_SLOTS))
+        what = f"{count} tests of 0.25 s, of which a tenth only have to fail, on {workers + 1} machines, against one"
+        yield ratio(what, 1, shared, alone)
+
+
 def ideal_seconds(lengths, slots):
     """Returns how long the tests take in a shared queue without overhead."""
     free_at = [0] * slots
@@ -65,4 +86,4 @@ def scaling(options, work):
     yield Row(what, took / ideal, target=1.11, detail=f"{took:.1f} s against {ideal:.1f} s; {first:.1f} s with empty caches")
 
 
-BENCHMARKS = [cross_checks, scaling]
+BENCHMARKS = [cross_checks, must_fail, scaling]
