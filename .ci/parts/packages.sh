@@ -16,6 +16,7 @@ for program in "${!packages[@]}"; do
 done
 python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 [ -d /usr/src/googletest ] || missing+=(libgtest-dev)
+[ -d /usr/share/i18n/locales ] || missing+=(locales)
 if [ ${#missing[@]} -gt 0 ]; then
   if [ "$(id -u)" != 0 ] || ! has apt-get; then
     skip "root and apt-get, to install ${missing[*]}"

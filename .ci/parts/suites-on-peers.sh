@@ -3,6 +3,7 @@
 need_root
 need_programs c++ ip npm php python3
 [ -d /usr/src/googletest ] || skip "GoogleTest's sources, from the package libgtest-dev"
+[ -d /usr/share/i18n/locales ] || skip "the sources of locales, from the package locales"
 need_test262
 need_wpt
 need_built_node_tree
@@ -12,12 +13,14 @@ node=$node_tree/out/Release/node
 status=0
 on_peers() { step tests/conformance/peers.py "$@" || status=1; }
 
+# These suites must keep peers that lack the client's locale.
+english=(--locale en_US.UTF-8)
 if [ -n "${FLOTILLA_V8_BUILD:-}" ]; then
-  on_peers "$FLOTILLA_V8_BUILD/../.." --outdir "$FLOTILLA_V8_BUILD" --missing skip --shard 1/16
+  on_peers "${english[@]}" "$FLOTILLA_V8_BUILD/../.." --outdir "$FLOTILLA_V8_BUILD" --missing skip --shard 1/16
 fi
-on_peers "$test262" --shell "$node" --shard 1/200
-on_peers "$node_tree" --shard 1/40
-on_peers "$wpt" --wpt . --shell "$node" --shard 1/20
+on_peers "${english[@]}" "$test262" --shell "$node" --shard 1/200
+on_peers "${english[@]}" "$node_tree" --shard 1/40
+on_peers "${english[@]}" "$wpt" --wpt . --shell "$node" --shard 1/20
 
 # A project with a suite.toml. Its tests write temporary files beside their sources while the inputs are read.
 # Only some runs see one vanish, so this one is repeated with many local slots.

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Checks that a real suite has the same verdicts on peers as on one machine, and that the peers really run its tests.
 
-usage: peers.py [--shared-runs N] [--local-jobs N] [--network] CHECKOUT [RUNNER_ARGUMENT...]
+usage: peers.py [--shared-runs N] [--local-jobs N] [--network] [--locale NAME] CHECKOUT [RUNNER_ARGUMENT...]
 
 Starts three daemons with default settings, each in a network namespace of its own. The two peers are other users, and
-can't see the checkout or the client's home. The suite then runs locally, without local slots, and with local slots
-beside the peers. Needs root. The programs are RUNNER, and the peerd beside it.
+can't see the checkout or the client's home. They only have the C locales. The suite then runs locally, without local
+slots, and with local slots beside the peers. Needs root. The programs are RUNNER, and the peerd beside it.
 """
 
 import argparse
@@ -23,6 +23,8 @@ RUNNER = Path(os.environ.get("RUNNER", Path(__file__).resolve().parents[2] / "ta
 SCRATCH_VARIABLE = "PEERS_PY_SCRATCH"
 FIRST_USER_ID = 48200
 DISCOVERY_SECONDS = 30
+LOCALES = Path("/usr/lib/locale")
+C_LOCALE = "C.UTF-8"
 
 
 @dataclass
@@ -33,10 +35,15 @@ class Machine:
     number: int
     scratch: Path
     checkout: Path
+    locale: str = C_LOCALE
 
     @property
     def home(self) -> Path:
         return self.scratch / self.name
+
+    @property
+    def locales(self) -> Path:
+        return self.scratch / f"{self.name}-locales"
 
     @property
     def user(self) -> int:
@@ -50,6 +57,10 @@ class Machine:
         self.home.mkdir()
         owner = self.checkout.stat().st_uid if self.is_client else self.user
         os.chown(self.home, owner, owner)
+        shutil.copytree(LOCALES / "C.utf8", self.locales / "C.utf8")
+        if self.locale != C_LOCALE:
+            language, charset = self.locale.split(".")
+            subprocess.run(["localedef", "-i", language, "-f", charset, self.locales / self.locale], check=True)
         with open("/etc/passwd", "a") as users:
             users.write(f"{self.name}:x:{self.user}:{self.user}::{self.home}:/bin/sh\n")
         system(f"""
@@ -70,11 +81,13 @@ class Machine:
             # The checkout may belong to root, for whom some tests behave differently.
             become_user += ["unshare", f"--map-user={self.user}", f"--map-group={self.user}"]
             hidden = []
-        hide = 'hostname "$0"; while [ "$1" != -- ]; do mount -t tmpfs none "$1"; shift; done; shift; exec "$@"'
+        prepare = f"""hostname "$0"; mount --bind "$1" {LOCALES}; shift
+            while [ "$1" != -- ]; do mount -t tmpfs none "$1"; shift; done; shift; exec "$@"
+        """
         return [
             *["nsenter", f"--net=/run/netns/{self.name}", "unshare", "--mount", "--uts"],
-            *["sh", "-ec", hide, self.name, *map(str, hidden), "--", *become_user],
-            *["env", "-i", f"HOME={self.home}", "LANG=C.UTF-8", "PATH=/usr/local/bin:/usr/bin:/bin"],
+            *["sh", "-ec", prepare, self.name, str(self.locales), *map(str, hidden), "--", *become_user],
+            *["env", "-i", f"HOME={self.home}", f"LANG={self.locale}", "PATH=/usr/local/bin:/usr/bin:/bin"],
             *[str(self.scratch / program), *arguments],
         ]
 
@@ -101,14 +114,15 @@ def system(script: str) -> None:
     subprocess.run(["sh", "-ec", script], check=True)
 
 
-def start_cluster(scratch: Path, checkout: Path) -> Machine:
+def start_cluster(scratch: Path, checkout: Path, locale: str) -> Machine:
     """Returns the client, once it can use both peers."""
     scratch.chmod(0o755)
     for file in RUNNER, RUNNER.with_name("peerd"), Path("/etc/passwd"):
         shutil.copy(file, scratch)
     subprocess.run(["mount", "--bind", scratch / "passwd", "/etc/passwd"], check=True)
     system("mkdir -p /run/netns; mount -t tmpfs none /run/netns; ip link add bridge0 up type bridge")
-    machines = [Machine(name, number, scratch, checkout) for number, name in enumerate(["client", "peer1", "peer2"], 1)]
+    client = Machine("client", 1, scratch, checkout, locale)
+    machines = [client, Machine("peer1", 2, scratch, checkout), Machine("peer2", 3, scratch, checkout)]
     for machine in machines:
         machine.create()
         machine.peerd("setup")
@@ -120,7 +134,6 @@ def start_cluster(scratch: Path, checkout: Path) -> Machine:
                 machine.peerd("approve", str(scratch / f"{other.name}.pem"))
         machine.peerd("start")
 
-    client = machines[0]
     deadline = time.monotonic() + DISCOVERY_SECONDS
     while sum(peer["usable"] for peer in json.loads(client.peerd("status", "--json"))["peers"]) < 2:
         if time.monotonic() > deadline:
@@ -176,6 +189,7 @@ def main() -> int:
     parser.add_argument("--shared-runs", type=int, default=1, help="how often to run with local slots and peers")
     parser.add_argument("--local-jobs", type=int, default=1, help="the local slots of those runs")
     parser.add_argument("--network", action="store_true", help="pass this option to them, which a suite.toml needs")
+    parser.add_argument("--locale", default=C_LOCALE, help="the client's LANG, such as en_US.UTF-8, which the peers lack")
     parser.add_argument("checkout", type=Path)
     parser.add_argument("arguments", nargs=argparse.REMAINDER)
     options = parser.parse_args()
@@ -185,7 +199,7 @@ def main() -> int:
         with tempfile.TemporaryDirectory(dir="/var/tmp") as scratch:
             environment = os.environ | {SCRATCH_VARIABLE: scratch}
             return subprocess.run([*isolate, sys.executable, "-u", *sys.argv], env=environment).returncode
-    client = start_cluster(Path(os.environ[SCRATCH_VARIABLE]), options.checkout.resolve())
+    client = start_cluster(Path(os.environ[SCRATCH_VARIABLE]), options.checkout.resolve(), options.locale)
     return 0 if compare(client, options) else 1
 
 
