@@ -203,9 +203,16 @@ fn lost_flags_and_files_are_an_error_or_for_an_override_a_warning() {
 
 #[test]
 fn a_build_directory_does_not_silently_lose_to_a_configured_shell() {
+    let profiles =
+        "profile.asan.outdir = 'asan'\nprofile.both = { outdir = 'asan', shell = 'asan/e' }";
     for suite in ["", "command = '{shell} {build} {file}'"] {
-        let tree = project("profile.asan.outdir = 'asan'", suite);
-        for words in ["--outdir asan", "--shell-dir asan"] {
+        let tree = project(profiles, suite);
+        for words in [
+            "--outdir asan",
+            "--shell-dir asan",
+            "--profile asan",
+            "--profile asan s",
+        ] {
             assert_output(
                 &run(&tree, words),
                 2,
@@ -213,16 +220,20 @@ fn a_build_directory_does_not_silently_lose_to_a_configured_shell() {
             );
             assert_output(&run(&tree, &format!("{words} --list")), 0, &["s/a"]);
         }
-        for words in ["--shell-dir .", "--profile asan"] {
-            assert_output(&run(&tree, words), 0, &["warning", "with --shell"]);
-        }
         assert_output(
-            &run(&tree, "--outdir asan --shell asan/e"),
-            1,
-            &["1 failed"],
+            &run(&tree, "--shell-dir ."),
+            0,
+            &["warning", "with --shell"],
         );
+        for words in [
+            "--outdir asan --shell asan/e",
+            "--profile asan --shell asan/e",
+            "--profile both",
+        ] {
+            assert_output(&run(&tree, words), 1, &["1 failed"]);
+        }
         passes_silently(&run(&tree, "--outdir build"));
-        passes_silently(&run(&tree, "--profile asan s"));
+        passes_silently(&run(&tree, "--profile asan --outdir build"));
         assert_output(
             &run(&tree, "--mode debug,release"),
             2,

@@ -455,7 +455,7 @@ fn open(
     }
     if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
         for tree in build_matrix.trees() {
-            tree.check_typed_options(&request.typed)?;
+            tree.check_chosen_options(&request.typed, &request.profile_keys)?;
         }
     }
     if request.outputs.prints_header() {

@@ -97,13 +97,13 @@ pub enum OpenError {
         /// What the suites lack.
         reason: &'static str,
     },
-    /// The command line names a build, but a setting names an engine elsewhere.
+    /// The command line, the profile or the environment names a build, but a setting names an engine elsewhere.
     #[error(
-        "--{key} would not be tested, because the setting `{setting}` names an engine outside it\nhelp: name that build's engine with --shell"
+        "{build} would not be tested, because the setting `{setting}` names an engine outside it\nhelp: name that build's engine with --shell, or with `shell` in a profile"
     )]
     OverriddenBuild {
-        /// The option's key.
-        key: &'static str,
+        /// The option or setting that names the build.
+        build: String,
         /// The setting's key.
         setting: &'static str,
     },

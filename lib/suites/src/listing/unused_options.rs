@@ -20,20 +20,36 @@ const V8_FLAG_OPTIONS: [&str; 4] = ["gc-stress", "random-gc-stress", "novfp3", "
 const NODE_FLAG_OPTIONS: [&str; 2] = ["node-args", "check-deopts"];
 
 impl TestTree {
-    /// Checks that the options with the `typed` keys can choose the engine, build and flags that they name.
+    /// Checks that the options with the `typed` keys can choose the engine, build and flags that they name, and
+    /// that the `profile_keys` can choose their build.
     ///
     /// # Errors
     /// The run would test something else.
-    pub fn check_typed_options(&self, typed: &[String]) -> Result<(), OpenError> {
-        let is_typed = |key: &str| typed.iter().any(|other| other == key);
-        if let Some(key) = ["shell-dir", "outdir"]
-            .into_iter()
-            .find(|key| is_typed(key))
-            && !is_typed("shell")
+    pub fn check_chosen_options(
+        &self,
+        typed: &[String],
+        profile_keys: &[String],
+    ) -> Result<(), OpenError> {
+        let has = |keys: &[String], key: &str| keys.iter().any(|other| other == key);
+        // Whoever names an engine, in the same place or a later one, has chosen it over the build.
+        let mut sources = [
+            (typed, "--"),
+            (profile_keys, "the profile's or environment's "),
+        ]
+        .into_iter();
+        if let Some((keys, source)) = sources.find(|(keys, _)| {
+            ["shell", "shell-dir", "outdir"]
+                .iter()
+                .any(|key| has(keys, key))
+        }) && !has(keys, "shell")
+            && let Some(key) = ["shell-dir", "outdir"]
+                .into_iter()
+                .find(|key| has(keys, key))
             && self.uses_engine()
             && let Some(setting) = self.setting_that_overrides(key)
         {
-            return Err(OpenError::OverriddenBuild { key, setting });
+            let build = format!("{source}{key}");
+            return Err(OpenError::OverriddenBuild { build, setting });
         }
         for key in typed {
             if let Some(reason) = self.why_no_suite_uses(key) {
