@@ -58,7 +58,7 @@ fn with_test262(path: &str) -> Fixture {
 }
 
 #[test]
-fn a_stale_submodule_is_a_warning_and_refuses_updates() {
+fn a_submodule_behind_its_pinned_commit_fails_runs_and_refuses_updates() {
     for path in ["engine/test262", "shared/test262"] {
         let tree = with_test262(path);
         passes_without_warning(&run_in(&tree, "engine", "--write-expectations"));
@@ -72,7 +72,8 @@ fn a_stale_submodule_is_a_warning_and_refuses_updates() {
             "update --init --checkout",
             "git add",
         ];
-        assert_output(&run_in(&tree, "engine", ""), 0, &messages);
+        assert_output(&run_in(&tree, "engine", ""), 1, &messages);
+        assert_output(&run_in(&tree, "engine", "--missing=skip"), 0, &messages);
         for words in ["runs replay --write-expectations", "--write-expectations"] {
             assert_output(&run_in(&tree, "engine", words), 5, &messages);
             assert_eq!(text(&tree, "engine/known-failures.txt"), list);
@@ -87,13 +88,27 @@ fn a_stale_submodule_is_a_warning_and_refuses_updates() {
 }
 
 #[test]
+fn a_submodule_ahead_of_its_pinned_commit_is_only_a_warning() {
+    let tree = with_test262("test262");
+    let check_out = |commit| tree.git_in(&tree.path("test262"), &["checkout", commit]);
+    check_out("HEAD~");
+    tree.git(&["add", "test262"]);
+    check_out("-");
+    assert_output(
+        &run_in(&tree, "engine", "test262/a/old"),
+        0,
+        &["not at its pinned commit"],
+    );
+}
+
+#[test]
 fn a_replay_only_updates_the_list_if_its_run_tested_the_pinned_commit() {
     let tree = with_test262("shared/test262");
     let run = |words| run_in(&tree, "engine", words);
     let check_out = |commit| tree.git_in(&tree.path("shared/test262"), &["checkout", commit]);
     assert_output(&run("test262"), 1, &["a/new"]);
     check_out("HEAD~");
-    assert_output(&run("test262"), 0, &[]);
+    assert_output(&run("test262 --missing=skip"), 0, &[]);
     check_out("-");
     assert_output(&run("own"), 0, &[]);
     assert_output(

@@ -327,6 +327,12 @@ impl<'a> GitClient<'a> {
         Some(String::from_utf8_lossy(line.trim_ascii_end()).into_owned())
     }
 
+    /// Whether `commit` is known to be in the history of what is checked out in `dir`.
+    pub fn has_ancestor(&self, dir: &Path, commit: &str) -> bool {
+        self.run(dir, &["merge-base", "--is-ancestor", commit, "HEAD"])
+            .is_ok()
+    }
+
     /// Returns the top directory of the working tree that contains `dir`.
     fn top_level(&self, dir: &Path) -> Result<PathBuf, GitError> {
         let line = self.run(dir, &["rev-parse", "--show-toplevel"])?;

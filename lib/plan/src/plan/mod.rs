@@ -26,7 +26,9 @@ use std::time::Instant;
 use flotilla_messages::{Baseline, CaseId, RunOmission, TestCaseProvider, TestEntry};
 use flotilla_os::{PathExt, ReadRoot, repository_of};
 use flotilla_report::name_parts;
-use flotilla_suites::{BuildMatrix, OpenError, TEST262, TestTree, TreeOptions, missing_data};
+use flotilla_suites::{
+    BuildMatrix, MissingProgramPolicy, OpenError, TEST262, TestTree, TreeOptions, missing_data,
+};
 
 pub use self::baseline::BaselineError;
 use self::change::SourceChange;
@@ -282,11 +284,15 @@ impl TestPlan {
         ))
     }
 
-    /// Warns about the stale submodules of the selected suites, or fails if a list would be updated.
-    fn check_submodules(&self, request: &RunRequest) -> Result<(), PlanError> {
+    /// Warns about the stale submodules of the selected suites, or fails if a list would be updated. One that
+    /// may lack tests is also an omission.
+    fn check_submodules(&mut self, request: &RunRequest) -> Result<(), PlanError> {
         for stale in stale_submodules(&self.for_run.submodules, request) {
             if request.outputs.reports.write_expectations.is_some() {
                 return Err(stale.into());
+            }
+            if request.selection.options.missing != Some(MissingProgramPolicy::Skip) {
+                self.for_run.omissions.extend(stale.omission());
             }
             if request.outputs.prints_header() {
                 request.warn(stale);

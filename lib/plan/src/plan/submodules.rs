@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use flotilla_messages::{ExitCode, RunOmission};
 use flotilla_os::{PathExt, is_repository, repository_of};
 use flotilla_suites::{BuildMatrix, Submodule, TreeLayout, UPDATE_SUBMODULE, submodules};
 
@@ -27,10 +28,32 @@ pub enum StaleSubmodule {
         update: String,
         /// The command that pins the checked-out commit.
         add: String,
+        /// Whether the checked-out commit descends from the pinned one. Otherwise it may lack pinned tests.
+        is_ahead: bool,
     },
     /// A recorded run tested another commit of the submodule with this path.
     #[error("the run did not test the pinned commit of the submodule {0}; run the tests again")]
     Recorded(String),
+}
+
+impl StaleSubmodule {
+    /// Returns what a run leaves out, unless the submodule has only moved on from its pinned commit.
+    pub(super) fn omission(&self) -> Option<RunOmission> {
+        let Self::CheckedOut {
+            name,
+            is_ahead: false,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        Some(RunOmission {
+            reason: format!(
+                "the tests that only the pinned commit of {name} has (to ignore this: --missing=skip)"
+            ),
+            exit_code: ExitCode::Failed,
+        })
+    }
 }
 
 /// Returns the checked-out commits of the selected suites' submodules. V8 and Node.js manage their
@@ -74,6 +97,7 @@ pub fn stale_submodules(tested: &TestedCommits, request: &RunRequest) -> Vec<Sta
                 name,
                 update: submodule.command(UPDATE_SUBMODULE, here),
                 add: submodule.command("add", here),
+                is_ahead: GitClient::new(request).has_ancestor(&submodule.path, &pinned),
             });
         } else if *tested != pinned {
             stale.push(StaleSubmodule::Recorded(name));
