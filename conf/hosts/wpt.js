@@ -250,11 +250,11 @@
     return true;
   }
 
-  // Returns the line in the test file at which a subtest failed, or 0. Only named scripts have line information.
-  function lineOf(test) {
+  // Returns the line in the test file of a failed subtest or an error, or 0. Only named scripts have line information.
+  function lineOf(failure) {
     try {
       var file = plan.scripts[plan.scripts.length - 1].path + ":";
-      return +/^\d+/.exec(test.stack.split(file)[1])[0];
+      return +/^\d+/.exec(failure.stack.split(file)[1])[0];
     } catch (error) {
       return 0;
     }
@@ -311,7 +311,8 @@
     // The harness turns this kind of error into the status PRECONDITION_FAILED.
     var Unsupported = scope.OptionalFeatureUnsupportedError;
     var recordError = function (error) {
-      if (!allowsErrors && !(Unsupported && error instanceof Unsupported)) record("error\t" + quoted(error, 1000));
+      if (allowsErrors || (Unsupported && error instanceof Unsupported)) return;
+      record("error\t" + quoted(error, 1000) + ":" + lineOf(error));
     };
     var onError = function (error) {
       recordError(error);

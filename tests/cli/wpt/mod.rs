@@ -575,6 +575,23 @@ fn node_reports_errors_outside_of_subtests() {
 
 #[test]
 #[ignore = "needs node"]
+fn an_error_outside_of_subtests_has_its_source_line() {
+    let tree = project(&[
+        (
+            "url/throws.any.js",
+            "test(() => {}, 'good');\n\nmissing();\n",
+        ),
+        ("url/syntax.any.js", "\nlet let;\n"),
+    ]);
+    let places = [
+        "throws.any.js:3: error: ERROR",
+        "syntax.any.js:2: error: ERROR",
+    ];
+    assert_output(&tree.subcommand(&["--shell", "node"]), 1, &places);
+}
+
+#[test]
+#[ignore = "needs node"]
 fn each_subtest_has_a_row_and_the_first_has_its_source_line() {
     let test = "test(() => {}, 'good');\ntest(() => assert_equals(1, 2), 'first');\n\
                 test(() => { throw new Error('two\\nlines'); }, 'second');\n";

@@ -10,10 +10,13 @@
 //! | `port ACTUAL USUAL` | a port of the server, and the one that WPT normally uses in its place |
 //! | `subtest NAME` | a subtest was created; it is NOTRUN so far |
 //! | `status INDEX STATUS MESSAGE LINE` | the subtest with this index has started (TIMEOUT so far) or ended; line 0 is unknown |
-//! | `error MESSAGE` | an uncaught error that the file does not allow |
+//! | `error MESSAGE:LINE` | an uncaught error that the file does not allow |
 //! | `check-stderr` | the runtime reports a rejected promise only on standard error, if at all |
 //! | `ignore-stderr` | the file allows uncaught errors or is skipped, which cancels `check-stderr` |
 //! | `harness STATUS MESSAGE`, `skip REASON` | the last record |
+//!
+//! A peer parses the records of its client's driver, so a new record or field needs a new version of the protocol.
+//! Text after a string's closing quote doesn't, because it is optional.
 
 use std::collections::{HashMap, HashSet};
 
@@ -158,7 +161,7 @@ impl SubtestRecords {
                 self.message_bytes += message.len();
                 let subtest = self.subtests.get_mut(index)?;
                 subtest.status = SubtestStatus::named(status)?;
-                subtest.line = line.parse().ok().filter(|line| *line > 0);
+                subtest.line = known_line(line);
                 if self.message_bytes <= MAX_MESSAGE_BYTES {
                     subtest.message = message;
                 }
@@ -166,7 +169,12 @@ impl SubtestRecords {
             ["", "harness", status, message] => {
                 self.harness = Some((SubtestStatus::named(status)?, self.decode_field(message)?));
             }
-            ["", "error", message] => self.add_error(self.decode_field(message)?),
+            ["", "error", message] => {
+                let line = message
+                    .rsplit_once("\":")
+                    .and_then(|(_, line)| known_line(line));
+                self.add_error_at(self.decode_field(message)?.into(), line);
+            }
             ["", "check-stderr"] => self.checks_stderr = true,
             ["", "ignore-stderr"] => self.checks_stderr = false,
             ["", "skip", reason] => self.skip_reason = Some(self.decode_field(reason)?),
@@ -198,7 +206,14 @@ impl SubtestRecords {
 
     /// Adds an error outside any subtest, unless one with the same cause exists.
     pub(super) fn add_error(&mut self, why: impl Into<FailureReason>) {
-        let error = SubtestResult::harness_error(why.into());
+        self.add_error_at(why.into(), None);
+    }
+
+    fn add_error_at(&mut self, why: FailureReason, line: Option<usize>) {
+        let error = SubtestResult {
+            line,
+            ..SubtestResult::harness_error(why)
+        };
         self.exceeds_limits |= self.errors.len() >= MAX_ERRORS;
         if !self.exceeds_limits && self.errors.iter().all(|earlier| earlier.name != error.name) {
             self.errors.push(error);
@@ -246,6 +261,11 @@ impl SubtestRecords {
             }
         }
     }
+}
+
+/// Parses the field LINE, in which 0 means unknown.
+fn known_line(field: &str) -> Option<usize> {
+    field.parse().ok().filter(|line| *line > 0)
 }
 
 /// Extracts the marker from the driver's first line.
