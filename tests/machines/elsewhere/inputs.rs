@@ -191,7 +191,7 @@ fn runner_peers_says_no_to_machines_that_no_build_fits() {
 
 #[test]
 fn unreadable_files_keep_a_run_here_until_they_are_excluded_as_advised() {
-    let project = Project::new("", "");
+    let project = Project::new(r#"[ ! -e private ] && [ ! -e "output/it's [locked]" ]"#, "");
     project.tree.file("output/it's [locked]", "");
     project.tree.file("private/a", "");
     let set_modes = |mode| {
@@ -200,26 +200,26 @@ fn unreadable_files_keep_a_run_here_until_they_are_excluded_as_advised() {
             fs::set_permissions(project.tree.path(path), mode).unwrap();
         }
     };
-    let with_options = |options: &str| {
+    // Root can read everything, unless it gives up these capabilities. A worker that is root needs them.
+    let as_user = if rustix::process::geteuid().is_root() {
+        "setpriv --bounding-set=-dac_override,-dac_read_search"
+    } else {
+        ""
+    };
+    let with_options = |prefix: &str, options: &str| {
         let runner = project.command("");
-        // Root can read everything, unless it gives up these capabilities.
-        let prefix = if rustix::process::geteuid().is_root() {
-            "setpriv --bounding-set=-dac_override,-dac_read_search"
-        } else {
-            ""
-        };
         let mut shell = project.tree.in_environment("sh");
         shell.args(["-c", &format!("{prefix} \"$@\" {options}"), "sh"]);
         shell.current_dir(project.tree.root());
         run(shell.arg(runner.get_program()).args(runner.get_args()))
     };
     set_modes(0o000);
-    let refused = with_options("");
+    let refused = with_options(as_user, "");
     let printed = refused.all();
     let advice = printed
         .lines()
         .find_map(|line| line.split_once("needs them, pass"));
-    let advised = with_options(advice.map_or("", |(_, options)| options));
+    let advised = with_options("", advice.map_or("", |(_, options)| options));
     set_modes(0o700);
     assert_output(
         &refused,
