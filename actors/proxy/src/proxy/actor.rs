@@ -218,7 +218,7 @@ impl PeerProxy {
             .map(String::from)
     }
 
-    /// The user has chosen every machine that is not a daemon.
+    /// Returns the policy for this peer. The user has chosen every machine that is not a daemon.
     fn difference_policy(&self) -> &DifferencePolicy {
         match self.target.transport {
             PeerTransport::Port(_) => &self.job.difference_policy,

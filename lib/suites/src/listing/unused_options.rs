@@ -14,6 +14,8 @@ use crate::common::option_groups::{NodeOptions, Test262Options, V8Options};
 use crate::common::options::ShellChoice;
 use crate::interface::{DEFAULT, TreeLayout};
 
+/// The keys of the options that name a build's directory, the stronger one first.
+const BUILD_OPTIONS: [&str; 2] = ["shell-dir", "outdir"];
 /// The keys of V8's options that add flags.
 const V8_FLAG_OPTIONS: [&str; 4] = ["gc-stress", "random-gc-stress", "novfp3", "isolates"];
 /// The keys of Node's options that add flags.
@@ -30,26 +32,14 @@ impl TestTree {
         typed: &[String],
         profile_keys: &[String],
     ) -> Result<(), OpenError> {
-        let has = |keys: &[String], key: &str| keys.iter().any(|other| other == key);
-        // Whoever names an engine, in the same place or a later one, has chosen it over the build.
-        let mut sources = [
-            (typed, "--"),
-            (profile_keys, "the profile's or environment's "),
-        ]
-        .into_iter();
-        if let Some((keys, source)) = sources.find(|(keys, _)| {
-            ["shell", "shell-dir", "outdir"]
-                .iter()
-                .any(|key| has(keys, key))
-        }) && !has(keys, "shell")
-            && let Some(key) = ["shell-dir", "outdir"]
-                .into_iter()
-                .find(|key| has(keys, key))
-            && self.uses_engine()
-            && let Some(setting) = self.setting_that_overrides(key)
+        // A typed engine or build overrides that of the profile.
+        if typed
+            .iter()
+            .any(|key| key == "shell" || BUILD_OPTIONS.contains(&key.as_str()))
         {
-            let build = format!("{source}{key}");
-            return Err(OpenError::OverriddenBuild { build, setting });
+            self.check_build(typed, "--")?;
+        } else {
+            self.check_build(profile_keys, "the profile's or environment's ")?;
         }
         for key in typed {
             if let Some(reason) = self.why_no_suite_uses(key) {
@@ -58,6 +48,20 @@ impl TestTree {
                     reason,
                 });
             }
+        }
+        Ok(())
+    }
+
+    /// Checks that no setting overrides the build that one source's `keys` name, unless they name an engine too.
+    fn check_build(&self, keys: &[String], source: &str) -> Result<(), OpenError> {
+        let has = |key: &str| keys.iter().any(|other| other == key);
+        if let Some(key) = BUILD_OPTIONS.into_iter().find(|key| has(key))
+            && !has("shell")
+            && self.uses_engine()
+            && let Some(setting) = self.setting_that_overrides(key)
+        {
+            let build = format!("{source}{key}");
+            return Err(OpenError::OverriddenBuild { build, setting });
         }
         Ok(())
     }
