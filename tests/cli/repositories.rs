@@ -74,6 +74,9 @@ fn a_submodule_behind_its_pinned_commit_fails_runs_and_refuses_updates() {
         ];
         assert_output(&run_in(&tree, "engine", ""), 1, &messages);
         assert_output(&run_in(&tree, "engine", "--missing=skip"), 0, &messages);
+        tree.file("engine/test/own/a.sh", "false");
+        assert_output(&run_in(&tree, "engine", "--missing=skip"), 1, &["1 failed"]);
+        tree.file("engine/test/own/a.sh", "");
         for words in ["runs replay --write-expectations", "--write-expectations"] {
             assert_output(&run_in(&tree, "engine", words), 5, &messages);
             assert_eq!(text(&tree, "engine/known-failures.txt"), list);
@@ -99,6 +102,7 @@ fn a_submodule_ahead_of_its_pinned_commit_is_only_a_warning() {
         0,
         &["not at its pinned commit"],
     );
+    assert_output(&run_in(&tree, "engine", "test262"), 1, &["a/new", "failed"]);
 }
 
 #[test]
