@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
+use flotilla_judge::GoogleTestJson;
 use flotilla_os::ReadRoot;
-use serde::Deserialize;
 
 use super::discovery::CustomTest;
 use crate::common::error::ListError;
@@ -18,23 +18,6 @@ use crate::files::binary::{ListingCommand, MAX_OUTPUT, google_tests_with, printe
 pub const FILTER: &str = "--gtest_filter=";
 /// The maximum size of a listing in JSON, in MiB. It has the file and the parameter of each test.
 const MAX_JSON_MEBIBYTES: u64 = 512;
-
-#[derive(Deserialize)]
-struct JsonListing {
-    testsuites: Vec<JsonSuite>,
-}
-
-#[derive(Deserialize)]
-struct JsonSuite {
-    name: String,
-    #[serde(default)]
-    testsuite: Vec<JsonTest>,
-}
-
-#[derive(Deserialize)]
-struct JsonTest {
-    name: String,
-}
 
 /// Returns the sorted names of the tests that `command` lists. `has_prefix` means that it may start the
 /// binary on another system.
@@ -79,25 +62,8 @@ fn names_in_json(file: &Path) -> Result<Option<Vec<String>>, ListError> {
     let Some(bytes) = files.read_if_there(file).map_err(ListError::JsonFile)? else {
         return Ok(None);
     };
-    // A parameter may have any bytes.
-    let listing: JsonListing =
-        serde_json::from_str(&String::from_utf8_lossy(&bytes)).map_err(ListError::DamagedJson)?;
-    let mut names = Vec::new();
-    for suite in listing.testsuites {
-        let tests = suite.testsuite.iter();
-        names.extend(tests.map(|test| decoded(format!("{}.{}", suite.name, test.name))));
-    }
-    Ok(Some(names))
-}
-
-/// Restores a name that is not ASCII. Where `char` is signed, GoogleTest's `EscapeJson` writes each byte as
-/// a character of its own.
-fn decoded(name: String) -> String {
-    let bytes: Result<Vec<u8>, _> = name.chars().map(u8::try_from).collect();
-    bytes
-        .ok()
-        .and_then(|bytes| String::from_utf8(bytes).ok())
-        .unwrap_or(name)
+    let listing = GoogleTestJson::parse_listing(&bytes).map_err(ListError::DamagedJson)?;
+    Ok(Some(listing.names().collect()))
 }
 
 /// Returns the names in a printed listing. If a line is in doubt, `list_nothing` shows what the program prints
