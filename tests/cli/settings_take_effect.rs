@@ -244,6 +244,28 @@ fn a_build_directory_does_not_silently_lose_to_a_configured_shell() {
 }
 
 #[test]
+fn a_variables_build_directory_does_not_silently_lose_to_the_profiles_shell() {
+    let tree = project("profile.ci.shell = 'build/e'", "");
+    let with = |variables: &[(&str, &str)]| {
+        let mut command = support::runs::command(&tree, "--profile ci");
+        command.envs(variables.iter().copied());
+        Ran(command.output().unwrap())
+    };
+    let asan = ("FLOTILLA_RUNNER__OUTDIR", "asan");
+    assert_output(
+        &with(&[asan]),
+        2,
+        &["the environment's outdir would not be tested"],
+    );
+    assert_output(
+        &with(&[asan, ("FLOTILLA_RUNNER__SHELL", "asan/e")]),
+        1,
+        &["1 failed"],
+    );
+    passes_silently(&with(&[("FLOTILLA_RUNNER__OUTDIR", "build")]));
+}
+
+#[test]
 fn a_build_directory_does_not_silently_lose_to_a_configured_shell_dir() {
     let tree = project("shell-dir = 'build'", "command = '{build}/e {file}'");
     assert_output(&run(&tree, "--outdir asan"), 2, &["would not be tested"]);

@@ -64,7 +64,9 @@ pub struct RunnerConfig {
     pub settings: Settings,
     /// The settings without the command line applied.
     pub configured: Settings,
-    /// The keys that the selected profile or the environment sets.
+    /// The keys that the environment sets.
+    pub variable_keys: Vec<String>,
+    /// The keys that the selected profile sets and the environment doesn't.
     pub profile_keys: Vec<String>,
     /// Whether `network = false` disables the `[launch]` or `[remote]` of a higher layer.
     pub disables_executors: bool,
@@ -110,7 +112,11 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     };
     let environment = environment_layer(variables)?;
     specific.push(environment.clone());
-    let mut layers = [general, specific.clone()].concat();
+    let (variable_keys, profile_keys) = flotilla_options::keys::<Settings>()
+        .into_iter()
+        .filter(|key| last_value(&specific, key).is_some_and(|value| is_given(key, value)))
+        .partition(|key| value_in(&environment, key).is_some());
+    let mut layers = [general, specific].concat();
     let configured = merged(layers.clone(), sources.root)?;
     let disables_executors = configured.machines.no_network && has_executors_above_network(&layers);
     let typed = layer_of(&resolve_from_cwd(sources.options.clone())?, is_given)?;
@@ -123,14 +129,13 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
         local_jobs: is_shared("local-jobs"),
     };
 
-    let mut profile_keys = flotilla_options::keys::<Settings>();
-    profile_keys.retain(|key| last_value(&specific, key).is_some_and(|value| is_given(key, value)));
     let mut settings = merged(layers, sources.root)?;
     settings.machines.configured_inputs = configured.machines.inputs.len();
     settings.machines.shared = shared;
     Ok(RunnerConfig {
         settings,
         configured,
+        variable_keys,
         profile_keys,
         disables_executors,
         warnings,

@@ -50,6 +50,7 @@ impl ResolveInputs<'_> {
             machines: self.machines(layout),
             outputs: self.outputs(),
             typed: self.typed_keys(),
+            variable_keys: Vec::new(),
             profile_keys: Vec::new(),
             environment: self.environment.clone(),
             configured: None,

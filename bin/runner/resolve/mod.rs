@@ -70,6 +70,7 @@ pub fn resolve(
     };
     let request = RunRequest {
         configured: Some(Arc::new(without_options.request())),
+        variable_keys: config.variable_keys.clone(),
         profile_keys: config.profile_keys.clone(),
         ..given.request()
     };

@@ -461,7 +461,11 @@ fn open(
     }
     if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
         for tree in build_matrix.trees() {
-            tree.check_chosen_options(&request.typed, &request.profile_keys)?;
+            tree.check_chosen_options(
+                &request.typed,
+                &request.variable_keys,
+                &request.profile_keys,
+            )?;
         }
     }
     if request.outputs.prints_header() {

@@ -70,7 +70,9 @@ pub struct RunRequest {
     /// The keys of the options given on the command line, so that the run can warn about those that
     /// no suite uses.
     pub typed: Vec<String>,
-    /// Likewise, the keys that the selected profile or the environment sets.
+    /// Likewise, the keys that the environment sets.
+    pub variable_keys: Vec<String>,
+    /// Likewise, the keys that the selected profile sets and the environment doesn't.
     pub profile_keys: Vec<String>,
     /// The state of the calling process.
     pub environment: CallerEnvironment,

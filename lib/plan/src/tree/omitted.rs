@@ -80,6 +80,7 @@ pub fn selects_across_suites(build_matrix: &BuildMatrix, selectors: &[String]) -
 pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
     let RunRequest {
         typed,
+        variable_keys,
         profile_keys,
         selection,
         ..
@@ -121,12 +122,13 @@ pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
     }
     // A profile may be meant for the suites that were left out.
     if !selection.may_omit_suites() {
-        for key in profile_keys.iter().filter(|key| !typed.contains(key)) {
-            warn(
-                key,
-                format!("the setting `{key}`"),
-                has_shell(typed) || has_shell(profile_keys),
-            );
+        // A `shell` from the same source or a stronger one is the user's choice.
+        let mut is_shell_chosen = has_shell(typed);
+        for keys in [variable_keys, profile_keys] {
+            is_shell_chosen |= has_shell(keys);
+            for key in keys.iter().filter(|key| !typed.contains(key)) {
+                warn(key, format!("the setting `{key}`"), is_shell_chosen);
+            }
         }
     }
 }

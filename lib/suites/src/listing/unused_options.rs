@@ -23,23 +23,25 @@ const NODE_FLAG_OPTIONS: [&str; 2] = ["node-args", "check-deopts"];
 
 impl TestTree {
     /// Checks that the options with the `typed` keys can choose the engine, build and flags that they name, and
-    /// that the `profile_keys` can choose their build.
+    /// that the `variable_keys` and the `profile_keys` can choose their build.
     ///
     /// # Errors
     /// The run would test something else.
     pub fn check_chosen_options(
         &self,
         typed: &[String],
+        variable_keys: &[String],
         profile_keys: &[String],
     ) -> Result<(), OpenError> {
-        // A typed engine or build overrides that of the profile.
-        if typed
-            .iter()
-            .any(|key| key == "shell" || BUILD_OPTIONS.contains(&key.as_str()))
-        {
-            self.check_build(typed, "--")?;
-        } else {
-            self.check_build(profile_keys, "the profile's or environment's ")?;
+        // The strongest source that names an engine or a build overrides the others.
+        let sources = [
+            (typed, "--"),
+            (variable_keys, "the environment's "),
+            (profile_keys, "the profile's "),
+        ];
+        let is_choice = |key: &String| key == "shell" || BUILD_OPTIONS.contains(&key.as_str());
+        if let Some((keys, source)) = sources.iter().find(|(keys, _)| keys.iter().any(is_choice)) {
+            self.check_build(keys, source)?;
         }
         for key in typed {
             if let Some(reason) = self.why_no_suite_uses(key) {
