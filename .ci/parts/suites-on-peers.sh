@@ -37,12 +37,13 @@ command = "php -n {root}/run-tests.php -n -q {file}"
 TOML
 on_peers --network --local-jobs 8 --shared-runs 5 "$project" --shard 1/10
 
-# GoogleTest's samples, and a test that finds the project's data only if that is sent.
+# GoogleTest's samples, and a test that finds the project's data only if that is sent. The second binary prints
+# nothing, so peers can only judge it by its report.
 project=$logs/googletest-project
 rm -rf "$project"
 mkdir -p "$project/build" "$project/testdata"
 touch "$project/testdata/"{1..40}
-echo 'gtest = ["build/unit_tests"]' >"$project/runner.toml"
+echo 'gtest = ["build/unit_tests", "build/silent_tests"]' >"$project/runner.toml"
 cat >"$project/data_test.cc" <<'CC'
 #include <gtest/gtest.h>
 #include <unistd.h>
@@ -60,5 +61,15 @@ CC
 samples=/usr/src/googletest/googletest/samples
 c++ -o "$project/build/unit_tests" "$project/data_test.cc" "$samples"/sample{1,2,4}.cc "$samples"/sample[1-8]_unittest.cc \
   -lgtest_main -lgtest -pthread
+c++ -o "$project/build/silent_tests" "$project/data_test.cc" -x c++ - -lgtest -pthread <<'CC'
+#include <gtest/gtest.h>
+
+int main(int argc, char **argv) {
+  testing::InitGoogleTest(&argc, argv);
+  auto &listeners = testing::UnitTest::GetInstance()->listeners();
+  delete listeners.Release(listeners.default_result_printer());
+  return RUN_ALL_TESTS();
+}
+CC
 on_peers --network "$project"
 exit $status

@@ -317,6 +317,8 @@ pub enum CrashRule {
     AbortFails,
 }
 
+/// The environment variable for the format and the file of GoogleTest's report.
+pub const GTEST_OUTPUT: &str = "GTEST_OUTPUT";
 /// The environment variable for UndefinedBehaviorSanitizer's options.
 pub const UBSAN_OPTIONS: &str = "UBSAN_OPTIONS";
 /// The environment variable for Valgrind's default options.

@@ -96,7 +96,7 @@ pub use listing::{
 };
 pub use name::TestName;
 pub use outcome::{Outcome, Verdict};
-pub use output::{CapturedStream, LeakedProcess, ProcessExit, ProcessOutput};
+pub use output::{CapturedStream, GoogleTestResult, LeakedProcess, ProcessExit, ProcessOutput};
 pub use pairing::{MachineLabel, MachineName};
 pub use place::ExecutionPlace;
 pub use probe::{ProbeCommand, SuiteEnv};

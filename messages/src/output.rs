@@ -286,12 +286,27 @@ pub struct ProcessOutput {
     /// Whether the output is from a warm engine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub warm: bool,
+    /// The test's result in GoogleTest's report, if that was
+    /// [asked for](crate::ProcessSetup::google_test) and has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub google_test: Option<GoogleTestResult>,
     /// The subtest results, if the suite supports subtests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subtests: Option<Box<SubtestResults>>,
     /// Extra information collected after an unexpected failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diagnosis: Option<Box<FailureDiagnosis>>,
+}
+
+/// What GoogleTest's JSON report says about a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GoogleTestResult {
+    /// The test ran to its end, and nothing failed.
+    Passed,
+    /// The test skipped itself or was not started, and nothing failed.
+    Skipped,
+    /// The test failed, or something else in its process, such as a global environment.
+    Failed,
 }
 
 /// The maximum length of [`ProcessOutput::left_behind`].

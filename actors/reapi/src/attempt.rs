@@ -280,6 +280,7 @@ impl RemoteTestRunner {
             stderr,
             duration: report.duration,
             left_behind: report.left_behind,
+            google_test: report.google_test,
             cached,
             ..ProcessOutput::default()
         };

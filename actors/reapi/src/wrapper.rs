@@ -19,7 +19,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use flotilla_messages::packet::NativeEngine;
-use flotilla_messages::{CapturedStream, LeakedProcess, ProcessExit, ProcessOutput, ProcessSetup};
+use flotilla_messages::{
+    CapturedStream, GoogleTestResult, LeakedProcess, ProcessExit, ProcessOutput, ProcessSetup,
+};
 use flotilla_os::process::preparation::PrepareStep;
 use flotilla_os::process::reaper::{self, ReaperGuard};
 use flotilla_os::process::{
@@ -28,8 +30,7 @@ use flotilla_os::process::{
 use flotilla_os::terminal::KeyboardMode;
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_pool::executor::LeaseId;
-use flotilla_pool::pool::UnsentProgramDetector;
-use flotilla_pool::pool::{LaunchContext, ScratchDir, TestLaunch};
+use flotilla_pool::pool::{LaunchContext, ScratchDir, TestLaunch, UnsentProgramDetector};
 use flotilla_sandbox::stubs::ProgramStubs;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
@@ -132,6 +133,8 @@ pub struct WrapperReport {
     pub tmp: PathBuf,
     /// The processes that outlived the command. They were killed.
     pub left_behind: Vec<LeakedProcess>,
+    /// See [`ProcessOutput::google_test`].
+    pub google_test: Option<GoogleTestResult>,
     /// The reason, if a step started a program of the client's that the worker lacks.
     pub unsent: Option<String>,
 }
@@ -343,8 +346,11 @@ impl Wrapper {
         .map_err(io::Error::other)?;
         let limits = process.limits(step.timeout, step.grace, step.memory_limit, STREAM_LIMIT);
         let never = StopSwitch::new()?;
-        let ended = ProcessSlot::new()?
-            .run(&launcher, process.as_launch(), limits, &never)
+        let mut slot = ProcessSlot::new()?;
+        let ended = process
+            .run(process.as_launch(), |launch| {
+                slot.run(&launcher, launch, limits, &never)
+            })
             .map_err(io::Error::other)?;
         let mut output = ended.output;
         process.check(&output).map_err(io::Error::other)?;
@@ -379,6 +385,7 @@ impl Wrapper {
             tree: self.tree.clone(),
             tmp: self.tmp.clone(),
             left_behind: output.left_behind,
+            google_test: output.google_test,
             unsent,
         };
         flotilla_os::replace(&report_file, &serde_json::to_vec(&report)?)
@@ -431,6 +438,7 @@ mod tests {
                 tree: "/".into(),
                 tmp: tmp.into(),
                 left_behind: Vec::new(),
+                google_test: None,
             };
             serde_json::to_vec(&report).unwrap()
         };

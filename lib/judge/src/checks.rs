@@ -6,8 +6,8 @@ use std::sync::Arc;
 use flotilla_messages::text_file::decode_text;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
-    CapturedStream, ExitRule, FailureReason, OutputChecks, OutputPatterns, OutputStream,
-    ProcessExit, ProcessOutput,
+    CapturedStream, ExitRule, FailureReason, GoogleTestResult, OutputChecks, OutputPatterns,
+    OutputStream, ProcessExit, ProcessOutput,
 };
 use regex::{Captures, Regex};
 
@@ -101,12 +101,15 @@ pub(super) fn failure(
     }
     if output.exit.success()
         && let Some(name) = &checks.google_test
-        && !compile(&google_test::passed_pattern(name), regexes)
-            .is_ok_and(|line| line.is_match(stdout))
     {
-        return Some(
-            "exited with code 0, but GoogleTest did not report that the test passed".into(),
-        );
+        let problem = match google_test::result(name, output, stdout, regexes) {
+            Some(GoogleTestResult::Passed) => None,
+            Some(GoogleTestResult::Failed) => Some("reported a failure"),
+            Some(GoogleTestResult::Skipped) | None => Some("did not report that the test passed"),
+        };
+        if let Some(problem) = problem {
+            return Some(format!("exited with code 0, but GoogleTest {problem}").into());
+        }
     }
     if checks.leaks_fail
         && let Some(processes) = output.leftovers()
@@ -254,7 +257,9 @@ pub(super) fn skip_reason(
         let line = line.map(|line| format!(": {line}")).unwrap_or_default();
         return Some(format!("exit code {code}{line}"));
     }
-    if exit_failure(output.exit, checks.exit).is_some() {
+    if exit_failure(output.exit, checks.exit).is_some()
+        || output.google_test == Some(GoogleTestResult::Failed)
+    {
         return None;
     }
     for (stream, printed) in [
@@ -274,7 +279,8 @@ pub(super) fn skip_reason(
             }
         }
     }
-    None
+    let result = google_test::result(checks.google_test.as_ref()?, output, stdout, regexes);
+    (result == Some(GoogleTestResult::Skipped)).then(|| "GoogleTest skipped it".into())
 }
 
 /// Extracts the skip reason from a match in `printed`: its first group, or else the whole line.

@@ -681,6 +681,10 @@ pub struct ProcessSetup {
     pub needs_network: bool,
     /// The variables whose values the executor supplies, by name.
     pub supplied: Vec<(String, ExecutorValue)>,
+    /// The name of a GoogleTest test. If set, the executor asks for a JSON report through
+    /// [`GTEST_OUTPUT`](crate::judge::GTEST_OUTPUT), and returns that test's result with the output.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub google_test: Option<String>,
 }
 
 impl ProcessSetup {

@@ -99,6 +99,19 @@ fn a_googletest_binary_gets_its_test_data() {
 }
 
 #[test]
+fn a_googletest_binary_is_judged_by_the_report_that_it_writes_on_the_worker() {
+    let project = Project::new("", "");
+    let binary = r#"#!/bin/sh
+        # Takes --gtest_list_tests and --gtest_filter.
+        case $2 in --gtest_output=*) GTEST_OUTPUT=$2;; esac
+        echo '{"testsuites": [{"name": "A", "testsuite": [{"name": "Passes", "status": "RUN"}, {"name": "Exits"}]}]}' \
+            >"${GTEST_OUTPUT#*:}""#;
+    project.tree.program("build/unit", binary);
+    let ran = run(project.command("").args(["--gtest=build/unit", "unit"]));
+    assert_output(&ran, 1, &["unit/A.Exits", "1 passed, 1 failed"]);
+}
+
+#[test]
 fn a_wrapper_for_test262_gets_the_build_that_it_prefers() {
     let project = Project {
         tree: Fixture::empty(),

@@ -13,9 +13,10 @@ use flotilla_os::files::is_disk_full;
 use flotilla_os::process::preparation::{self, PrepareStep};
 use flotilla_os::process::{
     LaunchSpec, MemoryLimit, OrphanTracker, ProcessError, ProcessLauncher, ProcessLimits,
-    StdioWiring,
+    ProcessResult, StdioWiring,
 };
 
+use super::google_test_report::GoogleTestReport;
 use super::scratch_dir::{ScratchDir, ScratchError, read_tree_file};
 use crate::executor::LeaseId;
 
@@ -55,6 +56,7 @@ pub struct TestLaunch<'a> {
     /// The test's working directory, if that is not the root.
     dir: Option<PathBuf>,
     abort_on_timeout: bool,
+    report: Option<GoogleTestReport>,
 }
 
 impl<'a> TestLaunch<'a> {
@@ -123,7 +125,11 @@ impl<'a> TestLaunch<'a> {
             input: process.input.as_ref().map(|file| file.resolve(root).into()),
             dir: process.dir.as_ref().map(|dir| dir.resolve(root).into()),
             abort_on_timeout: process.abort_on_timeout,
+            report: None,
         };
+        if let Some(test) = &process.google_test {
+            new.report = Some(GoogleTestReport::new(test, scratch_dir)?);
+        }
         if process.fresh_dir {
             new.dir = Some(scratch_dir.recreate_test_dir()?.to_owned());
         }
@@ -174,12 +180,33 @@ impl<'a> TestLaunch<'a> {
         }
     }
 
+    /// Runs the process through `spawn`, and adds what it has reported in a file to its output.
+    /// `launch` is [`Self::as_launch`], with any additions.
+    ///
+    /// # Errors
+    /// Those of `spawn`.
+    pub fn run(
+        &self,
+        launch: LaunchSpec<'_>,
+        mut spawn: impl FnMut(LaunchSpec<'_>) -> Result<ProcessResult, ProcessError>,
+    ) -> Result<ProcessResult, ProcessError> {
+        match &self.report {
+            Some(report) => report.run(launch, spawn),
+            None => spawn(launch),
+        }
+    }
+
     /// Checks that an output reflects the test rather than a launch problem.
     ///
     /// # Errors
     /// Fails if preparing the process failed, or if some of its output may have been lost.
     pub fn check(&self, output: &ProcessOutput) -> Result<(), ProcessError> {
-        if let Some(dir) = self.output_file.parent()
+        let missing_report = self
+            .report
+            .as_ref()
+            .filter(|_| output.google_test.is_none());
+        let file = missing_report.map_or(&*self.output_file, GoogleTestReport::file);
+        if let Some(dir) = file.parent()
             && is_disk_full(dir)
         {
             return Err(ProcessError::Setup(format!(

@@ -22,6 +22,7 @@ mod budget;
 mod client_paths;
 mod debugging;
 mod evidence;
+mod google_test_report;
 mod launch;
 mod once_map;
 mod permits;

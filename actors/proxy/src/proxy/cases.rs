@@ -249,7 +249,8 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         .chain(&case.expected_file)
         .chain(case.input())
         .map(arg)
-        .chain(supplied);
+        .chain(supplied)
+        .chain(process.and_then(|process| process.google_test.as_ref().map(String::len)));
     let part = |part: &RecipePart| match part {
         RecipePart::Text(text)
         | RecipePart::File(text)

@@ -387,6 +387,22 @@ async fn made_files_setup_commands_and_terminals_work() {
 }
 
 #[tokio::test]
+async fn the_result_in_a_googletest_report_comes_back() {
+    let mut site = Site::new(Sha256, false);
+    let report =
+        r#"{"testsuites": [{"name": "A", "testsuite": [{"name": "b", "status": "RUN"}]}]}"#;
+    let case = TestCase {
+        process: Some(Box::new(ProcessSetup {
+            google_test: Some("A.b".into()),
+            ..Default::default()
+        })),
+        ..script(&format!("echo '{report}' >\"${{GTEST_OUTPUT#json:}}\""))
+    };
+    let result = site.judged(case).await.output.google_test;
+    assert_eq!(result, Some(flotilla_messages::GoogleTestResult::Passed));
+}
+
+#[tokio::test]
 async fn faults_of_the_server_are_mended_or_are_no_verdict() {
     let mut site = Site::new(Sha256, false);
     for (fault, executions) in [

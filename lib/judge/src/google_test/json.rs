@@ -1,8 +1,10 @@
 //! Reads the file that GoogleTest writes for `--gtest_output=json:FILE`.
 
+use flotilla_messages::GoogleTestResult;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
-/// GoogleTest's listing of tests, in JSON.
+/// GoogleTest's listing of tests, or its report of a run.
 #[derive(Debug, Deserialize)]
 pub struct GoogleTestJson {
     testsuites: Vec<JsonSuite>,
@@ -18,6 +20,23 @@ struct JsonSuite {
 #[derive(Debug, Deserialize)]
 struct JsonTest {
     name: String,
+    /// `RUN`, or `NOTRUN` for a disabled test. A listing has neither this nor the fields below.
+    status: Option<String>,
+    /// `COMPLETED`, `SKIPPED` or `SUPPRESSED` (GoogleTest 1.10).
+    result: Option<String>,
+    /// When the test started, in local time (GoogleTest 1.10).
+    timestamp: Option<String>,
+    #[serde(default)]
+    failures: Vec<IgnoredAny>,
+}
+
+impl JsonTest {
+    /// If a global environment skips, the tests are `COMPLETED`, and only their start at the epoch shows that
+    /// they did not run.
+    fn was_started(&self) -> bool {
+        let timestamp = self.timestamp.as_deref().unwrap_or_default();
+        !timestamp.starts_with("1970-01-01") && !timestamp.starts_with("1969-12-31")
+    }
 }
 
 impl GoogleTestJson {
@@ -28,6 +47,29 @@ impl GoogleTestJson {
     pub fn parse_listing(bytes: &[u8]) -> serde_json::Result<Self> {
         // A parameter may have any bytes.
         serde_json::from_str(&String::from_utf8_lossy(bytes))
+    }
+
+    /// Parses the file that a run of tests writes.
+    ///
+    /// # Errors
+    /// The file is damaged.
+    pub fn parse_report(bytes: &[u8]) -> serde_json::Result<Self> {
+        // `RecordProperty` can repeat a key such as `result`, which only a `Value` accepts.
+        serde_json::from_value(serde_json::from_str(&String::from_utf8_lossy(bytes))?)
+    }
+
+    /// Returns the result of the test with this full name, or `None` if the report has none.
+    pub fn result_of(&self, name: &str) -> Option<GoogleTestResult> {
+        let (_, test) = self.tests().find(|(other, _)| other == name)?;
+        let is_enabled = test.status.as_ref()? == "RUN";
+        // A global environment's failure is listed like a test's.
+        if self.tests().any(|(_, test)| !test.failures.is_empty()) {
+            Some(GoogleTestResult::Failed)
+        } else if is_enabled && test.was_started() && test.result.as_deref() != Some("SKIPPED") {
+            Some(GoogleTestResult::Passed)
+        } else {
+            Some(GoogleTestResult::Skipped)
+        }
     }
 
     /// Returns the full name of each test.
@@ -51,4 +93,42 @@ fn decoded(name: String) -> String {
         .ok()
         .and_then(|bytes| String::from_utf8(bytes).ok())
         .unwrap_or(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the result of `A.b` in a report in which it has these fields.
+    fn result(fields: &str, other_suites: &str) -> Option<GoogleTestResult> {
+        let json = format!(
+            r#"{{"testsuites": [{{"name": "A", "testsuite": [{{"name": "b"{fields}}}]}}{other_suites}]}}"#
+        );
+        let report = GoogleTestJson::parse_report(json.as_bytes()).unwrap();
+        assert_eq!(report.result_of("A.other"), None);
+        report.result_of("A.b")
+    }
+
+    #[test]
+    fn a_test_passes_only_if_it_ran_and_nothing_failed() {
+        use GoogleTestResult::{Failed, Passed, Skipped};
+
+        for (fields, expected) in [
+            ("", Passed),
+            (r#""result": "COMPLETED", "result": "42", "#, Passed),
+            (r#""timestamp": "2027-01-05T10:00:00Z", "#, Passed),
+            (r#""timestamp": "1970-01-01T01:00:00Z", "#, Skipped),
+            (r#""timestamp": "1969-12-31T16:00:00Z", "#, Skipped),
+            (r#""result": "SKIPPED", "#, Skipped),
+            (r#""failures": [{"failure": "a.cc:1"}], "#, Failed),
+        ] {
+            let fields = format!(r#", {fields}"status": "RUN""#);
+            assert_eq!(result(&fields, ""), Some(expected), "{fields}");
+        }
+        assert_eq!(result(r#", "status": "NOTRUN""#, ""), Some(Skipped));
+        let environment =
+            r#", {"name": "NonTestSuiteFailure", "testsuite": [{"name": "", "failures": [{}]}]}"#;
+        assert_eq!(result(r#", "status": "RUN""#, environment), Some(Failed));
+        assert_eq!(result("", ""), None, "a listing has no results");
+    }
 }

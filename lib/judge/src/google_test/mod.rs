@@ -1,15 +1,22 @@
 //! Decides from what GoogleTest reports whether one of its tests passed or was skipped.
+//!
+//! There are two sources. A binary may replace the printer of `[       OK ]` lines, so the JSON report
+//! is needed. That is not always written, and lacks the reasons for skips and, in some versions,
+//! the failures of a suite's teardown, so the printed text is needed too.
 
 mod json;
 
-use flotilla_messages::OutputChecks;
+use std::path::Path;
+
+use flotilla_messages::{GoogleTestResult, OutputChecks, ProcessOutput};
 
 pub use self::json::GoogleTestJson;
+use crate::regexes::{AnchorMode, RegexCache};
 
 /// Extends `checks` with the checks for the GoogleTest test called `name`.
 ///
 /// GoogleTest's exit code is not reliable: it is 0 if the code under test calls `exit(0)` after a
-/// failed assertion, or if no test has the requested name. The output is checked instead.
+/// failed assertion, or if no test has the requested name. What it reports is checked instead.
 pub fn with_google_test(mut checks: OutputChecks, name: &str) -> OutputChecks {
     checks.skip.stdout.extend(skip_patterns(name));
     checks.stdout.forbidden.push(LATE_FAILURE.into());
@@ -17,13 +24,50 @@ pub fn with_google_test(mut checks: OutputChecks, name: &str) -> OutputChecks {
     checks
 }
 
+/// Returns the result of the test called `name`, or `None` if GoogleTest has reported none. Skips
+/// that are only printed are found by the checks' patterns instead.
+pub(super) fn result(
+    name: &str,
+    output: &ProcessOutput,
+    stdout: &str,
+    regexes: &RegexCache,
+) -> Option<GoogleTestResult> {
+    match output.google_test {
+        Some(GoogleTestResult::Failed) => output.google_test,
+        _ if has_line(stdout, &passed_pattern(name), regexes) => Some(GoogleTestResult::Passed),
+        reported => reported.filter(|_| !has_line(stdout, PRINTED_FAILURE, regexes)),
+    }
+}
+
+/// Whether GoogleTest has aborted because it could not open its report `file`, and printed no failure
+/// before that.
+pub fn failed_only_to_report(output: &ProcessOutput, file: &Path) -> bool {
+    let message = format!("Unable to open file \"{}\"", file.display());
+    !output.exit.success()
+        && (output.stderr.text().contains(&message) || output.stdout.text().contains(&message))
+        && output.stdout.cut_bytes() == 0
+        && !has_line(
+            &output.stdout.text(),
+            PRINTED_FAILURE,
+            &RegexCache::default(),
+        )
+}
+
+fn has_line(stdout: &str, pattern: &str, regexes: &RegexCache) -> bool {
+    let regex = regexes.get(pattern, AnchorMode::Lines);
+    regex.is_ok_and(|regex| regex.is_match(stdout))
+}
+
+/// Matches the first line of a failed assertion, as GoogleTest's own printers write it.
+const PRINTED_FAILURE: &str = r"(?::[0-9]+|unknown file): Failure\r?$";
+
 /// The escape sequence that `--gtest_color=yes` prints before and after a tag such as
 /// `[       OK ]`.
 const COLOR: &str = r"(?:\x1b\[[0-9;]*m)?";
 
 /// Returns a pattern for the line that reports this test as passed:
 /// `[       OK ] Suite.Name (3 ms)`.
-pub(super) fn passed_pattern(name: &str) -> String {
+fn passed_pattern(name: &str) -> String {
     format!(
         r"\[       OK \] {COLOR}{}(?: \(\d+ ms\))?\r?$",
         regex::escape(name)
@@ -109,5 +153,32 @@ mod tests {
         let disabled = "[  PASSED  ] 0 tests.\n\n  YOU HAVE 1 DISABLED TEST\n";
         assert_eq!(outcome("A.DISABLED_B", disabled), Outcome::Skip);
         assert_eq!(outcome("A.B", disabled), Outcome::Fail);
+    }
+
+    #[test]
+    fn the_report_stands_in_for_the_line_but_hides_no_failure() {
+        use GoogleTestResult::{Failed, Passed, Skipped};
+
+        let judge_of_test = Judge::Checks(with_google_test(OutputChecks::default(), "A.B"));
+        for (reported, stdout, code, expected) in [
+            (Passed, "", 0, Outcome::Pass),
+            (Passed, "status: Failure\n", 0, Outcome::Pass),
+            (Passed, "", 1, Outcome::Fail),
+            (Passed, "unit.cc:4: Failure\n", 0, Outcome::Fail),
+            (Passed, "unknown file: Failure\r\n", 0, Outcome::Fail),
+            (Skipped, "", 0, Outcome::Skip),
+            (Skipped, "[       OK ] A.B\n", 0, Outcome::Pass),
+            (Skipped, "", 1, Outcome::Fail),
+            (Skipped, "unit.cc:4: Failure\n", 0, Outcome::Fail),
+            (Failed, "[       OK ] A.B\n", 0, Outcome::Fail),
+            (Failed, "[  SKIPPED ] A.B\n", 0, Outcome::Fail),
+        ] {
+            let output = ProcessOutput {
+                google_test: Some(reported),
+                ..ProcessOutput::for_tests(stdout, ProcessExit::Code(code))
+            };
+            let outcome = judge(&judge_of_test, &output, None).outcome;
+            assert_eq!(outcome, expected, "{reported:?} {stdout:?} {code}");
+        }
     }
 }

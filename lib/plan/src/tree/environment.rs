@@ -4,7 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use flotilla_messages::JOIN_SECRET_VARIABLE;
-use flotilla_messages::judge::{UBSAN_OPTIONS, VALGRIND_OPTS, strict_sanitizer_options};
+use flotilla_messages::judge::{
+    GTEST_OUTPUT, UBSAN_OPTIONS, VALGRIND_OPTS, strict_sanitizer_options,
+};
 use flotilla_suites::{EnvironmentRules, V8_LANG};
 
 use crate::request::RunRequest;
@@ -17,7 +19,7 @@ const GOOGLE_TEST_VARIABLES: [&str; 14] = [
     "GTEST_FAIL_FAST",
     "GTEST_FILTER",
     "GTEST_FLAGFILE",
-    "GTEST_OUTPUT",
+    GTEST_OUTPUT,
     "GTEST_REPEAT",
     "GTEST_SHARD_INDEX",
     "GTEST_SHARD_STATUS_FILE",

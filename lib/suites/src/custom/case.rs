@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::judge::strict_sanitizer_options;
+use flotilla_messages::judge::{GTEST_OUTPUT, strict_sanitizer_options};
 use flotilla_messages::{
     CommandArg, CrashRule, ExitRule, InlineExpectedOutput, Judge, OperatingSystem, OutputChecks,
     OutputReplacement, ProcessSetup, SetupCommand, TapRules, TestCase, TestExpectation,
@@ -377,6 +377,10 @@ impl PreparedCustomTest {
             {
                 *arg = text_arg(&filter);
             }
+            let is_chosen = start.env.contains_key(GTEST_OUTPUT)
+                || config.unset_env.iter().any(|name| name == GTEST_OUTPUT);
+            start.process.google_test =
+                (suite.writes_json && !is_chosen).then(|| test.name.clone());
         }
         for value in start.env.values_mut() {
             *value = values.with_directories(value);

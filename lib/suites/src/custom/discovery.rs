@@ -39,6 +39,8 @@ pub struct FoundTests {
     pub listed: Vec<CustomTest>,
     /// For GoogleTest suites, the entries that skip `DISABLED_` tests.
     pub disabled: Option<ExpectationsFile>,
+    /// Whether the tests are in a GoogleTest binary that can write a JSON report.
+    pub writes_json: bool,
     /// The records of the tests, if they have any.
     pub records: TestRecords,
     /// Whether the listing may omit tests that the user did not select.
@@ -77,10 +79,11 @@ impl CustomSuiteOpener<'_> {
                 let mut command = self.list_argv(program, true)?;
                 command.push("--gtest_list_tests".into());
                 command.extend(self.listing_flags());
-                let names = self.run_list_command(command, |list_command, listings| {
+                let listing = self.run_list_command(command, |list_command, listings| {
                     google_test::list(&list_command, !self.run.prefix.is_empty(), listings)
                 })?;
-                let mut found = self.named(names)?;
+                let mut found = self.named(listing.names)?;
+                found.writes_json = listing.writes_json;
                 let path = self
                     .placeholder_values
                     .program

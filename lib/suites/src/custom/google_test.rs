@@ -19,7 +19,15 @@ pub const FILTER: &str = "--gtest_filter=";
 /// The maximum size of a listing in JSON, in MiB. It has the file and the parameter of each test.
 const MAX_JSON_MEBIBYTES: u64 = 512;
 
-/// Returns the sorted names of the tests that `command` lists. `has_prefix` means that it may start the
+/// The tests of a binary.
+pub struct GoogleTestListing {
+    /// Their names, sorted.
+    pub names: Vec<String>,
+    /// Whether the binary wrote the names to a file on this machine, so that it can write a report too.
+    pub writes_json: bool,
+}
+
+/// Returns the tests that `command` lists. `has_prefix` means that it may start the
 /// binary on another system.
 ///
 /// # Errors
@@ -28,7 +36,7 @@ pub fn list(
     command: &ListingCommand,
     has_prefix: bool,
     listings: &ListingContext,
-) -> Result<Vec<String>, ListError> {
+) -> Result<GoogleTestListing, ListError> {
     let run = |option: Option<OsString>| {
         let mut command = command.clone();
         command.argv.extend(option);
@@ -43,7 +51,9 @@ pub fn list(
         Err(ListError::Failed { .. }) if has_prefix => run(None)?,
         output => output?,
     };
-    let mut names = match names_in_json(&file)? {
+    let from_json = names_in_json(&file)?;
+    let writes_json = from_json.is_some();
+    let mut names = match from_json {
         Some(names) => names,
         None => names_in_text(&output.stdout, || {
             Ok(run(Some(format!("{FILTER}-*").into()))?.stdout)
@@ -53,7 +63,7 @@ pub fn list(
         return Err(ListError::Nothing(printed(&output)));
     }
     names.sort_unstable();
-    Ok(names)
+    Ok(GoogleTestListing { names, writes_json })
 }
 
 /// Returns the names in a listing, or `None` if the binary has written none.

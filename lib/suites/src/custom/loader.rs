@@ -23,8 +23,7 @@ use crate::expectations::{
     ExpectationsFile, KeywordVocabulary, StatusFile, StatusFileContext, TestNamingStyle, table,
 };
 use crate::files::select::TestPattern;
-use crate::files::settings_text;
-use crate::files::{entries, read};
+use crate::files::{entries, read, settings_text};
 use crate::interface::{
     DEFAULT, OpenContext, OpenedSuite, PathMatch, ProjectConfig, RequestedSuite, SuiteLoader,
     TreeLayout, UserSuppliedPath, program_at,
@@ -413,6 +412,7 @@ impl CustomSuiteOpener<'_> {
         let FoundTests {
             listed,
             disabled,
+            writes_json,
             mut records,
             is_partial,
             links,
@@ -471,6 +471,7 @@ impl CustomSuiteOpener<'_> {
             listed,
             records,
             is_partial,
+            writes_json,
             has_directory: self.has_directory,
             forced_variant: opening.forced_variant,
             run: Arc::clone(self.run),

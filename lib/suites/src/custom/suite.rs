@@ -47,6 +47,8 @@ pub struct CustomSuite {
     pub records: TestRecords,
     /// Whether the listing may omit tests that the user did not select.
     pub is_partial: bool,
+    /// Whether the tests are in a GoogleTest binary that can write a JSON report.
+    pub writes_json: bool,
     /// The command that runs a test, unless it is overridden.
     pub command: TestCommand,
     /// The command of each [override](CustomSuiteConfig::overrides), if it specifies one.

@@ -85,7 +85,7 @@ impl<'a> RunningAttempt<'a> {
         };
         // With --no-capture, a smoke test's error would appear to come from the test.
         self.process_slot.set_viewed(false);
-        let ran = self.run_process(smoke_test, None, launch, limits);
+        let ran = self.run_process(smoke_test, None, None, launch, limits);
         self.process_slot.set_viewed(true);
         Ok(ran?.map(|(output, _)| output))
     }
@@ -187,7 +187,9 @@ impl AttemptRerunner for RunningAttempt<'_> {
             expected,
             self.limits(&process, case),
             &mut |limits| {
-                process_slot.run(&settings.launcher, process.as_launch(), limits, self.switch)
+                process.run(process.as_launch(), |launch| {
+                    process_slot.run(&settings.launcher, launch, limits, self.switch)
+                })
             },
         );
         let evidence = EvidenceCollector {

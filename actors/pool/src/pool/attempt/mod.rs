@@ -185,7 +185,7 @@ impl<'a> RunningAttempt<'a> {
         if settings.exec.stacks > 0 && !case.expectation.allows(Outcome::Timeout) {
             launch.inspector = Some(&collector);
         }
-        let ran = self.run_process(&case, expected.as_deref(), launch, limits);
+        let ran = self.run_process(&case, expected.as_deref(), Some(&process), launch, limits);
         let (mut output, mut judgement) = match process::checked(&process, ran) {
             Ok(Some(ran)) => ran,
             Ok(None) => return LeaseResult::Withdrawn,

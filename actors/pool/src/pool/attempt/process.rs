@@ -52,11 +52,12 @@ impl<'a> RunningAttempt<'a> {
     }
 
     /// Runs a command until the judge reaches a verdict. Uses the built-in shell's fork server if
-    /// possible, and a new process otherwise.
+    /// possible, and a new process otherwise. `process` is what `launch` comes from, except for a smoke test.
     pub(super) fn run_process(
         &mut self,
         case: &TestCase,
         expected: Option<&[u8]>,
+        process: Option<&TestLaunch<'_>>,
         launch: LaunchSpec<'_>,
         limits: ProcessLimits,
     ) -> Result<JudgedOutput, ProcessError> {
@@ -106,8 +107,14 @@ impl<'a> RunningAttempt<'a> {
             }
         }
         until_judged(settings, regexes, case, expected, limits, &mut |limits| {
-            self.process_slot
-                .run(&settings.launcher, launch, limits, self.switch)
+            let mut spawn = |launch: LaunchSpec<'_>| {
+                self.process_slot
+                    .run(&settings.launcher, launch, limits, self.switch)
+            };
+            match process {
+                Some(process) => process.run(launch, spawn),
+                None => spawn(launch),
+            }
         })
     }
 }

@@ -532,6 +532,8 @@ impl From<ProcessOutput> for ProcessForm {
             started,
             cached,
             warm,
+            // Only the judge needs it, and a replay doesn't judge.
+            google_test: _,
             subtests,
             diagnosis,
         } = output;
@@ -592,6 +594,7 @@ impl From<ProcessForm> for ProcessOutput {
             left_behind: each(form.left_behind),
             cached: form.cached,
             warm: form.warm,
+            google_test: None,
             subtests: form.subtests.map(|subtests| Box::new(subtests.into())),
             started: form.started_us.map(time_of),
             diagnosis: (diagnosis != FailureDiagnosis::default()).then(|| Box::new(diagnosis)),
