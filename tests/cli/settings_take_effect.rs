@@ -421,3 +421,21 @@ fn a_placeholder_in_a_comment_is_not_a_use() {
         assert_eq!(ran.stderr().contains("--shell"), !is_used, "{}", ran.all());
     }
 }
+
+#[test]
+fn builds_without_an_engine_have_separate_histories() {
+    let tree = project("", "command = '{build}/e {file}'");
+    tree.file("runner.toml", "");
+    assert_output(&run(&tree, "--outdir asan"), 1, &["1 failed"]);
+    passes_silently(&run(&tree, ""));
+    assert_output(
+        &run(&tree, "--outdir ./asan/ --rerun-failed"),
+        1,
+        &["1 failed"],
+    );
+    assert_output(
+        &run(&tree, "--outdir build,asan"),
+        2,
+        &["use one run for each build"],
+    );
+}

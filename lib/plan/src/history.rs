@@ -228,6 +228,13 @@ fn build_name(description: &TreeDescription, root: &Path) -> String {
     } else {
         engine.to_owned()
     };
+    if let Some(dir) = &description.custom_build_dir
+        && !["out", "build"]
+            .iter()
+            .any(|default| dir == Path::new(default))
+    {
+        name.push_str(&format!(" in {}", dir.display()));
+    }
     for word in &description.detected {
         name.push(' ');
         name.push_str(word);
@@ -245,6 +252,7 @@ mod tests {
     fn description(engine: &str) -> TreeDescription {
         TreeDescription {
             build_dir: None,
+            custom_build_dir: None,
             arch: "x64".into(),
             mode: "release".into(),
             has_product: true,

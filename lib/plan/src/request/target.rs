@@ -40,7 +40,7 @@ option_group! {
         pub shell: Option<String> [name_or_path],
 
         /// Build directory. For V8, v8_build_config.json must be in DIR or DIR/build. For Node.js,
-        /// node must be in DIR or DIR/Release. Accepts a comma-separated list [default: out].
+        /// node must be in DIR or DIR/Release. Both accept a comma-separated list [default: out].
         #[arg(long, value_name = "DIR")]
         pub outdir: Option<PathBuf>,
 

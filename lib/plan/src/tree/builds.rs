@@ -35,6 +35,11 @@ pub enum BuildsError {
     /// `--gn` was given, but the directory contains no build.
     #[error("no build in {} (--gn)", .0.display())]
     NoGnBuild(PathBuf),
+    /// One of several builds is only a directory, so it has no architecture and mode to tell it apart.
+    #[error(
+        "cannot test {0} together with other builds, because it is no build of V8 or Node.js\nhelp: use one run for each build"
+    )]
+    Unconfigured(String),
     /// One of several products has no build.
     #[error("no build for {product} in {}", .outdir.display())]
     Missing {
@@ -50,9 +55,11 @@ impl BuildsError {
     /// the tree.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::ArchAndMode(_) | Self::Empty { .. } | Self::NoMode | Self::NoGnBuild(_) => {
-                ExitCode::Usage
-            }
+            Self::ArchAndMode(_)
+            | Self::Empty { .. }
+            | Self::NoMode
+            | Self::NoGnBuild(_)
+            | Self::Unconfigured(_) => ExitCode::Usage,
             Self::Missing { .. } => ExitCode::Broken,
         }
     }
@@ -176,7 +183,7 @@ fn archs_with_modes(builds: &BuildOptions) -> Result<Vec<ArchAndMode>, BuildsErr
 /// is no substitute for any of them.
 ///
 /// # Errors
-/// [`BuildsError::Missing`], with the build's label.
+/// [`BuildsError::Missing`] or [`BuildsError::Unconfigured`], with the build's label.
 pub fn check(
     choice: &BuildChoice,
     tree: &TestTree,
@@ -184,8 +191,12 @@ pub fn check(
 ) -> Result<(), BuildsError> {
     let has_explicit_shell =
         options.shell != ShellChoice::FromTree || options.suites.shell_dir.is_some();
-    if has_explicit_shell || tree.description().build_dir.is_some() {
+    let description = tree.description();
+    if has_explicit_shell || description.build_dir.is_some() {
         return Ok(());
+    }
+    if choice.outdir.is_some() && description.custom_build_dir.is_some() {
+        return Err(BuildsError::Unconfigured(choice.label()));
     }
     Err(BuildsError::Missing {
         product: choice.label(),

@@ -16,6 +16,8 @@ use crate::interface::{ProjectConfig, TreeLayout};
 pub struct TreeDescription {
     /// Directory of the build, if there is one.
     pub build_dir: Option<PathBuf>,
+    /// What `{build}` stands for, relative to the root, in a tree that has no engine to identify its build.
+    pub custom_build_dir: Option<PathBuf>,
     /// Architecture, such as `x64`.
     pub arch: String,
     /// `release`, `debug` or `release+dchecks`.
@@ -60,6 +62,8 @@ impl TreeDescription {
         options.listings.runner = None;
         options.extra_flags.clear();
         options.command_prefix.clear();
+        // Whether a binary may have the name of another suite depends on the selection.
+        options.suites.gtest.clear();
         Ok(Self::new(&Project::read(options)?))
     }
 
@@ -74,6 +78,10 @@ impl TreeDescription {
             // The directory may not exist. Run records are written into it, which would create it,
             // so report `None` in that case.
             build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
+            custom_build_dir: run
+                .custom_build_dir()
+                .filter(|_| needs_no_engine)
+                .map(|dir| run.relative(&dir).components().collect()),
             arch: build.arch.clone(),
             mode: build.mode.label().into(),
             detected: build.detected.clone(),
