@@ -299,14 +299,15 @@ pub struct ProcessOutput {
 }
 
 /// What GoogleTest's JSON report says about a test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GoogleTestResult {
     /// The test ran to its end, and nothing failed.
     Passed,
     /// The test skipped itself or was not started, and nothing failed.
     Skipped,
-    /// The test failed, or something else in its process, such as a global environment.
-    Failed,
+    /// The test failed, or something else in its process, such as a global environment. Holds the
+    /// failures, as GoogleTest's own printer would write them.
+    Failed(String),
 }
 
 /// The maximum length of [`ProcessOutput::left_behind`].

@@ -75,7 +75,7 @@ fn a_google_test_passes_only_if_it_says_so_whatever_the_environment() {
                 &[
                     "2 tests: 1 passed, 1 failed",
                     "FAIL  unittests/A.Exits",
-                    "GoogleTest did not report",
+                    "GoogleTest reported a failure",
                 ],
             );
         }

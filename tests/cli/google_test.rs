@@ -45,7 +45,7 @@ TEST(Good, Passes) { RecordProperty("result", 42); }
 TEST(Good, Skips) { GTEST_SKIP(); }
 TEST(Good, DISABLED_Fails) { FAIL(); }
 TEST(GoodDeathTest, Dies) { EXPECT_DEATH(abort(), ""); }
-TEST(Bad, Fails) { FAIL(); }
+TEST(Bad, Fails) { FAIL() << "as planned"; }
 TEST(Bad, Exits) { exit(0); }
 TEST(Flaky, ExitsLater) { if (mkdir("ran", 0700) != 0) exit(0); }
 
@@ -99,6 +99,9 @@ fn a_binary_with_its_own_printer_is_judged_by_its_report() {
         assert_output(&ran, code, &[summary]);
     }
 
+    let ran = tree.subcommand(&["./units/Bad.Fails"]);
+    assert_output(&ran, 1, &["units.cc:13: error: Failed", "as planned"]);
+
     // The second run must not be judged by the report of the first.
     let ran = tree.subcommand(&["./units/Flaky.*", "-j1", "--stress=2"]);
     assert_output(&ran, 1, &["did not report that the test passed"]);
@@ -115,7 +118,8 @@ fn a_test_that_cannot_open_its_report_passes_unless_it_has_failed() {
 
         static void open_no_files() { rlimit none{0, 0}; setrlimit(RLIMIT_NOFILE, &none); }
 
-        TEST(A, Passes) { open_no_files(); }
+        TEST(A, Passes) { open_no_files(); EXPECT_EQ(mkdir("ran", 0700), 0); }
+        TEST(A, LimitsSize) { rlimit small{9, 9}; setrlimit(RLIMIT_FSIZE, &small); }
         TEST(A, FailsOnce) { open_no_files(); EXPECT_NE(mkdir("ran", 0700), 0); }
         TEST(A, FailsAtExit) { open_no_files(); atexit([] { _Exit(3); }); }
 
@@ -125,7 +129,12 @@ fn a_test_that_cannot_open_its_report_passes_unless_it_has_failed() {
         }
         "#,
     );
-    for (test, code) in [("Passes", 0), ("FailsOnce", 1), ("FailsAtExit", 1)] {
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'gtest'\nprogram = '{root}/units'\nfresh-dir = true",
+    );
+    assert_output(&tree.subcommand(&["s/A.Passes"]), 0, &["1 passed"]);
+    for (test, code) in [("LimitsSize", 0), ("FailsOnce", 1), ("FailsAtExit", 1)] {
         let ran = tree.subcommand(&[&format!("./units/A.{test}"), "--stacks=0"]);
         assert_output(&ran, code, &["1 test"]);
     }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use flotilla_messages::text_file::decode_text;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
-    CapturedStream, ExitRule, FailureReason, GoogleTestResult, OutputChecks, OutputPatterns,
-    OutputStream, ProcessExit, ProcessOutput,
+    CapturedStream, ExitRule, FailureReason, OutputChecks, OutputPatterns, OutputStream,
+    ProcessExit, ProcessOutput,
 };
 use regex::{Captures, Regex};
 
 use crate::crash::{is_abnormal_exit, is_abort};
 use crate::golden::ExpectedStream;
-use crate::google_test;
+use crate::google_test::{ReportedOutcome, reported_outcome};
 use crate::reason::informative_line;
 use crate::regexes::{AnchorMode, RegexCache};
 use crate::text::quoted;
@@ -102,10 +102,12 @@ pub(super) fn failure(
     if output.exit.success()
         && let Some(name) = &checks.google_test
     {
-        let problem = match google_test::result(name, output, stdout, regexes) {
-            Some(GoogleTestResult::Passed) => None,
-            Some(GoogleTestResult::Failed) => Some("reported a failure"),
-            Some(GoogleTestResult::Skipped) | None => Some("did not report that the test passed"),
+        let problem = match reported_outcome(name, output, stdout, regexes) {
+            ReportedOutcome::Passed => None,
+            ReportedOutcome::Failed => Some("reported a failure"),
+            ReportedOutcome::Skipped | ReportedOutcome::Unknown => {
+                Some("did not report that the test passed")
+            }
         };
         if let Some(problem) = problem {
             return Some(format!("exited with code 0, but GoogleTest {problem}").into());
@@ -257,8 +259,11 @@ pub(super) fn skip_reason(
         let line = line.map(|line| format!(": {line}")).unwrap_or_default();
         return Some(format!("exit code {code}{line}"));
     }
-    if exit_failure(output.exit, checks.exit).is_some()
-        || output.google_test == Some(GoogleTestResult::Failed)
+    let reported = checks
+        .google_test
+        .as_ref()
+        .map(|name| reported_outcome(name, output, stdout, regexes));
+    if exit_failure(output.exit, checks.exit).is_some() || reported == Some(ReportedOutcome::Failed)
     {
         return None;
     }
@@ -279,8 +284,7 @@ pub(super) fn skip_reason(
             }
         }
     }
-    let result = google_test::result(checks.google_test.as_ref()?, output, stdout, regexes);
-    (result == Some(GoogleTestResult::Skipped)).then(|| "GoogleTest skipped it".into())
+    (reported == Some(ReportedOutcome::Skipped)).then(|| "GoogleTest skipped it".into())
 }
 
 /// Extracts the skip reason from a match in `printed`: its first group, or else the whole line.

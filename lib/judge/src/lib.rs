@@ -49,7 +49,9 @@ pub use checks::{matches_anything, passes_on_any_error, pattern_problem};
 pub use crash::{has_sanitizer_report, is_abort, is_unintended_signal, prefix_error};
 pub use difference::difference;
 pub use golden::{ReplaceError, replace};
-pub use google_test::{GoogleTestJson, failed_only_to_report, with_google_test};
+pub use google_test::{
+    GoogleTestJson, failed_only_to_report, show_reported_failures, with_google_test,
+};
 pub use identity::{identify, identify_run};
 pub use judging::{OutputJudge, judge, strip_judge_markers};
 pub use masks::MessageMasks;

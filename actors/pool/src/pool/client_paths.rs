@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 
 use flotilla_messages::packet::ExternalDir;
-use flotilla_messages::{CapturedStream, ProcessOutput};
+use flotilla_messages::{CapturedStream, GoogleTestResult, ProcessOutput};
 use serde::{Deserialize, Serialize};
 
 /// Maps directories on this machine to the client's paths. The mapping is applied to test output
@@ -45,6 +45,9 @@ impl ClientPathMap {
     pub fn rewrite(&self, output: &mut ProcessOutput) {
         for stream in [&mut output.stdout, &mut output.stderr] {
             self.rewrite_stream(stream);
+        }
+        if let Some(GoogleTestResult::Failed(failures)) = &mut output.google_test {
+            *failures = self.rewrite_text(std::mem::take(failures));
         }
     }
 

@@ -56,6 +56,10 @@ impl EvidenceCollector<'_> {
             self.truncate(&mut output);
         }
         flotilla_judge::strip_judge_markers(&case.judge, &mut output);
+        // The output may become the expected file.
+        if case.expected_file.is_none() {
+            flotilla_judge::show_reported_failures(&mut output);
+        }
         self.map_to_source_locations(&mut output, &mut judgement);
         if let Some(why) = &mut judgement.why {
             why.message = without_scratch_paths(&why.message).into_owned();

@@ -18,13 +18,20 @@ pub(super) struct GoogleTestReport {
     file: PathBuf,
     /// The test's full name.
     test: String,
+    /// The test's working directory, if that must be empty at its start.
+    empty_dir: Option<PathBuf>,
 }
 
 impl GoogleTestReport {
-    pub(super) fn new(test: &str, scratch_dir: &ScratchDir) -> Result<Self, ScratchError> {
+    pub(super) fn new(
+        test: &str,
+        empty_dir: Option<PathBuf>,
+        scratch_dir: &ScratchDir,
+    ) -> Result<Self, ScratchError> {
         Ok(Self {
             file: scratch_dir.slot_file("report")?,
             test: test.to_owned(),
+            empty_dir,
         })
     }
 
@@ -50,7 +57,13 @@ impl GoogleTestReport {
             ..launch
         })?;
         // A test may give up its access to files, as by `setuid`. Our request must not fail it.
-        if !ran.stopped && failed_only_to_report(&ran.output, &self.file) {
+        if !ran.stopped && failed_only_to_report(&ran.output, &self.file, self.file.exists()) {
+            if let Some(dir) = &self.empty_dir {
+                scratch::remove(dir);
+                scratch::make(dir).map_err(|error| {
+                    ProcessError::Setup(format!("cannot create {}: {error}", dir.display()))
+                })?;
+            }
             return spawn(launch);
         }
         ran.output.google_test = self.result();

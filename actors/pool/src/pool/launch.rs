@@ -127,11 +127,12 @@ impl<'a> TestLaunch<'a> {
             abort_on_timeout: process.abort_on_timeout,
             report: None,
         };
-        if let Some(test) = &process.google_test {
-            new.report = Some(GoogleTestReport::new(test, scratch_dir)?);
-        }
         if process.fresh_dir {
             new.dir = Some(scratch_dir.recreate_test_dir()?.to_owned());
+        }
+        if let Some(test) = &process.google_test {
+            let empty_dir = new.dir.clone().filter(|_| process.fresh_dir);
+            new.report = Some(GoogleTestReport::new(test, empty_dir, scratch_dir)?);
         }
         if process.streams == StreamSetup::Files {
             new.output_file = scratch_dir.slot_file("output")?;

@@ -2,7 +2,10 @@
 
 use flotilla_messages::GoogleTestResult;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde_json::Value;
+
+/// The maximum size of the failures that a result quotes.
+const MAX_FAILURES_BYTES: usize = 16 << 10;
 
 /// GoogleTest's listing of tests, or its report of a run.
 #[derive(Debug, Deserialize)]
@@ -26,11 +29,20 @@ struct JsonTest {
     result: Option<String>,
     /// When the test started, in local time (GoogleTest 1.10).
     timestamp: Option<String>,
-    #[serde(default)]
-    failures: Vec<IgnoredAny>,
+    /// A list, unless the test has recorded a property with this name.
+    failures: Option<Box<Value>>,
 }
 
 impl JsonTest {
+    /// Returns each failure as GoogleTest's own printer would write it.
+    fn failures(&self) -> impl Iterator<Item = String> {
+        let failures = self.failures.as_deref().and_then(Value::as_array);
+        failures.into_iter().flatten().map(|failure| {
+            let text = decoded(failure["failure"].as_str().unwrap_or_default().to_owned());
+            text.trim_end().replacen('\n', ": Failure\n", 1) + "\n\n"
+        })
+    }
+
     /// If a global environment skips, the tests are `COMPLETED`, and only their start at the epoch shows that
     /// they did not run.
     fn was_started(&self) -> bool {
@@ -63,8 +75,13 @@ impl GoogleTestJson {
         let (_, test) = self.tests().find(|(other, _)| other == name)?;
         let is_enabled = test.status.as_ref()? == "RUN";
         // A global environment's failure is listed like a test's.
-        if self.tests().any(|(_, test)| !test.failures.is_empty()) {
-            Some(GoogleTestResult::Failed)
+        let mut failures = String::from_iter(self.tests().flat_map(|(_, test)| test.failures()));
+        if !failures.is_empty() {
+            if failures.len() > MAX_FAILURES_BYTES {
+                let kept = String::from_utf8_lossy(&failures.as_bytes()[..MAX_FAILURES_BYTES]);
+                failures = format!("{kept}...\n\n");
+            }
+            Some(GoogleTestResult::Failed(failures))
         } else if is_enabled && test.was_started() && test.result.as_deref() != Some("SKIPPED") {
             Some(GoogleTestResult::Passed)
         } else {
@@ -85,14 +102,14 @@ impl GoogleTestJson {
     }
 }
 
-/// Restores a name that is not ASCII. Where `char` is signed, GoogleTest's `EscapeJson` writes each byte as
+/// Restores text that is not ASCII. Where `char` is signed, GoogleTest's `EscapeJson` writes each byte as
 /// a character of its own.
-fn decoded(name: String) -> String {
-    let bytes: Result<Vec<u8>, _> = name.chars().map(u8::try_from).collect();
+fn decoded(text: String) -> String {
+    let bytes: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
     bytes
         .ok()
         .and_then(|bytes| String::from_utf8(bytes).ok())
-        .unwrap_or(name)
+        .unwrap_or(text)
 }
 
 #[cfg(test)]
@@ -120,7 +137,11 @@ mod tests {
             (r#""timestamp": "1970-01-01T01:00:00Z", "#, Skipped),
             (r#""timestamp": "1969-12-31T16:00:00Z", "#, Skipped),
             (r#""result": "SKIPPED", "#, Skipped),
-            (r#""failures": [{"failure": "a.cc:1"}], "#, Failed),
+            (r#""failures": "0", "#, Passed),
+            (
+                r#""failures": [{"failure": "a.cc:1\nNo"}], "#,
+                Failed("a.cc:1: Failure\nNo\n\n".into()),
+            ),
         ] {
             let fields = format!(r#", {fields}"status": "RUN""#);
             assert_eq!(result(&fields, ""), Some(expected), "{fields}");
@@ -128,7 +149,10 @@ mod tests {
         assert_eq!(result(r#", "status": "NOTRUN""#, ""), Some(Skipped));
         let environment =
             r#", {"name": "NonTestSuiteFailure", "testsuite": [{"name": "", "failures": [{}]}]}"#;
-        assert_eq!(result(r#", "status": "RUN""#, environment), Some(Failed));
+        assert!(matches!(
+            result(r#", "status": "RUN""#, environment),
+            Some(Failed(_))
+        ));
         assert_eq!(result("", ""), None, "a listing has no results");
     }
 }

@@ -8,7 +8,7 @@ mod json;
 
 use std::path::Path;
 
-use flotilla_messages::{GoogleTestResult, OutputChecks, ProcessOutput};
+use flotilla_messages::{CapturedStream, GoogleTestResult, OutputChecks, ProcessOutput};
 
 pub use self::json::GoogleTestJson;
 use crate::regexes::{AnchorMode, RegexCache};
@@ -19,32 +19,100 @@ use crate::regexes::{AnchorMode, RegexCache};
 /// failed assertion, or if no test has the requested name. What it reports is checked instead.
 pub fn with_google_test(mut checks: OutputChecks, name: &str) -> OutputChecks {
     checks.skip.stdout.extend(skip_patterns(name));
-    checks.stdout.forbidden.push(LATE_FAILURE.into());
     checks.google_test = Some(name.to_owned());
     checks
 }
 
-/// Returns the result of the test called `name`, or `None` if GoogleTest has reported none. Skips
-/// that are only printed are found by the checks' patterns instead.
-pub(super) fn result(
+/// What the JSON report and the printed text say together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReportedOutcome {
+    Passed,
+    /// Only for a skip in the report. The checks' patterns find those in the text, with their reasons.
+    Skipped,
+    Failed,
+    /// The test did not finish, or did not run.
+    Unknown,
+}
+
+/// Returns what GoogleTest has reported about the test called `name`.
+pub(super) fn reported_outcome(
     name: &str,
     output: &ProcessOutput,
     stdout: &str,
     regexes: &RegexCache,
-) -> Option<GoogleTestResult> {
+) -> ReportedOutcome {
     match output.google_test {
-        Some(GoogleTestResult::Failed) => output.google_test,
-        _ if has_line(stdout, &passed_pattern(name), regexes) => Some(GoogleTestResult::Passed),
-        reported => reported.filter(|_| !has_line(stdout, PRINTED_FAILURE, regexes)),
+        Some(GoogleTestResult::Failed(_)) => ReportedOutcome::Failed,
+        _ if has_printed_failure(name, stdout, regexes) => ReportedOutcome::Failed,
+        Some(GoogleTestResult::Passed) => ReportedOutcome::Passed,
+        _ if has_line(stdout, &passed_pattern(name), regexes) => ReportedOutcome::Passed,
+        Some(GoogleTestResult::Skipped) => ReportedOutcome::Skipped,
+        None => ReportedOutcome::Unknown,
     }
 }
 
-/// Whether GoogleTest has aborted because it could not open its report `file`, and printed no failure
-/// before that.
-pub fn failed_only_to_report(output: &ProcessOutput, file: &Path) -> bool {
+/// Whether the test has failed in any repetition, or an assertion outside it, as in a suite's setup.
+/// What a passing test prints itself doesn't count, since it may run other GoogleTest programs.
+fn has_printed_failure(name: &str, stdout: &str, regexes: &RegexCache) -> bool {
+    if !has_line(stdout, PRINTED_FAILURE, regexes) {
+        return false;
+    }
+    let is_tagged = |line: &str, tag: &str| {
+        let rest = line
+            .split_once(tag)
+            .and_then(|(_, rest)| rest.split_once(name));
+        rest.is_some_and(|(color, end)| {
+            (color.is_empty() || color == "\x1b[m")
+                && (end.is_empty() || end.starts_with([' ', ',']))
+        })
+    };
+    let mut is_running = false;
+    let mut is_failing = false;
+    for line in stdout.lines() {
+        if is_tagged(line, "[ RUN      ] ") {
+            if is_failing {
+                break;
+            }
+            is_running = true;
+        } else if is_tagged(line, "[       OK ] ") || is_tagged(line, "[  SKIPPED ] ") {
+            is_failing &= !is_running;
+            is_running = false;
+        } else {
+            is_failing |= has_line(line, PRINTED_FAILURE, regexes);
+        }
+    }
+    is_failing
+}
+
+/// Appends the failures in the JSON report to the output, unless the binary has printed them as usual.
+/// Call this after judging.
+pub fn show_reported_failures(output: &mut ProcessOutput) {
+    let Some(GoogleTestResult::Failed(failures)) = &mut output.google_test else {
+        return;
+    };
+    let failures = std::mem::take(failures);
+    if !has_line(
+        &output.stdout.text(),
+        PRINTED_FAILURE,
+        &RegexCache::default(),
+    ) {
+        let added =
+            CapturedStream::whole(format!("\n[runner] From GoogleTest's report:\n{failures}"));
+        output.stdout = output.stdout.followed_by(&added);
+    }
+}
+
+/// Whether the process has died because it could not write its report `file`, and printed no failure
+/// before that. `is_created` is whether that file exists.
+pub fn failed_only_to_report(output: &ProcessOutput, file: &Path, is_created: bool) -> bool {
     let message = format!("Unable to open file \"{}\"", file.display());
+    let is_unopened = || {
+        [&output.stderr, &output.stdout]
+            .iter()
+            .any(|stream| stream.text().contains(&message))
+    };
     !output.exit.success()
-        && (output.stderr.text().contains(&message) || output.stdout.text().contains(&message))
+        && (is_unopened() || is_created && output.exit.signal_name() == Some("SIGXFSZ"))
         && output.stdout.cut_bytes() == 0
         && !has_line(
             &output.stdout.text(),
@@ -73,9 +141,6 @@ fn passed_pattern(name: &str) -> String {
         regex::escape(name)
     )
 }
-
-/// Matches an assertion that fails after the test, during suite or environment teardown.
-const LATE_FAILURE: &str = r"\[       OK \] (?s:.*): Failure\r?$";
 
 /// Returns the patterns that indicate that this test was deliberately skipped.
 fn skip_patterns(name: &str) -> Vec<String> {
@@ -156,6 +221,30 @@ mod tests {
     }
 
     #[test]
+    fn a_printed_failure_counts_unless_a_passing_test_prints_it() {
+        for (lines, expected) in [
+            ("run failure ok", Outcome::Pass),
+            ("run failure skipped", Outcome::Skip),
+            ("failure run ok", Outcome::Fail),
+            ("failure run skipped", Outcome::Fail),
+            ("run skipped failure", Outcome::Fail),
+            ("run failure failed run ok", Outcome::Fail),
+            ("run ok run failure failed", Outcome::Fail),
+            ("run failure other", Outcome::Fail),
+        ] {
+            let stdout = String::from_iter(lines.split(' ').map(|line| match line {
+                "run" => "\x1b[0;32m[ RUN      ] \x1b[mA.B\n",
+                "ok" => "[       OK ] A.B (1 ms)\r\n",
+                "other" => "[       OK ] A.BC\n",
+                "skipped" => "[  SKIPPED ] A.B\n",
+                "failed" => "[  FAILED  ] A.B\n",
+                _ => "unit.cc:4: Failure\n",
+            }));
+            assert_eq!(outcome("A.B", &stdout), expected, "{lines}");
+        }
+    }
+
+    #[test]
     fn the_report_stands_in_for_the_line_but_hides_no_failure() {
         use GoogleTestResult::{Failed, Passed, Skipped};
 
@@ -170,11 +259,21 @@ mod tests {
             (Skipped, "[       OK ] A.B\n", 0, Outcome::Pass),
             (Skipped, "", 1, Outcome::Fail),
             (Skipped, "unit.cc:4: Failure\n", 0, Outcome::Fail),
-            (Failed, "[       OK ] A.B\n", 0, Outcome::Fail),
-            (Failed, "[  SKIPPED ] A.B\n", 0, Outcome::Fail),
+            (
+                Failed(String::new()),
+                "[       OK ] A.B\n",
+                0,
+                Outcome::Fail,
+            ),
+            (
+                Failed(String::new()),
+                "[  SKIPPED ] A.B\n",
+                0,
+                Outcome::Fail,
+            ),
         ] {
             let output = ProcessOutput {
-                google_test: Some(reported),
+                google_test: Some(reported.clone()),
                 ..ProcessOutput::for_tests(stdout, ProcessExit::Code(code))
             };
             let outcome = judge(&judge_of_test, &output, None).outcome;
