@@ -57,7 +57,7 @@ impl GoogleTestReport {
             ..launch
         })?;
         // A test may give up its access to files, as by `setuid`. Our request must not fail it.
-        if !ran.stopped && failed_only_to_report(&ran.output, &self.file, self.file.exists()) {
+        if !ran.stopped && failed_only_to_report(&ran.output, &self.file, || self.file.exists()) {
             if let Some(dir) = &self.empty_dir {
                 scratch::remove(dir);
                 scratch::make(dir).map_err(|error| {

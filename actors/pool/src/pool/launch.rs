@@ -127,11 +127,12 @@ impl<'a> TestLaunch<'a> {
             abort_on_timeout: process.abort_on_timeout,
             report: None,
         };
+        let mut empty_dir = None;
         if process.fresh_dir {
-            new.dir = Some(scratch_dir.recreate_test_dir()?.to_owned());
+            empty_dir = Some(scratch_dir.recreate_test_dir()?.to_owned());
+            new.dir.clone_from(&empty_dir);
         }
         if let Some(test) = &process.google_test {
-            let empty_dir = new.dir.clone().filter(|_| process.fresh_dir);
             new.report = Some(GoogleTestReport::new(test, empty_dir, scratch_dir)?);
         }
         if process.streams == StreamSetup::Files {
@@ -202,11 +203,11 @@ impl<'a> TestLaunch<'a> {
     /// # Errors
     /// Fails if preparing the process failed, or if some of its output may have been lost.
     pub fn check(&self, output: &ProcessOutput) -> Result<(), ProcessError> {
-        let missing_report = self
-            .report
-            .as_ref()
-            .filter(|_| output.google_test.is_none());
-        let file = missing_report.map_or(&*self.output_file, GoogleTestReport::file);
+        // A full disk may be why a report is missing.
+        let file = match &self.report {
+            Some(report) if output.google_test.is_none() => report.file(),
+            _ => &self.output_file,
+        };
         if let Some(dir) = file.parent()
             && is_disk_full(dir)
         {

@@ -8,6 +8,7 @@ mod json;
 
 use std::path::Path;
 
+use flotilla_messages::untrusted::plain_message;
 use flotilla_messages::{CapturedStream, GoogleTestResult, OutputChecks, ProcessOutput};
 
 pub use self::json::GoogleTestJson;
@@ -58,13 +59,11 @@ fn has_printed_failure(name: &str, stdout: &str, regexes: &RegexCache) -> bool {
         return false;
     }
     let is_tagged = |line: &str, tag: &str| {
+        let line = plain_message(line);
         let rest = line
             .split_once(tag)
-            .and_then(|(_, rest)| rest.split_once(name));
-        rest.is_some_and(|(color, end)| {
-            (color.is_empty() || color == "\x1b[m")
-                && (end.is_empty() || end.starts_with([' ', ',']))
-        })
+            .and_then(|(_, rest)| rest.strip_prefix(name));
+        rest.is_some_and(|end| end.is_empty() || end.starts_with([' ', ',']))
     };
     let mut is_running = false;
     let mut is_failing = false;
@@ -103,8 +102,12 @@ pub fn show_reported_failures(output: &mut ProcessOutput) {
 }
 
 /// Whether the process has died because it could not write its report `file`, and printed no failure
-/// before that. `is_created` is whether that file exists.
-pub fn failed_only_to_report(output: &ProcessOutput, file: &Path, is_created: bool) -> bool {
+/// before that. `is_created` returns whether that file exists.
+pub fn failed_only_to_report(
+    output: &ProcessOutput,
+    file: &Path,
+    is_created: impl FnOnce() -> bool,
+) -> bool {
     let message = format!("Unable to open file \"{}\"", file.display());
     let is_unopened = || {
         [&output.stderr, &output.stdout]
@@ -112,7 +115,7 @@ pub fn failed_only_to_report(output: &ProcessOutput, file: &Path, is_created: bo
             .any(|stream| stream.text().contains(&message))
     };
     !output.exit.success()
-        && (is_unopened() || is_created && output.exit.signal_name() == Some("SIGXFSZ"))
+        && (is_unopened() || output.exit.signal_name() == Some("SIGXFSZ") && is_created())
         && output.stdout.cut_bytes() == 0
         && !has_line(
             &output.stdout.text(),

@@ -21,7 +21,7 @@ const MAX_JSON_MEBIBYTES: u64 = 512;
 
 /// The tests of a binary.
 pub struct GoogleTestListing {
-    /// Their names, sorted.
+    /// The full names of the tests, sorted.
     pub names: Vec<String>,
     /// Whether the binary wrote the names to a file on this machine, so that it can write a report too.
     pub writes_json: bool,

@@ -73,15 +73,17 @@ impl TreeDescription {
         let engine = shown(&run.engine());
         let needs_no_engine =
             options.shell == ShellChoice::FromTree && project.has_only_custom_suites();
+        let mut custom_build_dir = None;
+        if needs_no_engine && let Some(dir) = run.custom_build_dir() {
+            // Every spelling of the directory must give the same name in the history.
+            custom_build_dir = Some(run.relative(&dir).components().collect());
+        }
         Self {
             has_product: run.rules.has_product || options.arch.is_some() || options.mode.is_some(),
             // The directory may not exist. Run records are written into it, which would create it,
             // so report `None` in that case.
             build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
-            custom_build_dir: run
-                .custom_build_dir()
-                .filter(|_| needs_no_engine)
-                .map(|dir| run.relative(&dir).components().collect()),
+            custom_build_dir,
             arch: build.arch.clone(),
             mode: build.mode.label().into(),
             detected: build.detected.clone(),
