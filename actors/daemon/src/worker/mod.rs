@@ -6,13 +6,12 @@
     reason = "only this program names and writes these files, in a private directory"
 )]
 
-use std::fs::{DirBuilder, File};
 use std::io;
 use std::os::fd::AsFd;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use actix::{Actor, Addr};
 use flotilla_messages::ConfinementLevel;
@@ -23,7 +22,6 @@ use flotilla_net::link::{self, ByteStream, DuplexStream, GreetingResponse, Link,
 use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
 use flotilla_os::linux::installed::is_installed;
-use flotilla_os::process::RunId;
 use flotilla_os::{FileLock, PathExt, host_name};
 use flotilla_runtime::DeathWatch;
 use flotilla_sandbox::confine::{ConfinementPolicy, guest_user};
@@ -31,23 +29,18 @@ use rustix::fs::Mode;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior, umask};
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 pub use self::joining::JoinSettings;
+use self::partition::{claim_sweep, lock_partition, read_or_create_id};
 use crate::lifecycle::{DaemonEvent, StopHandler};
 use crate::work::{
     self, ConfinementError, SweepInputs, WorkHandler, WorkHandlerDependencies, WorkSettings,
 };
 
 mod joining;
+mod partition;
 
-/// How long a worker waits to lock the first partition of the store, since the previous run's
-/// worker may still be cleaning up.
-const LOCK_TIMEOUT: Duration = Duration::from_millis(300);
-/// The delay between two attempts to lock a partition.
-const LOCK_RETRY: Duration = Duration::from_millis(10);
-/// The minimum time between two sweeps of the store at startup.
-const SWEEP_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The maximum time for the last messages to be sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// See [`WorkSettings::hold_killed`].
@@ -229,59 +222,6 @@ fn is_readable_by_tests(file: &Path, confinement: &ConfinementPolicy) -> bool {
         && !confinement.hide.iter().any(hides)
 }
 
-/// Returns the worker id saved in this partition of the store. The id outlives the worker, so that
-/// a run recognizes a dismissed worker after it restarts.
-fn read_or_create_id(partition: &Path) -> String {
-    let path = partition.join("id");
-    let known = std::fs::read_to_string(&path).unwrap_or_default();
-    // The id includes the host name, because the store may have been copied to another machine.
-    let suffix = format!("@{}", host_name().replace(' ', "-"));
-    if known.ends_with(&suffix) {
-        return known;
-    }
-    let id = format!("{}{suffix}", RunId::random());
-    if let Err(error) = std::fs::write(&path, &id) {
-        log::debug!("cannot write {}: {error}", path.display());
-    }
-    id
-}
-
-/// Returns the first numbered directory in the store that no other worker uses, with the lock on
-/// it.
-async fn lock_partition(store: &Path) -> io::Result<(PathBuf, FileLock)> {
-    let mut number = 0_u32;
-    let until = Instant::now() + LOCK_TIMEOUT;
-    loop {
-        let partition = std::path::absolute(store)?.join(number.to_string());
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o711)
-            .create(&partition)?;
-        let lock = File::options()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(partition.join("lock"))?;
-        match FileLock::try_acquire(lock)? {
-            Some(lock) => return Ok((partition, lock)),
-            None if Instant::now() < until => sleep(LOCK_RETRY).await,
-            None => number += 1,
-        }
-    }
-}
-
-/// Returns whether to sweep the store at startup, since workers rarely live until the handler's
-/// periodic sweep. If so, records the sweep in the lock file's modification time.
-fn claim_sweep(lock: &FileLock) -> bool {
-    let lock = lock.file();
-    let age = lock
-        .metadata()
-        .and_then(|metadata| metadata.modified())
-        .ok()
-        .and_then(|then| then.elapsed().ok());
-    age.is_none_or(|age| age > SWEEP_EVERY) && lock.set_modified(SystemTime::now()).is_ok()
-}
-
 /// The Work handler, and the settings for its links.
 struct WorkPort {
     handler: Addr<WorkHandler>,
@@ -399,26 +339,4 @@ fn stdio() -> io::Result<Box<dyn ByteStream>> {
     Ok(Box::new(pipes.map_err(|_| {
         io::Error::other("input and output must be pipes or sockets; runner starts workers itself")
     })?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[actix_rt::test]
-    async fn workers_at_the_same_time_have_parts_of_their_own_and_later_ones_reuse_them() {
-        tokio::time::pause();
-        let store = tempfile::tempdir().unwrap();
-        let first = lock_partition(store.path()).await.unwrap();
-        let second = lock_partition(store.path()).await.unwrap();
-        assert_eq!(
-            [&first.0, &second.0],
-            [&store.path().join("0"), &store.path().join("1")]
-        );
-        assert!(!claim_sweep(&first.1));
-        first.1.file().set_modified(SystemTime::UNIX_EPOCH).unwrap();
-        assert!(claim_sweep(&first.1) && !claim_sweep(&first.1));
-        drop(first.1);
-        assert_eq!(lock_partition(store.path()).await.unwrap().0, first.0);
-    }
 }
