@@ -32,7 +32,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
 pub use self::joining::JoinSettings;
-use self::partition::{claim_sweep, lock_partition, read_or_create_id};
+use self::partition::{announce_cleanup, claim_sweep, lock_partition, read_or_create_id};
 use crate::lifecycle::{DaemonEvent, StopHandler};
 use crate::work::{
     self, ConfinementError, SweepInputs, WorkHandler, WorkHandlerDependencies, WorkSettings,
@@ -157,6 +157,8 @@ pub async fn serve_runner(
         reason = stop => (Ok(()), reason),
         _ = died.recv() => (Err(WorkerError::Died), String::new()),
     };
+    let _announcement = announce_cleanup(&partition)
+        .inspect_err(|error| log::debug!("cannot tell other workers to wait: {error}"));
     // Ignore send errors: they only mean that the actor has already died.
     let _ = port
         .handler
@@ -170,6 +172,7 @@ pub async fn serve_runner(
     {
         log::debug!("timed out waiting for the runner to read the last messages");
     }
+    drop(lock);
     result
 }
 

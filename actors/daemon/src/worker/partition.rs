@@ -10,9 +10,14 @@ use flotilla_os::process::RunId;
 use flotilla_os::{FileLock, host_name};
 use tokio::time::{Instant, sleep};
 
-/// How long a worker waits to lock the first partition of the store, since the previous run's
-/// worker may still be cleaning up.
+/// How long a worker waits for partitions that are in use, since the previous run's worker may not
+/// have noticed yet that its run is over.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long it waits for a worker that is cleaning up. In another partition, it would need all
+/// inputs again.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The file in a partition that its worker locks while cleaning up.
+const CLEANUP_FILE: &str = "leaving";
 /// The delay between two attempts to lock a partition.
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 /// The minimum time between two sweeps of the store at startup.
@@ -39,24 +44,39 @@ pub(super) fn read_or_create_id(partition: &Path) -> String {
 /// it.
 pub(super) async fn lock_partition(store: &Path) -> io::Result<(PathBuf, FileLock)> {
     let mut number = 0_u32;
-    let until = Instant::now() + LOCK_TIMEOUT;
+    let start = Instant::now();
     loop {
         let partition = std::path::absolute(store)?.join(number.to_string());
         DirBuilder::new()
             .recursive(true)
             .mode(0o711)
             .create(&partition)?;
-        let lock = File::options()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(partition.join("lock"))?;
-        match FileLock::try_acquire(lock)? {
+        // Ask first, so that a worker which exits between the two attempts is not taken for a busy one.
+        let timeout = match FileLock::try_acquire(open(&partition, CLEANUP_FILE)?)? {
+            Some(_) => LOCK_TIMEOUT,
+            None => CLEANUP_TIMEOUT,
+        };
+        match FileLock::try_acquire(open(&partition, "lock")?)? {
             Some(lock) => return Ok((partition, lock)),
-            None if Instant::now() < until => sleep(LOCK_RETRY).await,
+            None if start.elapsed() < timeout => sleep(LOCK_RETRY).await,
             None => number += 1,
         }
     }
+}
+
+/// Tells other workers that the partition is about to be free, for as long as the result is held.
+/// Release the partition's own lock first.
+pub(super) fn announce_cleanup(partition: &Path) -> io::Result<Option<FileLock>> {
+    // Other workers only hold this lock for an instant.
+    FileLock::acquire_within(open(partition, CLEANUP_FILE)?, LOCK_TIMEOUT)
+}
+
+fn open(partition: &Path, name: &str) -> io::Result<File> {
+    File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(partition.join(name))
 }
 
 /// Returns whether to sweep the store at startup, since workers rarely live until the handler's
@@ -90,5 +110,21 @@ mod tests {
         assert!(claim_sweep(&first.1) && !claim_sweep(&first.1));
         drop(first.1);
         assert_eq!(lock_partition(store.path()).await.unwrap().0, first.0);
+    }
+
+    #[actix_rt::test]
+    async fn a_worker_waits_for_one_that_is_cleaning_up_but_not_for_ever() {
+        tokio::time::pause();
+        for (cleanup, expected) in [(CLEANUP_TIMEOUT / 2, "0"), (CLEANUP_TIMEOUT * 2, "1")] {
+            let store = tempfile::tempdir().unwrap();
+            let (partition, lock) = lock_partition(store.path()).await.unwrap();
+            let announcement = announce_cleanup(&partition).unwrap();
+            actix_rt::spawn(async move {
+                sleep(cleanup).await;
+                drop((lock, announcement));
+            });
+            let (next, _) = lock_partition(store.path()).await.unwrap();
+            assert_eq!(next, store.path().join(expected));
+        }
     }
 }
