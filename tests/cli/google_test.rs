@@ -187,19 +187,3 @@ fn a_damaged_listing_is_an_error_that_names_the_binary() {
     );
     assert_output(&tree.subcommand(&["./units"]), 5, &["units", "is damaged"]);
 }
-
-#[test]
-fn a_binary_that_hides_a_suite_can_be_rerun() {
-    let tree = Fixture::empty();
-    tree.file(
-        "test/units/suite.toml",
-        "kind = 'gtest'\nprogram = '{build}/units'",
-    );
-    tree.program(
-        "asan/units",
-        "#!/bin/sh\n# gtest_filter\nprintf 'A.\\n  a\\n'; [ $1 = --gtest_list_tests ]",
-    );
-    for args in [&["./asan/units"][..], &["./asan/units", "--rerun-failed"]] {
-        assert_output(&tree.subcommand(args), 1, &["1 failed"]);
-    }
-}

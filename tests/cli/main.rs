@@ -29,6 +29,7 @@ mod fork_server;
 mod globs;
 mod golden;
 mod google_test;
+mod google_test_builds;
 mod history;
 mod interactive;
 mod kinds;

@@ -99,16 +99,20 @@ pub fn main(
         .ok_or_else(|| CommandError::NoHistory(file.display().to_string()))?;
     let mut known = reader.configurations()?;
     if chooses_configuration(&run, &request) {
-        let wanted = history::configuration(&descriptions, &request);
-        if !known.contains(&wanted) {
+        let names = history::configuration_names(&descriptions, &request);
+        let is_wanted = |name: &String| names.all().any(|wanted| wanted == name);
+        if !known.iter().any(is_wanted) {
             let known = if known.is_empty() {
                 "none".into()
             } else {
                 known.join("; ")
             };
-            return Err(CommandError::Configuration { wanted, known });
+            return Err(CommandError::Configuration {
+                wanted: names.shared,
+                known,
+            });
         }
-        known.retain(|name| *name == wanted);
+        known.retain(is_wanted);
     }
     let printed_names = VariantSelectors::new(&tests);
     let tests = VariantSelectors::selectors(&tests);

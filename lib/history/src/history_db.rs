@@ -1,11 +1,13 @@
 //! The history file of a build: the outcomes and durations of each test, by configuration.
 
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
 use flotilla_messages::{Outcome, Verdict, history_key};
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
+use crate::configuration::ConfigurationNames;
 use crate::database::{Database, DatabaseError};
 use crate::past_results::{LastResult, LastResults};
 use crate::record::{MeanDuration, NewVerdict, TestRecord, UnrunTest};
@@ -25,29 +27,35 @@ const RETENTION_DAYS: i64 = 90;
 /// The minimum interval between prunes, in seconds (one day).
 const PRUNE_INTERVAL: u64 = 24 * 60 * 60;
 
-/// The history of one configuration, open for writing. Times are in seconds since 1970.
+/// The history of one run's configurations, open for writing. Times are in seconds since 1970.
 #[derive(Debug)]
 pub(crate) struct HistoryDb {
     database: Database,
-    configuration: String,
+    configurations: ConfigurationNames,
 }
 
 impl HistoryDb {
     /// Opens the history in this file; `None` if the file is missing or empty.
-    pub fn open(path: &Path, configuration: &str) -> Result<Option<Self>, DatabaseError> {
+    pub fn open(
+        path: &Path,
+        configurations: &ConfigurationNames,
+    ) -> Result<Option<Self>, DatabaseError> {
         let database = Database::open(path)?;
-        Ok(database.map(|database| Self::new(database, configuration)))
+        Ok(database.map(|database| Self::new(database, configurations)))
     }
 
     /// Opens the history in this file, creating the file if necessary.
-    pub fn open_or_create(path: &Path, configuration: &str) -> Result<Self, DatabaseError> {
-        Ok(Self::new(Database::open_or_create(path)?, configuration))
+    pub fn open_or_create(
+        path: &Path,
+        configurations: &ConfigurationNames,
+    ) -> Result<Self, DatabaseError> {
+        Ok(Self::new(Database::open_or_create(path)?, configurations))
     }
 
-    fn new(database: Database, configuration: &str) -> Self {
+    fn new(database: Database, configurations: &ConfigurationNames) -> Self {
         Self {
             database,
-            configuration: configuration.to_owned(),
+            configurations: configurations.clone(),
         }
     }
 
@@ -64,126 +72,160 @@ impl HistoryDb {
                  FROM results WHERE {IN_CONFIGURATION}"
             );
             let mut statement = connection.prepare(&sql)?;
-            let mut rows = statement.query([&self.configuration])?;
             let mut results = LastResults::default();
-            while let Some(row) = rows.next()? {
-                let key: i64 = row.get(0)?;
-                let last = LastResult {
-                    millis: MeanDuration::from_stored(row.get(1)?, row.get(2)?).millis(),
-                    has_failed: row.get(3)?,
-                    time: read_time(row, 4)?,
-                    outcome: Outcome::named(row.get_ref(5)?.as_str()?),
-                    last_change: read_time(row, 6)?,
-                };
-                results.by_key.insert(key.cast_unsigned(), last);
-                results.failed_ids.extend(row.get::<_, Option<String>>(7)?);
-                if results.by_key.len().is_multiple_of(1024) && !should_continue() {
-                    break;
+            'reading: for configuration in self.configurations.all() {
+                let mut rows = statement.query([configuration])?;
+                while let Some(row) = rows.next()? {
+                    let key: i64 = row.get(0)?;
+                    let last = LastResult {
+                        millis: MeanDuration::from_stored(row.get(1)?, row.get(2)?).millis(),
+                        has_failed: row.get(3)?,
+                        time: read_time(row, 4)?,
+                        outcome: Outcome::named(row.get_ref(5)?.as_str()?),
+                        last_change: read_time(row, 6)?,
+                    };
+                    results.by_key.insert(key.cast_unsigned(), last);
+                    results.failed_ids.extend(row.get::<_, Option<String>>(7)?);
+                    if results.by_key.len().is_multiple_of(1024) && !should_continue() {
+                        break 'reading;
+                    }
                 }
             }
+            // A test may have a result in two configurations, and only the later one counts.
+            let mut seen = HashSet::new();
+            results.failed_ids.retain(|id| {
+                let key = history_key(id);
+                seen.insert(key) && results.by_key.get(&key).is_some_and(|last| last.has_failed)
+            });
             Ok(results)
         })
     }
 
-    /// Runs statements atomically, and passes them the configuration's ID. The configuration is
-    /// inserted if it is missing. The ID is not cached between transactions, because another run
-    /// may prune the configuration.
-    fn transact(
+    /// Runs statements atomically, once for each configuration that the tests of `rows` belong to.
+    /// Passes them the configuration's ID, and its rows with their test keys. The rows are sorted, so
+    /// that those that are adjacent in the file are written together, and rows for the same test
+    /// keep their order.
+    ///
+    /// A configuration is inserted if it is missing. Its ID is not cached between transactions,
+    /// because another run may prune the configuration.
+    fn transact<T>(
         &mut self,
-        statements: impl FnOnce(&Connection, i64) -> rusqlite::Result<()>,
+        rows: &[T],
+        test_id: impl Fn(&T) -> &str,
+        statements: impl Fn(&Connection, i64, Vec<(i64, &T)>) -> rusqlite::Result<()>,
     ) -> Result<(), DatabaseError> {
+        let mut groups = BTreeMap::<&str, Vec<(i64, &T)>>::new();
+        for row in rows {
+            let id = test_id(row);
+            let group = groups.entry(self.configurations.of(id)).or_default();
+            group.push((history_key(id).cast_signed(), row));
+        }
+        for group in groups.values_mut() {
+            group.sort_by_key(|(key, _)| *key);
+        }
         let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
         self.database.write(|transaction| {
-            let id = transaction.query_row(sql, [&self.configuration], |row| row.get(0))?;
-            statements(transaction, id)
+            for (name, group) in groups {
+                let id = transaction.query_row(sql, [name], |row| row.get(0))?;
+                statements(transaction, id, group)?;
+            }
+            Ok(())
         })
     }
 
     /// Atomically records these verdicts at time `now`, on top of whatever other processes have
     /// written in the meantime.
     pub fn write(&mut self, verdicts: &[NewVerdict], now: u64) -> Result<(), DatabaseError> {
-        let ordered = by_key(verdicts, |verdict| &verdict.id);
-        self.transact(|transaction, configuration| {
-            let sql = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
-            let any_unrun: bool = transaction.query_row(sql, [configuration], |row| row.get(0))?;
-            let mut delete_unrun =
-                transaction.prepare("DELETE FROM unrun WHERE configuration = ?1 AND test = ?2")?;
-            let mut select_result = transaction.prepare(SELECT_RESULT)?;
-            let mut write_result = transaction.prepare(WRITE_RESULT)?;
-            let mut write_test =
-                transaction.prepare("INSERT OR REPLACE INTO tests VALUES (?1, ?2, ?3)")?;
-            for (key, verdict) in ordered {
-                let before = select_result
-                    .query_row([configuration, key], read_record)
-                    .optional()?;
-                if before.is_none() {
-                    write_test.execute(params![key, verdict.id, verdict.variation])?;
+        self.transact(
+            verdicts,
+            |verdict| &verdict.id,
+            |transaction, configuration, verdicts| {
+                let sql = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
+                let any_unrun: bool =
+                    transaction.query_row(sql, [configuration], |row| row.get(0))?;
+                let mut delete_unrun = transaction
+                    .prepare("DELETE FROM unrun WHERE configuration = ?1 AND test = ?2")?;
+                let mut select_result = transaction.prepare(SELECT_RESULT)?;
+                let mut write_result = transaction.prepare(WRITE_RESULT)?;
+                let mut write_test =
+                    transaction.prepare("INSERT OR REPLACE INTO tests VALUES (?1, ?2, ?3)")?;
+                for (key, verdict) in verdicts {
+                    let before = select_result
+                        .query_row([configuration, key], read_record)
+                        .optional()?;
+                    if before.is_none() {
+                        write_test.execute(params![key, verdict.id, verdict.variation])?;
+                    }
+                    if any_unrun {
+                        delete_unrun.execute([configuration, key])?;
+                    }
+                    let after = TestRecord::after(before, verdict, now);
+                    write_result.execute(params![
+                        configuration,
+                        key,
+                        after.mean.millis().unwrap_or_default(),
+                        after.mean.samples(),
+                        after.last.outcome.as_str(),
+                        after.last.as_expected,
+                        after.previous.map(|previous| previous.outcome.as_str()),
+                        after.previous.map(|previous| previous.as_expected),
+                        after.runs,
+                        after.unexpected,
+                        after.changes,
+                        after.last_run.cast_signed(),
+                        after.last_change.cast_signed(),
+                        after.changed_from.map(Outcome::as_str),
+                        after.flaky_runs,
+                        after.last_flaky.cast_signed(),
+                        after.flaky_last,
+                    ])?;
                 }
-                if any_unrun {
-                    delete_unrun.execute([configuration, key])?;
-                }
-                let after = TestRecord::after(before, verdict, now);
-                write_result.execute(params![
-                    configuration,
-                    key,
-                    after.mean.millis().unwrap_or_default(),
-                    after.mean.samples(),
-                    after.last.outcome.as_str(),
-                    after.last.as_expected,
-                    after.previous.map(|previous| previous.outcome.as_str()),
-                    after.previous.map(|previous| previous.as_expected),
-                    after.runs,
-                    after.unexpected,
-                    after.changes,
-                    after.last_run.cast_signed(),
-                    after.last_change.cast_signed(),
-                    after.changed_from.map(Outcome::as_str),
-                    after.flaky_runs,
-                    after.last_flaky.cast_signed(),
-                    after.flaky_last,
-                ])?;
-            }
-            Ok(())
-        })
+                Ok(())
+            },
+        )
     }
 
     /// Atomically records that a run stopped at time `now`, before it reached these tests.
     pub fn write_unrun(&mut self, tests: &[UnrunTest], now: u64) -> Result<(), DatabaseError> {
-        self.transact(|transaction, configuration| {
-            let mut write_test =
-                transaction.prepare("INSERT OR IGNORE INTO tests VALUES (?1, ?2, ?3)")?;
-            let mut write_unrun =
-                transaction.prepare("INSERT OR REPLACE INTO unrun VALUES (?1, ?2, ?3)")?;
-            for (key, test) in by_key(tests, |test| &test.id) {
-                write_test.execute(params![key, test.id, test.variation])?;
-                write_unrun.execute([configuration, key, now.cast_signed()])?;
-            }
-            Ok(())
-        })
+        self.transact(
+            tests,
+            |test| &test.id,
+            |transaction, configuration, tests| {
+                let mut write_test =
+                    transaction.prepare("INSERT OR IGNORE INTO tests VALUES (?1, ?2, ?3)")?;
+                let mut write_unrun =
+                    transaction.prepare("INSERT OR REPLACE INTO unrun VALUES (?1, ?2, ?3)")?;
+                for (key, test) in tests {
+                    write_test.execute(params![key, test.id, test.variation])?;
+                    write_unrun.execute([configuration, key, now.cast_signed()])?;
+                }
+                Ok(())
+            },
+        )
     }
 
-    /// Marks the last results of the tests with these [keys](history_key) as expected.
-    pub fn accept(&mut self, keys: &[u64]) -> Result<(), DatabaseError> {
-        self.transact(|transaction, configuration| {
+    /// Marks the last results of the tests with these stable IDs as expected.
+    pub fn accept(&mut self, ids: &[String]) -> Result<(), DatabaseError> {
+        self.transact(ids, String::as_str, |transaction, configuration, tests| {
             let mut update = transaction.prepare(
                 "UPDATE results SET as_expected = 1 WHERE configuration = ?1 AND test = ?2",
             )?;
-            for key in keys {
-                update.execute([configuration, key.cast_signed()])?;
+            for (key, _) in tests {
+                update.execute([configuration, key])?;
             }
             Ok(())
         })
     }
 
-    /// Deletes the results of the tests with these [keys](history_key), and marks the tests as not
+    /// Deletes the results of the tests with these stable IDs, and marks the tests as not
     /// yet run.
-    pub fn forget(&mut self, keys: &[u64], now: u64) -> Result<(), DatabaseError> {
-        self.transact(|transaction, configuration| {
+    pub fn forget(&mut self, ids: &[String], now: u64) -> Result<(), DatabaseError> {
+        self.transact(ids, String::as_str, |transaction, configuration, tests| {
             let mut delete = transaction
                 .prepare("DELETE FROM results WHERE configuration = ?1 AND test = ?2")?;
             let mut write_unrun =
                 transaction.prepare("INSERT OR REPLACE INTO unrun VALUES (?1, ?2, ?3)")?;
-            for key in keys.iter().map(|key| key.cast_signed()) {
+            for (key, _) in tests {
                 delete.execute([configuration, key])?;
                 write_unrun.execute([configuration, key, now.cast_signed()])?;
             }
@@ -234,7 +276,7 @@ impl HistoryDb {
         let key = history_key(id).cast_signed();
         self.database.with_connection(|connection| {
             connection
-                .query_row(&sql, params![self.configuration, key], read_record)
+                .query_row(&sql, params![self.configurations.of(id), key], read_record)
                 .optional()
         })
     }
@@ -245,17 +287,6 @@ impl HistoryDb {
             .with_connection(|connection| connection.pragma_update(None, "max_page_count", 1))
             .unwrap();
     }
-}
-
-/// Pairs rows with their test keys, and sorts them so that rows that are adjacent in the file are
-/// written together. Rows for the same test keep their order.
-fn by_key<T>(rows: &[T], id: impl Fn(&T) -> &str) -> Vec<(i64, &T)> {
-    let keyed = rows
-        .iter()
-        .map(|row| (history_key(id(row)).cast_signed(), row));
-    let mut keyed: Vec<(i64, &T)> = keyed.collect();
-    keyed.sort_by_key(|(key, _)| *key);
-    keyed
 }
 
 /// A read-only handle to a history. It never migrates a file, or moves a damaged one aside.

@@ -14,6 +14,7 @@
 //! The history is best-effort and never fails a run. Unreadable data is treated as unknown,
 //! unwritable data is dropped, and a one-line notice reports the problem.
 
+mod configuration;
 mod database;
 mod history_db;
 mod past_results;
@@ -23,6 +24,7 @@ mod schema;
 mod tests;
 mod writer;
 
+pub use configuration::ConfigurationNames;
 pub use database::DatabaseError;
 pub use history_db::{HistoryReader, TestHistory};
 pub use past_results::{LastResult, PastResults};

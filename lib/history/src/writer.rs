@@ -7,11 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{
-    Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestName, history_key,
-};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestName};
 use flotilla_os::unix_seconds;
 
+use crate::configuration::ConfigurationNames;
 use crate::database::{self, DatabaseError};
 use crate::history_db::HistoryDb;
 use crate::past_results::{LastResults, PastResults};
@@ -41,8 +40,8 @@ enum WriterRequest {
     Record(Vec<NewVerdict>),
     /// The run stopped before reaching these tests.
     RecordUnrun(ListUnrun),
-    /// The verdicts of the tests with these keys may be wrong.
-    Forget(Vec<u64>),
+    /// The verdicts of the tests with these IDs may be wrong.
+    Forget(Vec<String>),
     /// The run's unexpected results were accepted as the new expectations.
     Accept,
     End,
@@ -60,18 +59,18 @@ pub struct HistoryWriter {
 }
 
 impl HistoryWriter {
-    /// Starts a thread that loads the history of `configuration` from the file `path`.
+    /// Starts a thread that loads the history of `configurations` from the file `path`.
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub fn start(path: PathBuf, configuration: String) -> io::Result<Self> {
+    pub fn start(path: PathBuf, configurations: ConfigurationNames) -> io::Result<Self> {
         let known = PastResults::default();
         let (requests, incoming) = channel();
         let (sender, notices) = channel();
         let for_thread = known.clone();
         let thread = HistoryThread {
             path,
-            configuration,
+            configurations,
             ..HistoryThread::default()
         };
         let thread_body = move || thread.run(&for_thread, &incoming, &sender);
@@ -151,8 +150,8 @@ pub struct VerdictRecorder {
     known: PastResults,
     has_recorded: Arc<AtomicBool>,
     batch: Vec<NewVerdict>,
-    /// The keys of the tests whose verdicts came from other machines.
-    from_peers: Vec<u64>,
+    /// The IDs of the tests whose verdicts came from other machines.
+    from_peers: Vec<String>,
     find_unrun: Box<FindUnrun>,
     /// When the batch's first verdict was recorded, relative to the start of the run.
     since: Option<Duration>,
@@ -193,7 +192,7 @@ impl Reporter for VerdictRecorder {
                 let verdict =
                     NewVerdict::from_report(report, (self.shared_name)(&report.name).variation());
                 if report.place.peer().is_some() {
-                    self.from_peers.push(history_key(&verdict.id));
+                    self.from_peers.push(verdict.id.clone());
                 }
                 self.batch.push(verdict);
                 let since = *self.since.get_or_insert(event.elapsed);
@@ -208,8 +207,8 @@ impl Reporter for VerdictRecorder {
                 self.known.stop_reading();
                 self.flush();
                 if end.is_invalid() {
-                    let keys = std::mem::take(&mut self.from_peers);
-                    let _ = self.requests.send(WriterRequest::Forget(keys));
+                    let ids = std::mem::take(&mut self.from_peers);
+                    let _ = self.requests.send(WriterRequest::Forget(ids));
                 }
                 if let Some(list) = (self.find_unrun)(end) {
                     self.has_recorded.store(true, Ordering::Relaxed);
@@ -238,16 +237,16 @@ impl Reporter for VerdictRecorder {
 #[derive(Default)]
 struct HistoryThread {
     path: PathBuf,
-    configuration: String,
+    configurations: ConfigurationNames,
     db: Option<HistoryDb>,
     waiting: Vec<NewVerdict>,
     /// The tests that the run stopped before reaching.
     unrun: Vec<UnrunTest>,
-    /// The keys of the tests whose verdicts may be wrong.
-    invalid: Vec<u64>,
-    /// The keys of the tests with unexpected results, and of those that were accepted afterwards.
-    unexpected: Vec<u64>,
-    accepted: Vec<u64>,
+    /// The IDs of the tests whose verdicts may be wrong.
+    invalid: Vec<String>,
+    /// The IDs of the tests with unexpected results, and of those that were accepted afterwards.
+    unexpected: Vec<String>,
+    accepted: Vec<String>,
     /// Number of verdicts that did not fit in `waiting`.
     lost_count: u64,
     /// When the file was last found locked.
@@ -269,7 +268,7 @@ impl HistoryThread {
             match requests.recv() {
                 Ok(WriterRequest::Record(batch)) => self.record(batch),
                 Ok(WriterRequest::RecordUnrun(list)) => self.record_unrun(list()),
-                Ok(WriterRequest::Forget(keys)) => self.invalid = keys,
+                Ok(WriterRequest::Forget(ids)) => self.invalid = ids,
                 Ok(WriterRequest::Accept) => self.accepted.append(&mut self.unexpected),
                 Ok(WriterRequest::End) | Err(_) => break,
             }
@@ -311,7 +310,7 @@ impl HistoryThread {
     }
 
     fn try_read(&mut self, known: &PastResults) -> Result<LastResults, DatabaseError> {
-        self.db = HistoryDb::open(&self.path, &self.configuration)?;
+        self.db = HistoryDb::open(&self.path, &self.configurations)?;
         self.db.as_ref().map_or(Ok(LastResults::default()), |db| {
             db.last_results(&|| !known.reading_stopped())
         })
@@ -344,7 +343,7 @@ impl HistoryThread {
         }
         let unexpected = batch.iter().filter(|verdict| !verdict.result.as_expected);
         self.unexpected
-            .extend(unexpected.map(|verdict| history_key(&verdict.id)));
+            .extend(unexpected.map(|verdict| verdict.id.clone()));
         let room = MAX_WAITING.saturating_sub(self.waiting.len());
         self.lost_count += batch.len().saturating_sub(room) as u64;
         self.waiting.extend(batch.into_iter().take(room));
@@ -403,14 +402,14 @@ impl HistoryThread {
         {
             return Ok(());
         }
-        let db = get_or_open_db(&mut self.db, &self.path, &self.configuration)?;
+        let db = get_or_open_db(&mut self.db, &self.path, &self.configurations)?;
         db.accept(&self.accepted)?;
         db.forget(&self.invalid, unix_seconds())?;
         db.write_unrun(&self.unrun, unix_seconds())
     }
 
     fn try_write(&mut self) -> Result<(), DatabaseError> {
-        let db = get_or_open_db(&mut self.db, &self.path, &self.configuration)?;
+        let db = get_or_open_db(&mut self.db, &self.path, &self.configurations)?;
         db.write(&self.waiting, unix_seconds())?;
         self.waiting.clear();
         Ok(())
@@ -434,10 +433,10 @@ impl HistoryThread {
 fn get_or_open_db<'a>(
     db: &'a mut Option<HistoryDb>,
     path: &Path,
-    configuration: &str,
+    configurations: &ConfigurationNames,
 ) -> Result<&'a mut HistoryDb, DatabaseError> {
     match db {
         Some(db) => Ok(db),
-        None => Ok(db.insert(HistoryDb::open_or_create(path, configuration)?)),
+        None => Ok(db.insert(HistoryDb::open_or_create(path, configurations)?)),
     }
 }

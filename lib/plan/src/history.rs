@@ -1,19 +1,20 @@
-//! Locates and opens a run's history file, and names the configuration under which results are
+//! Locates and opens a run's history file, and names the configurations under which results are
 //! stored.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_history::{
-    DatabaseError, HistoryReader, HistoryWriter, PastResults, UnrunTest, VerdictRecorder,
+    ConfigurationNames, DatabaseError, HistoryReader, HistoryWriter, PastResults, UnrunTest,
+    VerdictRecorder,
 };
-use flotilla_messages::{RunEnd, TestCaseProvider};
+use flotilla_messages::{OperatingSystem, RunEnd, TestCaseProvider};
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_report::record::RecordStore;
-use flotilla_suites::{BuildMatrix, RepeatSettings, TreeDescription};
+use flotilla_suites::{BuildMatrix, GoogleTestSuite, RepeatSettings, TreeDescription};
 
 use crate::history_cache;
 use crate::request::{RerunSelection, RunRequest};
@@ -38,18 +39,18 @@ impl RunHistory {
     /// it, or if its thread cannot be spawned.
     pub fn open(build_matrix: &BuildMatrix, request: &RunRequest) -> Option<Self> {
         let descriptions = build_matrix.descriptions();
-        let configuration = configuration(&descriptions, request);
+        let configurations = configuration_names(&descriptions, request);
         let Some(path) = file_path(&descriptions, request) else {
             log::info!("no history is kept: found neither a build nor a cache directory");
             return None;
         };
-        // The configuration is not logged, because its flags may contain secrets.
+        // The configurations are not logged, because their flags may contain secrets.
         log::info!("the history is {}", path.display());
         let store = RecordStore::beside(&path);
         let is_new_in_cache = file_path_in_cache(request).as_ref() == Some(&path) && !path.exists();
         let cache = &request.environment.cache_directory;
         let cache_to_clean = cache.clone().filter(|_| is_new_in_cache);
-        match HistoryWriter::start(path, configuration) {
+        match HistoryWriter::start(path, configurations) {
             Ok(writer) => Some(Self {
                 writer,
                 repeats: build_matrix.repeats(),
@@ -138,27 +139,44 @@ fn unrun(build_matrix: &BuildMatrix, cases: &dyn TestCaseProvider, end: &RunEnd)
         .collect()
 }
 
-/// Returns the tests that failed, were flaky or did not run last time in this configuration,
-/// according to the history at `path`. Returns `None` if the configuration has no recorded tests.
+/// Returns the tests that failed, were flaky or did not run last time in these configurations,
+/// according to the history at `path`. Returns `None` if they have no recorded tests in `suites`,
+/// or none at all if that is empty.
 ///
 /// # Errors
 /// Fails if the history cannot be read.
-pub fn last_run(path: &Path, configuration: &str) -> Result<Option<RerunSelection>, DatabaseError> {
+pub fn last_run(
+    path: &Path,
+    configurations: &ConfigurationNames,
+    suites: &[&str],
+) -> Result<Option<RerunSelection>, DatabaseError> {
     let Some(reader) = HistoryReader::open(path)? else {
         return Ok(None);
     };
+    let is_in_suites = |id: &str| {
+        suites.is_empty()
+            || id
+                .split_once('/')
+                .is_some_and(|(suite, _)| suites.contains(&suite))
+    };
     let mut any = false;
-    let failed = reader.tests(configuration, |test| {
-        any = true;
-        test.record.failed_last()
-    })?;
-    let failed: Vec<String> = failed.into_iter().map(|kept| kept.id).collect();
-    let mut unrun = reader.unrun(configuration)?;
-    let failed_ids: HashSet<&String> = failed.iter().collect();
-    unrun.retain(|id| !failed_ids.contains(id));
-    Ok((any || !unrun.is_empty()).then_some(RerunSelection {
-        failed,
-        unrun,
+    let mut failed = BTreeSet::new();
+    let mut unrun = BTreeSet::new();
+    for configuration in configurations.all() {
+        let failures = reader.tests(configuration, |test| {
+            any = any || is_in_suites(&test.id);
+            // This result replaces that of an earlier configuration.
+            failed.remove(&test.id);
+            unrun.remove(&test.id);
+            test.record.failed_last()
+        })?;
+        failed.extend(failures.into_iter().map(|test| test.id));
+        unrun.extend(reader.unrun(configuration)?);
+    }
+    any = any || unrun.iter().any(|id| is_in_suites(id));
+    Ok(any.then(|| RerunSelection {
+        unrun: Vec::from_iter(&unrun - &failed),
+        failed: Vec::from_iter(failed),
         ..RerunSelection::default()
     }))
 }
@@ -198,20 +216,40 @@ pub fn file_path_in_cache(request: &RunRequest) -> Option<PathBuf> {
     ))
 }
 
-/// Returns the name of a configuration: the architecture and mode (where they apply), the engine,
-/// and everything else that affects how a test runs. Variants are part of a test's identity
-/// instead. The engine is the one that runs scripts, regardless of which suites are selected. Its
-/// path is relative to the root if possible, so that a tree keeps its history when it is moved.
-pub fn configuration(descriptions: &[TreeDescription], request: &RunRequest) -> String {
+/// Returns the names of a run's configurations. Each names what is tested, and then everything else
+/// that affects how a test runs. Variants are part of a test's identity instead.
+///
+/// The shared one has the architecture and mode (where they apply), and the engine that runs
+/// scripts, regardless of which suites are selected. That of a GoogleTest binary has the binary.
+/// Paths are relative to the root if possible, so that a tree keeps its history when it is moved.
+pub fn configuration_names(
+    descriptions: &[TreeDescription],
+    request: &RunRequest,
+) -> ConfigurationNames {
     let root = &request.test_target.root;
-    let builds = Vec::from_iter(descriptions.iter().map(|build| build_name(build, root)));
-    let mut text = builds.join("; ");
     let secrets = request.secrets();
-    for word in request.invocation.configuration() {
-        text.push(' ');
-        text.push_str(&secrets.redact(&word));
+    let words = request.invocation.configuration();
+    let options = String::from_iter(
+        words
+            .iter()
+            .map(|word| format!(" {}", secrets.redact(word))),
+    );
+    let builds = Vec::from_iter(descriptions.iter().map(|build| build_name(build, root)));
+    let of_binary = |GoogleTestSuite { name, path }| {
+        let path = path.strip_prefix(root).unwrap_or(&path).to_string_lossy();
+        (
+            name,
+            format!("{}{options}", OperatingSystem::HOST.with_slashes(&path)),
+        )
+    };
+    ConfigurationNames {
+        shared: builds.join("; ") + &options,
+        by_suite: request
+            .google_test_suites()
+            .into_iter()
+            .map(of_binary)
+            .collect(),
     }
-    text
 }
 
 /// Returns the build's part of a configuration name, such as `x64.release with d8 asan`.
@@ -265,6 +303,10 @@ mod tests {
             version: None,
             layout: flotilla_suites::TreeLayout::V8,
         }
+    }
+
+    fn configuration(descriptions: &[TreeDescription], request: &RunRequest) -> String {
+        configuration_names(descriptions, request).shared
     }
 
     #[test]

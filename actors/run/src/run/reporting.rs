@@ -308,8 +308,10 @@ impl<'a> ReporterInputs<'a> {
         } = *self;
         let build_matrix = &plan.build_matrix;
         let descriptions = build_matrix.descriptions();
+        let names = history::configuration_names(&descriptions, request);
         let mut info = RunInfo {
-            configuration: history::configuration(&descriptions, request),
+            configuration: names.shared,
+            suite_configurations: names.by_suite,
             submodules: plan.for_run.submodules.clone(),
             jobs: self.slots,
             rerun: self.rerun_command(),

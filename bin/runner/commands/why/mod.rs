@@ -161,12 +161,7 @@ impl Inquiry<'_> {
                     && run.info().merged == 0
                     && run.number() == best
                 {
-                    match records::older_changes(
-                        store,
-                        &run.info().configuration,
-                        &test,
-                        &answer.results,
-                    ) {
+                    match records::older_changes(store, &run, &test, &answer.results) {
                         Ok(changes) => answer.history = changes,
                         Err(error) => answer.notes.push(format!("Ignored: {error}")),
                     }
@@ -278,7 +273,7 @@ fn add_run(
         Some(run) => (run.findings.clone(), run.label.clone()),
         None => (records::search(reader, test)?, records::label(reader)),
     };
-    let earlier = records::earlier(all, reader, &results);
+    let earlier = records::earlier(all, reader, test, &results);
     for finding in &mut results {
         finding.compare_with_earlier(&earlier);
     }

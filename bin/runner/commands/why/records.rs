@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_suites::map_in_parallel;
 
-use flotilla_history::{DatabaseError, HistoryReader, TestHistory};
+use flotilla_history::{ConfigurationNames, DatabaseError, HistoryReader, TestHistory};
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::suggestion::nearest;
 use flotilla_messages::{EventKind, TestCaseProvider};
@@ -55,7 +55,7 @@ pub fn search_all_runs(
         let findings = search(&mut reader, test)?;
         Ok(SearchedRun {
             number,
-            configuration: reader.info().configuration.clone(),
+            configuration: configuration(&reader, test),
             started: reader.started(),
             is_copy: is_copy(&reader),
             findings,
@@ -73,6 +73,15 @@ pub fn search_all_runs(
     all
 }
 
+/// Returns the configuration in which a run stored the results of a test.
+fn configuration(run: &EventLogReader, test: &TestQuery) -> String {
+    let names = ConfigurationNames {
+        shared: run.info().configuration.clone(),
+        by_suite: run.info().suite_configurations.clone(),
+    };
+    names.of(&test.path).to_owned()
+}
+
 fn is_copy(run: &EventLogReader) -> bool {
     run.info().merged > 0
 }
@@ -83,6 +92,7 @@ fn is_copy(run: &EventLogReader) -> bool {
 pub fn earlier(
     mut all: Vec<SearchedRun>,
     run: &EventLogReader,
+    test: &TestQuery,
     results: &[InstanceRecord],
 ) -> Vec<Vec<InstanceRecord>> {
     all.truncate(
@@ -90,7 +100,8 @@ pub fn earlier(
             .position(|earlier| Some(earlier.number) == run.number())
             .unwrap_or(0),
     );
-    all.retain(|earlier| earlier.configuration == run.info().configuration);
+    let configuration = configuration(run, test);
+    all.retain(|earlier| earlier.configuration == configuration);
     let key = |finding: &InstanceRecord, started: SystemTime| {
         let (name, duration) = finding.signature();
         (name, duration.ok_or(started))
@@ -118,7 +129,7 @@ pub fn earlier(
 /// history reaches further back than the run records.
 pub fn older_changes(
     store: &RecordStore,
-    configuration: &str,
+    run: &EventLogReader,
     test: &TestQuery,
     results: &[InstanceRecord],
 ) -> Result<Vec<String>, DatabaseError> {
@@ -144,7 +155,7 @@ pub fn older_changes(
             "({variation}) {now} since {since}, {before} before that (from the history)"
         ))
     };
-    let kept = history.tests(configuration, |kept| {
+    let kept = history.tests(&configuration(run, test), |kept| {
         TestIdParts::new(&kept.id).path == test.path
     })?;
     Ok(Vec::from_iter(

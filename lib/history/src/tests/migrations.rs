@@ -69,7 +69,7 @@ const CONTENTS: [&str; 7] = [
 ];
 
 fn open(place: &Place) -> Result<HistoryDb, DatabaseError> {
-    HistoryDb::open_or_create(&place.path(), SAMPLE_CONFIGURATION)
+    HistoryDb::open_or_create(&place.path(), &SAMPLE_CONFIGURATION.into())
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn the_ids_of_format_1_become_those_of_today() {
                 ('s/known', 's/c.VariantProc-stress-1', 'stress'))
              UPDATE tests SET id = old.id, variation = old.variation FROM old WHERE tests.id GLOB old.test || '*'"
         ));
-        let db = HistoryDb::open_or_create(&place.path(), configuration).unwrap();
+        let db = HistoryDb::open_or_create(&place.path(), &configuration.into()).unwrap();
         let sloppy = format!("test262/a ({sloppy})");
         for id in [
             &sloppy,

@@ -32,7 +32,7 @@ impl Place {
     }
 
     fn db(&self) -> HistoryDb {
-        HistoryDb::open_or_create(&self.path(), CONFIGURATION).unwrap()
+        HistoryDb::open_or_create(&self.path(), &CONFIGURATION.into()).unwrap()
     }
 
     fn names(&self) -> Vec<String> {
@@ -155,7 +155,7 @@ fn what_a_run_came_to_is_known_to_the_next() {
     assert_eq!((a.runs, a.unexpected, a.changes), (2, 1, 1));
     assert!(a.last_run > 1_700_000_000 && a.last_change == a.last_run);
     // Another configuration has no record of the test.
-    let other = HistoryDb::open(&path, "x64.debug with d8")
+    let other = HistoryDb::open(&path, &"x64.debug with d8".into())
         .unwrap()
         .unwrap();
     assert_eq!(
@@ -214,7 +214,7 @@ fn two_writers_at_once_lose_nothing() {
                     // Each thread may find the file locked by the other one. It tries again, as a
                     // run does.
                     loop {
-                        let db = HistoryDb::open_or_create(path, CONFIGURATION);
+                        let db = HistoryDb::open_or_create(path, &CONFIGURATION.into());
                         match db.and_then(|mut db| db.write(&noted, 1)) {
                             Ok(()) => break,
                             Err(error) => assert!(error.is_locked(), "{error}"),
@@ -522,7 +522,9 @@ fn tests_that_have_not_run_for_ninety_days_are_forgotten() {
         .unwrap();
     db.write(&[noted("new", Outcome::Pass, 1)], 1050 * DAY)
         .unwrap();
-    let mut other = HistoryDb::open(&place.path(), "another").unwrap().unwrap();
+    let mut other = HistoryDb::open(&place.path(), &"another".into())
+        .unwrap()
+        .unwrap();
     other
         .write(&[noted("old", Outcome::Pass, 1)], 1000 * DAY)
         .unwrap();

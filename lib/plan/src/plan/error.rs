@@ -141,6 +141,9 @@ pub enum PlanError {
         /// The configurations that the history does contain.
         others: Vec<String>,
     },
+    /// The history has runs of this configuration, but none of these suites.
+    #[error("there was no earlier run of {0}\nhelp: run the tests first, without --rerun-failed")]
+    NoRunsOfSuites(String),
     /// There is nowhere to store run records.
     #[error("runs are not recorded: found neither a build nor a cache directory")]
     NoRecords,
@@ -234,6 +237,7 @@ impl PlanError {
             | Self::Change(_)
             | Self::NoHistory
             | Self::NoRuns { .. }
+            | Self::NoRunsOfSuites(_)
             | Self::NoRecords
             | Self::Record(_)
             | Self::UnknownRest(_) => ExitCode::Usage,

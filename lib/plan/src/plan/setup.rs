@@ -151,9 +151,16 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
         ..
     } = request;
     let builds = &test_target.builds;
+    let mut suites = test_target.suites.clone();
+    suites.gtest = Vec::from_iter(
+        request
+            .google_test_suites()
+            .into_iter()
+            .map(|binary| binary.path),
+    );
     TreeOptions {
         root: root.clone(),
-        suites: test_target.suites.clone(),
+        suites,
         select: selection.options.clone(),
         v8: invocation.v8.clone(),
         node: invocation.node.clone(),

@@ -53,14 +53,16 @@ pub(super) fn take_snapshot_in(
     }
     snapshot.facts = Arc::new(facts(&snapshot.filters, setup, request)?);
     if let Some(run) = &selection.rerun_failed {
-        // A misspelled suite has no failures, which must not be mistaken for success.
-        NameSelection::check_suites(&TreeOptions {
+        // A suite that is misspelled or has never run has no failures, which must not be mistaken
+        // for success.
+        let options = TreeOptions {
             tests: selectors(selection, &snapshot),
             ..setup.first_build()
-        })?;
+        };
+        NameSelection::check_suites(&options)?;
         snapshot.rerun = Some(match run {
             Some(run) => recorded_run(run, setup, request)?,
-            None => last_run(setup, request)?,
+            None => last_run(setup, request, &NameSelection::read(&options)?.suites())?,
         });
     }
     Ok(Arc::new(snapshot))
@@ -105,7 +107,7 @@ fn facts(
         ..FilterContext::default()
     };
     if needs_history {
-        let last = last_run(setup, request)?;
+        let last = last_run(setup, request, &[])?;
         facts.failed = last.failed.iter().map(|id| history_key(id)).collect();
     }
     Ok(facts)
@@ -122,19 +124,30 @@ fn suite_dirs(test_target: &TestTarget) -> Vec<PathBuf> {
 }
 
 /// Returns the tests that failed, were flaky or did not run last time in the request's
-/// configuration.
-fn last_run(setup: &TreeSetup, request: &RunRequest) -> Result<RerunSelection, PlanError> {
+/// configurations. If there are any `suites`, one of them must have run before.
+fn last_run(
+    setup: &TreeSetup,
+    request: &RunRequest,
+    suites: &[&str],
+) -> Result<RerunSelection, PlanError> {
     let descriptions = setup.describe()?;
     if request.policy.no_history {
         return Err(PlanError::NoHistory);
     }
-    let configuration = history::configuration(&descriptions, request);
+    let names = history::configuration_names(&descriptions, request);
     let mut others = Vec::new();
     if let Some(path) = history::file_path(&descriptions, request) {
-        if let Some(last) = history::last_run(&path, &configuration)? {
+        if let Some(last) = history::last_run(&path, &names, suites)? {
             return Ok(last);
         }
         others = history::configurations(&path)?;
+    }
+    let configuration = suites
+        .first()
+        .map_or(&*names.shared, |suite| names.of(suite))
+        .to_owned();
+    if others.contains(&configuration) && !suites.is_empty() {
+        return Err(PlanError::NoRunsOfSuites(suites.join(", ")));
     }
     Err(PlanError::NoRuns {
         configuration,

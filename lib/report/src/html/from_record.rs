@@ -139,7 +139,15 @@ fn predecessor(store: &RecordStore, reader: &EventLogReader) -> Option<EventLogR
         .into_iter()
         .flat_map(|number| store.open(&RunRef::Number(number)))
         .filter(|other| {
-            other.info().configuration == info.configuration && other.info().merged == info.merged
+            let other = other.info();
+            let has_other_binary = other.suite_configurations.iter().any(|(suite, name)| {
+                info.suite_configurations
+                    .get(suite)
+                    .is_some_and(|own| own != name)
+            });
+            other.configuration == info.configuration
+                && other.merged == info.merged
+                && !has_other_binary
         })
         .max_by_key(|other| (other.info().argv == info.argv, other.number()))
 }

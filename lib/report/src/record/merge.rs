@@ -127,8 +127,13 @@ fn labels(parts: &[EventLogReader]) -> Vec<String> {
     let label_of = |part: &EventLogReader| {
         let info = part.info();
         let is_known = !info.configuration.is_empty();
-        let default =
-            is_known.then(|| format!("{} {}", info.platform, portable_configuration(info)));
+        let default = is_known.then(|| {
+            format!(
+                "{} {}",
+                info.platform,
+                portable_configuration(&info.configuration)
+            )
+        });
         let given = info
             .label
             .as_deref()
@@ -465,10 +470,10 @@ fn check_shards(parts: &[&EventLogReader], label: Option<&String>) -> Result<(),
     )))
 }
 
-/// Returns a run's configuration without the directory of an out-of-tree engine, which differs
+/// Returns a configuration without the directory of an out-of-tree engine, which differs
 /// between machines.
-fn portable_configuration(info: &RunInfo) -> String {
-    let mut words = Vec::from_iter(info.configuration.split(' '));
+fn portable_configuration(configuration: &str) -> String {
+    let mut words = Vec::from_iter(configuration.split(' '));
     for word in words.iter_mut().take_while(|word| !word.starts_with('-')) {
         if word.starts_with('/') || word.contains(":/") {
             *word = word.rsplit('/').next().unwrap_or_default();
@@ -482,13 +487,18 @@ fn check_alike(parts: &[&EventLogReader]) -> Result<(), RecordError> {
     check_same(
         parts,
         "configurations of runs with the same --label",
-        &|part| Some(portable_configuration(part.info())),
+        &|part| Some(portable_configuration(&part.info().configuration)),
     )?;
     // Unsharded runs may each cover different tests or variants. Shards must agree on both, because
     // they divide one list of tests.
     check_same(parts, "variants", &|part| {
         part.info().shard.as_ref()?;
         Some(part.header().builds.first()?.variants.join(","))
+    })?;
+    check_same(parts, "GoogleTest binaries", &|part| {
+        part.info().shard.as_ref()?;
+        let names = part.info().suite_configurations.values();
+        Some(Vec::from_iter(names.map(|name| portable_configuration(name))).join(", "))
     })?;
     check_same(parts, "test selections", &|part| {
         part.info().shard.as_ref()?;

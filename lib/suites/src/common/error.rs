@@ -33,6 +33,12 @@ pub enum OpenError {
         /// The file or directory that defines the other suite.
         other: String,
     },
+    /// Two GoogleTest binaries would be suites with the same name.
+    #[error(
+        "the GoogleTest binaries {} and {} have the same name\nhelp: use one run for each, and pass its path as the first argument",
+        .0[0].display(), .0[1].display()
+    )]
+    SameBinaryName([PathBuf; 2]),
     /// The test root does not exist.
     #[error("there is no directory of test suites at {}", .0.display())]
     NoTestRoot(PathBuf),
@@ -349,6 +355,7 @@ impl OpenError {
             )
             | Self::SeveralBuilds { .. }
             | Self::SameName { .. }
+            | Self::SameBinaryName(_)
             | Self::OptionFile { .. }
             | Self::Option { .. } => ExitCode::Usage,
             Self::NoTestRoot(_)

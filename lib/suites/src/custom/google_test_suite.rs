@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::OperatingSystem;
+use flotilla_messages::case::normalize;
 use flotilla_os::ReadRoot;
 use flotilla_os::files::has_execute_bit;
 
@@ -51,9 +52,11 @@ pub struct GoogleTestSuite {
 }
 
 impl GoogleTestSuite {
-    /// Creates the suite for the binary at an absolute path. On Windows, `.exe` may be omitted.
-    pub fn new(path: &Path) -> Self {
-        let path = OperatingSystem::HOST.program(path).into_owned();
+    /// Creates the suite for a binary, whose path may be relative to the root. On Windows, `.exe`
+    /// may be omitted.
+    pub fn new(root: &Path, path: &Path) -> Self {
+        let path = normalize(&root.join(path));
+        let path = OperatingSystem::HOST.program(&path).into_owned();
         let name = OperatingSystem::HOST
             .portable_program(&path)
             .file_name()
@@ -64,7 +67,7 @@ impl GoogleTestSuite {
     }
 
     /// Returns the binary's directory.
-    pub fn dir(&self) -> &Path {
+    pub(super) fn dir(&self) -> &Path {
         self.path.parent().unwrap_or(&self.path)
     }
 
@@ -73,7 +76,7 @@ impl GoogleTestSuite {
     ///
     /// # Errors
     /// The binary has not been built, or is not a GoogleTest binary.
-    pub fn config(&self, root: &Path) -> Result<(CustomSuiteConfig, String), OpenError> {
+    pub(super) fn config(&self, root: &Path) -> Result<(CustomSuiteConfig, String), OpenError> {
         let file = self.path.strip_prefix(root).unwrap_or(&self.path);
         if !self.path.exists() {
             return Err(OpenError::NoBinary(file.to_owned()));

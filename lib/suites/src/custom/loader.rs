@@ -45,8 +45,7 @@ impl CustomLoader {
     /// Creates the loader for a run.
     pub fn new(run: Arc<ProjectConfig>) -> Self {
         let paths = run.options.suites.gtest.iter();
-        let binaries =
-            unique(paths.map(|path| GoogleTestSuite::new(&normalize(&run.root().join(path)))));
+        let binaries = unique(paths.map(|path| GoogleTestSuite::new(run.root(), path)));
         Self {
             run,
             binaries,
@@ -71,9 +70,22 @@ impl CustomLoader {
     }
 
     /// Returns the names of the suites specified with `--gtest`.
-    pub fn binary_names(&self) -> Vec<String> {
-        let binaries = self.binaries.iter();
-        binaries.map(|binary| binary.name.clone()).collect()
+    ///
+    /// # Errors
+    /// Two binaries have the same name.
+    pub fn binary_names(&self) -> Result<Vec<String>, OpenError> {
+        let mut names = Vec::new();
+        for binary in &self.binaries {
+            if let Some(first) = self.binary(&binary.name)
+                && first != binary
+            {
+                let paths =
+                    [first, binary].map(|binary| self.run.relative(&binary.path).to_owned());
+                return Err(OpenError::SameBinaryName(paths));
+            }
+            names.push(binary.name.clone());
+        }
+        Ok(names)
     }
 
     fn binary(&self, name: &str) -> Option<&GoogleTestSuite> {

@@ -21,6 +21,6 @@ mod suite;
 pub mod template;
 
 pub use config::{CustomSuiteConfig, DiscoveryMethod};
-pub use google_test_suite::is_google_test;
+pub use google_test_suite::{GoogleTestSuite, is_google_test};
 pub(crate) use loader::{CustomLoader, FILE, has_test_file, is_suite, match_path};
 pub use raw_config::RawAbortPolicy;

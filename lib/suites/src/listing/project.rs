@@ -78,7 +78,7 @@ impl Project {
         if project.wpt.is_some() {
             project.add_option_suite(wpt::SUITE, "--wpt")?;
         }
-        for name in project.custom.binary_names() {
+        for name in project.custom.binary_names()? {
             project.add_option_suite(&name, GTEST)?;
         }
         Ok(project)

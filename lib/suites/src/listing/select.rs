@@ -769,6 +769,15 @@ impl NameSelection {
         is_selected
     }
 
+    /// Returns the suites in which the arguments select tests, or none if there are no arguments.
+    pub fn suites(&self) -> Vec<&str> {
+        unique(
+            self.selectors
+                .iter()
+                .map(|selector| selector.suite.as_str()),
+        )
+    }
+
     /// Returns the arguments as typed, in order and without duplicates. Group names are omitted.
     pub fn typed(&self) -> Vec<&str> {
         let typed = self.selectors.iter().filter(|selector| selector.is_typed());

@@ -22,7 +22,7 @@ pub const MAJOR_VERSION: u32 = 1;
 
 /// The minor version that this program writes. It can read any minor version. Raise it with each new
 /// field, event or value, so that an older `runner` warns that it ignores them.
-pub const MINOR_VERSION: u32 = 3;
+pub const MINOR_VERSION: u32 = 4;
 
 /// Options and their values: `true`, a number, a string, or a list of strings.
 pub type OptionValues = BTreeMap<String, serde_json::Value>;
@@ -84,6 +84,8 @@ forms! {
         env_names: Vec<String>,
         /// The configuration under which the results are stored in the history.
         configuration: String,
+        /// The configurations of the suites that have their own, by suite. These are GoogleTest binaries.
+        suite_configurations: BTreeMap<String, String>,
         /// The operating system and architecture of the runner's machine, such as `linux-x86_64`.
         platform: String,
         /// The value of `--label`.

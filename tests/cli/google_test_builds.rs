@@ -1,0 +1,156 @@
+//! Several builds of a GoogleTest binary in one project. Their tests have the same names, but must
+//! not share results.
+
+use support::{Fixture, Ran, assert_output};
+
+/// Returns a project whose binaries have the tests `A.a` and `A.b`. In `asan`, `A.a` fails.
+fn project(settings: &str) -> Fixture {
+    let tree = Fixture::empty();
+    tree.file("runner.toml", settings);
+    for (path, failing) in [
+        ("asan/units", "A.a"),
+        ("build/units", "none"),
+        ("build/other", "none"),
+    ] {
+        let script = format!(
+            r#"#!/bin/sh
+case $1 in
+  --gtest_list_tests) printf 'A.\n  a\n  b\n' ;;
+  --gtest_filter={failing}) exit 1 ;;
+  *) echo "[       OK ] ${{1#*=}}" ;;
+esac"#
+        );
+        tree.program(path, &script);
+    }
+    tree
+}
+
+fn run(tree: &Fixture, words: &str) -> Ran {
+    tree.subcommand(&Vec::from_iter(words.split_whitespace()))
+}
+
+const ONE_FAILURE: &[&str] = &["Rerunning 1 test", "1 test: 1 failed"];
+const NOTHING: &[&str] = &["No tests to rerun"];
+
+#[test]
+fn a_pass_in_one_build_does_not_hide_a_failure_in_another() {
+    for settings in ["", "gtest = ['build/units']"] {
+        let tree = project(settings);
+        assert_output(&run(&tree, "./asan/units ./build/other"), 1, &["1 failed"]);
+        assert_output(&run(&tree, "./build/units"), 0, &["2 passed"]);
+        // Neither the spelling of the path nor the other binaries of the run matter.
+        for asan in [
+            "./asan/units",
+            "build/../asan/units",
+            "--gtest asan/units units",
+        ] {
+            assert_output(
+                &run(&tree, &format!("{asan} --rerun-failed")),
+                1,
+                ONE_FAILURE,
+            );
+        }
+        assert_output(
+            &run(&tree, "./asan/units --filter failed(last)"),
+            1,
+            &["1 test: 1 failed"],
+        );
+        assert_output(&run(&tree, "./build/units --rerun-failed"), 0, NOTHING);
+        assert_output(&run(&tree, "history"), 0, &["asan/units:", "build/units:"]);
+    }
+}
+
+#[test]
+fn profiles_with_their_own_binaries_have_their_own_results() {
+    let tree =
+        project("[profile.asan]\ngtest = ['asan/units']\n[profile.plain]\ngtest = ['build/units']");
+    assert_output(&run(&tree, "--profile asan"), 1, &["1 failed"]);
+    assert_output(&run(&tree, "--profile plain"), 0, &["2 passed"]);
+    assert_output(&run(&tree, "--profile asan --rerun-failed"), 1, ONE_FAILURE);
+}
+
+#[test]
+fn tests_that_a_run_did_not_reach_stay_with_their_build() {
+    let tree = project("");
+    let ran = run(&tree, "./asan/units -j1 --fail-fast --order=listed");
+    assert_output(&ran, 1, &["1 not run"]);
+    assert_output(&run(&tree, "./build/units"), 0, &["2 passed"]);
+    let ran = run(&tree, "./asan/units --rerun-failed");
+    assert_output(&ran, 1, &["and 1 that did not run"]);
+}
+
+#[test]
+fn a_build_or_suite_that_never_ran_has_no_green_rerun() {
+    let tree = project("");
+    for suite in ["ran", "new"] {
+        tree.file(
+            &format!("test/{suite}/suite.toml"),
+            "files = '*.sh'\ncommand = 'sh {file}'",
+        );
+        tree.file(&format!("test/{suite}/t.sh"), "");
+    }
+    assert_output(&run(&tree, "ran ./build/units"), 0, &["3 passed"]);
+    assert_output(&run(&tree, "ran --rerun-failed"), 0, NOTHING);
+    let ran = run(&tree, "./asan/units --rerun-failed");
+    assert_output(
+        &ran,
+        2,
+        &["no earlier run of this configuration (asan/units)"],
+    );
+    assert_output(
+        &run(&tree, "new --rerun-failed"),
+        2,
+        &["no earlier run of new"],
+    );
+}
+
+/// Histories of earlier releases have the results of binaries in the shared configuration too.
+#[test]
+fn a_result_in_the_shared_configuration_applies_until_the_binary_has_its_own() {
+    let tree = project("");
+    tree.file(
+        "test/units/suite.toml",
+        "kind = 'gtest'\nprogram = '{root}/asan/units'",
+    );
+    assert_output(&run(&tree, "units"), 1, &["1 failed"]);
+    assert_output(&run(&tree, "./build/units/A.b"), 0, &["1 passed"]);
+    let ran = run(&tree, "./build/units --rerun-failed");
+    assert_output(&ran, 0, &["Rerunning 1 test", "1 passed"]);
+    assert_output(&run(&tree, "./build/units --rerun-failed"), 0, NOTHING);
+    assert_output(&run(&tree, "--rerun-failed"), 1, ONE_FAILURE);
+}
+
+#[test]
+fn why_only_compares_runs_of_one_build() {
+    let tree = project("gtest = ['build/units']");
+    for words in ["./asan/units", "", "./asan/units ./build/other"] {
+        run(&tree, words);
+    }
+    let ran = run(&tree, "why units/A.a");
+    assert_output(&ran, 0, &["earlier  FAIL in run 1;"]);
+}
+
+#[test]
+fn shards_of_different_builds_are_not_merged() {
+    let tree = project("");
+    run(&tree, "./asan/units --shard 1/2 --events first.ndjson");
+    run(&tree, "./build/units --shard 2/2 --events second.ndjson");
+    let ran = run(&tree, "runs merge first.ndjson second.ndjson");
+    assert_output(
+        &ran,
+        2,
+        &["GoogleTest binaries", "asan/units", "build/units"],
+    );
+}
+
+#[test]
+fn a_binary_only_hides_a_configured_one_if_tests_are_named() {
+    let tree = project("gtest = ['build/units']");
+    for words in ["--gtest asan/units", "./asan/units ./build/units"] {
+        assert_output(
+            &run(&tree, words),
+            2,
+            &["asan/units", "build/units", "one run for each"],
+        );
+    }
+}
