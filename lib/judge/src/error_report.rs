@@ -270,3 +270,64 @@ pub(super) fn as_plain_text(text: &[u8]) -> Cow<'_, [u8]> {
         Cow::Owned(text) => Cow::Owned(without_styles(&text).into_owned()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the function and the location in a line of a stack trace.
+    fn parsed(line: &str) -> String {
+        let frame = frame(line.as_bytes()).expect(line);
+        let parts = ["function", "file", "line"].map(|name| group(&frame, name).unwrap_or("-"));
+        parts.join(" | ")
+    }
+
+    #[test]
+    fn a_function_is_read_whole_up_to_its_parameters() {
+        for (printed, function) in [
+            ("main", "main"),
+            ("f<int>", "f<int>"),
+            ("void ns::f<int>(int*)", "void ns::f<int>"),
+            (
+                "std::pair<int, int> g<int>(int, char)",
+                "std::pair<int, int> g<int>",
+            ),
+            ("(anonymous namespace)::h(int*)", "(anonymous namespace)::h"),
+            (
+                "void (anonymous namespace)::h<int>()",
+                "void (anonymous namespace)::h<int>",
+            ),
+            (
+                "ns::(anonymous namespace)::A::get() const",
+                "ns::(anonymous namespace)::A::get",
+            ),
+            (
+                "std::function<void ()>::operator()() const",
+                "std::function<void ()>::operator",
+            ),
+            ("operator new[](unsigned long)", "operator new[]"),
+        ] {
+            for line in [
+                format!("    #0 0x55 in {printed} t.cc:3:5"),
+                format!("    #0 0x55 in {printed} /my files/of t.cc:3"),
+                format!("==7==    at 0x55: {printed} (t.cc:3)"),
+                format!("    frame #0: 0x55 t`{printed} at t.cc:3:5 [opt]"),
+            ] {
+                assert_eq!(parsed(&line), format!("{function} | t.cc | 3"), "{line}");
+            }
+            for line in [
+                format!("    #0 0x55 in {printed} (/my files/t+0x15a0) (BuildId: 12ab)"),
+                format!("    #0 0x55 in {printed} (t:arm64+0x15a0)"),
+                format!("    #0 0x55 in {printed} t.cc"),
+                format!(r"    #0 0x55 in {printed} C:\my files\t.cc"),
+                format!("==7==    by 0x55: {printed} (in /my files/t)"),
+                format!("    frame #0: 0x55 t`{printed} + 12"),
+            ] {
+                assert_eq!(parsed(&line), format!("{function} | - | -"), "{line}");
+            }
+        }
+        let line = " 2: 0xb7 void node::f<int>(int*) [/bin/node]";
+        assert_eq!(parsed(line), "void node::f<int> | - | -");
+        assert_eq!(parsed(" 3: 0xb7  [/bin/node]"), "- | - | -");
+    }
+}

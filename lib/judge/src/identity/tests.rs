@@ -242,6 +242,12 @@ fn a_sanitizers_report_is_known_by_its_frames() {
     assert_likeness(FAILED, Same, &[&report("in copy /r/t.c:{6|7}")]);
     assert_likeness(FAILED, Different, &[&report("in {copy|move} /r/t.c:6")]);
     assert_likeness(FAILED, Unknown, &[&report(" (/r/t+0x11)")]);
+    for functions in [
+        "in void {copy|move}<int>(int*) /r/t.cc:6",
+        "in v8::(anonymous namespace)::{Copy|Move}(int*) /r/t.cc:6",
+    ] {
+        assert_likeness(FAILED, Different, &[&report(functions)]);
+    }
 }
 
 #[test]
