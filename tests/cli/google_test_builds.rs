@@ -100,7 +100,7 @@ fn a_build_or_suite_that_never_ran_has_no_green_rerun() {
     assert_output(
         &run(&tree, "new --rerun-failed"),
         2,
-        &["no earlier run of new"],
+        &["no test in new has run"],
     );
 }
 

@@ -345,6 +345,11 @@ fn rerun_failed_says_if_no_selected_test_had_failed() {
     assert_output(
         &tree.run(&["--rerun-failed", "message"]),
         2,
+        &["no test in message has run"],
+    );
+    assert_output(
+        &tree.run(&["--rerun-failed", "mjsunit/a"]),
+        2,
         &["none of the selected tests failed"],
     );
 }
@@ -469,6 +474,17 @@ fn a_failed_test_that_no_longer_exists_is_reported() {
         &tree.run(&["--rerun-failed"]),
         1,
         &["warning: mjsunit/gone failed last time, but is no longer among the tests"],
+    );
+    tree.test("gone", "exit 1");
+    tree.file("skips.txt", "mjsunit/gone SKIP\n");
+    assert_output(
+        &tree.run(&[
+            "--rerun-failed",
+            "--expectations",
+            tree.path("skips.txt").to_str().unwrap(),
+        ]),
+        1,
+        &["warning: mjsunit/gone failed last time, but is now skipped"],
     );
 }
 

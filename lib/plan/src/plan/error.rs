@@ -142,7 +142,9 @@ pub enum PlanError {
         others: Vec<String>,
     },
     /// The history has runs of this configuration, but none of these suites.
-    #[error("there was no earlier run of {0}\nhelp: run the tests first, without --rerun-failed")]
+    #[error(
+        "no test in {0} has run in this configuration\nhelp: run the tests first, without --rerun-failed"
+    )]
     NoRunsOfSuites(String),
     /// There is nowhere to store run records.
     #[error("runs are not recorded: found neither a build nor a cache directory")]

@@ -95,7 +95,7 @@ pub fn unlisted_rest(last: &RerunSelection) -> Option<RunOmission> {
     })
 }
 
-/// Warns about the failed tests that no longer exist, and returns the omission of those whose variant
+/// Warns about the failed tests that are skipped or no longer exist, and returns the omission of those whose variant
 /// is not selected, unless the user typed the variants. Only meaningful if the user has not
 /// narrowed the selection.
 pub fn check_missing(
@@ -136,10 +136,17 @@ pub fn check_missing(
             && !name.variant.is_empty()
             && !selected.iter().any(|variant| variant == name.variant)
     });
+    let skipped: HashSet<String> = build_matrix
+        .skipped_tests()
+        .map(|test| test.name.path())
+        .collect();
     for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
-        warn(format!(
-            "{path} failed last time, but is no longer among the tests"
-        ));
+        let now = if skipped.contains(path) {
+            "now skipped"
+        } else {
+            "no longer among the tests"
+        };
+        warn(format!("{path} failed last time, but is {now}"));
     }
     if unselected.is_empty() {
         return None;
