@@ -439,3 +439,13 @@ fn builds_without_an_engine_have_separate_histories() {
         &["use one run for each build"],
     );
 }
+
+#[test]
+fn builds_that_share_an_engine_have_separate_histories() {
+    let tree = project("", "command = '{shell} {build}/e {file}'");
+    let on_sh = |words: &str| run(&tree, &format!("--shell sh {words}"));
+    tree.file("asan/e", "exit 1");
+    assert_output(&on_sh("--outdir asan"), 1, &["1 failed"]);
+    assert_output(&on_sh("--outdir build"), 0, &["1 passed"]);
+    assert_output(&on_sh("--outdir asan --rerun-failed"), 1, &["1 failed"]);
+}

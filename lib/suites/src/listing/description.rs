@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use flotilla_messages::TestProgram;
+use flotilla_messages::case::normalize;
 
 use super::project::Project;
 use super::tree::TestTree;
@@ -16,7 +17,8 @@ use crate::interface::{ProjectConfig, TreeLayout};
 pub struct TreeDescription {
     /// Directory of the build, if there is one.
     pub build_dir: Option<PathBuf>,
-    /// What `{build}` stands for, relative to the root, in a tree that has no engine to identify its build.
+    /// What `{build}` stands for, relative to the root, unless the build directory or the engine's path
+    /// already identifies it.
     pub custom_build_dir: Option<PathBuf>,
     /// Architecture, such as `x64`.
     pub arch: String,
@@ -74,7 +76,10 @@ impl TreeDescription {
         let needs_no_engine =
             options.shell == ShellChoice::FromTree && project.has_only_custom_suites();
         let mut custom_build_dir = None;
-        if needs_no_engine && let Some(dir) = run.custom_build_dir() {
+        if let Some(dir) = run.custom_build_dir()
+            && build.dir.as_ref() != Some(&dir)
+            && (needs_no_engine || !run.root().join(&engine).starts_with(normalize(&dir)))
+        {
             // Every spelling of the directory must give the same name in the history.
             custom_build_dir = Some(run.relative(&dir).components().collect());
         }
