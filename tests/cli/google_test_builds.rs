@@ -56,7 +56,11 @@ fn a_pass_in_one_build_does_not_hide_a_failure_in_another() {
             &["1 test: 1 failed"],
         );
         assert_output(&run(&tree, "./build/units --rerun-failed"), 0, NOTHING);
-        assert_output(&run(&tree, "history"), 0, &["asan/units:", "build/units:"]);
+        assert_output(
+            &run(&tree, "history --gtest asan/units"),
+            0,
+            &["asan/units:"],
+        );
     }
 }
 
@@ -91,12 +95,14 @@ fn a_build_or_suite_that_never_ran_has_no_green_rerun() {
     }
     assert_output(&run(&tree, "ran ./build/units"), 0, &["3 passed"]);
     assert_output(&run(&tree, "ran --rerun-failed"), 0, NOTHING);
-    let ran = run(&tree, "./asan/units --rerun-failed");
-    assert_output(
-        &ran,
-        2,
-        &["no earlier run of this configuration (asan/units)"],
-    );
+    for words in ["./asan/units", "ran ./asan/units", "--gtest asan/units"] {
+        let ran = run(&tree, &format!("{words} --rerun-failed"));
+        assert_output(
+            &ran,
+            2,
+            &["no earlier run of this configuration (asan/units)"],
+        );
+    }
     assert_output(
         &run(&tree, "new --rerun-failed"),
         2,
@@ -104,20 +110,75 @@ fn a_build_or_suite_that_never_ran_has_no_green_rerun() {
     );
 }
 
-/// Histories of earlier releases have the results of binaries in the shared configuration too.
 #[test]
-fn a_result_in_the_shared_configuration_applies_until_the_binary_has_its_own() {
-    let tree = project("");
+fn a_binary_does_not_inherit_the_results_of_the_suite_that_it_hides() {
+    for (settings, suite) in [("gtest = ['build/units']", "other"), ("", "units")] {
+        let tree = project(settings);
+        tree.file(
+            &format!("test/{suite}/suite.toml"),
+            "kind = 'gtest'\nprogram = '{build}/units'",
+        );
+        assert_output(&run(&tree, "units"), 0, &["2 passed"]);
+        assert_output(
+            &run(&tree, "./asan/units --rerun-failed"),
+            2,
+            &["no earlier run"],
+        );
+        let ran = run(&tree, "./asan/units");
+        assert_output(&ran, 1, &["1 failed"]);
+        assert!(
+            !ran.all().contains("passed in its last run"),
+            "{}",
+            ran.all()
+        );
+        assert_output(&run(&tree, "./asan/units --rerun-failed"), 1, ONE_FAILURE);
+    }
+}
+
+#[test]
+fn a_green_rerun_names_the_build_that_failed() {
+    let tree = project("gtest = ['build/units']");
+    assert_output(&run(&tree, ""), 0, &["2 passed"]);
+    assert_eq!(run(&tree, "--rerun-failed").stderr(), "");
+    assert_output(&run(&tree, "./asan/units"), 1, &["1 failed"]);
+    for words in ["--rerun-failed", "--rerun-failed 2"] {
+        assert_output(
+            &run(&tree, words),
+            0,
+            &["failed in another configuration: asan/units"],
+        );
+    }
+    let ran = run(&tree, "./asan/units --rerun-failed 2");
+    assert_eq!((ran.code(), ran.stderr().as_str()), (Some(1), ""));
+}
+
+#[test]
+fn a_build_directory_does_not_silently_lose_to_a_configured_binary() {
+    let tree = project("gtest = ['build/units']\n[profile.asan]\noutdir = 'asan'");
     tree.file(
-        "test/units/suite.toml",
-        "kind = 'gtest'\nprogram = '{root}/asan/units'",
+        "test/s/suite.toml",
+        "files = '*.sh'\ncommand = 'sh {file} {build}'",
     );
-    assert_output(&run(&tree, "units"), 1, &["1 failed"]);
-    assert_output(&run(&tree, "./build/units/A.b"), 0, &["1 passed"]);
-    let ran = run(&tree, "./build/units --rerun-failed");
-    assert_output(&ran, 0, &["Rerunning 1 test", "1 passed"]);
-    assert_output(&run(&tree, "./build/units --rerun-failed"), 0, NOTHING);
-    assert_output(&run(&tree, "--rerun-failed"), 1, ONE_FAILURE);
+    tree.file("test/s/t.sh", "");
+    for words in ["--outdir asan", "--profile asan"] {
+        assert_output(
+            &run(&tree, words),
+            2,
+            &["outdir would not be tested", "build/units"],
+        );
+    }
+    assert_output(&run(&tree, "--outdir build"), 0, &["3 passed"]);
+    assert_output(&run(&tree, "--profile asan s"), 0, &["1 passed"]);
+    assert_output(&run(&tree, "--profile asan ./asan/units"), 1, &["1 failed"]);
+}
+
+#[test]
+fn an_unusable_option_is_an_error_although_nothing_is_to_rerun() {
+    let tree = project("gtest = ['build/units']");
+    let ran = run(&tree, "./build/other");
+    assert_output(&ran, 0, &["2 passed"]);
+    let ran = run(&tree, "./build/other --outdir asan --rerun-failed");
+    assert_output(&ran, 2, &["can use --outdir"]);
 }
 
 #[test]
@@ -128,6 +189,19 @@ fn why_only_compares_runs_of_one_build() {
     }
     let ran = run(&tree, "why units/A.a");
     assert_output(&ran, 0, &["earlier  FAIL in run 1;"]);
+
+    run(&tree, "");
+    assert_output(&run(&tree, "why units/A.a"), 0, &["units/A.a: PASS"]);
+    let ran = run(&tree, "why --gtest asan/units units/A.a");
+    assert_output(
+        &ran,
+        0,
+        &[
+            "Run 3 ",
+            "units/A.a: FAIL",
+            "(4) is of another configuration",
+        ],
+    );
 }
 
 #[test]

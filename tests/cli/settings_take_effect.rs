@@ -449,3 +449,13 @@ fn builds_that_share_an_engine_have_separate_histories() {
     assert_output(&on_sh("--outdir build"), 0, &["1 passed"]);
     assert_output(&on_sh("--outdir asan --rerun-failed"), 1, &["1 failed"]);
 }
+
+#[test]
+fn the_two_usual_build_directories_have_separate_histories() {
+    let tree = project("", "command = '{build}/e {file}'");
+    tree.file("runner.toml", "");
+    tree.program("out/e", "#!/bin/false");
+    assert_output(&run(&tree, ""), 1, &["1 failed"]);
+    passes_silently(&run(&tree, "--outdir build"));
+    assert_output(&run(&tree, "--outdir out --rerun-failed"), 1, &["1 failed"]);
+}

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 /// The configurations of one run.
 ///
-/// Most suites share one. A suite that is a GoogleTest binary has its own, because each build of
-/// the binary gives its tests the same IDs, and one run can combine binaries of any builds.
+/// Most suites share one. A GoogleTest binary may have its own, because each build of the binary
+/// gives its tests the same IDs, and one run can combine binaries of any builds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfigurationNames {
     /// The configuration of all other suites.
@@ -21,9 +21,8 @@ impl ConfigurationNames {
         self.by_suite.get(suite).unwrap_or(&self.shared)
     }
 
-    /// Returns the configurations in the order in which to read them. A later result of a test
-    /// replaces an earlier one, so a result in the shared configuration applies until the test has
-    /// run in its own.
+    /// Returns all names. The shared configuration may also have results of a suite that now has its
+    /// own. Those are of another program, so only use a result from [its configuration](Self::of).
     pub fn all(&self) -> impl Iterator<Item = &str> {
         let own = self.by_suite.values();
         std::iter::once(&self.shared).chain(own).map(String::as_str)

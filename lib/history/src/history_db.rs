@@ -1,6 +1,6 @@
 //! The history file of a build: the outcomes and durations of each test, by configuration.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use flotilla_messages::{Outcome, Verdict, history_key};
@@ -66,16 +66,22 @@ impl HistoryDb {
         should_continue: &dyn Fn() -> bool,
     ) -> Result<LastResults, DatabaseError> {
         self.database.with_connection(|connection| {
+            // Looking up IDs is slow, so only do it where they are needed.
+            let needs_all_ids = !self.configurations.by_suite.is_empty();
             let sql = format!(
                 "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run, outcome, last_change,
-                     CASE WHEN flaky_last OR NOT as_expected THEN (SELECT id FROM tests WHERE key = test) END
+                     CASE WHEN ?2 OR flaky_last OR NOT as_expected THEN (SELECT id FROM tests WHERE key = test) END
                  FROM results WHERE {IN_CONFIGURATION}"
             );
             let mut statement = connection.prepare(&sql)?;
             let mut results = LastResults::default();
-            'reading: for configuration in self.configurations.all() {
-                let mut rows = statement.query([configuration])?;
+            for configuration in self.configurations.all() {
+                let mut rows = statement.query(params![configuration, needs_all_ids])?;
                 while let Some(row) = rows.next()? {
+                    let id: Option<String> = row.get(7)?;
+                    if id.as_ref().is_some_and(|id| self.configurations.of(id) != configuration) {
+                        continue;
+                    }
                     let key: i64 = row.get(0)?;
                     let last = LastResult {
                         millis: MeanDuration::from_stored(row.get(1)?, row.get(2)?).millis(),
@@ -85,18 +91,14 @@ impl HistoryDb {
                         last_change: read_time(row, 6)?,
                     };
                     results.by_key.insert(key.cast_unsigned(), last);
-                    results.failed_ids.extend(row.get::<_, Option<String>>(7)?);
+                    if last.has_failed {
+                        results.failed_ids.extend(id);
+                    }
                     if results.by_key.len().is_multiple_of(1024) && !should_continue() {
-                        break 'reading;
+                        return Ok(results);
                     }
                 }
             }
-            // A test may have a result in two configurations, and only the later one counts.
-            let mut seen = HashSet::new();
-            results.failed_ids.retain(|id| {
-                let key = history_key(id);
-                seen.insert(key) && results.by_key.get(&key).is_some_and(|last| last.has_failed)
-            });
             Ok(results)
         })
     }
@@ -320,6 +322,20 @@ impl HistoryReader {
     pub fn configurations(&self) -> Result<Vec<String>, DatabaseError> {
         self.0.with_connection(|connection| {
             let mut names = connection.prepare("SELECT name FROM configurations ORDER BY name")?;
+            names.query_map([], |row| row.get(0))?.collect()
+        })
+    }
+
+    /// Returns the names of the configurations in which a test failed when it last ran, sorted.
+    ///
+    /// # Errors
+    /// [`DatabaseError`] if the file cannot be read.
+    pub fn configurations_with_failures(&self) -> Result<Vec<String>, DatabaseError> {
+        self.0.with_connection(|connection| {
+            let mut names = connection.prepare(
+                "SELECT name FROM configurations
+                 WHERE id IN (SELECT configuration FROM results WHERE NOT as_expected) ORDER BY name",
+            )?;
             names.query_map([], |row| row.get(0))?.collect()
         })
     }

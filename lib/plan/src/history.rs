@@ -1,7 +1,7 @@
 //! Locates and opens a run's history file, and names the configurations under which results are
 //! stored.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use flotilla_history::{
 use flotilla_messages::{OperatingSystem, RunEnd, TestCaseProvider};
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
-use flotilla_report::record::RecordStore;
+use flotilla_report::record::{RecordStore, RunInfo};
 use flotilla_suites::{BuildMatrix, GoogleTestSuite, RepeatSettings, TreeDescription};
 
 use crate::history_cache;
@@ -160,25 +160,27 @@ pub fn last_run(
                 .is_some_and(|(suite, _)| suites.contains(&suite))
     };
     let mut any = false;
-    let mut failed = BTreeSet::new();
-    let mut unrun = BTreeSet::new();
+    let mut last = RerunSelection::default();
     for configuration in configurations.all() {
-        let failures = reader.tests(configuration, |test| {
-            any = any || is_in_suites(&test.id);
-            // This result replaces that of an earlier configuration.
-            failed.remove(&test.id);
-            unrun.remove(&test.id);
-            test.record.failed_last()
+        let mut is_of_run = |id: &str| {
+            let belongs = configurations.of(id) == configuration;
+            any = any || belongs && is_in_suites(id);
+            belongs
+        };
+        let failed = reader.tests(configuration, |test| {
+            is_of_run(&test.id) && test.record.failed_last()
         })?;
-        failed.extend(failures.into_iter().map(|test| test.id));
-        unrun.extend(reader.unrun(configuration)?);
+        last.failed.extend(failed.into_iter().map(|test| test.id));
+        let unrun = reader.unrun(configuration)?;
+        last.unrun
+            .extend(unrun.into_iter().filter(|id| is_of_run(id)));
     }
-    any = any || unrun.iter().any(|id| is_in_suites(id));
-    Ok(any.then(|| RerunSelection {
-        unrun: Vec::from_iter(&unrun - &failed),
-        failed: Vec::from_iter(failed),
-        ..RerunSelection::default()
-    }))
+    let failed_ids: HashSet<&String> = last.failed.iter().collect();
+    last.unrun.retain(|id| !failed_ids.contains(id));
+    if last.is_empty() {
+        last.other_configurations = reader.configurations_with_failures()?;
+    }
+    Ok(any.then_some(last))
 }
 
 /// Returns the configurations recorded in the history at `path`.
@@ -220,7 +222,9 @@ pub fn file_path_in_cache(request: &RunRequest) -> Option<PathBuf> {
 /// that affects how a test runs. Variants are part of a test's identity instead.
 ///
 /// The shared one has the architecture and mode (where they apply), and the engine that runs
-/// scripts, regardless of which suites are selected. That of a GoogleTest binary has the binary.
+/// scripts, regardless of which suites are selected. A GoogleTest binary that the run has chosen has
+/// its own, with its path.
+///
 /// Paths are relative to the root if possible, so that a tree keeps its history when it is moved.
 pub fn configuration_names(
     descriptions: &[TreeDescription],
@@ -242,13 +246,20 @@ pub fn configuration_names(
             format!("{}{options}", OperatingSystem::HOST.with_slashes(&path)),
         )
     };
+    let of_project = request.project_binaries();
+    let mut binaries = request.binaries();
+    binaries.retain(|binary| !of_project.contains(binary));
     ConfigurationNames {
         shared: builds.join("; ") + &options,
-        by_suite: request
-            .google_test_suites()
-            .into_iter()
-            .map(of_binary)
-            .collect(),
+        by_suite: binaries.into_iter().map(of_binary).collect(),
+    }
+}
+
+/// Returns the names of a recorded run's configurations.
+pub fn recorded_names(info: &RunInfo) -> ConfigurationNames {
+    ConfigurationNames {
+        shared: info.configuration.clone(),
+        by_suite: info.suite_configurations.clone(),
     }
 }
 
@@ -266,10 +277,11 @@ fn build_name(description: &TreeDescription, root: &Path) -> String {
     } else {
         engine.to_owned()
     };
+    let default = ["out", "build"]
+        .into_iter()
+        .find(|dir| root.join(dir).is_dir());
     if let Some(dir) = &description.custom_build_dir
-        && !["out", "build"]
-            .iter()
-            .any(|default| dir == Path::new(default))
+        && Some(dir.as_path()) != default.map(Path::new)
     {
         name.push_str(&format!(" in {}", dir.display()));
     }

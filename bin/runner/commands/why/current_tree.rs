@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use flotilla_history::ConfigurationNames;
+use flotilla_plan::history::configuration_names;
 use flotilla_plan::plan::{TreeSetup, VariantSelectors};
 use flotilla_plan::request::CallerEnvironment;
 use flotilla_plan::tree::omitted;
@@ -16,6 +18,8 @@ use crate::runner::resolve::{CommandMode, resolve};
 /// The current checkout, opened for the tests that a selector matches.
 pub struct CurrentTree {
     build_matrix: BuildMatrix,
+    /// The configurations, if the command line has options that may choose them.
+    chosen: Option<ConfigurationNames>,
 }
 
 impl CurrentTree {
@@ -38,7 +42,18 @@ impl CurrentTree {
         build_matrix
             .find_tests()
             .map_err(|error| PlanError::Unreadable(error.to_string()))?;
-        Ok(Self { build_matrix })
+        let has_options = !request.typed.is_empty() || args.tree.profile.is_some();
+        let chosen =
+            has_options.then(|| configuration_names(&build_matrix.descriptions(), &request));
+        Ok(Self {
+            build_matrix,
+            chosen,
+        })
+    }
+
+    /// Returns the configuration that the command line chooses for a test, if it chooses one.
+    pub fn chosen_configuration(&self, test: &str) -> Option<&str> {
+        Some(self.chosen.as_ref()?.of(test))
     }
 
     /// Returns the full names of the selected tests.

@@ -136,16 +136,34 @@ impl Inquiry<'_> {
             .map(|store| records::search_all_runs(store, &test, &mut answer.notes))
             .unwrap_or_default();
         let last = reader.as_ref().and_then(EventLogReader::number);
-        // Explain the latest run that contains the test, or the latest overall if none does.
+        // Explain the latest run that contains the test, or the latest overall if none does. Prefer
+        // the configuration that the options choose.
+        let chosen = tree
+            .as_ref()
+            .ok()
+            .and_then(|tree| tree.chosen_configuration(&test.path));
         let best = searched
             .iter()
-            .max_by_key(|run| (!run.findings.is_empty(), run.number))
+            .max_by_key(|run| {
+                let has_test = !run.findings.is_empty();
+                (
+                    has_test,
+                    has_test && chosen == Some(&run.configuration),
+                    run.number,
+                )
+            })
             .map(|run| run.number);
         if self.run.is_none() && best != last {
             if let Some(last) = last {
-                answer
-                    .notes
-                    .push(format!("The last run ({last}) does not have this test."));
+                let has_test = searched
+                    .iter()
+                    .any(|run| run.number == last && !run.findings.is_empty());
+                let why = if has_test {
+                    "is of another configuration"
+                } else {
+                    "does not have this test"
+                };
+                answer.notes.push(format!("The last run ({last}) {why}."));
             }
             reader = best
                 .map(|number| self.records.open(&RunRef::Number(number)))

@@ -5,11 +5,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_suites::map_in_parallel;
 
-use flotilla_history::{ConfigurationNames, DatabaseError, HistoryReader, TestHistory};
+use flotilla_history::{DatabaseError, HistoryReader, TestHistory};
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::suggestion::nearest;
 use flotilla_messages::{EventKind, TestCaseProvider};
 use flotilla_options::args_for_option;
+use flotilla_plan::history::recorded_names;
 use flotilla_plan::request::TestIdParts;
 use flotilla_report::format::{command_line, date};
 use flotilla_report::record::{
@@ -27,7 +28,8 @@ const THREADS: usize = 12;
 pub struct SearchedRun {
     /// The run's number.
     pub number: u64,
-    configuration: String,
+    /// The configuration in which the run stored the results of the test.
+    pub configuration: String,
     started: SystemTime,
     is_copy: bool,
     /// Empty if the run does not contain the test.
@@ -75,11 +77,7 @@ pub fn search_all_runs(
 
 /// Returns the configuration in which a run stored the results of a test.
 fn configuration(run: &EventLogReader, test: &TestQuery) -> String {
-    let names = ConfigurationNames {
-        shared: run.info().configuration.clone(),
-        by_suite: run.info().suite_configurations.clone(),
-    };
-    names.of(&test.path).to_owned()
+    recorded_names(run.info()).of(&test.path).to_owned()
 }
 
 fn is_copy(run: &EventLogReader) -> bool {

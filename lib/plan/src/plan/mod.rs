@@ -124,12 +124,18 @@ pub fn plan(request: &RunRequest, intent: PlanIntent) -> Result<TestPlan, PlanEr
     setup.options.listings.end = deadline;
     let snapshot = snapshot::take_snapshot_in(&setup, request)
         .map_err(|error| matching::explained(error, request))?;
-    if snapshot
-        .rerun
-        .as_ref()
-        .is_some_and(RerunSelection::is_empty)
-    {
-        return Err(PlanError::NothingToRerun);
+    if let Some(last) = &snapshot.rerun {
+        if last.is_empty() && matches!(intent, PlanIntent::Run | PlanIntent::Check) {
+            // An option that chooses nothing would suggest that its build has no failures.
+            select(&mut setup.options, request, &snapshot);
+            check_chosen_options(&setup.open(request.policy.command.repeats)?, request)?;
+        }
+        if request.outputs.prints_header() {
+            rerun::print_other_configurations(last);
+        }
+        if last.is_empty() {
+            return Err(PlanError::NothingToRerun);
+        }
     }
     TestPlan::new(setup, Arc::clone(&snapshot), request, intent).map_err(|error| {
         matching::with_test_list_lines(matching::explained(error, request), &snapshot)
@@ -194,8 +200,7 @@ impl TestPlan {
                 .temp_dir
                 .clone_from(&for_run.temp_dir);
         }
-        let selectors = snapshot::selectors(&request.selection, &snapshot);
-        setup.options = with_selection(setup.options, &request.selection, &selectors, &snapshot);
+        let selectors = select(&mut setup.options, request, &snapshot);
         let build_matrix = open(&setup, request, &selectors, intent)?;
         // Open the history first, so that it loads while the suites are being listed.
         if intent == PlanIntent::Run && !request.policy.no_history {
@@ -424,13 +429,22 @@ pub fn keeps_order(request: &RunRequest) -> bool {
     matches!(request.policy.start_order(), None | Some(TestOrder::Listed))
 }
 
-fn with_selection(
-    mut options: TreeOptions,
-    selection: &TestSelection,
-    selectors: &[String],
+/// Adds the request's selection to the options. Returns TESTS plus the entries of `--test-list`.
+fn select(
+    options: &mut TreeOptions,
+    request: &RunRequest,
     snapshot: &SelectionSnapshot,
-) -> TreeOptions {
-    options.tests = VariantSelectors::selectors(selectors);
+) -> Vec<String> {
+    let selection = &request.selection;
+    let selectors = snapshot::selectors(selection, snapshot);
+    options.tests = VariantSelectors::selectors(&selectors);
+    if selectors.is_empty() {
+        // A run of all tests must not lose a binary to another of the same name.
+        options
+            .suites
+            .gtest
+            .clone_from(&request.test_target.suites.gtest);
+    }
     options.exclude = selection
         .exclude
         .iter()
@@ -445,7 +459,24 @@ fn with_selection(
         .as_ref()
         .map(RerunSelection::names)
         .unwrap_or_default();
-    options
+    selectors
+}
+
+/// Checks that the run would test the engine, build and flags that the user chose.
+fn check_chosen_options(build_matrix: &BuildMatrix, request: &RunRequest) -> Result<(), OpenError> {
+    let configured = request.project_binaries().into_iter();
+    let mut binaries = BTreeMap::from_iter(configured.map(|binary| (binary.name, binary.path)));
+    for typed in request.typed_binaries() {
+        binaries.remove(&typed.name);
+    }
+    build_matrix.trees().try_for_each(|tree| {
+        tree.check_chosen_options(
+            &request.typed,
+            &request.variable_keys,
+            &request.profile_keys,
+            &binaries,
+        )
+    })
 }
 
 fn open(
@@ -460,13 +491,7 @@ fn open(
             .shuffled(seed.unwrap_or_else(|| setup::random_seed().unsigned_abs() % SHUFFLE_SEEDS));
     }
     if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
-        for tree in build_matrix.trees() {
-            tree.check_chosen_options(
-                &request.typed,
-                &request.variable_keys,
-                &request.profile_keys,
-            )?;
-        }
+        check_chosen_options(&build_matrix, request)?;
     }
     if request.outputs.prints_header() {
         omitted::print_unused_options(&build_matrix, request);

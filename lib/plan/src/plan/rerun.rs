@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::wording::counted;
 use flotilla_messages::{
     CaseId, EventKind, ExitCode, RunOmission, SkippedTest, TestCase, TestCaseProvider, TestEntry,
@@ -85,6 +86,23 @@ pub fn select_for_rerun(
         cases,
         is_selected: Box::new(is_selected),
     }))
+}
+
+/// Points out failures of other builds or options, about which a green rerun says nothing.
+pub fn print_other_configurations(last: &RerunSelection) {
+    if last.other_configurations.is_empty() {
+        return;
+    }
+    let names = untrusted_text(last.other_configurations.join(", "), LONG);
+    let which = if last.is_from_record {
+        "that run's tests failed"
+    } else {
+        "tests have failed"
+    };
+    notice!(
+        "runner: {which} in another configuration: {names}\n\
+         help: to rerun them there, pass the same engine, binary and options"
+    );
 }
 
 /// Returns the omission of the tests that a record does not list, although they did not run.
@@ -222,6 +240,7 @@ pub fn tests_to_rerun(mut reader: EventLogReader) -> Result<RerunSelection, Plan
         failed: Vec::from_iter(failed),
         is_from_record: true,
         is_incomplete: !lists_all_unrun,
+        other_configurations: Vec::new(),
     };
     if last.is_incomplete && last.is_empty() {
         return Err(PlanError::UnknownRest(reader.name()));

@@ -152,12 +152,7 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
     } = request;
     let builds = &test_target.builds;
     let mut suites = test_target.suites.clone();
-    suites.gtest = Vec::from_iter(
-        request
-            .google_test_suites()
-            .into_iter()
-            .map(|binary| binary.path),
-    );
+    suites.gtest = Vec::from_iter(request.binaries().into_iter().map(|binary| binary.path));
     TreeOptions {
         root: root.clone(),
         suites,

@@ -1,7 +1,7 @@
 //! Takes a snapshot of the external state that a selection depends on: the history, git and
 //! `--test-list`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -62,7 +62,11 @@ pub(super) fn take_snapshot_in(
         NameSelection::check_suites(&options)?;
         snapshot.rerun = Some(match run {
             Some(run) => recorded_run(run, setup, request)?,
-            None => last_run(setup, request, &NameSelection::read(&options)?.suites())?,
+            None => last_run(
+                setup,
+                request,
+                Some(&NameSelection::read(&options)?.suites()),
+            )?,
         });
     }
     Ok(Arc::new(snapshot))
@@ -107,7 +111,7 @@ fn facts(
         ..FilterContext::default()
     };
     if needs_history {
-        let last = last_run(setup, request, &[])?;
+        let last = last_run(setup, request, None)?;
         facts.failed = last.failed.iter().map(|id| history_key(id)).collect();
     }
     Ok(facts)
@@ -124,31 +128,38 @@ fn suite_dirs(test_target: &TestTarget) -> Vec<PathBuf> {
 }
 
 /// Returns the tests that failed, were flaky or did not run last time in the request's
-/// configurations. If there are any `suites`, one of them must have run before.
+/// configurations. A rerun passes the suites that TESTS name, if any. One of them must have run
+/// before, and so must each chosen binary, unless there are failures to rerun.
 fn last_run(
     setup: &TreeSetup,
     request: &RunRequest,
-    suites: &[&str],
+    rerun_suites: Option<&[&str]>,
 ) -> Result<RerunSelection, PlanError> {
     let descriptions = setup.describe()?;
     if request.policy.no_history {
         return Err(PlanError::NoHistory);
     }
     let names = history::configuration_names(&descriptions, request);
-    let mut others = Vec::new();
-    if let Some(path) = history::file_path(&descriptions, request) {
-        if let Some(last) = history::last_run(&path, &names, suites)? {
-            return Ok(last);
+    let suites = rerun_suites.unwrap_or_default();
+    let (last, others) = match history::file_path(&descriptions, request) {
+        Some(path) => (
+            history::last_run(&path, &names, suites)?,
+            history::configurations(&path)?,
+        ),
+        None => (None, Vec::new()),
+    };
+    let new_binary = names.by_suite.iter().find(|(suite, name)| {
+        (suites.is_empty() || suites.contains(&suite.as_str())) && !others.contains(name)
+    });
+    let configuration = match (last, new_binary) {
+        (Some(last), None) => return Ok(last),
+        (Some(last), Some(_)) if !last.is_empty() || rerun_suites.is_none() => return Ok(last),
+        (_, Some((_, name))) => name.clone(),
+        (None, None) if !suites.is_empty() && others.contains(&names.shared) => {
+            return Err(PlanError::NoRunsOfSuites(suites.join(", ")));
         }
-        others = history::configurations(&path)?;
-    }
-    let configuration = suites
-        .first()
-        .map_or(&*names.shared, |suite| names.of(suite))
-        .to_owned();
-    if others.contains(&configuration) && !suites.is_empty() {
-        return Err(PlanError::NoRunsOfSuites(suites.join(", ")));
-    }
+        (None, None) => names.shared,
+    };
     Err(PlanError::NoRuns {
         configuration,
         others,
@@ -160,6 +171,18 @@ fn recorded_run(
     setup: &TreeSetup,
     request: &RunRequest,
 ) -> Result<RerunSelection, PlanError> {
-    let history_file = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
-    rerun::tests_to_rerun(RecordStore::beside(&history_file).open(run)?)
+    let descriptions = setup.describe()?;
+    let history_file = history::file_path(&descriptions, request).ok_or(PlanError::NoRecords)?;
+    let reader = RecordStore::beside(&history_file).open(run)?;
+    let then = history::recorded_names(reader.info());
+    let now = history::configuration_names(&descriptions, request);
+    let mut last = rerun::tests_to_rerun(reader)?;
+    let differing = last.failed.iter().filter(|id| then.of(id) != now.of(id));
+    let others = BTreeSet::from_iter(
+        differing
+            .map(|id| then.of(id))
+            .filter(|name| !name.is_empty()),
+    );
+    last.other_configurations = others.into_iter().map(String::from).collect();
+    Ok(last)
 }

@@ -39,6 +39,9 @@ pub struct RerunSelection {
     pub is_from_record: bool,
     /// Whether the run ended before it had listed all its tests, so that `unrun` lacks some.
     pub is_incomplete: bool,
+    /// Configurations that the user may have meant instead of the request's. From a record, those in
+    /// which its tests failed. From the history, those with failures, if there is nothing to rerun.
+    pub other_configurations: Vec<String>,
 }
 
 impl RerunSelection {

@@ -14,6 +14,7 @@
 //! Each field is named after its option, and is usually the option's only declaration. `None` means
 //! a default that depends on the tree or the machine.
 
+mod binaries;
 mod commands;
 mod earlier_runs;
 mod environment;
@@ -31,7 +32,6 @@ use std::sync::Arc;
 
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{SecretRedactor, text_of};
-use flotilla_suites::GoogleTestSuite;
 
 pub use self::commands::looks_like_run;
 pub use self::earlier_runs::{
@@ -92,27 +92,6 @@ impl RunRequest {
     /// Returns the root of the tree, through which its files are read and written.
     pub fn root(&self) -> ReadRoot {
         ReadRoot::new(&self.test_target.root)
-    }
-
-    /// Returns the suites that are GoogleTest binaries. If there are TESTS, a binary on the command
-    /// line hides a configured one of the same name, so that another build of it can be tested.
-    pub fn google_test_suites(&self) -> Vec<GoogleTestSuite> {
-        let TestTarget { root, suites, .. } = &self.test_target;
-        let mut all = Vec::from_iter(
-            suites
-                .gtest
-                .iter()
-                .map(|path| GoogleTestSuite::new(root, path)),
-        );
-        if let Some(configured) = &self.configured
-            && !self.selection.tests.is_empty()
-        {
-            // The command line's values follow those of the settings.
-            let typed = all.split_off(configured.test_target.suites.gtest.len().min(all.len()));
-            all.retain(|binary| typed.iter().all(|other| other.name != binary.name));
-            all.extend(typed);
-        }
-        all
     }
 
     /// Returns the absolute paths of the engine, suites, lists and inputs that the settings

@@ -23,7 +23,7 @@ const KNOWN_FORMATS: &str = "known formats: a plain list of tests, [[expect]] ta
 pub enum OpenError {
     /// Two suites have the same name.
     #[error(
-        "{option} defines a suite called {name}, and so does {other}\nhelp: rename one of them, or remove the option"
+        "{option} defines a suite called {name}, and so does {other}\nhelp: rename one of them, or remove the option or its key in runner.toml"
     )]
     SameName {
         /// The name.
@@ -35,7 +35,7 @@ pub enum OpenError {
     },
     /// Two GoogleTest binaries would be suites with the same name.
     #[error(
-        "the GoogleTest binaries {} and {} have the same name\nhelp: use one run for each, and pass its path as the first argument",
+        "the GoogleTest binaries {} and {} have the same name\nhelp: use one run for each, with its path as an argument",
         .0[0].display(), .0[1].display()
     )]
     SameBinaryName([PathBuf; 2]),
@@ -112,6 +112,18 @@ pub enum OpenError {
         build: String,
         /// The setting's key.
         setting: &'static str,
+    },
+    /// The command line, the profile or the environment names a build, but a setting names a GoogleTest binary elsewhere.
+    #[error(
+        "{build} would not be tested, because the setting `gtest` names {} outside it\n\
+         help: run that build's binary by its path, or replace the setting with a suite.toml, whose `program` can use {{build}}",
+        .binary.display()
+    )]
+    BinaryOutsideBuild {
+        /// The option or setting that names the build.
+        build: String,
+        /// The binary's path.
+        binary: PathBuf,
     },
     /// None of the requested tests failed or was flaky the last time.
     #[error("none of the selected tests failed or was flaky in the last run")]
@@ -346,6 +358,7 @@ impl OpenError {
             | Self::NothingLeft { .. }
             | Self::UnusableOption { .. }
             | Self::OverriddenBuild { .. }
+            | Self::BinaryOutsideBuild { .. }
             | Self::NothingFailed
             | Self::Host(
                 HostError::NoWarmSupport(_)

@@ -1,6 +1,7 @@
 //! Finds options that have no effect on the selected suites, or on any suite of the project.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::TestProgram;
 use flotilla_messages::case::normalize;
@@ -23,7 +24,8 @@ const NODE_FLAG_OPTIONS: [&str; 2] = ["node-args", "check-deopts"];
 
 impl TestTree {
     /// Checks that the options with the `typed` keys can choose the engine, build and flags that they name, and
-    /// that the `variable_keys` and the `profile_keys` can choose their build.
+    /// that the `variable_keys` and the `profile_keys` can choose their build. The `binaries` are those of
+    /// the `gtest` setting, by suite.
     ///
     /// # Errors
     /// The run would test something else.
@@ -32,6 +34,7 @@ impl TestTree {
         typed: &[String],
         variable_keys: &[String],
         profile_keys: &[String],
+        binaries: &BTreeMap<String, PathBuf>,
     ) -> Result<(), OpenError> {
         // The strongest source that names an engine or a build overrides the others.
         let sources = [
@@ -42,6 +45,7 @@ impl TestTree {
         let is_choice = |key: &String| key == "shell" || BUILD_OPTIONS.contains(&key.as_str());
         if let Some((keys, source)) = sources.iter().find(|(keys, _)| keys.iter().any(is_choice)) {
             self.check_build(keys, source)?;
+            self.check_binaries(keys, source, binaries)?;
         }
         for key in typed {
             if let Some(reason) = self.why_no_suite_uses(key) {
@@ -68,20 +72,47 @@ impl TestTree {
         Ok(())
     }
 
+    /// Checks that those of the `binaries` that are selected are in the build that one source's `keys` name.
+    fn check_binaries(
+        &self,
+        keys: &[String],
+        source: &str,
+        binaries: &BTreeMap<String, PathBuf>,
+    ) -> Result<(), OpenError> {
+        let mut selected = self
+            .suites
+            .iter()
+            .filter_map(|suite| binaries.get(&suite.name));
+        let has = |key: &&str| keys.iter().any(|other| other == key);
+        if self.run.rules.layout == TreeLayout::Plain
+            && let Some(key) = BUILD_OPTIONS.into_iter().find(has)
+            && let Some(binary) = selected.find(|binary| !self.is_in_build(binary, key))
+        {
+            return Err(OpenError::BinaryOutsideBuild {
+                build: format!("{source}{key}"),
+                binary: self.run.relative(binary).to_owned(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Whether a path is in the directory of `outdir` or `shell-dir`.
+    fn is_in_build(&self, path: &Path, key: &str) -> bool {
+        let options = &self.run.options;
+        let dir = match &options.suites.shell_dir {
+            Some(dir) if key == "shell-dir" => dir,
+            _ => &options.outdir,
+        };
+        let [path, dir] = [path, dir].map(|path| options.root.join(path));
+        normalize(&path).starts_with(normalize(&dir))
+            || matches!((path.real_path(), dir.real_path()), (Ok(path), Ok(dir)) if path.starts_with(&dir))
+    }
+
     /// Returns the setting that takes the engine from outside the directory of `outdir` or `shell-dir`.
     fn setting_that_overrides(&self, key: &str) -> Option<&'static str> {
         let options = &self.run.options;
         let shell_dir = options.suites.shell_dir.as_ref();
-        let dir = options.root.join(
-            shell_dir
-                .filter(|_| key == "shell-dir")
-                .unwrap_or(&options.outdir),
-        );
-        let is_inside = |path: &Path| {
-            let path = options.root.join(path);
-            normalize(&path).starts_with(normalize(&dir))
-                || matches!((path.real_path(), dir.real_path()), (Ok(path), Ok(dir)) if path.starts_with(&dir))
-        };
+        let is_inside = |path: &Path| self.is_in_build(path, key);
         match (&options.shell, shell_dir) {
             (ShellChoice::Builtin, _) => Some("shell"),
             (ShellChoice::Path(path), _) => (!is_inside(path)).then_some("shell"),
