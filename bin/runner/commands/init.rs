@@ -593,7 +593,7 @@ impl Project {
         for binary in &self.duplicate_gtests {
             steps.push((
                 format!("write a suite.toml for {}", binary.display()),
-                "excluded, as another binary has the same name; see 'runner help suites'".into(),
+                "excluded, as another binary has the same name; if it is another build of that, only pass its path to 'runner'".into(),
             ));
         }
         let (option, why) = match self.wpt {
