@@ -59,12 +59,12 @@ pub fn peerd_path() -> &'static str {
     &PATH
 }
 
-/// Finds a program that Cargo has built. Cargo sets `CARGO_BIN_EXE_*` only when it compiles a test,
-/// not a library, so this goes by the running test, which is in `deps/` below the programs.
+/// Returns the path of a program that Cargo has built. `env!` can't be used, because Cargo doesn't
+/// set the variable while it compiles a library.
 fn built_program(name: &str) -> String {
-    let test = std::env::current_exe().unwrap();
-    let programs = test.ancestors().nth(2).unwrap();
-    programs.join(name).to_str().unwrap().to_owned()
+    let variable = format!("CARGO_BIN_EXE_{name}");
+    std::env::var(&variable)
+        .unwrap_or_else(|_| panic!("{variable} is not set; run this test through Cargo"))
 }
 
 /// Returns a path below the root of this repository.
