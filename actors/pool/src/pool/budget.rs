@@ -14,7 +14,7 @@ impl UsageBudget {
     pub(super) fn claim(&self) -> bool {
         let one_less = |left: u32| left.checked_sub(1);
         self.0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
             .is_ok()
     }
 

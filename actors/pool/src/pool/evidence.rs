@@ -457,7 +457,7 @@ impl OomKillCounter {
     fn claim(&self, kills: u64) -> bool {
         let next = |accounted| (accounted < kills).then(|| accounted + 1);
         self.0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, next)
             .is_ok()
     }
 }

@@ -396,7 +396,7 @@ impl<'a> Walk<'a> {
         };
 
         let take = |left: u64| left.checked_sub(stat.size);
-        let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();
+        let is_kept = is_in_buffer && self.room.try_update(Relaxed, Relaxed, take).is_ok();
         let content = is_kept.then(|| block.split_to(stat.size as usize).freeze());
         blocks().push(block);
         let is_cacheable = may_cache(&path, &stat, began);
