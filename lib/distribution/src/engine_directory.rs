@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 /// The files in the top directory of a build by CMake, GN or Meson, and Autoconf.
 const BUILD_FILES: [&str; 3] = ["CMakeCache.txt", "build.ninja", "config.status"];
-/// The directories that Cargo keeps for itself in the directory of each profile.
+/// The directories that Cargo keeps for itself in the directory of each profile. Only versions
+/// before 1.100 have `deps` and `.fingerprint`.
 const CARGO_DIRECTORIES: [&str; 4] = ["deps", "build", "incremental", ".fingerprint"];
 
 /// Returns the directories below `dir` that the `engines` don't need, and adds the symlinks in the
@@ -47,8 +48,9 @@ fn is_intermediate(dir: &Path, parent: &Path, engines: &[PathBuf]) -> bool {
 
 /// Whether `dir` is like `target/release` or `target/TRIPLE/release`.
 fn is_cargo_profile(dir: &Path) -> bool {
-    // Cargo tags the directory of each triple too. Meson tags its builds as well.
-    contains_any(dir, &["deps", ".fingerprint"])
+    // Every version of Cargo creates the lock, but a copy of a build may have only the directories.
+    contains_any(dir, &[".cargo-lock", "deps", ".fingerprint"])
+        // Cargo tags the directory of each triple too. Meson tags its builds as well.
         && dir.with_file_name("CACHEDIR.TAG").exists()
         && !dir.with_file_name("build.ninja").exists()
 }

@@ -234,6 +234,21 @@ const CARGO: Layout = Layout {
     links: &[],
     program: "target/release/myjs",
     library: "lib/build/std.js",
+    sent: &[
+        "target/CACHEDIR.TAG",
+        "target/release/.cargo-lock",
+        "target/release/examples/a",
+    ],
+    omitted: &[
+        "target/release/build/myjs/0123456789abcdef/out/libmyjs.rlib",
+        "target/release/incremental/a",
+        "target/debug/.cargo-lock",
+        "target/debug/build/myjs/0123456789abcdef/out/libmyjs.rlib",
+        "target/debug/a",
+    ],
+};
+/// The layout before Cargo 1.100.
+const OLDER_CARGO: Layout = Layout {
     sent: &["target/CACHEDIR.TAG", "target/release/examples/a"],
     omitted: &[
         "target/release/deps/a",
@@ -241,6 +256,7 @@ const CARGO: Layout = Layout {
         "target/debug/deps/a",
         "target/debug/a",
     ],
+    ..CARGO
 };
 const PREFIX: Layout = Layout {
     engine: "build/bin/myjs",
@@ -282,7 +298,7 @@ const SHARED: Layout = Layout {
 
 #[test]
 fn a_broken_runtime_file_is_not_replaced_by_an_installed_one() {
-    for layout in [CMAKE, CARGO, PREFIX, VENV, LINKED, SHARED] {
+    for layout in [CMAKE, CARGO, OLDER_CARGO, PREFIX, VENV, LINKED, SHARED] {
         // Without its library, the engine falls back to one that works.
         let test = format!(
             "find -L . -type f; library=$(dirname $(readlink /proc/$$/exe))/{}\n\
