@@ -9,11 +9,6 @@ PATH=$PATH:$tools/bin
 export CARGO_TERM_COLOR=never
 # A snapshot that differs fails its test, and leaves no file.
 export INSTA_UPDATE=no
-# A machine of CI builds each crate once. Elsewhere, the settings stay those of a plain `cargo test`, so that both share
-# one build.
-if [ -n "${CI:-}" ]; then
-  export CARGO_INCREMENTAL=0
-fi
 
 has() { command -v "$1" >/dev/null; }
 
