@@ -33,6 +33,15 @@ use crate::trust::TrustedKeys;
 /// mismatch in a readable message.
 const ALPN: &[u8] = b"flotilla";
 
+/// Returns the cryptography of all links.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but compiles much faster than aws-lc"
+)]
+pub(super) fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
 /// The rule that decides which keys may have a link, and what each may send.
 #[derive(Clone, Debug)]
 pub enum KeyAdmissionRule {
@@ -88,7 +97,7 @@ impl TlsConfig {
     /// # Errors
     /// Returns a [`TlsError`] if the TLS library rejects the key, which has never been observed.
     pub fn new(identity: &SigningKey, admission: KeyAdmissionRule) -> Result<Self, TlsError> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = crypto_provider();
         let pkcs8 = identity.to_pkcs8_der()?;
         let private = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(pkcs8.as_bytes().to_vec()));
         let public = CertificateDer::from(spki(&identity.verifying_key()).to_vec());

@@ -28,6 +28,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::{
     Peer, frame, greet, hello, raw, refusal, says, secure, still_serves, until, until_closed,
 };
+use crate::link::tls::crypto_provider;
 use crate::link::{
     Link, LinkEnd, LinkListener, LinkSetupStage, ListenerQuotas, MessageAllowance, TlsFailure,
 };
@@ -108,7 +109,7 @@ async fn plaintext_is_refused() {
 async fn ordinary_tls_is_refused() {
     let (mut a, mut b) = Peer::pair();
     let listening = b.listen().await;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crypto_provider();
     let config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
@@ -657,7 +658,7 @@ async fn presenting_a_trusted_key_without_holding_it_is_refused() {
 #[actix_rt::test]
 async fn nothing_is_sent_to_an_ordinary_tls_server() {
     let (mut a, b) = Peer::pair();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crypto_provider();
     // The certificate is the key that the client looks for, but it is not shown as a raw public
     // key.
     let shown = shows(
