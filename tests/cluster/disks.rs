@@ -125,7 +125,7 @@ impl Used {
                 (meta.ctime(), meta.ctime_nsec()),
             ];
             let [mtime, ctime] = times.map(|(seconds, rest)| seconds * 1_000_000_000 + rest);
-            postcard::to_stdvec(&(meta.ino(), meta.size(), mtime, ctime)).unwrap()
+            postcard::to_vec(&(meta.ino(), meta.size(), mtime, ctime)).unwrap()
         };
         let before = stamp();
         spoil(&path, damage);

@@ -273,7 +273,7 @@ impl Feed {
         let start = Instant::now();
         self.parts.send_replace(
             page::parts(&self.cluster().await?)
-                .map(|part| server_sent_event(&part.0))
+                .map(|part| server_sent_event(&part.into_string()))
                 .into(),
         );
         // With hundreds of machines, update less often to limit the rendering cost.

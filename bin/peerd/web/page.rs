@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use flotilla_messages::port::activity::RunProgress;
 use flotilla_report::format::time;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::peerd::cluster::display::{self, ClusterChart};
 use crate::peerd::cluster::{ClusterMember, ClusterSnapshot, MemberState, TrustTreeNode};
@@ -36,7 +36,7 @@ pub fn whole(cluster: &ClusterSnapshot, proof: &str) -> String {
 }
 
 /// The parts that change. Each is a single element that replaces the element with the same id.
-pub fn parts(cluster: &ClusterSnapshot) -> [Markup; 7] {
+pub fn parts(cluster: &ClusterSnapshot) -> [Html; 7] {
     let members = cluster.members();
     let now = time(SystemTime::UNIX_EPOCH + Duration::from_secs(cluster.now));
     [
@@ -86,14 +86,14 @@ pub fn after_login() -> String {
 
 /// An HTML file that redirects the browser to `url`.
 pub fn redirect_file(url: &str) -> String {
-    html! { (DOCTYPE) title { "Flotilla" } (refresh(url)) a href=(url) { "Log in" } }.0
+    html! { (DOCTYPE) title { "Flotilla" } (refresh(url)) a href=(url) { "Log in" } }.into_string()
 }
 
-fn refresh(url: &str) -> Markup {
+fn refresh(url: &str) -> Html {
     html! { meta http-equiv="refresh" content={ "0; url=" (url) }; }
 }
 
-fn document(title: &str, head: &Markup, body: &Markup) -> String {
+fn document(title: &str, head: &Html, body: &Html) -> String {
     let document = html! {
         (DOCTYPE)
         html lang="en" {
@@ -108,10 +108,10 @@ fn document(title: &str, head: &Markup, body: &Markup) -> String {
             body { (body) }
         }
     };
-    document.0
+    document.into_string()
 }
 
-fn chart(chart: &ClusterChart, period: &str) -> Markup {
+fn chart(chart: &ClusterChart, period: &str) -> Html {
     let (line, area) = outlines(&chart.history, chart.peak());
     let view_box = format!("0 0 {} 100", chart.history.len());
     html! {
@@ -152,7 +152,7 @@ fn outlines(values: &[Option<f32>], peak: f32) -> (String, String) {
     (line, area)
 }
 
-fn runs(cluster: &ClusterSnapshot, members: &[ClusterMember<'_>]) -> Markup {
+fn runs(cluster: &ClusterSnapshot, members: &[ClusterMember<'_>]) -> Html {
     html! {
         section #runs .card {
             h2 { "Runs" }
@@ -169,7 +169,7 @@ fn runs(cluster: &ClusterSnapshot, members: &[ClusterMember<'_>]) -> Markup {
     }
 }
 
-fn run(machine: &str, run: &RunProgress) -> Markup {
+fn run(machine: &str, run: &RunProgress) -> Html {
     html! {
         li {
             p { b { (display::subject(&run.subject)) } span.muted { " from " (machine) } }
@@ -183,11 +183,11 @@ fn run(machine: &str, run: &RunProgress) -> Markup {
 }
 
 /// A decorative bar for the number shown next to it.
-fn bar(fraction: f32) -> Markup {
+fn bar(fraction: f32) -> Html {
     html! { svg.bar aria-hidden="true" { rect width=(format!("{:.1}%", fraction * 100.0)) height="100%" {} } }
 }
 
-fn machines(cluster: &ClusterSnapshot, members: &[ClusterMember<'_>]) -> Markup {
+fn machines(cluster: &ClusterSnapshot, members: &[ClusterMember<'_>]) -> Html {
     html! {
         section #machines .card {
             h2 #machines-title { "Machines" }
@@ -206,7 +206,7 @@ fn machines(cluster: &ClusterSnapshot, members: &[ClusterMember<'_>]) -> Markup 
     }
 }
 
-fn machine(cluster: &ClusterSnapshot, member: &ClusterMember<'_>) -> Markup {
+fn machine(cluster: &ClusterSnapshot, member: &ClusterMember<'_>) -> Html {
     let tone = match member.state {
         MemberState::Busy => "active",
         MemberState::Ready => "good",
@@ -251,7 +251,7 @@ fn machine(cluster: &ClusterSnapshot, member: &ClusterMember<'_>) -> Markup {
 }
 
 /// Nested lists, which the stylesheet draws as a graph.
-fn trust_tree(cluster: &ClusterSnapshot, node: &TrustTreeNode) -> Markup {
+fn trust_tree(cluster: &ClusterSnapshot, node: &TrustTreeNode) -> Html {
     let name = cluster.name(node.key);
     html! {
         li {
@@ -265,7 +265,7 @@ fn trust_tree(cluster: &ClusterSnapshot, node: &TrustTreeNode) -> Markup {
     }
 }
 
-fn refused(cluster: &ClusterSnapshot) -> Markup {
+fn refused(cluster: &ClusterSnapshot) -> Html {
     let all = cluster.rejections();
     html! {
         section #refused .card {
@@ -283,7 +283,7 @@ fn refused(cluster: &ClusterSnapshot) -> Markup {
 }
 
 /// Renders text between backticks as code.
-fn with_code(text: &str) -> Markup {
+fn with_code(text: &str) -> Html {
     html! { @for (at, part) in text.split('`').enumerate() { @if at % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 
@@ -353,7 +353,7 @@ mod tests {
             of: String::new(),
             history: vec![Some(2.0)],
         };
-        assert!(chart(&rising, "").0.contains("peak 8"));
+        assert!(chart(&rising, "").into_string().contains("peak 8"));
     }
 
     #[test]

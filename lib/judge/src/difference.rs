@@ -233,7 +233,8 @@ impl<'a> DiffInput<'a> {
         if captured.cut_bytes() > 0 && self.actual.len() < MAX_COMPARED_LINES {
             return None;
         }
-        let ops = capture_diff_slices(Algorithm::Myers, &self.wanted_ids, &self.actual_ids);
+        // `Myers` trades a longer diff for speed, which `MAX_COMPARED_LINES` makes unnecessary.
+        let ops = capture_diff_slices(Algorithm::RawMyers, &self.wanted_ids, &self.actual_ids);
         if ops.iter().all(|op| op.tag() == DiffTag::Equal) {
             return None;
         }

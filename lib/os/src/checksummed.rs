@@ -84,7 +84,7 @@ pub fn save(path: &Path, magic: &Magic, value: &impl Serialize) -> io::Result<()
     write(
         path,
         magic,
-        &postcard::to_stdvec(value).map_err(io::Error::other)?,
+        &postcard::to_vec(value).map_err(io::Error::other)?,
     )
 }
 

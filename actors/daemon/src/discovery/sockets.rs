@@ -424,6 +424,7 @@ mod tests {
             index: Some(2),
             oper_status: IfOperStatus::Up,
             is_p2p: false,
+            mac_addr: None,
         }
     }
 

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use base64ct::{Base64, Encoding};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
@@ -24,7 +24,7 @@ const SHARED_SCRIPT: &str = concat!(
 );
 
 /// Returns an HTML document. `header` is all that it shows without JavaScript.
-pub fn document(title: &str, header: Markup, script: &str, data: &impl Serialize) -> String {
+pub fn document(title: &str, header: Html, script: &str, data: &impl Serialize) -> String {
     let hash = |text: &str| Base64::encode_string(&Sha256::digest(text));
     let script = [SHARED_SCRIPT, script].concat();
     format!(
