@@ -265,18 +265,10 @@ impl Realm {
 
     /// Drains the queue of promise jobs.
     fn run_jobs(&self, source_name: &str) -> Result<(), ExecutionAbort> {
-        loop {
-            match self.runtime.execute_pending_job() {
-                Ok(true) => {}
-                Ok(false) => return Ok(()),
-                Err(exception) => {
-                    exception.0.with(|ctx| {
-                        exception::report_uncaught(&ctx, &self.host, &ctx.catch(), source_name);
-                    });
-                    return Err(ExecutionAbort::Threw);
-                }
-            }
-        }
+        self.attempt(source_name, |ctx| {
+            ctx.drain_jobs()
+                .or_else(|failure| Err(ctx.throw(failure.into_value(ctx)?)))
+        })
     }
 
     fn report_rejections(&self) -> Result<(), ExecutionAbort> {
