@@ -9,7 +9,7 @@
 )]
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
@@ -30,6 +30,7 @@ use flotilla_store::cleaning::RetentionPolicy;
 use flotilla_store::workspace::{Workspace, WorkspaceError, WorkspaceUpdate};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use walkdir::WalkDir;
+use walkdir::os::unix::MetadataExt;
 
 /// Where inputs are stored, and the limits of the store.
 #[derive(Clone, Debug)]
@@ -318,7 +319,7 @@ impl InputStore {
                 .into_iter()
                 .filter_map(|entry| entry.ok()?.metadata().ok());
             entries
-                .filter(fs::Metadata::is_file)
+                .filter(walkdir::Metadata::is_file)
                 .map(|file| file.blocks() * 512)
                 .sum()
         };

@@ -13,7 +13,8 @@ use flotilla_os::linux::memory::{ProcessMemory, total_memory};
 use flotilla_os::linux::procfs;
 use flotilla_os::unix_nanos;
 use rustix::fs::{MemfdFlags, fstat, memfd_create, statvfs};
-use walkdir::WalkDir;
+use walkdir::os::unix::MetadataExt as _;
+use walkdir::{DirEntry, WalkDir};
 
 use super::JobLimits;
 
@@ -38,6 +39,8 @@ const MIN_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// In a large tree, the interval is this multiple of a scan's duration, which limits scanning to a
 /// fiftieth of a core.
 const SCAN_INTERVAL_FACTOR: u32 = 50;
+/// The number of directories that a scan keeps open, however deep the tree is.
+const MAX_OPEN_DIRECTORIES: usize = 10;
 
 /// Checks the limits of the job formed by this process's descendants.
 pub(crate) struct LimitWatch<'a> {
@@ -172,13 +175,24 @@ impl<'a> LimitWatch<'a> {
         let files = self
             .dirs
             .iter()
-            .flat_map(WalkDir::new)
-            .flatten()
+            .flat_map(|dir| entries_below(dir.as_ref()))
             .flat_map(|entry| entry.metadata());
         let changed =
             files.filter(|file| file.ctime() * 1_000_000_000 + file.ctime_nsec() >= self.begun_at);
         changed.map(|file| file.blocks() * 512).sum()
     }
+}
+
+/// Returns a directory that a job has written, and everything readable below it.
+fn entries_below(dir: &Path) -> impl Iterator<Item = DirEntry> + use<> {
+    // Metadata is read by path, so a longer one can't be measured. Without this bound, a job could
+    // also stall the checks of all its limits, since each entry copies its whole path.
+    let is_measurable = |entry: &DirEntry| entry.path().as_os_str().len() < libc::PATH_MAX as usize;
+    WalkDir::new(dir)
+        .max_open(MAX_OPEN_DIRECTORIES)
+        .into_iter()
+        .filter_entry(is_measurable)
+        .flatten()
 }
 
 /// A file that has not been updated for this long belongs to a supervisor that was killed.
@@ -277,5 +291,37 @@ mod tests {
         // The watch has seen no free space yet, so it sees no loss of it.
         watch.next_scan = Instant::now();
         assert_eq!(watch.check_disk(), Err(LimitExceeded::Disk(1 << 20)));
+    }
+
+    #[test]
+    fn a_scan_of_a_deep_tree_keeps_few_directories_open() {
+        let dir = tempfile::tempdir().unwrap();
+        let top = dir.path().canonicalize().unwrap();
+        let deepest = top.join("d/".repeat(5 * MAX_OPEN_DIRECTORIES));
+        fs::create_dir_all(&deepest).unwrap();
+        fs::write(deepest.join("file"), "").unwrap();
+
+        let mut entries = entries_below(&top);
+        assert!(entries.any(|entry| entry.file_name() == "file"));
+        let open = fs::read_dir("/proc/self/fd")
+            .unwrap()
+            .flat_map(|descriptor| descriptor?.path().read_link())
+            .filter(|target| target.starts_with(&top))
+            .count();
+        assert!((1..=MAX_OPEN_DIRECTORIES).contains(&open), "{open}");
+    }
+
+    #[test]
+    fn a_scan_ends_where_paths_get_too_long() {
+        let dir = tempfile::tempdir().unwrap();
+        let half = format!("{}/", "d".repeat(250)).repeat(10);
+        let [upper, lower] = ["upper", "lower"].map(|name| dir.path().join(name));
+        fs::create_dir_all(upper.join(&half)).unwrap();
+        fs::create_dir_all(lower.join(&half)).unwrap();
+        fs::rename(lower, upper.join(&half).join("lower")).unwrap();
+
+        let entries = Vec::from_iter(entries_below(&upper));
+        assert!(entries.iter().any(|entry| entry.file_name() == "lower"));
+        assert!(entries.iter().all(|entry| entry.metadata().is_ok()));
     }
 }
