@@ -7,7 +7,7 @@ default:
 # Format, and run clippy
 lint:
     cargo fmt --all
-    cargo clippy --workspace --all-targets -- -D warnings
+    CARGO_BUILD_WARNINGS=deny cargo clippy --workspace --all-targets
 
 # Run the unit tests, or those whose names match
 unit *filter:
