@@ -135,7 +135,7 @@ fn local_demo() -> Result {
 
 /// Waits until `machine` can send tests to `count` peers, and prints them. Gives up after a minute.
 fn wait_for_peers(machine: &Machine, count: usize) -> Result {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_mins(1);
     while Instant::now() < deadline {
         let peers = machine.usable_peers()?;
         if peers.len() == count {

@@ -44,7 +44,7 @@ impl TestCase {
         };
         Self {
             args,
-            ..Self::new(name, TestProgram::Builtin, Duration::from_secs(60))
+            ..Self::new(name, TestProgram::Builtin, Duration::from_mins(1))
         }
     }
 }

@@ -24,7 +24,7 @@ impl Http {
     fn send(&self, bytes: &str) -> TcpStream {
         let mut stream = TcpStream::connect(self.0).unwrap();
         stream
-            .set_read_timeout(Some(Duration::from_secs(60)))
+            .set_read_timeout(Some(Duration::from_mins(1)))
             .unwrap();
         // The server may have closed it already.
         let _ = stream.write_all(bytes.as_bytes());

@@ -234,7 +234,7 @@ impl Browser {
 }
 
 /// How long Chromium may be silent while a message is awaited.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_mins(2);
 
 const FLAGS: [&str; 9] = [
     "--headless",

@@ -29,7 +29,7 @@ fn run(machine: &Fixture, name: &str) -> PathBuf {
 
 /// Makes a file, or all files below a directory, this many days old.
 fn age(path: &Path, days: u64) {
-    let time = SystemTime::now() - Duration::from_secs(days * 24 * 60 * 60);
+    let time = SystemTime::now() - Duration::from_hours(days * 24);
     for entry in walkdir::WalkDir::new(path) {
         let file = File::open(entry.unwrap().path()).unwrap();
         file.set_modified(time).unwrap();

@@ -45,7 +45,7 @@ fn failed_tests_start_before_new_and_edited_ones_and_those_before_the_longest() 
         .open(tree.path("test/mjsunit/c.js"));
     edited
         .unwrap()
-        .set_modified(SystemTime::now() + Duration::from_secs(60))
+        .set_modified(SystemTime::now() + Duration::from_mins(1))
         .unwrap();
 
     let listed = tree

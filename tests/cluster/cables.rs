@@ -22,7 +22,7 @@ async fn two_friends() -> Cluster {
 /// Keeps links and dials from timing out. Otherwise a busy machine could pause a test for the whole
 /// time that a state lasts.
 fn make_patient(settings: &mut Settings) {
-    let hour = Duration::from_secs(3600);
+    let hour = Duration::from_hours(1);
     settings.timeouts.handshake = hour;
     settings.timeouts.lost = hour;
 }

@@ -141,8 +141,8 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
             ("LANG".into(), "C".into()),
             ("FIXTURE".into(), root.to_string_lossy().into()),
         ],
-        timeout: Duration::from_secs(120),
-        infra_wait: Duration::from_secs(60),
+        timeout: Duration::from_mins(2),
+        infra_wait: Duration::from_mins(1),
         timeouts: LinkTimeouts::default(),
         daemon: None,
     }

@@ -33,10 +33,10 @@ use crate::{ActionCachePolicy, RemoteSettings};
 /// The name of `runner` in the input root. It serves as both the wrapper and the built-in shell.
 pub const RUNNER: &str = "runner";
 /// The extra time that an action is allowed beyond the timeouts that the wrapper enforces.
-const MARGIN: Duration = Duration::from_secs(60);
+const MARGIN: Duration = Duration::from_mins(1);
 /// The longest timeout that an action requests, since servers reject timeouts that they consider
 /// too long.
-const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// Everything that one action needs besides the tree.
 pub struct ActionSpec {

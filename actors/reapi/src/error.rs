@@ -16,9 +16,9 @@ const RETRY_PERIOD: Duration = Duration::from_secs(5);
 /// The delay before the first retry. It doubles with each retry.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 /// How long the delays that a server asks for may add up to, for one request.
-const MAX_REQUESTED_DELAY: Duration = Duration::from_secs(60);
+const MAX_REQUESTED_DELAY: Duration = Duration::from_mins(1);
 /// The timeout for a request of up to a few MiB.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Why the server, or one action, failed. Each message reads well after the server's name and a
 /// colon.

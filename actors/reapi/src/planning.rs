@@ -21,7 +21,7 @@ use crate::wrapper::{
 };
 
 /// The timeout for a probe.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+const PROBE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A part of a test's file cannot be read.
 #[derive(Debug, thiserror::Error)]

@@ -8,10 +8,10 @@ const DEFAULT_BURST: u32 = 10;
 /// The default interval after which one more event is allowed.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(1);
 /// The burst size and refill interval for log lines about one source.
-const PER_SOURCE: (u32, Duration) = (5, Duration::from_secs(600));
+const PER_SOURCE: (u32, Duration) = (5, Duration::from_mins(10));
 /// The burst size and refill interval for all sources together: at most 1,440 lines a day after the
 /// initial burst.
-const ALL_SOURCES: (u32, Duration) = (30, Duration::from_secs(60));
+const ALL_SOURCES: (u32, Duration) = (30, Duration::from_mins(1));
 /// Maximum number of sources that are remembered.
 const MAX_SOURCES: usize = 256;
 
@@ -125,7 +125,7 @@ mod tests {
         assert_eq!(limit.pass(start + Duration::from_millis(900)), None);
         assert_eq!(limit.pass(start + Duration::from_secs(1)), Some(991));
         assert_eq!(limit.pass(start + Duration::from_secs(1)), None);
-        let later = start + Duration::from_secs(3600);
+        let later = start + Duration::from_hours(1);
         assert_eq!((0..100).filter(|_| limit.pass(later).is_some()).count(), 10);
     }
 

@@ -62,7 +62,7 @@ pub fn started(lease: LeaseId, name: TestName) -> ExecutorEventKind {
     ExecutorEventKind::Started {
         lease,
         name,
-        timeout: Duration::from_secs(60),
+        timeout: Duration::from_mins(1),
         expects_timeout: false,
     }
 }

@@ -29,7 +29,7 @@ use crate::peerd::{config, print};
 use flotilla_net::host;
 
 /// How long a login URL is valid.
-const LOGIN_LIFETIME: Duration = Duration::from_secs(5 * 60);
+const LOGIN_LIFETIME: Duration = Duration::from_mins(5);
 const LOGINS: &str = "data/logins";
 const COOKIE_PREFIX: &str = "flotilla=";
 

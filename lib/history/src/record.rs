@@ -5,7 +5,7 @@ use std::time::Duration;
 use flotilla_messages::{BaselineComparison, Outcome, TestReport, Verdict};
 
 /// The cap on recorded durations, since those reported by peers are untrusted.
-const MAX_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_DURATION: Duration = Duration::from_hours(24);
 
 /// A verdict to record.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,7 +22,7 @@ use crate::request::{RerunSelection, RunRequest};
 /// How long a finished run waits for its results to be written. Writing is nearly instant on an
 /// idle machine and takes seconds during a build, so this timeout only guards against a hung file
 /// system.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
+const CLOSE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The history of a run.
 pub struct RunHistory {

@@ -14,7 +14,7 @@ use flotilla_report::record::{RecordStore, RunRef, os_string};
 use flotilla_suites::frontmatter_cache_files;
 
 /// How long the files of a deleted checkout are kept after their last change.
-const RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+const RETENTION: Duration = Duration::from_hours(90 * 24);
 
 /// The directory of the histories, below the cache directory.
 const HISTORIES: &str = "history";

@@ -143,7 +143,7 @@ mod tests {
     use crate::blobs::UploaderId;
     use crate::workspace::Workspace;
 
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
     const ALL: RetentionPolicy = RetentionPolicy {
         blob_age: Duration::MAX,
         workspace_age: Duration::MAX,

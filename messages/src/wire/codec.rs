@@ -222,7 +222,7 @@ mod tests {
             ],
             env: BTreeMap::from([("TZ".into(), "UTC".into())]),
             unset_env: vec!["LC_ALL".into()],
-            timeout: Duration::from_secs(240),
+            timeout: Duration::from_mins(4),
             memory_limit: None,
             term_grace: Some(Duration::from_millis(100)),
             judge: Judge::Exception {
@@ -247,7 +247,7 @@ mod tests {
                 args: vec![CommandArg::Text("make".into())],
                 env: BTreeMap::new(),
                 unset_env: Vec::new(),
-                timeout: Duration::from_secs(300),
+                timeout: Duration::from_mins(5),
             })),
             serial: false,
             marked_flaky: None,

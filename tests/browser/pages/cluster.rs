@@ -138,7 +138,7 @@ fn the_cookie_goes_to_no_other_port() {
     browser.eval(&format!(
         "setTimeout(() => location.assign('http://{address}/'))"
     ));
-    let request = heard.recv_timeout(Duration::from_secs(60)).unwrap();
+    let request = heard.recv_timeout(Duration::from_mins(1)).unwrap();
     assert!(
         !request.contains("Cookie") && !request.contains("Referer"),
         "{request}"

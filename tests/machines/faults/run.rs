@@ -13,7 +13,7 @@ use support::bridge::{Host, inside};
 use support::{Fixture, json, runner_path};
 
 /// Maximum time without any output. The longest silence of a run is the wait for a silent peer.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// The secret of all runs that listen for workers.
 pub const SECRET: &str = "a secret of more than thirty-two characters";

@@ -20,7 +20,7 @@ use flotilla_net::host_text;
 use flotilla_net::link::{LinkEnd, LinkId};
 
 /// How long users have to compare the codes, and again to confirm them.
-pub const COMPARISON_TIMEOUT: Duration = Duration::from_secs(120);
+pub const COMPARISON_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The timeout from establishing the link to displaying the code.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -306,7 +306,7 @@ pub enum Effect {
 pub const MAX_FAILURES: u32 = 5;
 
 /// Pairing stops if no machine is paired for this long.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(5);
 /// How long to wait after a successful pairing, since each machine may come to trust others through
 /// its new peer.
 const PROPAGATION_DELAY: Duration = Duration::from_secs(3);

@@ -23,7 +23,7 @@ use super::table::RegistryTable;
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum backoff. This bounds how long it takes to find a returning peer that cannot dial
 /// this machine.
-const MAX_BACKOFF: Duration = Duration::from_secs(60);
+const MAX_BACKOFF: Duration = Duration::from_mins(1);
 /// The cooldown for a host after it was dialed because of a hint.
 pub const HOST_COOLDOWN: Duration = Duration::from_secs(5);
 /// The time between two requests for hints.

@@ -14,7 +14,7 @@ use flotilla_net::{canonical, is_link_local};
 const MAX_MISSED_INTERVALS: u32 = 3;
 /// How long older datagrams are treated as replays. After that, a machine whose boot number went
 /// backwards is heard again.
-const REPLAY_MEMORY: Duration = Duration::from_secs(600);
+const REPLAY_MEMORY: Duration = Duration::from_mins(10);
 /// Maximum number of addresses kept for a peer.
 const MAX_ADDRESSES: usize = 4;
 

@@ -79,7 +79,7 @@ pub use settings::{ClientTimeouts, MAX_QUEUED_BYTES, WorkSettings};
 /// The interval at which load and activity are read for other daemons.
 const READING_INTERVAL: Duration = Duration::from_secs(1);
 /// How often old inputs are removed. Inputs age and disks fill up even while no client connects.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
+const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
 /// The maximum time that a shutdown waits for a job's cleanup.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 

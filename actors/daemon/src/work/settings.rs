@@ -87,9 +87,9 @@ impl Default for WorkSettings {
     fn default() -> Self {
         Self {
             store_limit: 10 << 30,
-            store_age: Duration::from_secs(30 * 24 * 60 * 60),
+            store_age: Duration::from_hours(30 * 24),
             workspace_limit: 20 << 30,
-            workspace_age: Duration::from_secs(14 * 24 * 60 * 60),
+            workspace_age: Duration::from_hours(14 * 24),
             builtin: Vec::new(),
             job_process: Vec::new(),
             confine: ConfinementLevel::Partial,
@@ -99,7 +99,7 @@ impl Default for WorkSettings {
             env: Vec::new(),
             // 16, which is twice the number of links that one key may have.
             clients: NonZeroU16::MIN.saturating_add(15),
-            drain: Duration::from_secs(60),
+            drain: Duration::from_mins(1),
             timeouts: ClientTimeouts::default(),
             hold_killed: Duration::ZERO,
         }
@@ -139,7 +139,7 @@ impl Default for ClientTimeouts {
     /// One minute, except 30 s for an idle client, and one hour for a
     /// test.
     fn default() -> Self {
-        let minute = Duration::from_secs(60);
+        let minute = Duration::from_mins(1);
         Self {
             packet: minute,
             pack: minute,

@@ -47,7 +47,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const HOLD_KILLED: Duration = Duration::from_millis(500);
 /// How long a worker waits for the next pack. This is long because the runner serves earlier
 /// workers first.
-const PACK_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
+const PACK_TIMEOUT: Duration = Duration::from_hours(6);
 /// The default store for workers started by root, if `nobody` (the user that runs their tests)
 /// cannot reach root's home directory.
 const SYSTEM_STORE: &str = "/var/cache/flotilla/worker";

@@ -21,7 +21,7 @@ const CLEANUP_FILE: &str = "leaving";
 /// The delay between two attempts to lock a partition.
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 /// The minimum time between two sweeps of the store at startup.
-const SWEEP_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
+const SWEEP_EVERY: Duration = Duration::from_hours(24);
 
 /// Returns the worker id saved in this partition of the store. The id outlives the worker, so that
 /// a run recognizes a dismissed worker after it restarts.

@@ -629,7 +629,7 @@ mod tests {
         let mut life = Life::up(MessageAllowance::OneMessage);
         let allow = Input::Allow {
             messages: 2,
-            time: Duration::from_secs(60),
+            time: Duration::from_mins(1),
         };
         assert_eq!(life.at(0.0, allow.clone()), []);
         for second in [1.0, 20.0] {

@@ -24,7 +24,7 @@ use super::status::{DistrustReason, ExpiringStatement, TrustStatus};
 use crate::trust::TrustedKeys;
 
 /// Maximum time between two checks of the system clock, which may have been adjusted.
-const CLOCK_CHECK: Duration = Duration::from_secs(600);
+const CLOCK_CHECK: Duration = Duration::from_mins(10);
 /// The burst of statements accepted from one issuer, after which the limit is one per second. An
 /// issuer that approves many keys one by one publishes a statement for each.
 const STATEMENT_BURST: u32 = 64;

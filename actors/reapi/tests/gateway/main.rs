@@ -175,7 +175,7 @@ fn script(text: &str) -> TestCase {
     TestCase {
         program,
         args: vec![CommandArg::Text(text.into())],
-        timeout: Duration::from_secs(60),
+        timeout: Duration::from_mins(1),
         ..TestCase::for_tests("a")
     }
 }

@@ -47,7 +47,7 @@ fn main() -> ExitCode {
 fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
     let begun = Instant::now();
     let mut jobs = 1;
-    let mut timeout = Duration::from_secs(60);
+    let mut timeout = Duration::from_mins(1);
     let own = env::current_exe()?.into_os_string();
     let mut reaper = Some(vec![own, "reap".into()]);
     let mut file = None;

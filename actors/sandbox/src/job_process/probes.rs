@@ -19,7 +19,7 @@ use crate::stubs::ProgramStubs;
 /// The lease ID in the process marker of probes. No well-behaved client uses this number.
 const PROBE_LEASE: LeaseId = LeaseId(u64::MAX);
 /// The timeout for all probes combined.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+const PROBE_TIMEOUT: Duration = Duration::from_mins(1);
 /// The timeout for each fingerprint: three times the client's.
 const FINGERPRINT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The exit codes which indicate that a probe's program or one of its dependencies is missing.

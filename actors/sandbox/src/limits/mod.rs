@@ -61,7 +61,7 @@ impl JobLimits {
             processes: 1024 + 128 * u64::from(slots),
             disk: 8 << 30,
             free_disk: 1 << 30,
-            time: Duration::from_secs(6 * 60 * 60),
+            time: Duration::from_hours(6),
             cgroups: None,
             board: None,
         }

@@ -21,7 +21,7 @@ const READ_ONLY: [&str; 3] = ["--no-optional-locks", "-c", "core.fsmonitor=false
 const MAX_LIST: usize = 1 << 28;
 
 /// The default timeout for a command.
-const TIMEOUT: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// An error while querying git.
 #[derive(Debug, thiserror::Error)]

@@ -125,7 +125,7 @@ impl OrderedCases {
         if self.inputs.is_time_critical {
             in_a_run
         } else {
-            Duration::from_secs(3600)
+            Duration::from_hours(1)
         }
     }
 

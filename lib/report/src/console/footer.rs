@@ -29,7 +29,7 @@ const MAX_NAMED: usize = 10;
 /// The number of blocks assumed to still be on screen when a short run finishes.
 const BLOCKS_IN_SIGHT: usize = 2;
 /// In a run longer than this, progress lines may have scrolled the blocks off screen.
-const SHORT_RUN: Duration = Duration::from_secs(60);
+const SHORT_RUN: Duration = Duration::from_mins(1);
 
 /// A reporter that prints the last lines of a run.
 pub struct FooterReporter {

@@ -112,7 +112,7 @@ const MAX_CACHED_PACKS: usize = 8;
 const MAX_REWRITTEN: usize = 16;
 /// How long to wait after a compaction that left nothing to do. Planning a compaction visits every
 /// blob.
-const COMPACTION_PAUSE: Duration = Duration::from_secs(600);
+const COMPACTION_PAUSE: Duration = Duration::from_mins(10);
 
 /// Identifies the connection that is sending a blob. The caller assigns the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -362,7 +362,7 @@ fn other_files_in_the_directory_are_left_alone() {
     assert!(dir.path().join("ab/notes").exists());
 }
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 
 /// Opens the store again as if all its packs had last been used ten days ago.
 fn ten_days_later(store: BlobStore, dir: &Path) -> BlobStore {

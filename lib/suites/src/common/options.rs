@@ -203,7 +203,7 @@ pub struct ListingContext {
 
 impl ListingContext {
     /// The timeout for most commands if `list-timeout` is not set.
-    pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+    pub const DEFAULT_TIMEOUT: Duration = Duration::from_mins(1);
 
     /// Runs a command.
     pub(crate) fn run(&self, command: &ListCommand) -> Result<ListOutput, ListError> {

@@ -249,7 +249,7 @@ const PATH_PLACEHOLDERS: AllowedPlaceholders = &[
 ];
 
 /// The default timeout for a setup command.
-const SETUP_TIMEOUT: Duration = Duration::from_secs(300);
+const SETUP_TIMEOUT: Duration = Duration::from_mins(5);
 /// The default command for `files` suites.
 const FILE_COMMAND: &str = "{shell} {flags} {files} {file}";
 /// The default command of GoogleTest suites: runs one test (V8 9.2 `test/unittests/testcfg.py`).

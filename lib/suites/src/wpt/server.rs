@@ -15,7 +15,7 @@ const SERVER: &str = "tools/serve/serve.py";
 /// packages into the checkout.
 const MAIN: &str = "import sys; sys.path.insert(0, sys.argv.pop(1)); from tools.serve import serve; sys.exit(serve.main())";
 /// The timeout for the server's startup.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 /// The request that checks whether a port still responds. The file does not have to exist.
 const REQUEST: &str = "GET /common/blank.html HTTP/1.0\r\nHost: localhost\r\n\r\n";
 /// The port numbers that replace the actual ones in subtest names: two for `http`, two for `https`,

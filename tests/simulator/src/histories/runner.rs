@@ -35,7 +35,7 @@ use super::step::{Socket, SocketEvent, Step};
 
 const LOCAL: ExecutorId = ExecutorId(0);
 /// `--infra-wait`: longer than all faults of the liveness mode together.
-const INFRA_WAIT: Duration = Duration::from_secs(60);
+const INFRA_WAIT: Duration = Duration::from_mins(1);
 /// `peer-timeout` is shorter than by default, which keeps histories short.
 const LIMITS: PeerLimits = PeerLimits {
     output_cap: flotilla_messages::ExecSettings::DEFAULT_OUTPUT_CAP,

@@ -357,7 +357,7 @@ async fn half_open_connections_are_few_and_give_way() {
 async fn a_slow_peer_that_was_linked_before_keeps_its_place_against_many_networks() {
     let (mut a, mut b) = Peer::pair();
     b.quotas.half_open = 4;
-    b.settings.timeouts.handshake = Duration::from_secs(600);
+    b.settings.timeouts.handshake = Duration::from_mins(10);
     let other_port = b.listen().await;
     let listening = b.listen().await;
     still_serves(&mut a, &mut b, &other_port).await;
@@ -410,7 +410,7 @@ async fn a_slow_message_gives_a_stranger_no_extra_time() {
 async fn silent_connections_from_its_own_address_do_not_interrupt_a_handshake() {
     let (a, mut b) = Peer::pair();
     b.quotas.half_open = 4;
-    b.settings.timeouts.handshake = Duration::from_secs(600);
+    b.settings.timeouts.handshake = Duration::from_mins(10);
     let listening = b.listen().await;
     let name = ServerName::try_from("localhost").unwrap();
     let mut first = Vec::new();

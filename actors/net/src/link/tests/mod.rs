@@ -401,7 +401,7 @@ async fn heartbeats_keep_an_idle_link_up() {
     a.established().await;
     b.established().await;
     tokio::time::advance(Duration::from_millis(1)).await;
-    tokio::time::timeout(Duration::from_secs(3600), std::future::pending::<()>())
+    tokio::time::timeout(Duration::from_hours(1), std::future::pending::<()>())
         .await
         .unwrap_err();
     assert!(a.has_heard_nothing() && b.has_heard_nothing());

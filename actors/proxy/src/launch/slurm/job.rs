@@ -22,11 +22,11 @@ use crate::launch::process::{self, CommandStream};
 use crate::launch::{LaunchError, SlurmOptions};
 
 /// The timeout for Slurm commands, which retry for a while if the controller is down.
-pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long a finishing run waits for the cancellation. After that, it continues in the background.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Copies of the binary that have not been used for this long are removed.
-const MAX_UNUSED_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const MAX_UNUSED_TIME: Duration = Duration::from_hours(30 * 24);
 
 /// The group-write and world-write permission bits.
 const GROUP_OR_OTHERS_WRITE: u32 = 0o022;

@@ -153,7 +153,7 @@ impl World {
             && let Some(Reverse((now, _, event))) = self.events.pop()
         {
             self.now = now;
-            assert!(now < Duration::from_secs(3600), "the run does not end");
+            assert!(now < Duration::from_hours(1), "the run does not end");
             self.event(event);
         }
         assert_eq!(self.verdicts.len() as u64, tests);

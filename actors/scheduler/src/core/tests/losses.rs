@@ -107,7 +107,7 @@ fn candidates(peers: usize, reserve: bool) -> Input {
     Input::Candidates(CandidatePeers {
         peers,
         reserve,
-        wait: Duration::from_secs(60),
+        wait: Duration::from_mins(1),
     })
 }
 

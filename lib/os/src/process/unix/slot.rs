@@ -695,6 +695,6 @@ pub(super) fn drain(
 fn timespec(duration: Duration) -> Timespec {
     // On macOS, poll takes a 32-bit millisecond timeout. Every caller waits again if it wakes too
     // early.
-    const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
+    const MAX_WAIT: Duration = Duration::from_hours(24);
     Timespec::try_from(duration.min(MAX_WAIT)).unwrap_or_default()
 }

@@ -19,7 +19,7 @@ use crate::process::{
 };
 use flotilla_messages::LeaseId;
 
-const LONG: Duration = Duration::from_secs(60);
+const LONG: Duration = Duration::from_mins(1);
 const CAP: usize = 1 << 20;
 
 fn launcher() -> ProcessLauncher {

@@ -357,7 +357,7 @@ mod tests {
             name,
             place,
             since: Duration::from_secs(since),
-            timeout: Duration::from_secs(60),
+            timeout: Duration::from_mins(1),
         }
     }
 

@@ -157,7 +157,7 @@ impl ActiveTransfers {
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum interval between progress lines. The interval grows to this limit as the run goes
 /// on.
-const MAX_SILENCE: Duration = Duration::from_secs(60);
+const MAX_SILENCE: Duration = Duration::from_mins(1);
 /// The maximum number of slow tests reported.
 const MAX_SLOW: usize = 3;
 
@@ -265,7 +265,7 @@ mod tests {
             name,
             place,
             since: Duration::from_secs(3),
-            timeout: Duration::from_secs(60),
+            timeout: Duration::from_mins(1),
         }
     }
 

@@ -171,7 +171,7 @@ impl Reporter for DotsReporter {
 /// After this long without a line, `verbose` lists the running tests.
 const VERBOSE_SILENCE: Duration = Duration::from_secs(30);
 /// After this long without a line, `ci` prints the time.
-const CI_SILENCE: Duration = Duration::from_secs(60);
+const CI_SILENCE: Duration = Duration::from_mins(1);
 
 /// A reporter that prints one line per test, or a heartbeat every minute, and the failures at the
 /// end.

@@ -17,7 +17,7 @@ use super::tests::{VARIANTS, expectations};
 use super::*;
 use crate::expectations::{ExpectationQuery, Outcomes};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 const FLAKY_PATTERN: &str = "s/* PASS TIMEOUT\n";
 
 /// How a test reports its results.

@@ -235,7 +235,7 @@ fn a_machine_that_is_off_is_dialed_once_a_minute_and_a_new_address_at_once() {
     let mut registry = Registry::new([CARL], AddressBook::new());
     registry.handle(Input::Located(key(CARL), at(3)));
     registry.ticks(Duration::from_secs(100));
-    assert_eq!(registry.ticks(Duration::from_secs(600)).len(), 10);
+    assert_eq!(registry.ticks(Duration::from_mins(10)).len(), 10);
     registry.hinted(hint(5, 4).sign(&secret(CARL)));
     assert_eq!(registry.tick(), [at(3), at(4)]);
 }
