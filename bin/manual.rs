@@ -152,7 +152,7 @@ impl EnvCompleter for PlainCandidates {
         // The scripts for bash and some other shells choose the separator, so that a candidate may have a newline.
         let separator = std::env::var("_CLAP_IFS").unwrap_or_else(|_| "\n".into());
         for line in String::from_utf8_lossy(&written).split_inclusive(&separator) {
-            let line_without_end = line.strip_suffix(&separator).unwrap_or(line);
+            let line_without_end = line.trim_suffix(&separator);
             let candidate = match self.name() {
                 "zsh" => line_without_end.split(':').next(),
                 "fish" | "powershell" => line_without_end.split('\t').next(),

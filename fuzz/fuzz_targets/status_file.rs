@@ -45,7 +45,7 @@ fuzz_target!(|bytes: &[u8]| {
         if let (Ok(known), Ok(newer)) = (&known, &newer) {
             assert!(newer.not_understood.is_empty());
             for rule in &known.sources {
-                let test = rule.rule.strip_suffix('*').unwrap_or(&rule.rule);
+                let test = rule.rule.trim_suffix('*');
                 assert_eq!(known.outcomes(test), newer.outcomes(test));
             }
         }
@@ -60,7 +60,7 @@ fn check(read: Result<StatusFile, Diagnostic>) {
         Ok(file) => {
             // Every rule can be looked up and is found by its own name.
             for rule in &file.sources {
-                let test = rule.rule.strip_suffix('*').unwrap_or(&rule.rule);
+                let test = rule.rule.trim_suffix('*');
                 let _ = file.why(test, Some(0), Outcomes::SKIP);
                 let found = (0..2).fold(file.outcomes(test), |all, v| {
                     all | file.outcomes_added_by_variant(test, v)

@@ -22,7 +22,7 @@ impl FromStr for SshHost {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let text = text.strip_prefix("ssh://").unwrap_or(text);
+        let text = text.trim_prefix("ssh://");
         let (login, jobs) = text
             .split_once('*')
             .map_or((text, None), |(login, jobs)| (login, Some(jobs)));

@@ -315,7 +315,7 @@ impl Project {
         environment: &CallerEnvironment,
     ) -> Result<Option<HostFile>, CommandError> {
         self.guesses.clear();
-        self.shells = vec![shell.strip_prefix(root).unwrap_or(&shell).to_owned()];
+        self.shells = vec![shell.trim_prefix(root).to_owned()];
         if !self.needs_host() || !is_built(&shell) {
             return Ok(None);
         }
@@ -353,7 +353,7 @@ impl Project {
     }
 
     fn add(&mut self, root: &Path, path: &Path) {
-        let relative = path.strip_prefix(root).unwrap_or(path).to_owned();
+        let relative = path.trim_prefix(root).to_owned();
         if path.is_dir() {
             // A project's runner.toml cannot refer to a symlink.
             let checkout = if is_wpt(path) {

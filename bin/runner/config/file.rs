@@ -274,7 +274,7 @@ fn has_only_exclusions(inputs: &Value) -> bool {
 /// Returns the absolute form of a path below the root, or a description of how it could escape.
 fn below(root: &Path, path: &Path) -> Result<PathBuf, &'static str> {
     let mut reached = root.to_owned();
-    for component in path.strip_prefix(root).unwrap_or(path).components() {
+    for component in path.trim_prefix(root).components() {
         match component {
             Component::CurDir => continue,
             Component::Normal(name) if is_protected(name.as_ref()) => {

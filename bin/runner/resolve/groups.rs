@@ -493,7 +493,7 @@ impl ResolveInputs<'_> {
             .root
             .join(plain_list.unwrap_or(KNOWN_FAILURES.as_ref()));
         let here = self.environment.here.as_deref().unwrap_or(Path::new(""));
-        Some(list.strip_prefix(here).unwrap_or(&list).to_owned())
+        Some(list.trim_prefix(here).to_owned())
     }
 }
 

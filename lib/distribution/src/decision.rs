@@ -472,7 +472,7 @@ fn selection(
     let optional = &listed - &named;
     let mut chosen = Vec::from_iter(&named | &listed);
     for program in inputs.programs.iter().chain(&sources) {
-        let chain = link_chain(root, program.strip_prefix(root).unwrap_or(program));
+        let chain = link_chain(root, program.trim_prefix(root));
         if chain
             .iter()
             .any(|path| is_excluded(&root.join(path), &excluded))

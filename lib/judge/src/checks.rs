@@ -75,7 +75,7 @@ fn describe(error: &regex::Error) -> String {
     // The last line is the message. The earlier lines only show the position.
     let text = error.to_string();
     let last = text.lines().last().unwrap_or_default();
-    last.strip_prefix("error: ").unwrap_or(last).to_owned()
+    last.trim_prefix("error: ").to_owned()
 }
 
 /// Compiles a pattern in multi-line mode, so that `^` and `$` match at every line.

@@ -240,7 +240,7 @@ pub fn configuration_names(
     );
     let builds = Vec::from_iter(descriptions.iter().map(|build| build_name(build, root)));
     let of_binary = |GoogleTestSuite { name, path }| {
-        let path = path.strip_prefix(root).unwrap_or(&path).to_string_lossy();
+        let path = path.trim_prefix(root).to_string_lossy();
         (
             name,
             format!("{}{options}", OperatingSystem::HOST.with_slashes(&path)),

@@ -163,8 +163,7 @@ fn set_flag(options: &mut ShellOptions, flag: &str) {
 /// Whether the argument after a flag is that flag's value: a number that is not also a file name.
 fn is_value(word: &OsString) -> bool {
     let text = word.to_string_lossy();
-    text.strip_prefix('-')
-        .unwrap_or(&text)
+    text.trim_prefix('-')
         .bytes()
         .all(|byte| byte.is_ascii_digit())
         && text.bytes().any(|byte| byte.is_ascii_digit())

@@ -137,7 +137,7 @@ fn read_line(host: &HostState) -> Option<String> {
     match io::stdin().lock().read_until(b'\n', &mut line) {
         Ok(1..) => {
             let line = String::from_utf8_lossy(&line);
-            Some(line.strip_suffix('\n').unwrap_or(&line).to_owned())
+            Some(line.trim_suffix('\n').to_owned())
         }
         _ => None,
     }

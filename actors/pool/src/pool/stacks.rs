@@ -396,10 +396,7 @@ fn is_thread(line: &str) -> bool {
 
 fn is_frame(line: &str) -> bool {
     let line = line.trim_start_matches(['*', ' ']);
-    let number = line
-        .strip_prefix("frame ")
-        .unwrap_or(line)
-        .strip_prefix('#');
+    let number = line.trim_prefix("frame ").strip_prefix('#');
     number.is_some_and(|number| number.starts_with(|char: char| char.is_ascii_digit()))
 }
 

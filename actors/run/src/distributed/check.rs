@@ -135,7 +135,7 @@ fn describe_inputs(
             tree.part_sizes()
         };
         for (path, size) in sizes {
-            let name = path.strip_prefix(&selection.root).unwrap_or(path);
+            let name = path.trim_prefix(&selection.root);
             let largest = report.sent.entry(name.into()).or_default();
             *largest = size.max(*largest);
         }

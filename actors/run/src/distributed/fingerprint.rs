@@ -35,9 +35,7 @@ pub(super) fn query_fingerprints(
         }
         let place = match inputs.outside.iter().find(|file| file.source == *program) {
             Some(outside) => &outside.place,
-            None => program
-                .strip_prefix(&request.test_target.root)
-                .unwrap_or(program),
+            None => program.trim_prefix(&request.test_target.root),
         };
         let local_env = SuiteEnv {
             set: env_with_root(&env.set, &request.test_target.root),

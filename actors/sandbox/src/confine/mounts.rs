@@ -126,7 +126,7 @@ fn mount_new(kind: &str, at: &str, flags: MountFlags, options: &str) -> io::Resu
 
 /// Bind-mounts a path from the old root at the same location in the new one.
 fn bind(path: &Path) -> io::Result<()> {
-    let source = Path::new(OLD).join(path.strip_prefix("/").unwrap_or(path));
+    let source = Path::new(OLD).join(path.trim_prefix("/"));
     create_mount_point(path, source.is_dir())?;
     Ok(mount_bind_recursive(&source, path)?)
 }

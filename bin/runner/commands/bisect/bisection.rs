@@ -486,7 +486,7 @@ impl Bisection<'_> {
 fn listed<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, top: &Path) -> String {
     let mut texts = Vec::new();
     for path in paths {
-        texts.push(path.strip_prefix(top).unwrap_or(path).display().to_string());
+        texts.push(path.trim_prefix(top).display().to_string());
     }
     texts.join(", ")
 }

@@ -121,7 +121,7 @@ impl GitRepository {
                 "rev-parse",
                 dir,
             ) {
-                Ok(line) => Ok(to_path(line.strip_suffix(b"\n").unwrap_or(&line))),
+                Ok(line) => Ok(to_path(line.trim_suffix(b"\n"))),
                 Err(BisectError::Git { stderr, .. }) => Err(BisectError::NoRepository(stderr)),
                 Err(error) => Err(error),
             }

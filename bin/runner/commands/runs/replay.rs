@@ -323,10 +323,7 @@ impl ReplayArgs {
             .root()
             .join(context.lists.last().map_or(KNOWN_FAILURES, String::as_str));
         let here = environment.here.clone().unwrap_or_default();
-        let last_list = last_list
-            .strip_prefix(here)
-            .unwrap_or(&last_list)
-            .to_owned();
+        let last_list = last_list.trim_prefix(here).to_owned();
         OutputOptions {
             console: (!self.prints_log()).then(|| self.console()),
             reports: ReportOptions {

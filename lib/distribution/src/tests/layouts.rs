@@ -491,13 +491,7 @@ fn describe(layout: &Layout) -> Vec<String> {
             lines.push(format!("adds {}", library.place.display()));
         }
         for file in tree.scanned {
-            lines.push(format!(
-                "sends {}",
-                file.path
-                    .strip_prefix(&root)
-                    .unwrap_or(&file.path)
-                    .display()
-            ));
+            lines.push(format!("sends {}", file.path.trim_prefix(&root).display()));
         }
     }
     lines

@@ -285,7 +285,7 @@ pub fn remove(stdout: &mut CapturedStream) {
         let mut kept = Vec::new();
         for line in part.split_inclusive(|byte| *byte == b'\n') {
             let before = memmem::find(line, mark).map_or(line, |at| &line[..at]);
-            kept.extend_from_slice(before.strip_suffix(BEGIN).unwrap_or(before));
+            kept.extend_from_slice(before.trim_suffix(BEGIN));
         }
         kept
     };

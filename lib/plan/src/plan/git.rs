@@ -336,9 +336,7 @@ impl<'a> GitClient<'a> {
     /// Returns the top directory of the working tree that contains `dir`.
     fn top_level(&self, dir: &Path) -> Result<PathBuf, GitError> {
         let line = self.run(dir, &["rev-parse", "--show-toplevel"])?;
-        let path = dir.join(flotilla_os::os_string(
-            line.strip_suffix(b"\n").unwrap_or(&line),
-        ));
+        let path = dir.join(flotilla_os::os_string(line.trim_suffix(b"\n")));
         Ok(path.real_path().unwrap_or(path))
     }
 
@@ -404,11 +402,7 @@ fn stdout_of(output: ListOutput) -> Result<Vec<u8>, GitError> {
 /// Returns the paths in a list of NUL-terminated names.
 fn paths<'a>(dir: &'a Path, names: &'a [u8]) -> impl Iterator<Item = PathBuf> + 'a {
     // The name of a directory ends in a slash.
-    records(names).map(|name| {
-        dir.join(flotilla_os::os_string(
-            name.strip_suffix(b"/").unwrap_or(name),
-        ))
-    })
+    records(names).map(|name| dir.join(flotilla_os::os_string(name.trim_suffix(b"/"))))
 }
 
 /// Returns the commit and the path of an `ls-tree` entry, if it is a repository.

@@ -117,6 +117,6 @@ fn checked_out_commit(submodule: &Submodule, request: &RunRequest) -> Option<Str
 /// Returns a submodule's path in the repository of `root`, which is the same on every machine.
 fn name_of(submodule: &Submodule, root: &Path) -> String {
     let top = repository_of(root).unwrap_or(root);
-    let path = submodule.path.strip_prefix(top).unwrap_or(&submodule.path);
+    let path = submodule.path.trim_prefix(top);
     path.to_slashed().unwrap_or_default().into_owned()
 }

@@ -147,7 +147,7 @@ impl TestList {
     pub fn lines_naming(&self, unknown: &[String]) -> Vec<String> {
         let unknown = BTreeSet::from_iter(unknown.iter().map(String::as_str));
         let is_unknown = |test: &str| {
-            let test = test.strip_prefix("./").unwrap_or(test);
+            let test = test.trim_prefix("./");
             let written = PrintedName::parse(test).map_or(test, |printed| printed.written);
             unknown.contains(written)
                 || test

@@ -60,7 +60,7 @@ impl TestSelection {
         } else {
             OperatingSystem::HOST.with_slashes(typed)
         };
-        text.strip_prefix("./").unwrap_or(&text).to_owned()
+        text.trim_prefix("./").to_owned()
     }
 
     /// Whether any option excludes tests by name or property.

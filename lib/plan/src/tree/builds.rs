@@ -250,7 +250,7 @@ fn resolved_arch(arch: String) -> String {
 
 /// Maps the modes of bots, Release_x64 and Debug, to release and debug (V8 5.4 `BuildbotToV8Mode`).
 fn plain_mode(mode: &str) -> String {
-    mode.strip_suffix("_x64").unwrap_or(mode).to_lowercase()
+    mode.trim_suffix("_x64").to_lowercase()
 }
 
 /// Returns the most recently modified directory in `dir` (the tree's `out.gn`), relative to `root`.

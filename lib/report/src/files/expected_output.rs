@@ -238,10 +238,7 @@ impl ExpectedOutputUpdater {
             let WantedContents::New(new) = wanted else {
                 continue;
             };
-            let shown = path
-                .strip_prefix(&self.context.root)
-                .unwrap_or(&path)
-                .display();
+            let shown = path.trim_prefix(&self.context.root).display();
             if self.was_edited(&path) {
                 self.console
                     .line(&format!("Not updated: {shown} was edited during the run."));

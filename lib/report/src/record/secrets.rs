@@ -180,11 +180,11 @@ impl SecretRedactor {
                                 || IDENTITY_FIELDS.contains(&name) => {}
                         ("text", Value::String(text)) if is_truncated => {
                             let marked = self.redact(&format!("{text}{ELLIPSIS}"));
-                            *text = marked.strip_suffix(ELLIPSIS).unwrap_or(&marked).into();
+                            *text = marked.trim_suffix(ELLIPSIS).into();
                         }
                         ("tail", Value::String(text)) => {
                             let marked = self.redact(&format!("{ELLIPSIS}{text}"));
-                            *text = marked.strip_prefix(ELLIPSIS).unwrap_or(&marked).into();
+                            *text = marked.trim_prefix(ELLIPSIS).into();
                         }
                         (_, field) => self.redact_json(field),
                     }

@@ -450,7 +450,7 @@ pub fn shown_stream(captured: &CapturedStream, color: bool) -> String {
             (all, last)
         }
         _ => (
-            split_lines(head.strip_suffix(b"\n").unwrap_or(head)),
+            split_lines(head.trim_suffix(b"\n")),
             split_lines(tail.trim_ascii_end()),
         ),
     };

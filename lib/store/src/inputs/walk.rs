@@ -340,13 +340,7 @@ impl<'a> Walk<'a> {
             })
         } else if kind.is_symlink() {
             let tree_path = tree_path();
-            let target = link_target(
-                &base.root,
-                tree_path
-                    .strip_prefix(&base.tree_path)
-                    .unwrap_or(&tree_path),
-                path,
-            );
+            let target = link_target(&base.root, tree_path.trim_prefix(&base.tree_path), path);
             target
                 .map(|target| EntryKind::Symlink { target })
                 .inspect(|_| to.links.push(path.into()))

@@ -48,7 +48,7 @@ impl SettingSource {
     pub(crate) fn found_in(self, root: &ReadRoot, file: &Path, marker: &str, word: &str) -> Self {
         let text = root.read(file).unwrap_or_default();
         match line_of(&String::from_utf8_lossy(&text), marker, word) {
-            Some(line) => self.at(file.strip_prefix(root).unwrap_or(file), line),
+            Some(line) => self.at(file.trim_prefix(root), line),
             None => self,
         }
     }

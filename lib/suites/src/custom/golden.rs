@@ -188,7 +188,7 @@ impl CommentExpectations {
         let mut output = InlineExpectedOutput::default();
         let mut exit_code = None;
         for (number, bytes) in (1..).zip(source.split(|byte| *byte == b'\n')) {
-            let line = with_bytes_shown(bytes.strip_suffix(b"\r").unwrap_or(bytes));
+            let line = with_bytes_shown(bytes.trim_suffix(b"\r"));
             // A comment that was pasted with a no-break space must not be overlooked.
             let respaced = line
                 .contains(NO_BREAK_SPACE)

@@ -77,7 +77,7 @@ impl GoogleTestSuite {
     /// # Errors
     /// The binary has not been built, or is not a GoogleTest binary.
     pub(super) fn config(&self, root: &Path) -> Result<(CustomSuiteConfig, String), OpenError> {
-        let file = self.path.strip_prefix(root).unwrap_or(&self.path);
+        let file = self.path.trim_prefix(root);
         if !self.path.exists() {
             return Err(OpenError::NoBinary(file.to_owned()));
         }

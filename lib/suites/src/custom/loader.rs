@@ -366,7 +366,7 @@ pub fn config(root: &ReadRoot, dir: &Path) -> Result<(CustomSuiteConfig, String)
     let path = dir.join(FILE);
     let text = settings_text(&read(root, &path)?);
     Ok((
-        CustomSuiteConfig::read(path.strip_prefix(root).unwrap_or(&path), &text)?,
+        CustomSuiteConfig::read(path.trim_prefix(root), &text)?,
         text,
     ))
 }

@@ -437,7 +437,7 @@ pub(super) const TEST262_DIRS: [&str; 8] = [
 /// test262, also accepts the forms that other runners use: `test262/test/NAME`, `test/NAME` and
 /// `NAME`. The suite's name alone yields the empty string, which matches all of its tests.
 fn within<'a>(suite: &str, text: &'a str, test262_dirs: &[String]) -> Option<&'a str> {
-    let text = text.strip_prefix("./").unwrap_or(text);
+    let text = text.trim_prefix("./");
     let below = |text: &'a str| match text.strip_prefix(suite)? {
         "" => Some(""),
         rest => rest.strip_prefix('/'),

@@ -426,7 +426,7 @@ fn quickjs_error(name: &str, number: usize, rest: &str) -> ExpectationEntry {
     let mut message = in_strict_mode.unwrap_or(rest).trim();
     // These words come from that runner, so they are not in the engine's output.
     for prefix in ["unexpected error type: ", "unexpected error: "] {
-        message = message.strip_prefix(prefix).unwrap_or(message);
+        message = message.trim_prefix(prefix);
     }
     // The paths of modules depend on how a runner loads them.
     let message = message.split("test262/").next().unwrap_or_default();

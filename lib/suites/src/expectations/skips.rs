@@ -157,10 +157,7 @@ pub fn quickjs(path: &Path, text: &str) -> ExpectationsFile {
             }
             ("[exclude]", written, _) => {
                 let test = written.trim_start_matches('!');
-                let name = test
-                    .strip_prefix(tests_dir)
-                    .unwrap_or(test)
-                    .trim_start_matches('/');
+                let name = test.trim_prefix(tests_dir).trim_start_matches('/');
                 if written.starts_with('!') {
                     included.push(name.to_owned());
                 } else {

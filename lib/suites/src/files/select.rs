@@ -74,7 +74,7 @@ pub struct FileGlob {
 impl FileGlob {
     /// Whether an absolute path below the directory matches.
     pub fn matches(&self, path: &Path) -> bool {
-        let mut name = path.strip_prefix(&self.dir).unwrap_or(path).to_owned();
+        let mut name = path.trim_prefix(&self.dir).to_owned();
         if !self.with_extension {
             name.set_extension("");
         }

@@ -138,7 +138,7 @@ impl ProjectConfig {
 
     /// Returns a path as messages show it: relative to the root if it is inside the tree.
     pub fn relative<'a>(&self, path: &'a Path) -> &'a Path {
-        path.strip_prefix(self.root()).unwrap_or(path)
+        path.trim_prefix(self.root())
     }
 
     /// Returns a suite's path relative to the root.

@@ -42,7 +42,7 @@ impl SelectionContext<'_> {
         let is_misnamed = |entry: &DirEntry| {
             let name = entry.file_name().to_string_lossy().to_lowercase();
             // Notepad adds this extension, and Windows hides it.
-            name.strip_suffix(".txt").unwrap_or(&name) == SUITE_FILE
+            name.trim_suffix(".txt") == SUITE_FILE
         };
         match entries(self.run.root(), self.test_root.join(directory)).find(is_misnamed) {
             Some(entry) => Err(OpenError::Suite {

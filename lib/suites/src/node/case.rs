@@ -622,7 +622,7 @@ pub fn module<'a>(suite: &'a str, name: &str) -> &'a str {
             suite
         };
     }
-    let name = name.strip_prefix("test-").unwrap_or(name);
+    let name = name.trim_prefix("test-");
     let begins = |start: &str| {
         let rest = name.strip_prefix(&start.replace('_', "-"));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.']))

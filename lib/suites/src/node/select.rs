@@ -26,10 +26,7 @@ pub fn check(
     test_root: &ReadRoot,
     suites: &[String],
 ) -> Result<Option<String>, OpenError> {
-    let path = text
-        .strip_prefix("test/")
-        .unwrap_or(text)
-        .trim_end_matches('/');
+    let path = text.trim_prefix("test/").trim_end_matches('/');
     let (first, rest) = path.split_once('/').unwrap_or((path, ""));
     if suites.iter().any(|suite| suite == first) {
         return match PathPattern::new(without_extension(rest)) {
@@ -67,10 +64,7 @@ pub fn suggestion(word: &str, test_root: &ReadRoot, suites: &[String]) -> Option
 
 /// Whether `text` refers to a file or directory in `test/` that is neither a suite nor a subsystem.
 fn is_ignored_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
-    let name = text
-        .strip_prefix("test/")
-        .unwrap_or(text)
-        .trim_end_matches('/');
+    let name = text.trim_prefix("test/").trim_end_matches('/');
     let is_name = !name.is_empty() && !name.contains(is_separator) && !name.starts_with('.');
     is_name
         && !suites.iter().any(|suite| suite == name)
@@ -144,7 +138,7 @@ fn matching(
 ) -> Option<Vec<TestSelector>> {
     let is_subsystem = text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
         && !suites.iter().any(|suite| suite == text);
-    let whole = text.strip_prefix("test/").unwrap_or(text);
+    let whole = text.trim_prefix("test/");
     // A test's name may itself end in an extension: Node 18 has a file `...-encrypted.js.js`.
     let path = if test_root.join(format!("{whole}.js")).is_file() {
         whole

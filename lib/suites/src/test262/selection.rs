@@ -27,7 +27,7 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> TestSelector {
         .ok()
         .and_then(Path::to_str)
         .unwrap_or(&spelled);
-    let path = path.strip_prefix("./").unwrap_or(path);
+    let path = path.trim_prefix("./");
     let is_plain = !path.starts_with(['.', '/']);
     let is_in_tree =
         is_plain && (root.join(path).exists() || root.join("test").join(path).exists());
@@ -43,7 +43,7 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> TestSelector {
     let path = if path == "test" {
         ""
     } else {
-        path.strip_prefix("test/").unwrap_or(path)
+        path.trim_prefix("test/")
     };
     let (path, is_file) = match path.strip_suffix(".js") {
         _ if is_name && is_test(root, path) => (path, true),
@@ -87,8 +87,7 @@ fn resolve_from(here: &Path, root: &Path, path: &str) -> Option<String> {
 /// Returns whether a TESTS argument is a test262 name or path, whether or not such a test exists.
 pub fn is_test262_path(root: &Path, here: Option<&Path>, text: &str) -> bool {
     let first = text
-        .strip_prefix("test/")
-        .unwrap_or(text)
+        .trim_prefix("test/")
         .split('/')
         .next()
         .unwrap_or_default();
@@ -134,7 +133,7 @@ impl FeatureFilter {
         for word in words() {
             let (list, feature) = match word.strip_prefix('-') {
                 Some(feature) => (&mut filter.without, feature),
-                None => (&mut filter.with, word.strip_prefix('+').unwrap_or(word)),
+                None => (&mut filter.with, word.trim_prefix('+')),
             };
             if !known.contains(&feature) {
                 let hint = hint(nearest(feature, known.iter().copied()));

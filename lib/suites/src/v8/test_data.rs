@@ -140,11 +140,7 @@ pub fn missing_data(
 fn how_to_fetch(data: &ExternalData, root: &Path, test_root: &Path, deps: &str) -> String {
     let suite = data.suite();
     let path = test_root.join(data.dir);
-    let path = path
-        .strip_prefix(root)
-        .unwrap_or(&path)
-        .display()
-        .to_string();
+    let path = path.trim_prefix(root).display().to_string();
     match data.source {
         DataSource::Git(url) => {
             let revision = revision_in_deps(deps, &format!("test/{}", data.dir));
@@ -154,7 +150,7 @@ fn how_to_fetch(data: &ExternalData, root: &Path, test_root: &Path, deps: &str) 
             format!("the suite {suite} lacks {path}; to fetch it: git clone {url} {path}{checkout}")
         }
         DataSource::Bucket(bucket) => {
-            let dir = path.strip_suffix("/tests").unwrap_or(&path);
+            let dir = path.trim_suffix("/tests");
             format!(
                 "the suite {suite} lacks {path}; to fetch it: curl -L \
                  https://storage.googleapis.com/{bucket}/$(cat {dir}/tests.tar.gz.sha1) | tar xz -C {dir}"

@@ -380,7 +380,7 @@ impl PreparedTest for PreparedWptTest {
 
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let suite = &self.suite;
-        let stem = self.file.strip_suffix(".js").unwrap_or(&self.file);
+        let stem = self.file.trim_suffix(".js");
         let page = format!("/{stem}.html{}", self.variant);
         let mut env = suite.run.build.env.clone();
         let mut url = url_without_server(&page, self.is_https());

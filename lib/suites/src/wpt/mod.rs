@@ -163,7 +163,7 @@ impl WptLoader {
             return vec![TestPattern::Below(path.into())];
         }
         let (file, variant) = split_variant(path);
-        let name = file.strip_suffix(".js").unwrap_or(file);
+        let name = file.trim_suffix(".js");
         if !variant.is_empty() {
             return vec![TestPattern::Exact(format!("{name}{variant}"))];
         }

@@ -407,5 +407,5 @@ fn save_path(repository: &GitRepository, path: &Path) -> Result<(), BisectError>
 
 /// Returns a path for display, relative to the repository root.
 fn shown<'a>(repository: &GitRepository, path: &'a Path) -> &'a Path {
-    path.strip_prefix(&repository.top).unwrap_or(path)
+    path.trim_prefix(&repository.top)
 }

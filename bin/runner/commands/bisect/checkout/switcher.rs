@@ -121,7 +121,7 @@ impl CommitSwitcher {
     }
 
     fn note_missing(&mut self, path: PathBuf, problem: &str) {
-        let shown = path.strip_prefix(&self.top).unwrap_or(&path);
+        let shown = path.trim_prefix(&self.top);
         let message = format!("the submodule {} {problem}", shown.display());
         self.missing.push(MissingSubmodule { path, message });
     }

@@ -31,7 +31,7 @@ impl TestcfgData {
     /// unsupported, with paths relative to `root`.
     pub fn read(dir: &Path, root: &ReadRoot) -> (Self, Vec<String>) {
         let file = dir.join(FILE);
-        let shown = file.strip_prefix(root).unwrap_or(&file);
+        let shown = file.trim_prefix(root);
         root.text(&file)
             .map(|source| Self::parse(&source, shown))
             .unwrap_or_default()
