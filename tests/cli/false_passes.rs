@@ -161,7 +161,7 @@ fn a_list_of_known_failures_loses_nothing_about_tests_that_did_not_run() {
         let text = fs::read_to_string(&known).unwrap();
         let names = text
             .lines()
-            .filter_map(|line| line.strip_prefix("s/")?.strip_suffix(" FAIL"));
+            .filter_map(|line| line.strip_circumfix("s/", " FAIL"));
         BTreeSet::from_iter(names).into_iter().collect::<String>()
     };
     assert_eq!(write(&[], 0), "abcd");

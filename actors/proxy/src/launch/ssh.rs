@@ -269,9 +269,7 @@ mod tests {
         let quoted = script
             .to_str()
             .unwrap()
-            .strip_prefix("sh -c '")
-            .unwrap()
-            .strip_suffix('\'')
+            .strip_circumfix("sh -c '", '\'')
             .unwrap();
         assert!(!quoted.contains(['\'', '!', '\\', '\n']));
     }

@@ -132,9 +132,7 @@ impl NodeSuiteConfig {
             &[other, ..] => return Err(differs(other)),
         };
         let context = if negative { "myContext" } else { "context" };
-        let call = return_line
-            .strip_prefix("return testpy.")
-            .and_then(|call| call.strip_suffix("')"));
+        let call = return_line.strip_circumfix("return testpy.", "')");
         let parts =
             call.and_then(|call| call.split_once(&format!("TestConfiguration({context}, root, '")));
         let (class, section) = parts

@@ -122,8 +122,7 @@ impl FrontmatterCache {
     fn line(&self, name: &str) -> Option<&str> {
         self.text[self.lines.get(&hash(name))?.clone()]
             .strip_prefix(name)?
-            .strip_prefix('\t')?
-            .strip_suffix('\n')
+            .strip_circumfix('\t', '\n')
     }
 
     /// Returns a test's frontmatter, and the search strings that its source contains.

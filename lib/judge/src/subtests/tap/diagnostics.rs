@@ -85,12 +85,7 @@ impl TapDiagnostics {
     fn add_value(&mut self, value: &str) {
         match unquote(value) {
             Some(Ok((text, _))) => self.add(&text),
-            _ => self.add(
-                value
-                    .strip_prefix('\'')
-                    .and_then(|rest| rest.strip_suffix('\''))
-                    .unwrap_or(value),
-            ),
+            _ => self.add(value.strip_circumfix('\'', '\'').unwrap_or(value)),
         }
     }
 

@@ -111,20 +111,15 @@ impl<'a> LineReader<'a> {
                 };
             }
         }
-        Ok(
-            match value
-                .strip_prefix('[')
-                .and_then(|rest| rest.strip_suffix(']'))
-            {
-                Some(items) => YamlValue::List(
-                    items
-                        .split(',')
-                        .map(|text| item(scalar(text.trim())))
-                        .collect(),
-                ),
-                None => YamlValue::Text(scalar(value)),
-            },
-        )
+        Ok(match value.strip_circumfix('[', ']') {
+            Some(items) => YamlValue::List(
+                items
+                    .split(',')
+                    .map(|text| item(scalar(text.trim())))
+                    .collect(),
+            ),
+            None => YamlValue::Text(scalar(value)),
+        })
     }
 
     /// Reads `- item` lines, up to a line that is indented less than the first.
@@ -200,10 +195,7 @@ fn list_item(line: &str) -> Option<&str> {
 /// Removes the quotation marks of a quoted value.
 fn scalar(value: &str) -> String {
     for quote in ['\'', '"'] {
-        if let Some(inner) = value
-            .strip_prefix(quote)
-            .and_then(|rest| rest.strip_suffix(quote))
-        {
+        if let Some(inner) = value.strip_circumfix(quote, quote) {
             return inner.into();
         }
     }
