@@ -289,7 +289,7 @@ mod tests {
             let record = record.unwrap();
             prop_assert_eq!(record.runs as usize, passed.len());
             prop_assert_eq!(record.unexpected as usize, passed.iter().filter(|passed| !**passed).count());
-            let changes = passed.windows(2).filter(|two| two[0] != two[1]).count();
+            let changes = passed.array_windows().filter(|[a, b]| a != b).count();
             prop_assert_eq!(record.changes as usize, changes);
         }
     }

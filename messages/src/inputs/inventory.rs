@@ -184,7 +184,7 @@ pub fn take_inventory<E: From<InventoryError>>(
     // different sizes for one digest next to each other.
     files.sort_unstable();
     files.dedup();
-    if let Some([(digest, _), _]) = files.windows(2).find(|two| two[0].0 == two[1].0) {
+    if let Some([(digest, _), _]) = files.array_windows().find(|[a, b]| a.0 == b.0) {
         return Err(InventoryError::TwoSizes(*digest).into());
     }
     found.files = files.into_iter().collect();

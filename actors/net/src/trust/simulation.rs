@@ -742,8 +742,8 @@ proptest! {
                 prop_assert_eq!(trust_status.trust.is_ok(), wanted.contains(&trust_status.key));
                 let Ok(chain) = trust_status.trust else { continue };
                 prop_assert!(host.approvals.contains_key(&chain[0]));
-                for pair in chain.windows(2) {
-                    prop_assert!(host.statements[&pair[0]].approves(&pair[1]));
+                for [issuer, approved] in chain.array_windows() {
+                    prop_assert!(host.statements[issuer].approves(approved));
                 }
             }
         }

@@ -148,7 +148,8 @@ impl YamlNode {
             YamlValue::Null(_) => &[],
             _ => return Err(self.type_error("keys with values")),
         };
-        Ok(children.chunks_exact(2).map(|pair| (&pair[0], &pair[1])))
+        let (pairs, _) = children.as_chunks();
+        Ok(pairs.iter().map(|[key, value]| (key, value)))
     }
 
     /// Looks up a key in a mapping.

@@ -306,7 +306,7 @@ mod tests {
     fn eras_follow_one_another_without_a_gap() {
         let all = [v6_6::VERSIONS, v9_2::VERSIONS, v9_3::VERSIONS].concat();
         for table in [all.as_slice(), classic::VERSIONS] {
-            assert!(table.windows(2).all(|two| two[0].0 < two[1].0));
+            assert!(table.array_windows().all(|[a, b]| a.0 < b.0));
         }
         for DialectSinceVersion(version, dialect) in all {
             assert!(dialect.name.starts_with("V8 "), "{version}");
