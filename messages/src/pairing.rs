@@ -126,10 +126,7 @@ impl MachineName {
     /// Creates a name, truncated to [`NAME_SIZE`] bytes.
     pub fn new(name: &str) -> Self {
         let mut bytes = [0; NAME_SIZE];
-        let mut end = name.len().min(NAME_SIZE);
-        while !name.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = name.floor_char_boundary(NAME_SIZE);
         bytes[..end].copy_from_slice(&name.as_bytes()[..end]);
         Self(bytes)
     }

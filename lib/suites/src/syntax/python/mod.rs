@@ -47,10 +47,7 @@ impl SourceProblem {
 
     /// Adds the file, line and column. An offset past the end is clamped.
     pub fn located(self, file: &Path, text: &str) -> Diagnostic {
-        let mut at = self.at.min(text.len());
-        while !text.is_char_boundary(at) {
-            at -= 1;
-        }
+        let at = text.floor_char_boundary(self.at);
         let start = text[..at].rfind('\n').map_or(0, |newline| newline + 1);
         let end = text[at..]
             .find('\n')
