@@ -160,7 +160,7 @@ pub fn check_test_list(path: &Path, text: &str) -> Result<(), Diagnostic> {
     check_list(text).map_err(|problem| problem.located(path, text))?;
     match text.lines().find(|line| line.len() > MAX_LINE_BYTES) {
         Some(line) => {
-            let start = line.as_ptr() as usize - text.as_ptr() as usize;
+            let start = offset_in(text, line);
             let message = format!("a line can have at most {} KiB", MAX_LINE_BYTES >> 10);
             Err(SourceProblem::new(start, message).located(path, text))
         }
@@ -181,7 +181,7 @@ fn read_with(
         if region == ConflictRegion::Markup {
             continue;
         }
-        let start = line.as_ptr() as usize - text.as_ptr() as usize;
+        let start = offset_in(text, line);
         // Reject configuration files: they also list tests to skip, which would be misread as tests
         // that must fail.
         if is_configuration(line) {
@@ -226,8 +226,13 @@ fn is_configuration(line: &str) -> bool {
 fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
     let words = line
         .split_whitespace()
-        .map(|word| (word.as_ptr() as usize - line.as_ptr() as usize, word));
+        .map(|word| (offset_in(line, word), word));
     words.take_while(|(_, word)| !word.starts_with('#'))
+}
+
+/// Returns the byte offset of `part`, which is a slice of `text`.
+fn offset_in(text: &str, part: &str) -> usize {
+    text.substr_range(part).map_or(0, |range| range.start)
 }
 
 /// Parses the line with this 1-based number. Returns `None` if it is blank or a comment.
