@@ -8,7 +8,6 @@
 )]
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +22,9 @@ use crate::outputs::ReporterSet;
 
 /// Why there are no peers. Never constructed, because a run that requests peers is rejected
 /// earlier.
-pub type NoPeers = Infallible;
+pub type NoPeers = !;
 /// Why tests cannot run anywhere. Never constructed, because this machine runs all of them.
-pub type NoExecutorsError = Infallible;
+pub type NoExecutorsError = !;
 
 /// An option or a command that needs other machines.
 #[derive(Debug, thiserror::Error)]

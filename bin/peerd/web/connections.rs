@@ -2,7 +2,6 @@
 //!
 //! Unauthenticated connections are evicted first, so that they cannot lock a reader out.
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,7 +31,7 @@ const TIMED_OUT: &[u8] =
     b"HTTP/1.1 408 Request Timeout\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
 
 /// The body of a response.
-pub type ResponseBody = UnsyncBoxBody<Bytes, Infallible>;
+pub type ResponseBody = UnsyncBoxBody<Bytes, !>;
 
 /// A handle to an open connection.
 #[derive(Clone, Default)]
@@ -58,7 +57,7 @@ impl HttpConnection {
 pub async fn serve<F>(
     listener: std::net::TcpListener,
     respond: impl Fn(Request<Incoming>, HttpConnection) -> F + Clone + 'static,
-) -> io::Result<Infallible>
+) -> io::Result<!>
 where
     F: Future<Output = http::Result<Response<ResponseBody>>> + 'static,
 {

@@ -8,7 +8,6 @@ mod metrics;
 mod page;
 
 use std::borrow::Cow;
-use std::convert::Infallible;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -282,10 +281,7 @@ impl Feed {
 
     /// Returns a reader's event stream: `proof`, then all parts, then each part that changes.
     /// `None` if there are too many readers.
-    pub fn events(
-        &self,
-        proof: &str,
-    ) -> Option<impl Stream<Item = Result<Bytes, Infallible>> + use<>> {
+    pub fn events(&self, proof: &str) -> Option<impl Stream<Item = Result<Bytes, !>> + use<>> {
         if self.parts.receiver_count() >= MAX_STREAMS {
             return None;
         }

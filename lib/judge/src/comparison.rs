@@ -1,6 +1,5 @@
 //! Compares the lines of an output with the expected ones.
 
-use std::convert::Infallible;
 use std::fmt::Display;
 
 use flotilla_messages::{FailureReason, FailureReasonKind};
@@ -20,7 +19,7 @@ pub(super) fn compare_lines<'e, 'l>(
     is_same: fn(&[u8], &[u8]) -> bool,
 ) -> Option<FailureReason> {
     first_difference(what, expected, lines, |line, wanted| {
-        Ok::<_, Infallible>(is_same(line, wanted))
+        Ok::<_, !>(is_same(line, wanted))
     })
 }
 

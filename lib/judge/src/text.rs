@@ -1,7 +1,5 @@
 //! String and regex helpers. Splitting and stripping follow V8's runners (Python 2 byte strings).
 
-use std::convert::Infallible;
-
 use regex_syntax::ast::{self, AssertionKind, Ast};
 
 /// Whitespace in Python's byte strings: ASCII whitespace plus the vertical tab.
@@ -100,9 +98,9 @@ struct LineEndEdits(Vec<(ast::Span, &'static str)>);
 
 impl ast::Visitor for LineEndEdits {
     type Output = Vec<(ast::Span, &'static str)>;
-    type Err = Infallible;
+    type Err = !;
 
-    fn visit_pre(&mut self, node: &Ast) -> Result<(), Infallible> {
+    fn visit_pre(&mut self, node: &Ast) -> Result<(), !> {
         match node {
             Ast::Assertion(anchor) if anchor.kind == AssertionKind::EndLine => {
                 self.0.push((anchor.span, ANY_LINE_END));
@@ -113,7 +111,7 @@ impl ast::Visitor for LineEndEdits {
         Ok(())
     }
 
-    fn finish(self) -> Result<Self::Output, Infallible> {
+    fn finish(self) -> Result<Self::Output, !> {
         Ok(self.0)
     }
 }
