@@ -38,7 +38,7 @@ impl WriteRoot {
     /// # Errors
     /// An I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
-        let path = if path.as_os_str().is_empty() {
+        let path = if path.is_empty() {
             Path::new(".")
         } else {
             path

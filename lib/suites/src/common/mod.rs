@@ -86,7 +86,7 @@ pub fn python() -> &'static str {
 pub fn resolve_in_path(program: &str) -> String {
     let found = which::which(program)
         .ok()
-        .and_then(|path| path.into_os_string().into_string().ok());
+        .and_then(|path| path.into_string().ok());
     found.unwrap_or_else(|| program.to_owned())
 }
 

@@ -52,7 +52,7 @@ impl SuiteExpectations {
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let layers = self.layers.iter().map(|layer| layer.file.path.as_path());
         let all = layers.chain([self.base.path.as_path()]);
-        all.filter(|path| !path.as_os_str().is_empty())
+        all.filter(|path| !path.is_empty())
     }
 
     /// Returns the outcomes that apply to a test in every variant and mode. See

@@ -423,7 +423,7 @@ fn with_loaded_files(root: &Path, engine: &Path) -> Vec<PathBuf> {
             .is_some_and(|kind| LOADED.iter().any(|loaded| kind == *loaded));
         let name = name.to_string_lossy();
         // In the root, a file such as `wallet.dat` may have nothing to do with the engine.
-        let is_in_root = dir.as_os_str().is_empty();
+        let is_in_root = dir.is_empty();
         (known || name.contains(".so.")) && (!is_in_root || is_library_or_v8_data(&name))
     };
     let real = |path: &Path| root.join(path).real_path().ok();
