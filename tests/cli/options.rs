@@ -356,7 +356,7 @@ fn sanitizers_get_the_same_options_as_in_v8() {
         .env("ASAN_OPTIONS", "verbosity=1")
         .output()
         .unwrap();
-    let out = String::from_utf8_lossy(&output.stdout).into_owned();
+    let out = String::from_utf8_lossy_owned(output.stdout);
     let symbolizer =
         "external_symbolizer_path=third_party/llvm-build/Release+Asserts/bin/llvm-symbolizer";
     let expected = format!(

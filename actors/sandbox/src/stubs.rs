@@ -239,5 +239,5 @@ fn interpreter(script: &Path) -> Option<String> {
 }
 
 fn quoted(word: &Path) -> String {
-    String::from_utf8_lossy(&shell_words::words([word])).into_owned()
+    String::from_utf8_lossy_owned(shell_words::words([word]))
 }

@@ -167,7 +167,7 @@ pub fn take_inventory<E: From<InventoryError>>(
                     // The same directory may occur at several depths, so a link is checked at each
                     // of them.
                     if target.levels_up() > depth {
-                        let path = String::from_utf8_lossy(&join(&path, name)).into_owned();
+                        let path = String::from_utf8_lossy_owned(join(&path, name));
                         return Err(InventoryError::Escape { path }.into());
                     }
                 }

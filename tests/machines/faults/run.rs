@@ -123,7 +123,7 @@ impl Run {
         // Ends with the pipe, or when the receiver is dropped.
         std::thread::spawn(move || {
             for line in BufReader::new(out).split(b'\n') {
-                let line = String::from_utf8_lossy(&line.unwrap()).into_owned();
+                let line = String::from_utf8_lossy_owned(line.unwrap());
                 if say.send(line).is_err() {
                     return;
                 }

@@ -97,7 +97,7 @@ impl Lossy {
                 .output()
                 .map_err(|error| error.to_string())?;
             if !done.status.success() {
-                return Err(String::from_utf8_lossy(&done.stderr).into_owned());
+                return Err(String::from_utf8_lossy_owned(done.stderr));
             }
         }
         let mut pairs = Vec::new();

@@ -37,7 +37,7 @@ impl ClientPathMap {
     pub fn rewrite_text(&self, text: String) -> String {
         match self.replaced(text.as_bytes()) {
             Cow::Borrowed(_) => text,
-            Cow::Owned(rewritten) => String::from_utf8_lossy(&rewritten).into_owned(),
+            Cow::Owned(rewritten) => String::from_utf8_lossy_owned(rewritten),
         }
     }
 

@@ -127,7 +127,7 @@ impl SetupError {
     pub(super) fn new(command: &SetupCommand, why: String) -> Self {
         let words = shell_words::words(command.relative_argv());
         Self {
-            command: String::from_utf8_lossy(&words).into_owned(),
+            command: String::from_utf8_lossy_owned(words),
             why,
             cause: SetupErrorCause::Command,
         }

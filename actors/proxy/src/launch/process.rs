@@ -152,9 +152,7 @@ pub(super) async fn run_to_completion(
         .map_err(|_| LaunchError::CommandTimeout(limit))??;
     let message = watch.explain_exit(&[]).await;
     match watch.status() {
-        Some(status) if status.success() => {
-            Ok([String::from_utf8_lossy(&bytes).into_owned(), message])
-        }
+        Some(status) if status.success() => Ok([String::from_utf8_lossy_owned(bytes), message]),
         _ => Err(LaunchError::Failed(message)),
     }
 }

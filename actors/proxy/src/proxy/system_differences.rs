@@ -147,7 +147,7 @@ fn keeps_builds_off(difference: &str, help: &str) -> DifferenceConsequence {
 }
 
 fn quoted(word: &str) -> String {
-    String::from_utf8_lossy(&shell_words::word(word)).into_owned()
+    String::from_utf8_lossy_owned(shell_words::word(word))
 }
 
 #[cfg(test)]

@@ -220,7 +220,7 @@ pub fn read_exact_at(mut file: &File, buffer: &mut [u8], offset: u64) -> io::Res
 
 /// Returns the name or argument with these bytes, replacing invalid UTF-8.
 pub fn os_string(bytes: impl Into<Vec<u8>>) -> OsString {
-    String::from_utf8_lossy(&bytes.into()).into_owned().into()
+    String::from_utf8_lossy_owned(bytes.into()).into()
 }
 
 /// Opens a lock file, creating it if necessary.

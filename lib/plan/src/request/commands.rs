@@ -362,7 +362,7 @@ impl RunRequest {
         let mut variables = self.result_affecting_variables();
         variables.extend(more.clone());
         let command = shell_words::command(OperatingSystem::HOST, &variables, &[], args);
-        String::from_utf8_lossy(&command).into_owned()
+        String::from_utf8_lossy_owned(command)
     }
 }
 

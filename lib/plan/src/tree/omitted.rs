@@ -227,7 +227,7 @@ pub fn omissions(
     }
     for UnreachableSuite { name, reason } in &build_matrix.gaps().unreachable {
         let exclusion = name.as_ref().map(|name| {
-            let word = String::from_utf8_lossy(&shell_words::word(name)).into_owned();
+            let word = String::from_utf8_lossy_owned(shell_words::word(name));
             format!("--exclude {word}, or `exclude = [{name:?}]` in runner.toml")
         });
         omissions.push(RunOmission {

@@ -538,7 +538,7 @@ fn command(case: &TestCase, context: &ReporterContext) -> String {
             ),
         ),
     };
-    String::from_utf8_lossy(&line).into_owned()
+    String::from_utf8_lossy_owned(line)
 }
 
 /// Test names, grouped by variation ([`TestName::variation`]) and then by directory, so that shared

@@ -111,7 +111,7 @@ pub(crate) fn as_printed<S: Serializer>(value: &impl Display, to: S) -> Result<S
 
 /// Formats a command for pasting into a shell.
 pub fn command_line(words: impl IntoIterator<Item = impl AsRef<OsStr>>) -> String {
-    String::from_utf8_lossy(&shell_words::words(words)).into_owned()
+    String::from_utf8_lossy_owned(shell_words::words(words))
 }
 
 #[cfg(test)]

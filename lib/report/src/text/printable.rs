@@ -97,7 +97,7 @@ pub fn is_in_github_actions() -> bool {
 pub fn without_commands(text: &str) -> String {
     let neutralised = WorkflowCommandEscaper::default().pass(text.as_bytes());
     // Only ASCII was inserted, and only before ASCII, so the text is still valid UTF-8.
-    String::from_utf8_lossy(&neutralised).into_owned()
+    String::from_utf8_lossy_owned(neutralised)
 }
 
 /// Neutralises GitHub Actions workflow commands in a stream: `::error::x` becomes `:\:error::x`,

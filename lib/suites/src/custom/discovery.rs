@@ -258,7 +258,7 @@ impl CustomSuiteOpener<'_> {
         };
         run(list_command, &self.run.options.listings).map_err(|source| OpenError::ListCommand {
             suite: self.name.clone(),
-            command: String::from_utf8_lossy(&command).into_owned(),
+            command: String::from_utf8_lossy_owned(command),
             source,
         })
     }

@@ -87,7 +87,7 @@ pub(crate) fn destination(path: &Path) -> PathBuf {
 
 /// Quotes a path for a shell in `dir`.
 fn word(path: &Path, dir: &Path) -> String {
-    String::from_utf8_lossy(&shell_words::word(path.trim_prefix(dir))).into_owned()
+    String::from_utf8_lossy_owned(shell_words::word(path.trim_prefix(dir)))
 }
 
 /// Returns the submodules of the repository that contains `root`, and of those submodules. Outside a

@@ -189,8 +189,7 @@ impl RunnerCode<'_> {
     }
 
     fn text(&mut self, file: &'static str) -> &str {
-        let read =
-            || String::from_utf8_lossy(&self.root.read(file).unwrap_or_default()).into_owned();
+        let read = || String::from_utf8_lossy_owned(self.root.read(file).unwrap_or_default());
         self.texts.entry(file).or_insert_with(read)
     }
 }
