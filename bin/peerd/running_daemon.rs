@@ -153,6 +153,8 @@ async fn change(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use flotilla_messages::port::local::LinkView;
 
     use super::*;
@@ -204,9 +206,9 @@ mod tests {
             None,
             "a stranger with that name"
         );
-        assert!(matches!(
+        assert_matches!(
             trusted_by_name("ci", &peers),
             Err(CommandError::SharedName { .. })
-        ));
+        );
     }
 }

@@ -202,6 +202,8 @@ fn shortened(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use ed25519_dalek::SigningKey;
     use ed25519_dalek::pkcs8::EncodePublicKey;
     use proptest::prelude::*;
@@ -274,36 +276,21 @@ mod tests {
         let resolve = |text: &str| Fingerprint::resolve(text, MIN_DIGITS, known);
         assert_eq!(resolve("123456"), Ok(known[2]));
         assert_eq!(resolve("ABCDEF01"), Ok(known[0]));
-        assert!(matches!(
-            resolve("abcdef"),
-            Err(FingerprintError::Ambiguous { .. })
-        ));
-        assert!(matches!(
-            resolve("12345"),
-            Err(FingerprintError::TooShort { .. })
-        ));
-        assert!(matches!(
-            resolve("ffffff"),
-            Err(FingerprintError::Unknown(_))
-        ));
-        assert!(matches!(
-            resolve("../../etc"),
-            Err(FingerprintError::Malformed(_))
-        ));
-        assert!(matches!(
+        assert_matches!(resolve("abcdef"), Err(FingerprintError::Ambiguous { .. }));
+        assert_matches!(resolve("12345"), Err(FingerprintError::TooShort { .. }));
+        assert_matches!(resolve("ffffff"), Err(FingerprintError::Unknown(_)));
+        assert_matches!(resolve("../../etc"), Err(FingerprintError::Malformed(_)));
+        assert_matches!(
             resolve(&"f".repeat(65)),
             Err(FingerprintError::Malformed(_))
-        ));
+        );
         assert_eq!(
             Fingerprint::resolve("123456", MIN_DIGITS, [known[2], known[2]]),
             Ok(known[2]),
             "twice the same"
         );
         let short = Fingerprint::resolve("123456", MIN_DIGITS_TO_APPROVE, known);
-        assert!(matches!(
-            short,
-            Err(FingerprintError::TooShort { fewest: 16, .. })
-        ));
+        assert_matches!(short, Err(FingerprintError::TooShort { fewest: 16, .. }));
         let stranger = with([9, 9, 9, 9]);
         assert_eq!(
             resolve(&stranger.to_string()),

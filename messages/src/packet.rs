@@ -419,6 +419,8 @@ impl VerifiedPacket {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -476,10 +478,7 @@ mod tests {
     fn another_key_and_another_domain_cannot_sign() {
         let mut bytes = packet().sign(&key(1)).unwrap();
         bytes[..KEY_SIZE].copy_from_slice(key(2).verifying_key().as_bytes());
-        assert!(matches!(
-            VerifiedPacket::open(&bytes),
-            Err(PacketError::Signature)
-        ));
+        assert_matches!(VerifiedPacket::open(&bytes), Err(PacketError::Signature));
         let body = to_cbor(&packet()).unwrap();
         let signature = key(1).sign(&[b"flotilla statement v1\0".as_slice(), &body].concat());
         let bytes = [
@@ -488,20 +487,14 @@ mod tests {
             &body,
         ]
         .concat();
-        assert!(matches!(
-            VerifiedPacket::open(&bytes),
-            Err(PacketError::Signature)
-        ));
+        assert_matches!(VerifiedPacket::open(&bytes), Err(PacketError::Signature));
     }
 
     #[test]
     fn too_many_variables_are_refused_however_well_they_are_signed() {
         let env = vec![("A".to_owned(), String::new()); MAX_VARIABLES + 1];
         let bytes = WorkPacket { env, ..packet() }.sign(&key(1)).unwrap();
-        assert!(matches!(
-            VerifiedPacket::open(&bytes),
-            Err(PacketError::TooMany(_))
-        ));
+        assert_matches!(VerifiedPacket::open(&bytes), Err(PacketError::TooMany(_)));
     }
 
     #[test]
@@ -528,10 +521,7 @@ mod tests {
         ] {
             let engine = EngineSpec::Native(native);
             let bytes = WorkPacket { engine, ..packet() }.sign(&key(1)).unwrap();
-            assert!(matches!(
-                VerifiedPacket::open(&bytes),
-                Err(PacketError::Needs(_))
-            ));
+            assert_matches!(VerifiedPacket::open(&bytes), Err(PacketError::Needs(_)));
         }
     }
 

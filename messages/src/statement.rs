@@ -398,6 +398,8 @@ impl fmt::Debug for SignedStatement {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -479,10 +481,10 @@ mod tests {
         ] {
             let signature = key(1).sign(&message).to_bytes();
             let bytes = [&body[..], &signature].concat();
-            assert!(matches!(
+            assert_matches!(
                 SignedStatement::open(&bytes),
                 Err(StatementError::Signature(_))
-            ));
+            );
         }
     }
 
@@ -495,25 +497,19 @@ mod tests {
             error,
             StatementError::Signature(Fingerprint::from_key(&key(1).verifying_key()))
         );
-        assert!(matches!(
+        assert_matches!(
             statement(&[2]).sign(&key(2)),
             Err(StatementError::OtherKey { .. })
-        ));
+        );
     }
 
     #[test]
     fn time_is_checked_at_both_ends() {
         let at = |now| SignedStatement::verify(signed().bytes(), now);
         assert!(at(NOW - SKEW).is_ok(), "a day of skew");
-        assert!(matches!(
-            at(NOW - SKEW - 1),
-            Err(StatementError::NotYet { .. })
-        ));
+        assert_matches!(at(NOW - SKEW - 1), Err(StatementError::NotYet { .. }));
         assert!(at(NOW + LIFETIME - 1).is_ok());
-        assert!(matches!(
-            at(NOW + LIFETIME),
-            Err(StatementError::Expired { .. })
-        ));
+        assert_matches!(at(NOW + LIFETIME), Err(StatementError::Expired { .. }));
         assert!(
             SignedStatement::open(signed().bytes()).is_ok(),
             "whatever the time is"

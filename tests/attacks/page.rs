@@ -1,6 +1,7 @@
 //! Attacks on the cluster page and `/metrics` by local users, by other web pages, and
 //! through crafted names.
 
+use std::assert_matches;
 use std::fs::{self, File, Permissions};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -340,7 +341,7 @@ fn slow_oversized_and_malformed_requests_are_refused() {
         "431"
     );
     let oversized = http.get("/page.css", &format!("Accept: {}", "x".repeat(300_000)));
-    assert!(matches!(code(&oversized), "431" | "closed"));
+    assert_matches!(code(&oversized), "431" | "closed");
     assert_eq!(code(&http.get("/page.css", NOTHING)), "200");
     assert_eq!(code(&whole(slow)), "408");
 }
@@ -356,7 +357,7 @@ fn ambiguous_and_slightly_oversized_headers_are_refused() {
         assert_eq!(code(&whole(http.send(&request))), "400", "{headers}");
     }
     let oversized = http.get("/page.css", &format!("Accept: {}", "x".repeat(140_000)));
-    assert!(matches!(code(&oversized), "431" | "closed"));
+    assert_matches!(code(&oversized), "431" | "closed");
 }
 
 #[test]

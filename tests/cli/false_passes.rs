@@ -1,6 +1,7 @@
 //! Situations in which a run could look better than it is: passing without running a test, or
 //! reporting results for stale content.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -378,7 +379,7 @@ fn tree_of(kind: Kind, fates: &[u8]) -> Fixture {
 
 fn names(tree: &Fixture, options: &[&str]) -> Vec<String> {
     let ran = tree.run(&[&["--list", "--variants=default"], options].concat());
-    assert!(matches!(ran.code(), Some(0 | 2)), "{}", ran.all());
+    assert_matches!(ran.code(), Some(0 | 2), "{}", ran.all());
     ran.stdout()
         .lines()
         .filter(|line| line.contains('/'))

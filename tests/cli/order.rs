@@ -1,5 +1,6 @@
 //! `--order` and `--changes`: which tests start first.
 
+use std::assert_matches;
 use std::fs;
 use std::time::{Duration, SystemTime};
 
@@ -23,7 +24,7 @@ fn add(tree: &Fixture, name: &str, script: &str) {
 fn starts(tree: &Fixture, words: &[&str]) -> Vec<String> {
     tree.file("starts.log", "");
     let ran = tree.run(&[&["-j1", "--variants=default"], words].concat());
-    assert!(matches!(ran.code(), Some(0 | 1)), "{}", ran.all());
+    assert_matches!(ran.code(), Some(0 | 1), "{}", ran.all());
     let log = fs::read_to_string(tree.path("starts.log")).unwrap();
     log.lines().map(String::from).collect()
 }

@@ -1,5 +1,6 @@
 //! Transfers of blobs from a client to a peer.
 
+use std::assert_matches;
 use std::fs;
 
 use flotilla_messages::inputs::{Digest, PackBuilder, PackPart};
@@ -68,7 +69,7 @@ async fn a_peer_with_an_empty_store_receives_the_whole_tree_with_one_request() {
             client.say(WorkMessage::Pack(pack.unwrap()));
         }
     }
-    assert!(matches!(client.message().await, WorkMessage::Ready { .. }));
+    assert_matches!(client.message().await, WorkMessage::Ready { .. });
     client.say(WorkMessage::Assign(vec![lease(1, "look")]));
     let endings = client.endings(1).await;
     assert!(

@@ -1,5 +1,6 @@
 //! Checks that a trusted peer's tests are confined, using the real process pool.
 
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -223,5 +224,5 @@ async fn a_job_process_that_cannot_set_itself_up_blames_no_test() {
     process.run(lease(0, "true"), false);
 
     let event = events.recv().await.unwrap();
-    assert!(matches!(event, ExecutorEventKind::Lost { .. }), "{event:?}");
+    assert_matches!(event, ExecutorEventKind::Lost { .. });
 }

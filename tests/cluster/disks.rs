@@ -1,5 +1,6 @@
 //! Corruption on a peer's disk is repaired by the next run, and a full disk is cleaned up.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -167,7 +168,7 @@ async fn heals_in_a_pack(damage: Damage) {
     packs.iter().for_each(|(_, path)| spoil(path, damage));
     fs::remove_file(used.workspace("state")).unwrap();
     used.restart().await;
-    assert!(matches!(used.run().await, (Outcome::Pass, 1..)));
+    assert_matches!(used.run().await, (Outcome::Pass, 1..));
     assert!(
         packs
             .iter()

@@ -1,5 +1,7 @@
 //! The Local port, which serves requests from runners and commands on the same machine.
 
+use std::assert_matches;
+
 use flotilla_daemon::DaemonEvent;
 use flotilla_messages::port::local::{
     DaemonRequest, DaemonResponse, LocalMessage, MAX_ANSWER_ITEMS, TrustSideEffect,
@@ -34,10 +36,7 @@ async fn another_identity_is_refused_and_nothing_is_written() {
         .await
         .err()
         .unwrap();
-    assert!(
-        matches!(refused, DaemonConnectError::OtherIdentity { .. }),
-        "{refused}"
-    );
+    assert_matches!(refused, DaemonConnectError::OtherIdentity { .. });
     // A client that accepts any key and is trusted as a peer.
     let friend = cluster.peers[1].identity();
     let daemon = cluster.peers[0].fingerprint;
@@ -49,10 +48,7 @@ async fn another_identity_is_refused_and_nothing_is_written() {
     assert!(overview.ports[0].name == "Local" && overview.ports[0].refused >= 1);
     cluster.end().await;
     let nobody = DaemonClient::connect(local, &friend).await.err().unwrap();
-    assert!(
-        matches!(nobody, DaemonConnectError::Unreachable { .. }),
-        "{nobody}"
-    );
+    assert_matches!(nobody, DaemonConnectError::Unreachable { .. });
 }
 
 #[actix_rt::test]
@@ -188,9 +184,10 @@ async fn approvals_and_revocations_report_their_consequences_for_other_keys() {
         key: name(&stranger(1)),
     };
     let refused = client.ask(unknown).await.unwrap_err();
-    assert!(
-        matches!(&refused, DaemonRequestError::Refused(why) if why.contains("no machine with that fingerprint was found")),
-        "{refused}"
+    assert_matches!(
+        &refused,
+        DaemonRequestError::Refused(why)
+            if why.contains("no machine with that fingerprint was found")
     );
     // A refusal is an answer like any other.
     client.overview().await.unwrap();

@@ -1,5 +1,7 @@
 //! Propagation and revocation of trust over links.
 
+use std::assert_matches;
+
 use flotilla_messages::port::local::{LinkView, PeerView};
 use flotilla_net::trust::{TrustCommand, TrustCommandError};
 
@@ -217,7 +219,7 @@ async fn invalid_commands_are_refused_with_a_reason() {
         .command(0, TrustCommand::ApproveKnown(unknown))
         .await
         .unwrap_err();
-    assert!(matches!(unknown, TrustCommandError::Unknown));
+    assert_matches!(unknown, TrustCommandError::Unknown);
     // The identity point, for which anybody can sign.
     let mut weak = [0; 32];
     weak[0] = 1;

@@ -1,6 +1,8 @@
 //! The Work port: runners on trusted peers either queue or share the machine, and all others are
 //! rejected.
 
+use std::assert_matches;
+
 use flotilla_messages::port::local::{ConcurrencyLimits, DaemonRequest, DaemonResponse};
 use flotilla_messages::port::work::{LeaseUpdate, RemoteLeaseResult, SlotShare, WorkMessage};
 use serde_bytes::ByteBuf;
@@ -116,8 +118,9 @@ async fn a_second_run_of_the_same_key_and_tree_gets_the_next_free_slot_and_its_o
     ]));
     second.say(WorkMessage::Withdraw(vec![1]));
     let news = second.news(1).await;
-    assert!(
-        matches!(news[..], [LeaseUpdate::Finished { lease: 1, .. }]),
+    assert_matches!(
+        news[..],
+        [LeaseUpdate::Finished { lease: 1, .. }],
         "no slot is free: {news:?}"
     );
     first.say(WorkMessage::Withdraw(vec![1]));
@@ -189,14 +192,8 @@ async fn a_heavy_test_of_a_client_waits_for_that_of_a_local_run_and_others_pass_
     heavy.case.heavy = true;
     client.say(WorkMessage::Assign(vec![heavy, lease(2, "good")]));
     let news = client.news(1).await;
-    assert!(
-        matches!(news[..], [LeaseUpdate::Started { lease: 2, .. }, _]),
-        "{news:?}"
-    );
+    assert_matches!(news[..], [LeaseUpdate::Started { lease: 2, .. }, _]);
     drop(own);
-    assert!(matches!(
-        client.endings(1).await[&1],
-        RemoteLeaseResult::Judged(_)
-    ));
+    assert_matches!(client.endings(1).await[&1], RemoteLeaseResult::Judged(_));
     cluster.end().await;
 }

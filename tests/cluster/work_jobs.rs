@@ -1,5 +1,6 @@
 //! Tests of a real daemon's Work port, using hand-written clients.
 
+use std::assert_matches;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -367,7 +368,7 @@ async fn a_case_with_paths_outside_the_root_fails_without_starting_its_program()
             other => panic!("{other:?}"),
         }
     }
-    assert!(matches!(endings[&4], RemoteLeaseResult::Judged(_)));
+    assert_matches!(endings[&4], RemoteLeaseResult::Judged(_));
     cluster.end().await;
 }
 
@@ -420,10 +421,7 @@ async fn withdrawn_leases_end_once_whether_they_run_or_wait() {
         "{endings:?}"
     );
     client.say(WorkMessage::Assign(vec![lease(10, "good")]));
-    assert!(matches!(
-        client.endings(1).await[&10],
-        RemoteLeaseResult::Judged(_)
-    ));
+    assert_matches!(client.endings(1).await[&10], RemoteLeaseResult::Judged(_));
     // More leases than the credit allows.
     client.say(WorkMessage::Assign(
         (11..=21).map(|number| lease(number, "long")).collect(),
@@ -544,8 +542,9 @@ async fn a_test_is_returned_while_its_setup_goes_on() {
     std::fs::write(root.join("go"), "").unwrap();
     client.say(with_setup(2));
     let endings = client.endings(1).await;
-    assert!(
-        matches!(&endings[&2], RemoteLeaseResult::Judged(run) if run.output.exit.success()),
+    assert_matches!(
+        &endings[&2],
+        RemoteLeaseResult::Judged(run) if run.output.exit.success(),
         "{endings:?}"
     );
     cluster.end().await;
@@ -563,8 +562,9 @@ async fn the_session_of_a_job_has_a_lower_priority() {
     client.ready(&files).await;
     client.say(WorkMessage::Assign(vec![lease(1, "look")]));
     let endings = client.endings(1).await;
-    assert!(
-        matches!(&endings[&1], RemoteLeaseResult::Judged(run) if run.output.exit.success()),
+    assert_matches!(
+        &endings[&1],
+        RemoteLeaseResult::Judged(run) if run.output.exit.success(),
         "{endings:?}"
     );
     cluster.end().await;

@@ -1,5 +1,6 @@
 //! The lifecycle of one daemon. How daemons interact is tested in clusters.
 
+use std::assert_matches;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -96,7 +97,7 @@ async fn without_an_identity_nothing_starts() {
         .await
         .err()
         .unwrap();
-    assert!(matches!(error, StartError::Home(_)), "{error}");
+    assert_matches!(error, StartError::Home(_));
 }
 
 #[actix_rt::test]

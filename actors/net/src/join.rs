@@ -239,6 +239,7 @@ async fn dial(address: &str, tls: &TlsConfig) -> Result<Box<dyn ByteStream>, Lin
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
@@ -267,7 +268,7 @@ mod tests {
     #[actix_rt::test]
     async fn only_the_same_secret_with_the_same_id_is_admitted_at_either_end() {
         let met = meet(keys(SECRET, "17"), keys(&format!(" {SECRET}\n"), "17")).await;
-        assert!(matches!(met, (Ok(()), true)));
+        assert_matches!(met, (Ok(()), true));
         let others = [
             (SECRET, "18"),
             (&SECRET.to_uppercase(), "17"),
@@ -275,10 +276,7 @@ mod tests {
         ];
         for (secret, id) in others {
             let met = meet(keys(SECRET, "17"), keys(secret, id)).await;
-            assert!(
-                matches!(met, (Err(JoinError::OtherRun(_)), false)),
-                "{met:?}"
-            );
+            assert_matches!(met, (Err(JoinError::OtherRun(_)), false));
         }
         // A stranger who has seen the runner's public key accepts it, but has another key itself.
         let known = SigningKey::from_bytes(&blake3::derive_key(
@@ -287,20 +285,17 @@ mod tests {
         ));
         let mut stranger = keys(SECRET, "");
         stranger.worker = tls(&SigningKey::from_bytes(&[1; 32]), &known).unwrap();
-        assert!(matches!(
-            meet(keys(SECRET, ""), stranger).await,
-            (Ok(()), false)
-        ));
+        assert_matches!(meet(keys(SECRET, ""), stranger).await, (Ok(()), false));
     }
 
     #[test]
     fn a_secret_must_be_long_and_its_file_private() {
         let find = |text: &str| JoinSecret::find(None, Some(text.as_ref())).err();
-        assert!(matches!(find(""), Some(SecretError::Missing)));
-        assert!(matches!(
+        assert_matches!(find(""), Some(SecretError::Missing));
+        assert_matches!(
             find(&format!("{} ", &SECRET[1..])),
             Some(SecretError::Short(_))
-        ));
+        );
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("secret");
         let made = JoinSecret::generate().unwrap();

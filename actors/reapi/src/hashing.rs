@@ -164,6 +164,7 @@ fn save(path: &Path, hashes: &BTreeMap<String, String>) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::*;
@@ -188,7 +189,7 @@ mod tests {
                 .map(|all| all.into_values().next().unwrap().hash)
         };
         fs::write(&path, "abd").unwrap();
-        assert!(matches!(hash(), Err(RemoteError::Outdated(_))));
+        assert_matches!(hash(), Err(RemoteError::Outdated(_)));
         fs::write(&path, "abc").unwrap();
         let expected = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
         assert_eq!(hash().unwrap(), expected);

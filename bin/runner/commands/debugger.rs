@@ -149,6 +149,8 @@ pub fn main(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -162,6 +164,6 @@ mod tests {
             error.to_string(),
             "invalid --debugger='gdb 'x': a quotation mark is not closed"
         );
-        assert!(matches!(words(" "), Err(DebuggerError::Empty)));
+        assert_matches!(words(" "), Err(DebuggerError::Empty));
     }
 }

@@ -147,6 +147,8 @@ pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Box<dyn Iterator<Ite
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn replaced(pairs: &[(&str, &str)], stream: &[u8]) -> Result<Vec<u8>, ReplaceError> {
@@ -194,6 +196,6 @@ mod tests {
     fn a_stream_cannot_grow_without_end() {
         let long = "a".repeat(1000);
         let result = replaced(&[("a", &long), ("a", &long)], long.as_bytes());
-        assert!(matches!(result, Err(ReplaceError::Growth)));
+        assert_matches!(result, Err(ReplaceError::Growth));
     }
 }

@@ -210,6 +210,8 @@ fn join(path: &[u8], name: &[u8]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::inputs::FileMode;
     use crate::inputs::{DirectoryEntry, EntryName, SymlinkTarget};
@@ -409,8 +411,6 @@ mod tests {
         let text = Digest::from_content(b"text");
         blobs.0.insert(text, b"text".to_vec());
         let inventory = blobs.take_inventory(&EntryKind::Directory { digest: text }, &limits);
-        assert!(
-            matches!(inventory, Err(InventoryError::Directory { digest, .. }) if digest == text)
-        );
+        assert_matches!(inventory, Err(InventoryError::Directory { digest, .. }) if digest == text);
     }
 }

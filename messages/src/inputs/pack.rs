@@ -380,6 +380,8 @@ impl fmt::Debug for PackBuilder {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::collection::vec;
     use proptest::prelude::*;
 
@@ -429,10 +431,7 @@ mod tests {
 
         let stated = [&header(lie, 1, 0, 1)[..], b"x"].concat();
         assert_eq!(raw(&stated).unpack().unwrap().part(0), Some(whole(b"x")));
-        assert!(matches!(
-            raw(&stated.repeat(2)).unpack(),
-            Err(PackError::Twice(_))
-        ));
+        assert_matches!(raw(&stated.repeat(2)).unpack(), Err(PackError::Twice(_)));
     }
 
     #[test]
@@ -462,7 +461,7 @@ mod tests {
             unpacked: u32::MAX,
             data: vec![0; 6],
         };
-        assert!(matches!(pack.unpack(), Err(PackError::TooLarge(u32::MAX))));
+        assert_matches!(pack.unpack(), Err(PackError::TooLarge(u32::MAX)));
     }
 
     #[test]
@@ -470,7 +469,7 @@ mod tests {
         let mut bomb = raw(&vec![0; 64 << 20]);
         assert!(bomb.data.len() < 16 << 10);
         bomb.unpacked = MAX_PACK_SIZE as u32;
-        assert!(matches!(bomb.unpack(), Err(PackError::Zstd(_))));
+        assert_matches!(bomb.unpack(), Err(PackError::Zstd(_)));
     }
 
     #[test]
@@ -485,11 +484,8 @@ mod tests {
             .map(|_| ())
         };
         assert!(claims(good.unpacked).is_ok());
-        assert!(matches!(
-            claims(good.unpacked + 1),
-            Err(PackError::Size { .. })
-        ));
-        assert!(matches!(claims(good.unpacked - 1), Err(PackError::Zstd(_))));
+        assert_matches!(claims(good.unpacked + 1), Err(PackError::Size { .. }));
+        assert_matches!(claims(good.unpacked - 1), Err(PackError::Zstd(_)));
         assert!(claims(0).is_err());
     }
 
@@ -497,25 +493,19 @@ mod tests {
     fn hostile_parts_are_refused() {
         let digest = Digest([1; 32]);
         let unpack = |body: Vec<u8>| raw(&body).unpack().unwrap_err();
-        assert!(matches!(unpack(vec![]), PackError::Empty));
-        assert!(matches!(
-            unpack(vec![0; PART_HEADER_SIZE - 1]),
-            PackError::Truncated
-        ));
-        assert!(matches!(
+        assert_matches!(unpack(vec![]), PackError::Empty);
+        assert_matches!(unpack(vec![0; PART_HEADER_SIZE - 1]), PackError::Truncated);
+        assert_matches!(
             unpack(header(digest, u64::MAX, 0, u32::MAX)),
             PackError::Truncated
-        ));
+        );
         let beyond = [header(digest, 2, 1, 2), vec![0; 2]].concat();
-        assert!(matches!(unpack(beyond), PackError::Beyond(_)));
+        assert_matches!(unpack(beyond), PackError::Beyond(_));
         let around = [header(digest, u64::MAX, u64::MAX, 1), vec![0]].concat();
-        assert!(matches!(unpack(around), PackError::Beyond(_)));
+        assert_matches!(unpack(around), PackError::Beyond(_));
         let twice = header(digest, 0, 0, 0).repeat(2);
-        assert!(matches!(unpack(twice), PackError::Twice(_)));
-        assert!(matches!(
-            PackBuilder::new().unwrap().finish(),
-            Err(PackError::Empty)
-        ));
+        assert_matches!(unpack(twice), PackError::Twice(_));
+        assert_matches!(PackBuilder::new().unwrap().finish(), Err(PackError::Empty));
     }
 
     #[test]
@@ -554,17 +544,11 @@ mod tests {
     fn adding_to_a_full_pack_fails_and_changes_nothing() {
         let mut packer = PackBuilder::new().unwrap();
         let bytes = vec![7; packer.room().unwrap() + 1];
-        assert!(matches!(
-            packer.add(whole(&bytes)),
-            Err(PackError::Full { .. })
-        ));
+        assert_matches!(packer.add(whole(&bytes)), Err(PackError::Full { .. }));
         assert!(packer.is_empty());
         packer.add(whole(&bytes[1..])).unwrap();
         assert_eq!(packer.room(), None);
-        assert!(matches!(
-            packer.add(whole(b"")),
-            Err(PackError::Full { .. })
-        ));
+        assert_matches!(packer.add(whole(b"")), Err(PackError::Full { .. }));
         assert_eq!(packer.finish().unwrap().unpack().unwrap().parts().len(), 1);
     }
 

@@ -182,6 +182,7 @@ fn check_limit(size: usize, limit: usize) -> Result<(), EncodeError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::collections::BTreeMap;
     use std::time::Duration;
 
@@ -315,22 +316,19 @@ mod tests {
     fn what_a_frame_claims_is_checked_before_anything_is_allocated() {
         let mut codec = FrameCodec::new(FrameLimits::ESTABLISHED);
         let mut long = BytesMut::from(&[0xff, 0xff, 0xff, 0xff][..]);
-        assert!(matches!(
+        assert_matches!(
             codec.decode::<Outcome>(&mut long),
             Err(DecodeError::TooLarge { .. })
-        ));
+        );
         // Six bytes of snappy that claim 4 GiB.
         let mut bomb = BytesMut::from(&[0, 0, 0, 6, 0xff, 0xff, 0xff, 0xff, 0x0f, 0][..]);
-        assert!(matches!(
+        assert_matches!(
             codec.decode::<Outcome>(&mut bomb),
             Err(DecodeError::TooLarge { .. })
-        ));
+        );
         assert_eq!(codec.body.capacity(), 0);
         let mut empty = BytesMut::from(&[0, 0, 0, 0][..]);
-        assert!(matches!(
-            codec.decode::<Outcome>(&mut empty),
-            Err(DecodeError::Empty)
-        ));
+        assert_matches!(codec.decode::<Outcome>(&mut empty), Err(DecodeError::Empty));
     }
 
     #[test]
@@ -352,10 +350,7 @@ mod tests {
                 let mut codec = FrameCodec::new(FrameLimits::ESTABLISHED);
                 // Skipping an unknown field recurses as deeply as reading a known one.
                 let read = codec.decode::<serde::de::IgnoredAny>(&mut frame);
-                assert!(
-                    matches!(read, Err(DecodeError::Cbor(_))),
-                    "{depth} {kind}: {read:?}"
-                );
+                assert_matches!(read, Err(DecodeError::Cbor(_)), "{depth} {kind}: {read:?}");
             }
         }
     }
@@ -365,10 +360,10 @@ mod tests {
         let mut codec = FrameCodec::new(FrameLimits::GREETING);
         let mut out = BytesMut::from(&b"kept"[..]);
         let large: Vec<u64> = (0..10_000).collect();
-        assert!(matches!(
+        assert_matches!(
             codec.encode(&large, &mut out),
             Err(EncodeError::TooLarge { .. })
-        ));
+        );
         assert_eq!(&out[..], b"kept");
     }
 

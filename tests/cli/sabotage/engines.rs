@@ -1,5 +1,6 @@
 //! Engines whose behavior could produce false passes or false failures.
 
+use std::assert_matches;
 use std::fs;
 
 use support::runs::text;
@@ -55,10 +56,7 @@ fn the_mark_of_the_end_changes_no_test() {
         .lines()
         .filter(|line| line.contains(",Array,"))
         .collect();
-    assert!(
-        matches!(lists[..], [marked, unmarked] if marked == unmarked),
-        "{lists:#?}"
-    );
+    assert_matches!(lists[..], [marked, unmarked] if marked == unmarked, "{lists:#?}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The Work port of the real `peerd`: its built-in shell, its settings for tests, its job process.
 
+use std::assert_matches;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
@@ -203,8 +204,9 @@ async fn stop_lets_the_running_test_end_and_returns_the_others() {
     peer.refused(&["drain", "off"], 1, &["shutting down"]);
     fs::write(peer.path("work").join(own.name()).join("root/go"), "").unwrap();
     let ending = &client.endings(1).await[&1];
-    assert!(
-        matches!(ending, RemoteLeaseResult::Judged(run) if run.judgement.outcome == Outcome::Pass)
+    assert_matches!(
+        ending,
+        RemoteLeaseResult::Judged(run) if run.judgement.outcome == Outcome::Pass
     );
     assert!(client.end().await.to_string().contains("it has drained"));
     assert!(succeeded(stop.wait_with_output().unwrap()).starts_with("waiting up to 60 s"));
@@ -282,7 +284,8 @@ async fn a_test_that_needs_more_time_than_the_peer_allows_has_no_verdict() {
     let endings = client.endings(2).await;
     let reason = "the test took more than 1 s (work.max-test-seconds)".into();
     assert_eq!(endings[&1], RemoteLeaseResult::ExecutorError { reason });
-    assert!(
-        matches!(&endings[&2], RemoteLeaseResult::Judged(run) if run.judgement.outcome == Outcome::Timeout)
+    assert_matches!(
+        &endings[&2],
+        RemoteLeaseResult::Judged(run) if run.judgement.outcome == Outcome::Timeout
     );
 }

@@ -1,6 +1,7 @@
 //! Cores connected by a simulated network, and a machine in the middle that breaks every rule it
 //! can.
 
+use std::assert_matches;
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -422,20 +423,18 @@ fn only_the_requested_machine_is_paired() {
         let mut core = PairingCore::new(key(0), now, fastrand::Rng::with_seed(1));
         let mut effects = Vec::new();
         core.handle(now, up(1), &mut effects);
-        assert!(
-            matches!(effects[..], [Effect::Close { .. }]),
+        assert_matches!(
+            effects[..],
+            [Effect::Close { .. }],
             "peerd pair does not run: {effects:?}"
         );
         core.handle(now, begin(0, Some(with)), &mut effects);
         effects.clear();
         core.handle(now, up(2), &mut effects);
-        assert!(matches!(effects[..], [Effect::Close { .. }]), "{effects:?}");
+        assert_matches!(effects[..], [Effect::Close { .. }]);
         effects.clear();
         core.handle(now, up(1), &mut effects);
-        assert!(
-            matches!(effects[..], [Effect::Allow(_), Effect::Send { .. }]),
-            "{effects:?}"
-        );
+        assert_matches!(effects[..], [Effect::Allow(_), Effect::Send { .. }]);
         effects.clear();
         core.handle(
             now,
@@ -445,8 +444,9 @@ fn only_the_requested_machine_is_paired() {
             },
             &mut effects,
         );
-        assert!(
-            matches!(effects[..], [Effect::Close { .. }]),
+        assert_matches!(
+            effects[..],
+            [Effect::Close { .. }],
             "one attempt at a time: {effects:?}"
         );
     }

@@ -1,5 +1,6 @@
 //! Cores connected by a simulated network, in which anything may happen in any order.
 
+use std::assert_matches;
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
@@ -488,13 +489,15 @@ impl Network {
                     "{from} to {to}"
                 );
                 if mutual {
-                    assert!(
-                        matches!(said.view, Some(LinkView::Up { .. })),
+                    assert_matches!(
+                        said.view,
+                        Some(LinkView::Up { .. }),
                         "{from} to {to}: {said:?}"
                     );
                 } else {
-                    assert!(
-                        matches!(said.view, None | Some(LinkView::Down { .. })),
+                    assert_matches!(
+                        said.view,
+                        None | Some(LinkView::Down { .. }),
                         "{from} to {to}: {said:?}"
                     );
                 }

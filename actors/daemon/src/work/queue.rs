@@ -367,6 +367,7 @@ impl ClientQueue {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::collections::{BTreeMap, BTreeSet};
 
     use proptest::prelude::*;
@@ -513,7 +514,7 @@ mod tests {
             reason: "the end".into(),
         };
         assert_eq!(effects, [close, Effect::StopSessions("the end".into())]);
-        assert!(matches!(&bench.arrive(2)[..], [Effect::Close { .. }]));
+        assert_matches!(&bench.arrive(2)[..], [Effect::Close { .. }]);
         bench.end_session();
         assert_eq!(bench.begun, [link(0)]);
     }

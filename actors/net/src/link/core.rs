@@ -391,6 +391,7 @@ impl LinkCore {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::{Duration, Instant};
 
     use flotilla_messages::wire::{Hello, LinkRefusal, ProtocolVersion};
@@ -602,12 +603,9 @@ mod tests {
         assert_eq!(life.at(0.1, Input::Message), [Effect::Deliver]);
         life.at(0.2, Input::Delivered);
         let effects = life.at(0.3, Input::Message);
-        assert!(
-            matches!(
-                effects[..],
-                [Effect::SendBye(_), Effect::Ended(LinkEnd::Closed(_))]
-            ),
-            "{effects:?}"
+        assert_matches!(
+            effects[..],
+            [Effect::SendBye(_), Effect::Ended(LinkEnd::Closed(_))]
         );
 
         let mut life = Life::up(MessageAllowance::OneMessage);
@@ -615,12 +613,9 @@ mod tests {
             life.at(f64::from(second), Input::Heartbeat);
         }
         let effects = life.at(5.0, Input::Heartbeat);
-        assert!(
-            matches!(
-                effects[..],
-                [Effect::SendBye(_), Effect::Ended(LinkEnd::Closed(_))]
-            ),
-            "{effects:?}"
+        assert_matches!(
+            effects[..],
+            [Effect::SendBye(_), Effect::Ended(LinkEnd::Closed(_))]
         );
     }
 
@@ -638,12 +633,9 @@ mod tests {
             life.at(second + 9.0, Input::Heartbeat);
         }
         let effects = life.at(30.0, Input::Message);
-        assert!(
-            matches!(
-                effects[..],
-                [Effect::SendBye(_), Effect::Ended(LinkEnd::Closed(_))]
-            ),
-            "{effects:?}"
+        assert_matches!(
+            effects[..],
+            [Effect::SendBye(_), Effect::Ended(LinkEnd::Closed(_))]
         );
         let mut trusted = Life::up(MessageAllowance::Full);
         trusted.at(0.0, allow);

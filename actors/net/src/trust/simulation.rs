@@ -1,5 +1,6 @@
 //! Tests of single situations, and of random ones against a simple model.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::SigningKey;
@@ -205,8 +206,9 @@ fn a_withdrawal_takes_back_all_that_hung_on_it_and_closes_its_links() {
 fn a_revoked_key_is_barred_however_it_is_reached_until_it_is_approved_again() {
     let mut host = Host::with_chain();
     let effects = host.hear(NOW, Input::Revoke(name(2)));
-    assert!(
-        matches!(effects[0], Effect::Store(TrustStateChange::Bar(_))),
+    assert_matches!(
+        effects[0],
+        Effect::Store(TrustStateChange::Bar(_)),
         "the bar comes first: {effects:?}"
     );
     assert_eq!(host.trusted(), [1]);
@@ -245,7 +247,7 @@ fn each_change_of_ones_own_approvals_is_published_with_a_higher_serial() {
     assert_eq!(host.core.issued().unwrap().approvals, []);
     assert_eq!(host.core.issued().unwrap().serial, first + 2);
     let effects = host.hear(NOW + RENEWAL, Input::Tick);
-    assert!(matches!(&effects[..], [Effect::Publish(renewed)] if renewed.issued == NOW + RENEWAL));
+    assert_matches!(&effects[..], [Effect::Publish(renewed)] if renewed.issued == NOW + RENEWAL);
 }
 
 #[test]
@@ -349,7 +351,7 @@ fn trust_ends_with_the_statement_it_rests_on() {
 fn a_statement_from_too_far_in_the_future_is_refused() {
     let mut host = Host::with_chain();
     let early = host.statement(NOW, says(1, 2, NOW + SKEW + 1, &[4]));
-    assert!(matches!(refusals(&early)[..], [TrustRefusal::Time(_)]));
+    assert_matches!(refusals(&early)[..], [TrustRefusal::Time(_)]);
     host.statement(NOW, says(1, 2, NOW + SKEW, &[2, 4]));
     assert_eq!(host.trusted(), [1, 2, 3, 4]);
 }
@@ -404,14 +406,12 @@ fn cyclic_approvals_are_handled() {
 fn an_expired_statement_is_refused_whatever_its_serial() {
     let mut host = Host::with_chain();
     let late = host.statement(NOW, says(1, 9, NOW - LIFETIME, &[2, 4]));
-    assert!(
-        matches!(
-            refusals(&late)[..],
-            [TrustRefusal::Time(StatementError::Expired {
-                expires: NOW,
-                ..
-            })]
-        ),
+    assert_matches!(
+        refusals(&late)[..],
+        [TrustRefusal::Time(StatementError::Expired {
+            expires: NOW,
+            ..
+        })],
         "{late:?}"
     );
     assert_eq!(
@@ -574,7 +574,7 @@ fn a_statement_of_ones_own_key_made_elsewhere_is_outbid_but_not_all_day() {
     assert_eq!(host.core.issued().unwrap().serial, foreign + 1);
     assert_eq!(host.trusted(), [1, 2, 3], "it approves nobody");
     let effects = host.statement(NOW + 2 * HOUR, says(0, foreign + 5, NOW, &[6]));
-    assert!(matches!(&effects[..], [Effect::Refused(_)]), "{effects:?}");
+    assert_matches!(&effects[..], [Effect::Refused(_)]);
     assert!(
         host.statement(NOW, says(0, 1, NOW, &[6])).is_empty(),
         "long gone"

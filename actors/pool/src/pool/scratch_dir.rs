@@ -292,6 +292,8 @@ pub fn read_tree_file(root: &ReadRoot, path: &Path) -> io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use flotilla_messages::RecipePart;
 
     use super::*;
@@ -381,6 +383,6 @@ mod tests {
             .put(&text("a", &[]), &opened(dir.path()))
             .unwrap_err();
         assert!(error.to_string().starts_with("cannot write "), "{error}");
-        assert!(matches!(error, ScratchError::Write { .. }));
+        assert_matches!(error, ScratchError::Write { .. });
     }
 }

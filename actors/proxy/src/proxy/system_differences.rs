@@ -152,6 +152,8 @@ fn quoted(word: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -171,33 +173,33 @@ mod tests {
         };
         let own: (_, &[_]) = ("own", &["de_DE"]);
         let test262: (_, &[_]) = ("test262", &[]);
-        assert!(matches!(
+        assert_matches!(
             consequence(DifferencePolicy::KeepOut, &[own]),
             DifferenceConsequence::KeepsPeerOut(_)
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             consequence(DifferencePolicy::Warn, &[own]),
             DifferenceConsequence::Warning(_)
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             consequence(DifferencePolicy::KeepOut, &[test262]),
             DifferenceConsequence::Warning(_)
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             consequence(DifferencePolicy::KeepOut, &[own, test262]),
             DifferenceConsequence::KeepsSuitesOff(suites, _) if suites == ["own".into()].into()
-        ));
+        );
         let mixed = DifferencePolicy::KeepBuildsOff {
             builds: vec![0],
             has_unsent_variables: false,
         };
-        assert!(matches!(
+        assert_matches!(
             consequence(mixed.clone(), &[own]),
             DifferenceConsequence::KeepsBuildsOff(_)
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             consequence(mixed, &[test262]),
             DifferenceConsequence::Warning(_)
-        ));
+        );
     }
 }

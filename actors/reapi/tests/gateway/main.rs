@@ -8,6 +8,7 @@
 
 mod double;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::num::NonZeroU16;
@@ -571,8 +572,5 @@ async fn a_test_that_starts_an_unsent_program_has_no_verdict() {
         .insert("bin/sort".into(), portable);
     assert_eq!(site.stdout(script("echo unused")).await, "unused\n");
     let ending = site.run(script("sort; true")).await.unwrap();
-    assert!(
-        matches!(&ending, RemoteLeaseResult::Unsent { reason } if reason.contains("bin/sort")),
-        "{ending:?}"
-    );
+    assert_matches!(&ending, RemoteLeaseResult::Unsent { reason } if reason.contains("bin/sort"));
 }

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{env, fs};
+use std::{assert_matches, env, fs};
 
 use flotilla_messages::{
     CaseId, CommandArg, Event, EventKind, ExecSettings, Outcome, PeerRole, PeerRoleChange,
@@ -389,10 +389,7 @@ fn a_run_whose_listing_breaks_is_an_error() {
 fn the_death_of_an_actor_is_noticed() {
     let (run, mut incoming) = mpsc::unbounded_channel();
     drop(DeathWatch::new("scheduler", run));
-    assert!(matches!(
-        incoming.try_recv(),
-        Ok(RunEndEvent::Died("scheduler"))
-    ));
+    assert_matches!(incoming.try_recv(), Ok(RunEndEvent::Died("scheduler")));
 }
 
 #[test]

@@ -313,6 +313,7 @@ pub fn report(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use flotilla_messages::{
@@ -591,10 +592,8 @@ mod tests {
             effects.first().map(|event| &event.kind),
             Some(&EventKind::Notice(notice.into()))
         );
-        assert!(
-            matches!(effects.last().map(|event| &event.kind), Some(EventKind::Finished(report))
-            if report.as_expected && report.differs_on() == Some("bob"))
-        );
+        assert_matches!(effects.last().map(|event| &event.kind), Some(EventKind::Finished(report))
+            if report.as_expected && report.differs_on() == Some("bob"));
     }
 
     #[test]
@@ -616,8 +615,9 @@ mod tests {
                     attempt: fail(1),
                 },
             );
-            assert!(
-                matches!(&effects[..], [Event { kind: EventKind::Rerun(report), .. }] if !report.as_expected)
+            assert_matches!(
+                &effects[..],
+                [Event { kind: EventKind::Rerun(report), .. }] if !report.as_expected
             );
             let good = attempt(3, judged(Outcome::Pass, Outcome::Pass));
             let earlier = vec![fail(1), fail(2)];

@@ -257,6 +257,8 @@ impl TargetFailures {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use flotilla_messages::{FailureSymptoms, Outcome};
 
     use super::*;
@@ -287,15 +289,12 @@ mod tests {
             3,
         );
         let judge = |sample| target_failures.judge(&of("a", vec![sample]), 1);
-        assert!(matches!(
-            judge(crash(Some("parse"))),
-            CommitFinding::SameFailure(_)
-        ));
-        assert!(matches!(judge(crash(None)), CommitFinding::SameFailure(_)));
-        assert!(matches!(
+        assert_matches!(judge(crash(Some("parse"))), CommitFinding::SameFailure(_));
+        assert_matches!(judge(crash(None)), CommitFinding::SameFailure(_));
+        assert_matches!(
             judge(crash(Some("print"))),
             CommitFinding::OtherFailure { .. }
-        ));
+        );
     }
 
     #[test]
@@ -316,13 +315,10 @@ mod tests {
         let mut target_failures = TargetFailures::new(false);
         target_failures.add_samples(&of("a", vec![crash(None)]), 1);
         let passes = of("a", vec![TestSample::Passed; 2]);
-        assert!(matches!(
-            target_failures.judge(&passes, 2),
-            CommitFinding::Passes
-        ));
-        assert!(matches!(
+        assert_matches!(target_failures.judge(&passes, 2), CommitFinding::Passes);
+        assert_matches!(
             target_failures.judge(&passes, 3),
             CommitFinding::NotRun { .. }
-        ));
+        );
     }
 }

@@ -114,6 +114,8 @@ fn decoded(text: String) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Returns the result of `A.b` in a report in which it has these fields.
@@ -149,10 +151,7 @@ mod tests {
         assert_eq!(result(r#", "status": "NOTRUN""#, ""), Some(Skipped));
         let environment =
             r#", {"name": "NonTestSuiteFailure", "testsuite": [{"name": "", "failures": [{}]}]}"#;
-        assert!(matches!(
-            result(r#", "status": "RUN""#, environment),
-            Some(Failed(_))
-        ));
+        assert_matches!(result(r#", "status": "RUN""#, environment), Some(Failed(_)));
         assert_eq!(result("", ""), None, "a listing has no results");
     }
 }

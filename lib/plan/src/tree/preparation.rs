@@ -131,6 +131,8 @@ fn try_writing(dir: &Path, root: &ReadRoot) -> io::Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -154,7 +156,7 @@ mod tests {
         std::fs::write(root.path().join(RUN_VALGRIND), "").unwrap();
         match command_prefix(&checked, root.path()) {
             Ok(words) => assert!(words.ends_with(" -u tools/run-valgrind.py nice")),
-            Err(error) => assert!(matches!(error, PreparationError::Python)),
+            Err(error) => assert_matches!(error, PreparationError::Python),
         }
     }
 

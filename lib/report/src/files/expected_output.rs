@@ -543,6 +543,7 @@ fn writable_destination(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     use flotilla_messages::{
@@ -671,8 +672,9 @@ mod tests {
             UpdateDecision::New(b"\xff".to_vec())
         );
         output.stderr = CapturedStream::whole("WRONG");
-        assert!(
-            matches!(after(&own(OutputStream::Stdout), &output, ""), UpdateDecision::Skipped(UpdateSkipReason::Error(why)) if why.contains("WRONG"))
+        assert_matches!(
+            after(&own(OutputStream::Stdout), &output, ""),
+            UpdateDecision::Skipped(UpdateSkipReason::Error(why)) if why.contains("WRONG")
         );
         let wrong_exit = after(&own(OutputStream::Stdout), &printed("one\n", 3), "");
         assert_eq!(

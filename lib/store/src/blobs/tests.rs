@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -133,7 +134,7 @@ fn a_blob_in_pieces_that_is_not_its_digest_is_refused_and_leaves_nothing() {
     });
     take(&mut store, ME, &[front]).unwrap();
     let error = take(&mut store, ME, &[back]).unwrap_err();
-    assert!(matches!(error, BlobError::DigestMismatch { claimed, .. } if claimed == lie));
+    assert_matches!(error, BlobError::DigestMismatch { claimed, .. } if claimed == lie);
     assert_eq!(store.missing([lie]), [lie]);
     assert!(!file(dir.path(), &lie).exists());
     assert_eq!(incoming(dir.path()), 0);
@@ -176,10 +177,7 @@ fn pieces_out_of_order_are_refused_and_forgotten() {
             .last()
             .unwrap();
         let error = result.unwrap_err();
-        assert!(
-            matches!(error, BlobError::Order { .. } | BlobError::Total { .. }),
-            "{error}"
-        );
+        assert_matches!(error, BlobError::Order { .. } | BlobError::Total { .. });
         assert_eq!(
             (store.usage().used, incoming(dir.path())),
             (0, 0),
@@ -187,18 +185,12 @@ fn pieces_out_of_order_are_refused_and_forgotten() {
         );
         error
     };
-    assert!(matches!(
-        fails(&[back]),
-        BlobError::Order { expected: 0, .. }
-    ));
-    assert!(matches!(
-        fails(&[front, front]),
-        BlobError::Order { expected: 5, .. }
-    ));
-    assert!(matches!(
+    assert_matches!(fails(&[back]), BlobError::Order { expected: 0, .. });
+    assert_matches!(fails(&[front, front]), BlobError::Order { expected: 5, .. });
+    assert_matches!(
         fails(&[front, PackPart { total: 11, ..back }]),
         BlobError::Total { .. }
-    ));
+    );
 }
 
 #[test]
@@ -247,16 +239,13 @@ fn what_a_run_needs_is_not_evicted() {
     let pin = store.pin([one, Digest::from_content(b"2")]);
     put(&mut store, b"2");
     let error = take(&mut store, ME, &[whole(b"3")]).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            BlobError::NoRoom {
-                pinned: 8192,
-                limit: 8192,
-                ..
-            }
-        ),
-        "{error}"
+    assert_matches!(
+        error,
+        BlobError::NoRoom {
+            pinned: 8192,
+            limit: 8192,
+            ..
+        }
     );
     store.unpin(pin);
     put(&mut store, b"3");
@@ -345,10 +334,10 @@ fn small_blobs_beside_a_piece_have_files_of_their_own() {
 fn two_processes_do_not_share_a_store() {
     let dir = tempfile::tempdir().unwrap();
     let store = BlobStore::open(dir.path(), LIMIT).unwrap();
-    assert!(matches!(
+    assert_matches!(
         BlobStore::open(dir.path(), LIMIT),
         Err(BlobError::Locked(_))
-    ));
+    );
     drop(store);
     assert!(BlobStore::open(dir.path(), LIMIT).is_ok());
 }

@@ -128,6 +128,7 @@ fn digest_with_hook(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
     use std::io::Write;
 
@@ -164,7 +165,7 @@ mod tests {
                     assert_eq!(stat.size, (3 * BUFFER + changes) as u64);
                 }
                 Err(error) => {
-                    assert!(matches!(error, ScanError::ChangedWhileRead(_)), "{error}");
+                    assert_matches!(error, ScanError::ChangedWhileRead(_));
                     assert!(changes >= 3);
                 }
             }

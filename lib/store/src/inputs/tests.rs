@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
@@ -171,17 +172,11 @@ fn two_things_at_one_place_are_refused_unless_they_are_the_same() {
         )
     };
     assert!(with("same", "test/a.js").is_ok());
-    assert!(matches!(
-        with("different", "test/a.js"),
-        Err(ScanError::Conflict(_))
-    ));
-    assert!(matches!(with("same", "test"), Err(ScanError::Conflict(_))));
-    assert!(matches!(
-        with("same", "test/a.js/x"),
-        Err(ScanError::Conflict(_))
-    ));
-    assert!(matches!(with("same", ""), Err(ScanError::Outside(_))));
-    assert!(matches!(with("same", "../x"), Err(ScanError::Outside(_))));
+    assert_matches!(with("different", "test/a.js"), Err(ScanError::Conflict(_)));
+    assert_matches!(with("same", "test"), Err(ScanError::Conflict(_)));
+    assert_matches!(with("same", "test/a.js/x"), Err(ScanError::Conflict(_)));
+    assert_matches!(with("same", ""), Err(ScanError::Outside(_)));
+    assert_matches!(with("same", "../x"), Err(ScanError::Outside(_)));
 }
 
 #[test]
@@ -247,8 +242,8 @@ fn a_selected_link_out_of_the_root_is_not_followed() {
     let barred = ["etc/passwd", "etc/d8", "etcetera"]
         .map(|place| tree.unsent.reason(place.as_ref()).is_some());
     assert_eq!(barred, [true, false, false]);
-    assert!(matches!(files.scan(&["../x"]), Err(ScanError::Outside(_))));
-    assert!(matches!(files.scan(&["/etc"]), Err(ScanError::Outside(_))));
+    assert_matches!(files.scan(&["../x"]), Err(ScanError::Outside(_)));
+    assert_matches!(files.scan(&["/etc"]), Err(ScanError::Outside(_)));
     let error = files.scan(&["gone"]).unwrap_err().to_string();
     assert!(
         error.starts_with("cannot read ") && error.contains("/gone: No such file"),
@@ -433,8 +428,9 @@ fn a_file_that_changed_since_the_scan_is_not_sent() {
         files.write("a", &text);
         let sent: Vec<_> = asked().collect();
         if text.starts_with("before") {
-            assert!(
-                matches!(sent[..], [Ok(_)]),
+            assert_matches!(
+                sent[..],
+                [Ok(_)],
                 "what was asked for is still at the front of it"
             );
         } else {
@@ -445,7 +441,7 @@ fn a_file_that_changed_since_the_scan_is_not_sent() {
         }
     }
     fs::remove_file(files.path("a")).unwrap();
-    assert!(matches!(asked().next(), Some(Err(SendError::Io { .. }))));
+    assert_matches!(asked().next(), Some(Err(SendError::Io { .. })));
     // A small file is sent as it was when it was scanned.
     files.write("b", "c");
     let small = tree
@@ -461,8 +457,9 @@ fn a_file_that_changed_since_the_scan_is_not_sent() {
         1
     );
     let stranger = Digest::from_content(b"something else");
-    assert!(
-        matches!(PackIterator::new(&tree, [stranger]), Err(SendError::NotInTree(digest)) if digest == stranger)
+    assert_matches!(
+        PackIterator::new(&tree, [stranger]),
+        Err(SendError::NotInTree(digest)) if digest == stranger
     );
 }
 

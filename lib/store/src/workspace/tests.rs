@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -380,13 +381,14 @@ fn what_the_store_lacks_is_named_and_nothing_is_undone() {
     let mut expected = gone;
     expected.sort();
     let missing = peer.update_to(tree.root).unwrap_err();
-    assert!(matches!(missing, WorkspaceError::Missing(list) if list == expected));
+    assert_matches!(missing, WorkspaceError::Missing(list) if list == expected);
     assert_eq!(peer.update(), counts(2, 2, 9, 0));
     // A missing directory is reported as well.
     let gone = peer.send().root;
     peer.store.discard_damaged(&gone);
-    assert!(
-        matches!(peer.update_to(gone), Err(WorkspaceError::Missing(list)) if list.contains(&gone))
+    assert_matches!(
+        peer.update_to(gone),
+        Err(WorkspaceError::Missing(list)) if list.contains(&gone)
     );
 }
 
@@ -402,8 +404,9 @@ fn a_damaged_blob_is_not_laid_out() {
     };
     fs::remove_file(&path).unwrap();
     fs::write(&path, "ENGINE").unwrap();
-    assert!(
-        matches!(peer.update_to(tree.root), Err(WorkspaceError::Missing(list)) if list == [digest])
+    assert_matches!(
+        peer.update_to(tree.root),
+        Err(WorkspaceError::Missing(list)) if list == [digest]
     );
     assert!(!path.exists());
     assert_eq!(peer.update(), counts(3, 1, 3 << 20, 0));
@@ -433,9 +436,7 @@ fn a_damaged_pack_is_not_laid_out() {
             fs::write(&path, bytes).unwrap();
         }
     }
-    assert!(
-        matches!(peer.update_to(tree.root), Err(WorkspaceError::Missing(list)) if list == files)
-    );
+    assert_matches!(peer.update_to(tree.root), Err(WorkspaceError::Missing(list)) if list == files);
     assert_eq!(peer.update(), counts(0, 3, 11, 0));
 }
 
@@ -482,7 +483,7 @@ fn a_hostile_tree_is_refused_before_anything_is_made() {
         unreachable!()
     };
     let error = peer.update_to(digest).unwrap_err();
-    assert!(matches!(error, WorkspaceError::Tree(_)), "{error}");
+    assert_matches!(error, WorkspaceError::Tree(_));
     assert!(!peer.workspace.root().exists());
     // A chain of links, each harmless by its text: up through a link, and up again.
     let up = peer.forge(&[("up", link(b"../.."))]);
@@ -514,16 +515,13 @@ fn a_size_that_is_not_the_blobs_is_refused() {
         unreachable!()
     };
     let error = peer.update_to(root).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            WorkspaceError::Size {
-                claimed: 0,
-                actual: 6,
-                ..
-            }
-        ),
-        "{error}"
+    assert_matches!(
+        error,
+        WorkspaceError::Size {
+            claimed: 0,
+            actual: 6,
+            ..
+        }
     );
     assert_eq!(peer.store.missing([digest]), [], "a lie removes nothing");
 }
@@ -532,7 +530,7 @@ fn a_size_that_is_not_the_blobs_is_refused() {
 fn two_jobs_do_not_share_a_workspace() {
     let peer = demo();
     let again = Workspace::open(peer.dir.path().join("workspace"));
-    assert!(matches!(again, Err(WorkspaceError::Locked(_))));
+    assert_matches!(again, Err(WorkspaceError::Locked(_)));
 }
 
 #[test]

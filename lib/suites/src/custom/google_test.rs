@@ -161,6 +161,8 @@ fn find_matches<'a>(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -228,9 +230,6 @@ mod tests {
         std::fs::write(&file, listing).unwrap();
         assert_eq!(names_in_json(&file).unwrap().unwrap(), ["A.é", "A.ö"]);
         std::fs::write(&file, &listing[..30]).unwrap();
-        assert!(matches!(
-            names_in_json(&file),
-            Err(ListError::DamagedJson(_))
-        ));
+        assert_matches!(names_in_json(&file), Err(ListError::DamagedJson(_)));
     }
 }

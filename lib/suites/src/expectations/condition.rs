@@ -380,6 +380,8 @@ fn compare(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -559,11 +561,12 @@ mod tests {
                 problem.message
             );
         }
-        assert!(
-            matches!(lenient("f(x)", None), ConditionResult::Unknown(_)),
+        assert_matches!(
+            lenient("f(x)", None),
+            ConditionResult::Unknown(_),
             "what is no condition here may be one there"
         );
-        assert!(matches!(lenient("arch", None), ConditionResult::Unknown(_)));
+        assert_matches!(lenient("arch", None), ConditionResult::Unknown(_));
     }
 
     #[test]
@@ -576,10 +579,10 @@ mod tests {
             lenient("brand_new and variant == stress", Some("default")),
             ConditionResult::Known(false)
         );
-        assert!(matches!(
+        assert_matches!(
             lenient("brand_new and variant == stress", Some("stress")),
             ConditionResult::Unknown(_)
-        ));
+        );
         assert_eq!(
             lenient("variant == brand_new", None),
             ConditionResult::NeedsVariant

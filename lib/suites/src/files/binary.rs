@@ -292,6 +292,7 @@ pub fn printed(output: &ListOutput) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
     use std::sync::Arc;
@@ -422,7 +423,7 @@ mod tests {
             SuiteEnv::default(),
             &ListingContext::default(),
         );
-        assert!(matches!(missing, Err(ListError::Start(_))));
+        assert_matches!(missing, Err(ListError::Start(_)));
     }
 
     #[test]

@@ -556,6 +556,8 @@ pub fn labels(name: &str, matter: &Frontmatter) -> TestLabels {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use flotilla_messages::{ExpectedError, RecipePart};
 
     use super::*;
@@ -609,8 +611,9 @@ mod tests {
         let raw = invocation(&source(&["raw"]), &host, false);
         assert_eq!(raw.recipe.parts, [RecipePart::File("test/a.js".into())]);
         let strict = invocation(&source(&[]), &host, true);
-        assert!(
-            matches!(&strict.recipe.parts[0], RecipePart::Text(text) if text.starts_with("\"use strict\";\n"))
+        assert_matches!(
+            &strict.recipe.parts[0],
+            RecipePart::Text(text) if text.starts_with("\"use strict\";\n")
         );
     }
 

@@ -1,5 +1,6 @@
 //! Trees of V8 5.0 to 6.3.
 
+use std::assert_matches;
 use std::fs;
 
 use flotilla_messages::{Judge, Outcome, TestCase, TestCaseProvider, TestProgram};
@@ -223,7 +224,7 @@ fn versions_before_5_0_are_rejected() {
             ("test/mjsunit/mjsunit.status", "prefix mjsunit"),
         ]);
         let opened = TestTree::open(options(&root, &["mjsunit"]));
-        assert!(matches!(opened, Err(OpenError::V8TooOld)));
+        assert_matches!(opened, Err(OpenError::V8TooOld));
     }
 }
 
@@ -376,7 +377,7 @@ fn several_builds_need_a_choice() {
         &["x64.release", "ia32.debug"],
     );
     let error = TestTree::open(options(&root, &["mjsunit"])).unwrap_err();
-    assert!(matches!(error, OpenError::NoUniqueBuild { .. }), "{error}");
+    assert_matches!(error, OpenError::NoUniqueBuild { .. });
     assert!(
         error
             .to_string()

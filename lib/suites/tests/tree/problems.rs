@@ -1,5 +1,6 @@
 //! Errors and warnings about broken trees, tests and options.
 
+use std::assert_matches;
 use std::fs;
 
 use flotilla_messages::TestCaseProvider;
@@ -122,7 +123,7 @@ fn a_broken_tree_is_refused_with_the_place() {
     assert_eq!(error.exit_code(), 5);
 
     let root = tree(&[("readme", "")]);
-    assert!(matches!(refused(&root, &[]), OpenError::NoTestRoot(_)));
+    assert_matches!(refused(&root, &[]), OpenError::NoTestRoot(_));
 
     let root = tree(&[
         ("test/mjsunit/mjsunit.status", NO_RULES),

@@ -1,5 +1,6 @@
 //! V8 9.3 and later: each rule is tested on both sides of the version in which it begins.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -422,16 +423,12 @@ fn filecheck_judges_by_what_a_tests_own_file_says() {
         ("test/filecheck/b.out", ""),
     ];
     let case = one((13, 7), &[], "filecheck", &files);
-    assert!(
-        matches!(
-            case.judge,
-            Judge::FileCheck {
-                fails: None,
-                with_stderr: false
-            }
-        ),
-        "{:?}",
-        case.judge
+    assert_matches!(
+        case.judge,
+        Judge::FileCheck {
+            fails: None,
+            with_stderr: false
+        }
     );
     assert!(has(&case.relative_argv(), "--f"));
     assert_eq!(
@@ -610,7 +607,7 @@ fn mkgrokdump_is_judged_by_plausibility_from_11_7_on() {
         .judge
     };
     assert!(!matches!(judge((11, 6)), Judge::PlausibleGrokDump));
-    assert!(matches!(judge((11, 7)), Judge::PlausibleGrokDump));
+    assert_matches!(judge((11, 7)), Judge::PlausibleGrokDump);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Which tests run, and in which order.
 
+use std::assert_matches;
 use std::path::Path;
 
 use flotilla_messages::{Outcome, TestCaseProvider};
@@ -102,10 +103,7 @@ fn groups_of_the_tree_are_suites() {
     }
     assert_eq!(open(&root, &["all"]).description().suites, ["webkit"]);
     let error = refused(&root, &["torque"]);
-    assert!(
-        matches!(error, OpenError::UnsupportedSuite { .. }),
-        "{error}"
-    );
+    assert_matches!(error, OpenError::UnsupportedSuite { .. });
     assert_eq!(error.exit_code(), 2);
 }
 

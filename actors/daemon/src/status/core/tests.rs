@@ -1,5 +1,7 @@
 //! Single situations, each by name.
 
+use std::assert_matches;
+
 use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::{
     IssuerSerial, MAX_BYTES_TO_STRANGERS, MAX_ISSUERS, MachineLoad, StatusMessage,
@@ -143,8 +145,9 @@ fn a_link_that_came_up_after_trust_was_withdrawn_answers_its_dial_all_the_same()
         effects.contains(&Effect::Report(LinkChange::Failed(key(1)))),
         "{effects:?}"
     );
-    assert!(
-        matches!(one.dial()[..], [Effect::Connect { .. }, ..]),
+    assert_matches!(
+        one.dial()[..],
+        [Effect::Connect { .. }, ..],
         "the old dial is left behind"
     );
 }

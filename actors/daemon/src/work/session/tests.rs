@@ -1,5 +1,6 @@
 //! Tests of the core alone: which messages are legal, and inputs in any order.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -201,7 +202,7 @@ impl Bench {
     fn working() -> Self {
         let mut this = Self::new();
         let admitted = this.said(signed());
-        assert!(matches!(&admitted[..], [Effect::Admitted(_), Effect::Scan]));
+        assert_matches!(&admitted[..], [Effect::Admitted(_), Effect::Scan]);
         assert_eq!(this.input(Input::Scanned(Vec::new())), [Effect::Prepare]);
         let ready = Effect::Send(WorkMessage::Ready { credit: CREDIT });
         assert_eq!(this.input(Input::Prepared), [ready]);
@@ -224,15 +225,17 @@ fn on_full_machine(is_optional: bool) -> (Bench, Vec<Effect>) {
 #[test]
 fn a_full_machine_only_asks_for_the_inputs_of_a_run_that_needs_it() {
     let (_, effects) = on_full_machine(false);
-    assert!(matches!(effects[..], [.., Effect::Scan]));
+    assert_matches!(effects[..], [.., Effect::Scan]);
 
     let (mut bench, effects) = on_full_machine(true);
-    assert!(
-        matches!(effects[..], [Effect::Admitted(_), Effect::Send(WorkMessage::Share(share))] if share.slots == 0)
+    assert_matches!(
+        effects[..],
+        [Effect::Admitted(_), Effect::Send(WorkMessage::Share(share))] if share.slots == 0
     );
     assert_eq!(bench.core.deadline(), None);
-    assert!(
-        matches!(bench.claim(1)[..], [Effect::Send(WorkMessage::Share(share)), Effect::Scan] if share.slots == 1)
+    assert_matches!(
+        bench.claim(1)[..],
+        [Effect::Send(WorkMessage::Share(share)), Effect::Scan] if share.slots == 1
     );
 }
 
@@ -240,10 +243,10 @@ fn a_full_machine_only_asks_for_the_inputs_of_a_run_that_needs_it() {
 fn a_deferred_job_does_not_delay_a_drain() {
     let (mut bench, _) = on_full_machine(true);
     let effects = bench.input(Input::Drain(true));
-    assert!(matches!(
+    assert_matches!(
         effects[..],
         [.., Effect::Close(CloseReason::Drained), Effect::Over(_)]
-    ));
+    );
 }
 
 #[test]
@@ -503,18 +506,15 @@ fn an_unconfined_case_fails_without_being_run() {
     let effects = bench.said(WorkMessage::Assign(vec![bad]));
     assert_eq!(run(&effects), [0_u64; 0]);
     let told = ended(&effects);
-    assert!(
-        matches!(
-            &told[..],
-            [(
-                1,
-                RemoteLeaseResult::Failed {
-                    outcome: Outcome::Fail,
-                    ..
-                }
-            )]
-        ),
-        "{told:?}"
+    assert_matches!(
+        &told[..],
+        [(
+            1,
+            RemoteLeaseResult::Failed {
+                outcome: Outcome::Fail,
+                ..
+            }
+        )]
     );
 }
 
@@ -594,18 +594,18 @@ fn draining_returns_what_has_not_started_and_ends_after_the_last_result() {
         "it was on its way"
     );
     let effects = bench.input(passed(0));
-    assert!(matches!(
+    assert_matches!(
         &effects[..],
         [
             Effect::Send(WorkMessage::Updates(_)),
             Effect::Close(_),
             Effect::Over(_)
         ]
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         &Bench::new().input(Input::Drain(true))[..],
         [Effect::Close(_), Effect::Over(_)]
-    ));
+    );
 }
 
 #[test]
@@ -840,7 +840,7 @@ fn a_draining_session_ends_only_after_its_warm_engines_are_retired() {
     result.run.output.warm = true;
     let ending = LeaseResult::Judged(result.clone());
     let effects = bench.input(Input::Finished { lease: 1, ending });
-    assert!(matches!(effects[..], [Effect::Send(_)]), "{effects:?}");
+    assert_matches!(effects[..], [Effect::Send(_)]);
 
     let mut retirement = lease(0);
     retirement.case.retires_engines = true;

@@ -1,6 +1,7 @@
 //! Tests of what a listener must withstand on an open network: floods, other programs that speak
 //! TLS, keys that are shown by peers that do not hold them, and keys of another kind.
 
+use std::assert_matches;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -98,10 +99,7 @@ async fn plaintext_is_refused() {
     let mut stream = connect(&listening).await;
     stream.write_all(&hello()).await.unwrap();
     until_closed(&mut stream).await;
-    assert!(matches!(
-        refusal(&listening, 2).await,
-        LinkEnd::TlsFailed(_)
-    ));
+    assert_matches!(refusal(&listening, 2).await, LinkEnd::TlsFailed(_));
     still_serves(&mut a, &mut b, &listening).await;
 }
 
@@ -152,10 +150,7 @@ async fn a_client_without_a_key_is_refused() {
     {
         until_closed(&mut stream).await;
     }
-    assert!(matches!(
-        refusal(&listening, 1).await,
-        LinkEnd::TlsFailed(_)
-    ));
+    assert_matches!(refusal(&listening, 1).await, LinkEnd::TlsFailed(_));
     still_serves(&mut a, &mut b, &listening).await;
 }
 
@@ -173,8 +168,9 @@ async fn a_frame_that_breaks_the_rules_ends_its_link_alone() {
         let mut stream = raw(&a, &listening).await;
         stream.write_all(bytes).await.unwrap();
         until_closed(&mut stream).await;
-        assert!(
-            matches!(refusal(&listening, number).await, LinkEnd::Violated(_)),
+        assert_matches!(
+            refusal(&listening, number).await,
+            LinkEnd::Violated(_),
             "{bytes:?}"
         );
     }
@@ -191,7 +187,7 @@ async fn a_frame_that_breaks_the_rules_ends_its_link_alone() {
         greet(&mut stream).await;
         b.established().await;
         stream.write_all(bytes).await.unwrap();
-        assert!(matches!(b.end().await, LinkEnd::Violated(_)), "{bytes:?}");
+        assert_matches!(b.end().await, LinkEnd::Violated(_), "{bytes:?}");
         until_closed(&mut stream).await;
     }
     still_serves(&mut a, &mut b, &listening).await;
@@ -223,8 +219,9 @@ async fn a_frame_that_is_cut_short_is_a_cut() {
         let mut stream = raw(&a, &listening).await;
         stream.write_all(&hello[..length]).await.unwrap();
         stream.shutdown().await.unwrap();
-        assert!(
-            matches!(refusal(&listening, number).await, LinkEnd::Cut(_)),
+        assert_matches!(
+            refusal(&listening, number).await,
+            LinkEnd::Cut(_),
             "{length}"
         );
     }
@@ -237,7 +234,7 @@ async fn a_frame_that_is_cut_short_is_a_cut() {
         .await
         .unwrap();
     stream.shutdown().await.unwrap();
-    assert!(matches!(b.end().await, LinkEnd::Cut(_)));
+    assert_matches!(b.end().await, LinkEnd::Cut(_));
     still_serves(&mut a, &mut b, &listening).await;
 }
 
@@ -567,7 +564,7 @@ async fn a_client_with_a_key_that_is_not_ed25519_is_refused() {
             number += 1;
             dial_showing(shows(&[&key], &a, scheme), &a, &listening).await;
             let end = refusal(&listening, number).await;
-            assert!(matches!(end, LinkEnd::TlsFailed(_)), "{key:?}: {end}");
+            assert_matches!(end, LinkEnd::TlsFailed(_), "{key:?}: {end}");
             if key == P256 {
                 assert_eq!(
                     end,
@@ -595,7 +592,7 @@ async fn nothing_is_sent_to_a_server_whose_key_is_not_ed25519() {
                 serve(server_showing(shows(&[&key], &b, scheme), &b)).await,
             );
             let end = a.end().await;
-            assert!(matches!(end, LinkEnd::TlsFailed(_)), "{key:?}: {end}");
+            assert_matches!(end, LinkEnd::TlsFailed(_), "{key:?}: {end}");
             if key == P256 {
                 assert_eq!(
                     end,
@@ -625,7 +622,7 @@ async fn presenting_a_trusted_key_without_holding_it_is_refused() {
         )
         .await;
         let end = refusal(&listening, number).await;
-        assert!(matches!(end, LinkEnd::TlsFailed(_)), "{end}");
+        assert_matches!(end, LinkEnd::TlsFailed(_));
         assert_eq!(
             listening.refusals().pop().unwrap().peer,
             None,
@@ -651,7 +648,7 @@ async fn presenting_a_trusted_key_without_holding_it_is_refused() {
             a.owner.clone(),
         );
         let end = a.end().await;
-        assert!(matches!(end, LinkEnd::TlsFailed(_)), "{end}");
+        assert_matches!(end, LinkEnd::TlsFailed(_));
     }
 }
 
@@ -675,7 +672,7 @@ async fn nothing_is_sent_to_an_ordinary_tls_server() {
         ))));
     dial(&a, serve(config).await);
     let end = a.end().await;
-    assert!(matches!(end, LinkEnd::TlsFailed(_)), "{end}");
+    assert_matches!(end, LinkEnd::TlsFailed(_));
 }
 
 /// Creates a certificate and its key, `cert.pem` and `key.pem`.

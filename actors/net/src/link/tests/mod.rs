@@ -1,6 +1,7 @@
 //! Tests of links: over real TCP and TLS on 127.0.0.1, and over pipes in memory where time is
 //! paused.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -275,7 +276,7 @@ pub async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncReadExt + Unpin))
 pub async fn greet(stream: &mut (impl AsyncReadExt + AsyncWriteExt + Unpin)) {
     stream.write_all(&hello()).await.unwrap();
     let theirs: HandshakeMessage = read(stream).await;
-    assert!(matches!(theirs, HandshakeMessage::Hello(_)));
+    assert_matches!(theirs, HandshakeMessage::Hello(_));
 }
 
 /// Waits until the other end has closed the connection.
@@ -327,7 +328,7 @@ async fn a_link_that_is_cut_did_not_say_bye() {
     greet(&mut stream).await;
     b.established().await;
     drop(stream);
-    assert!(matches!(b.end().await, LinkEnd::Cut(_)));
+    assert_matches!(b.end().await, LinkEnd::Cut(_));
 
     let mut stream = raw(&a, &listening).await;
     greet(&mut stream).await;
@@ -365,7 +366,7 @@ async fn a_link_that_changes_its_owner_tells_the_new_one_all_that_follows() {
     link.do_send(CloseLink {
         reason: "done".into(),
     });
-    assert!(matches!(heir.end().await, LinkEnd::ByeByPeer(_)));
+    assert_matches!(heir.end().await, LinkEnd::ByeByPeer(_));
     assert!(b.has_heard_nothing(), "the one before hears nothing more");
 }
 
@@ -427,7 +428,7 @@ async fn a_silent_peer_is_suspected_recovers_and_is_lost() {
         .unwrap();
     assert!(matches!(a.event().await, LinkEvent::Recovered));
     assert!(matches!(a.event().await, LinkEvent::Suspected));
-    assert!(matches!(a.end().await, LinkEnd::Silent(silence) if silence.as_secs() == 10));
+    assert_matches!(a.end().await, LinkEnd::Silent(silence) if silence.as_secs() == 10);
     assert_eq!(start.elapsed().as_secs(), 13);
     until_closed(&mut peer).await;
 }
@@ -453,10 +454,11 @@ async fn a_peer_that_does_not_read_is_closed_and_memory_stays_bounded() {
         }
         assert!(said < 1000, "it takes any amount");
     };
-    assert!(matches!(error, SendMessageError::SendQueueFull));
+    assert_matches!(error, SendMessageError::SendQueueFull);
     assert!(said > 20, "{said}");
-    assert!(
-        matches!(a.end().await, LinkEnd::SendQueueFull(waiting) if (100_000..110_000).contains(&waiting))
+    assert_matches!(
+        a.end().await,
+        LinkEnd::SendQueueFull(waiting) if (100_000..110_000).contains(&waiting)
     );
     until_closed(&mut peer).await;
 }
@@ -511,11 +513,11 @@ async fn messages_need_a_link_that_is_up_and_must_fit_into_a_frame() {
         .send(SendMessage("too early".to_owned()))
         .await
         .unwrap();
-    assert!(matches!(early, Err(SendMessageError::NotUp)));
+    assert_matches!(early, Err(SendMessageError::NotUp));
     greet(&mut peer).await;
     a.established().await;
     let large = link.send(SendMessage("x".repeat(17 << 20))).await.unwrap();
-    assert!(matches!(large, Err(SendMessageError::Frame(_))));
+    assert_matches!(large, Err(SendMessageError::Frame(_)));
     link.send(SendMessage("small".to_owned()))
         .await
         .unwrap()
@@ -714,10 +716,7 @@ async fn a_connection_that_ends_in_the_handshake_is_a_cut() {
     let _link = Link::dial(1, at, None, &a.open_tls(), settings, a.owner.clone());
     drop(nobody.accept().await.unwrap());
     let end = a.end().await;
-    assert!(
-        matches!(&end, LinkEnd::Cut(why) if why.contains("in the TLS handshake")),
-        "{end}"
-    );
+    assert_matches!(&end, LinkEnd::Cut(why) if why.contains("in the TLS handshake"));
 }
 
 #[actix_rt::test]
@@ -732,7 +731,7 @@ async fn trust_withdrawn_does_not_leave_a_link_with_a_strangers_rights() {
         .await
         .unwrap()
         .unwrap();
-    assert!(matches!(b.end().await, LinkEnd::Closed(_)));
+    assert_matches!(b.end().await, LinkEnd::Closed(_));
 }
 
 #[actix_rt::test]
@@ -755,8 +754,8 @@ async fn a_stranger_may_send_one_message() {
         .await
         .unwrap()
         .unwrap();
-    assert!(matches!(b.end().await, LinkEnd::Closed(_)));
-    assert!(matches!(a.end().await, LinkEnd::ByeByPeer(_)));
+    assert_matches!(b.end().await, LinkEnd::Closed(_));
+    assert_matches!(a.end().await, LinkEnd::ByeByPeer(_));
 }
 
 #[actix_rt::test]
@@ -771,9 +770,10 @@ async fn a_strangers_message_is_small() {
         .await
         .unwrap()
         .unwrap();
-    assert!(matches!(b.end().await, LinkEnd::Violated(_)));
-    assert!(
-        matches!(refusal(&listening, 1).await, LinkEnd::Violated(_)),
+    assert_matches!(b.end().await, LinkEnd::Violated(_));
+    assert_matches!(
+        refusal(&listening, 1).await,
+        LinkEnd::Violated(_),
         "strangers that misbehave are kept in mind"
     );
 }
@@ -814,9 +814,9 @@ async fn the_links_of_a_key_are_limited() {
     a.established().await;
     a.dial(&listening);
     let end = a.end().await;
-    assert!(
-        matches!(&end, LinkEnd::RefusedByPeer { reason, .. } if reason == "this key already has 2 links"),
-        "{end}"
+    assert_matches!(
+        &end,
+        LinkEnd::RefusedByPeer { reason, .. } if reason == "this key already has 2 links"
     );
     let noted = refusal(&listening, 1).await;
     assert_eq!(
@@ -833,7 +833,7 @@ async fn the_links_of_a_key_are_limited() {
         })
         .await
         .unwrap();
-    assert!(matches!(a.end().await, LinkEnd::Closed(_)));
+    assert_matches!(a.end().await, LinkEnd::Closed(_));
     until("a place is free", || listening.occupancy().keyed == 1).await;
     a.dial(&listening);
     a.established().await;

@@ -185,6 +185,7 @@ fn sync_parent(path: &Path) -> Result<(), HomeError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
@@ -206,10 +207,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("directory");
         fs::create_dir_all(path.join("full")).unwrap();
-        assert!(matches!(
+        assert_matches!(
             replace(&path, b"x"),
             Err(HomeError::Io(error)) if error.to_string().starts_with("cannot write")
-        ));
+        );
         assert_eq!(names(dir.path()).unwrap(), ["directory"]);
     }
 
@@ -235,6 +236,6 @@ mod tests {
             0,
         )
         .unwrap();
-        assert!(matches!(open(&path, true), Err(HomeError::NotAFile(_))));
+        assert_matches!(open(&path, true), Err(HomeError::NotAFile(_)));
     }
 }

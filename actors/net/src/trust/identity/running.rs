@@ -259,6 +259,8 @@ fn is_still_at_path(file: &File, path: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn home() -> (tempfile::TempDir, HomeDir) {
@@ -286,8 +288,9 @@ mod tests {
         let claim = home.claim().unwrap();
         assert_eq!(claim.stale_pid(), None);
         assert_eq!(home.daemon_pid().unwrap(), Some(std::process::id()));
-        assert!(
-            matches!(home.claim(), Err(HomeClaimError::Running(pid)) if pid == std::process::id())
+        assert_matches!(
+            home.claim(),
+            Err(HomeClaimError::Running(pid)) if pid == std::process::id()
         );
         assert!(home.held_by(std::process::id()));
         assert!(!home.held_by(1) && !home.held_by(u32::MAX));

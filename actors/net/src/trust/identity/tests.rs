@@ -1,5 +1,6 @@
 //! Tests of the home directory: the files it creates, and the ones it rejects.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
@@ -51,7 +52,7 @@ fn output(program: &str, args: &[&str]) -> String {
 #[test]
 fn setup_makes_an_identity_once() {
     let (_dir, home) = home();
-    assert!(matches!(home.identity(), Err(HomeError::NoIdentity(_))));
+    assert_matches!(home.identity(), Err(HomeError::NoIdentity(_)));
     let (first, created) = home.setup().unwrap();
     assert!(created);
     let key = fs::read(home.key_file()).unwrap();
@@ -95,7 +96,7 @@ fn setup_never_overwrites_a_key_it_cannot_use() {
     let (_dir, home) = home();
     home.setup().unwrap();
     fs::write(home.key_file(), "precious").unwrap();
-    assert!(matches!(home.setup(), Err(HomeError::NoPrivateKey(_))));
+    assert_matches!(home.setup(), Err(HomeError::NoPrivateKey(_)));
     assert_eq!(fs::read(home.key_file()).unwrap(), b"precious");
 }
 
@@ -117,8 +118,9 @@ fn a_private_key_that_others_can_read_is_refused() {
     home.setup().unwrap();
     for bad in [0o640, 0o604, 0o660, 0o602, 0o610] {
         set_mode(&home.key_file(), bad);
-        assert!(
-            matches!(home.identity(), Err(HomeError::Exposed { mode, .. }) if mode == bad),
+        assert_matches!(
+            home.identity(),
+            Err(HomeError::Exposed { mode, .. }) if mode == bad,
             "{bad:o}"
         );
     }
@@ -134,14 +136,8 @@ fn directories_that_others_can_write_to_are_refused() {
         let path = home.path().join(name);
         let before = mode(&path);
         set_mode(&path, before | 0o020);
-        assert!(
-            matches!(home.identity(), Err(HomeError::Writable { .. })),
-            "{name}"
-        );
-        assert!(
-            matches!(home.lock(), Err(HomeError::Writable { .. })),
-            "{name}"
-        );
+        assert_matches!(home.identity(), Err(HomeError::Writable { .. }), "{name}");
+        assert_matches!(home.lock(), Err(HomeError::Writable { .. }), "{name}");
         set_mode(&path, before);
     }
     assert!(home.identity().is_ok());
@@ -154,10 +150,10 @@ fn a_key_file_that_is_not_a_regular_file_is_refused() {
     let elsewhere = dir.path().join("elsewhere");
     fs::rename(home.key_file(), &elsewhere).unwrap();
     symlink(&elsewhere, home.key_file()).unwrap();
-    assert!(matches!(home.identity(), Err(HomeError::NotAFile(_))));
+    assert_matches!(home.identity(), Err(HomeError::NotAFile(_)));
     fs::remove_file(home.key_file()).unwrap();
     fs::create_dir(home.key_file()).unwrap();
-    assert!(matches!(home.identity(), Err(HomeError::NotAFile(_))));
+    assert_matches!(home.identity(), Err(HomeError::NotAFile(_)));
 }
 
 #[test]
@@ -176,14 +172,15 @@ fn a_key_file_that_is_not_ed25519_is_refused() {
         &damaged[..],
     ] {
         fs::write(home.key_file(), bad).unwrap();
-        assert!(
-            matches!(home.identity(), Err(HomeError::NoPrivateKey(_))),
+        assert_matches!(
+            home.identity(),
+            Err(HomeError::NoPrivateKey(_)),
             "{}",
             String::from_utf8_lossy(bad)
         );
     }
     fs::write(home.key_file(), vec![b'-'; 5000]).unwrap();
-    assert!(matches!(home.identity(), Err(HomeError::TooLarge { .. })));
+    assert_matches!(home.identity(), Err(HomeError::TooLarge { .. }));
 }
 
 #[test]
@@ -194,10 +191,7 @@ fn a_private_key_of_another_kind_is_refused() {
     for (kind, genpkey) in OTHER_KEYS {
         let other = other_key(dir.path(), kind, genpkey);
         fs::write(home.key_file(), fs::read(other).unwrap()).unwrap();
-        assert!(
-            matches!(home.identity(), Err(HomeError::NoPrivateKey(_))),
-            "{kind}"
-        );
+        assert_matches!(home.identity(), Err(HomeError::NoPrivateKey(_)), "{kind}");
     }
 }
 
@@ -236,8 +230,9 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
     for (kind, genpkey) in OTHER_KEYS {
         let private = other_key(dir.path(), kind, genpkey);
         let given = read_public_key_file(Path::new(&private));
-        assert!(
-            matches!(given, Err(HomeError::PrivateKeyGiven(_))),
+        assert_matches!(
+            given,
+            Err(HomeError::PrivateKeyGiven(_)),
             "{kind}: {given:?}"
         );
         if kind == "encrypted" {
@@ -249,14 +244,12 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
             &["pkey", "-in", &private, "-pubout", "-out", &public],
         );
         let given = read_public_key_file(Path::new(&public));
-        assert!(
-            matches!(
-                given,
-                Err(HomeError::NoPublicKey {
-                    why: KeyError::Malformed,
-                    ..
-                })
-            ),
+        assert_matches!(
+            given,
+            Err(HomeError::NoPublicKey {
+                why: KeyError::Malformed,
+                ..
+            }),
             "{kind}: {given:?}"
         );
         // In the older forms, the first line names the kind of the key.
@@ -275,15 +268,12 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
     let args: Vec<_> = request.split(' ').chain([key, "-out", cert]).collect();
     output("openssl", &args);
     let given = read_public_key_file(Path::new(cert));
-    assert!(
-        matches!(
-            given,
-            Err(HomeError::NoPublicKey {
-                why: KeyError::Malformed,
-                ..
-            })
-        ),
-        "{given:?}"
+    assert_matches!(
+        given,
+        Err(HomeError::NoPublicKey {
+            why: KeyError::Malformed,
+            ..
+        })
     );
 }
 
@@ -364,36 +354,31 @@ fn a_public_key_may_be_pasted() {
 fn only_public_ed25519_keys_are_accepted() {
     let (dir, home) = home();
     home.setup().unwrap();
-    assert!(matches!(
+    assert_matches!(
         read_public_key_file(&home.key_file()),
         Err(HomeError::PrivateKeyGiven(_))
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         read_public_key_file(dir.path()),
         Err(HomeError::NotAFile(_))
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         read_public_key_file(Path::new("/dev/zero")),
         Err(HomeError::NotAFile(_))
-    ));
+    );
     let file = dir.path().join("key.pem");
     let weak = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAAQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\n-----END PUBLIC KEY-----\n";
     let x25519 = public_pem(&secret(1).verifying_key()).replace("MCowBQYDK2Vw", "MCowBQYDK2Vu");
     for bad in ["", "hello", weak, &x25519] {
         fs::write(&file, bad).unwrap();
-        assert!(
-            matches!(
-                read_public_key_file(&file),
-                Err(HomeError::NoPublicKey { .. })
-            ),
+        assert_matches!(
+            read_public_key_file(&file),
+            Err(HomeError::NoPublicKey { .. }),
             "{bad}"
         );
     }
     fs::write(&file, "x".repeat(5000)).unwrap();
-    assert!(matches!(
-        read_public_key_file(&file),
-        Err(HomeError::TooLarge { .. })
-    ));
+    assert_matches!(read_public_key_file(&file), Err(HomeError::TooLarge { .. }));
 }
 
 #[test]
@@ -485,10 +470,7 @@ fn a_file_is_checked_against_its_name() {
     )
     .unwrap();
     let found = home.contents(&identity).unwrap_err();
-    assert!(
-        matches!(found, HomeError::OtherKey { key, .. } if key == Fingerprint::from_key(&b)),
-        "{found}"
-    );
+    assert_matches!(found, HomeError::OtherKey { key, .. } if key == Fingerprint::from_key(&b));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Single and random histories of peers that come and go.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use flotilla_scheduler::CandidatePeers;
@@ -188,10 +189,7 @@ fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
         assert!(world.outdated().contains(&Effect::Rescan(0)));
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
-    assert!(matches!(
-        world.outdated().last(),
-        Some(Effect::NoneLeft { .. })
-    ));
+    assert_matches!(world.outdated().last(), Some(Effect::NoneLeft { .. }));
 }
 
 /// Returns a world with a hundred peers, of which the fifth has [`KEY`].
@@ -246,10 +244,7 @@ fn peers_that_are_off_are_replaced_by_ones_that_are_still_trusted() {
     let first = effects
         .iter()
         .find(|effect| matches!(effect, Effect::Dial { .. }));
-    assert!(
-        matches!(first, Some(Effect::Dial { peer: 5, .. })),
-        "{effects:?}"
-    );
+    assert_matches!(first, Some(Effect::Dial { peer: 5, .. }), "{effects:?}");
 }
 
 #[test]
@@ -364,7 +359,7 @@ fn a_run_waits_for_its_last_peer_to_come_back() {
         world.handle(Input::PauseOver(0));
         effects = world.over(None, false, true);
     }
-    assert!(matches!(effects[..], [.., Effect::NoneLeft { .. }]));
+    assert_matches!(effects[..], [.., Effect::NoneLeft { .. }]);
     assert_eq!(world.now - left, WAIT);
 }
 
@@ -420,7 +415,7 @@ fn a_key_that_lost_its_trust_is_not_dialed_again() {
     };
     assert_eq!(World::new(true, None).handle(distrusted()), [distrust]);
     world.over(Some(KEY), false, true);
-    assert!(matches!(
+    assert_matches!(
         world.handle(distrusted())[..],
         [
             Effect::Role {
@@ -429,7 +424,7 @@ fn a_key_that_lost_its_trust_is_not_dialed_again() {
             },
             Effect::NoneLeft { .. }
         ]
-    ));
+    );
     assert_eq!(world.handle(Input::PauseOver(0)), []);
 }
 
@@ -624,7 +619,7 @@ impl Model {
                 }
                 Effect::Rescan(_) => unreachable!("no input changes"),
                 Effect::Distrust { peer, .. } => {
-                    assert!(matches!(self.peers[&peer], Is::Dialed | Is::Here));
+                    assert_matches!(self.peers[&peer], Is::Dialed | Is::Here);
                 }
                 Effect::NoneLeft { .. } => {
                     assert!(self.alone && !std::mem::replace(&mut self.none_left, true));

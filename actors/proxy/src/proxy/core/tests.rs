@@ -1,5 +1,6 @@
 //! Whatever a peer sends, each lease is answered once.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -170,8 +171,9 @@ fn a_shared_peer_has_more_time_but_not_for_ever_and_cannot_flood_the_terminal() 
     let mut bench = Bench::serving();
     bench.give(1);
     let told = bench.say(share(2));
-    assert!(
-        matches!(told, [_, Effect::Notice(text)] if text == "is shared: this run has 1/2 of 4 job slots")
+    assert_matches!(
+        told,
+        [_, Effect::Notice(text)] if text == "is shared: this run has 1/2 of 4 job slots"
     );
     assert_eq!(
         bench.lasts(|bench, second| {
@@ -197,11 +199,8 @@ fn a_full_peer_is_waited_for_as_long_as_a_busy_one() {
         slots: 0,
         local_run: true,
     }));
-    assert!(matches!(
-        told,
-        [Effect::ToScheduler(ExecutorEventKind::Slots(0)), Effect::Notice(text)]
-            if text.starts_with("is busy with its owner")
-    ));
+    assert_matches!(told, [Effect::ToScheduler(ExecutorEventKind::Slots(0)), Effect::Notice(text)]
+            if text.starts_with("is busy with its owner"));
     assert_eq!(bench.lasts(|_, _| {}), Some(300));
 }
 
@@ -218,7 +217,7 @@ fn a_peer_that_defers_the_job_is_only_timed_once_it_has_a_slot() {
             local_run: true,
         })
     };
-    assert!(matches!(bench.say(share(0)), [Effect::Waits { .. }]));
+    assert_matches!(bench.say(share(0)), [Effect::Waits { .. }]);
     assert_eq!(bench.lasts(|_, _| {}), None);
     bench.say(share(1));
     assert_eq!(bench.lasts(|_, _| {}), Some(10));
@@ -228,10 +227,7 @@ fn a_peer_that_defers_the_job_is_only_timed_once_it_has_a_slot() {
 fn a_peer_that_drains_is_not_blamed_for_the_tests_that_it_returns() {
     let mut bench = Bench::serving();
     bench.give(1);
-    assert!(matches!(
-        bench.say(WorkMessage::Draining),
-        [Effect::Draining]
-    ));
+    assert_matches!(bench.say(WorkMessage::Draining), [Effect::Draining]);
     assert!(
         bench.say(WorkMessage::Draining).is_empty(),
         "it is said once"
@@ -248,30 +244,30 @@ fn a_peer_that_drains_is_not_blamed_for_the_tests_that_it_returns() {
 fn the_packet_is_sent_when_it_is_our_turn_and_once() {
     let mut bench = Bench::new();
     bench.take(Input::Up);
-    assert!(matches!(
+    assert_matches!(
         bench.say(WorkMessage::Queue { ahead: 2 }),
         [Effect::Waits { reason }] if reason.contains("2 ahead")
-    ));
+    );
     assert!(
         bench.say(WorkMessage::Queue { ahead: 1 }).is_empty(),
         "it is said once"
     );
-    assert!(matches!(
+    assert_matches!(
         bench.say(WorkMessage::Queue { ahead: 0 }),
         [Effect::SendPacket]
-    ));
+    );
     assert!(bench.say(WorkMessage::Queue { ahead: 0 }).is_empty());
     let want = WorkMessage::Want(vec![Digest::from_content(b"")]);
-    assert!(matches!(bench.say(want), [Effect::SendBlobs(asked)] if asked.len() == 1));
-    assert!(matches!(
+    assert_matches!(bench.say(want), [Effect::SendBlobs(asked)] if asked.len() == 1);
+    assert_matches!(
         bench.say(WorkMessage::Ready { credit: 3 }),
         [Effect::Join { credit: 3 }]
-    ));
+    );
     let news = bench.say(WorkMessage::Ready { credit: 1 });
-    assert!(matches!(
+    assert_matches!(
         news,
         [Effect::ToScheduler(ExecutorEventKind::Ready { credit: 1 })]
-    ));
+    );
 }
 
 #[test]
@@ -389,7 +385,7 @@ fn a_test_that_cannot_be_made_is_answered_here() {
     bench.take(Input::Assign(vec![lease(1)]));
     let failed = Box::new(UnjudgedFailure::nameless(CaseId(1), "gone".into()));
     bench.take(Input::Made(vec![(LeaseId(1), Err(failed))]));
-    assert!(matches!(bench.answers()[..], [(1, LeaseResult::Failed(_))]));
+    assert_matches!(bench.answers()[..], [(1, LeaseResult::Failed(_))]);
     assert!(
         !bench
             .done

@@ -1,5 +1,7 @@
 //! The rule for results from peers, step by step. `fleet` tests it on whole runs.
 
+use std::assert_matches;
+
 use Outcome::{Fail, Pass, Skip};
 use flotilla_messages::{
     CapturedStream, ProcessExit, SubtestResult, SubtestResults, SubtestStatus,
@@ -222,7 +224,7 @@ fn confinement_errors_are_not_differences() {
         );
         give_to_bob(&mut run, test + 1);
     }
-    assert!(matches!(run.all.notices()[..], [notice] if notice.contains("EACCES on bob only")));
+    assert_matches!(run.all.notices()[..], [notice] if notice.contains("EACCES on bob only"));
 }
 
 #[test]
@@ -601,7 +603,7 @@ fn a_retry_uses_the_extra_slot_of_the_full_peer_on_which_it_failed() {
     let mut run = bob_has_a_test(with_one_retry(), 0);
     run.report(BOB, ExecutorEventKind::Slots(0));
     let assigned = run.fail(BOB).assigned();
-    assert!(matches!(&assigned[..], [(BOB, lease)] if lease.uses_extra_slot));
+    assert_matches!(&assigned[..], [(BOB, lease)] if lease.uses_extra_slot);
     assert_eq!(
         run.fail(BOB).verdicts(),
         [failed(1).on(BOB).after_retries(1)]

@@ -1,5 +1,7 @@
 //! Tests that move to idle executors.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Regression: a second copy passed, and the hang was never reported.
@@ -114,8 +116,9 @@ fn a_full_peer_repeats_its_failure() {
     run.report(BOB, ExecutorEventKind::Slots(0));
     assert_eq!(run.end(BOB, 1, Outcome::Fail).given(), [(HERE, 1, 2)]);
     let effects = run.end(HERE, 2, Outcome::Pass);
-    assert!(
-        matches!(&effects[..], [.., Effect::Assign { executor: BOB, leases }] if leases[0].uses_extra_slot)
+    assert_matches!(
+        &effects[..],
+        [.., Effect::Assign { executor: BOB, leases }] if leases[0].uses_extra_slot
     );
 }
 
@@ -185,10 +188,7 @@ fn a_test_of_a_group_that_waits_at_a_busy_executor_moves_once_it_was_given_back(
     );
     let effects = run.at(6000).answer(BOB, 2, LeaseResult::Withdrawn);
     assert_eq!(effects.placements().len(), 1);
-    assert!(matches!(
-        effects[..],
-        [_, Effect::Assign { executor: HERE, .. }]
-    ));
+    assert_matches!(effects[..], [_, Effect::Assign { executor: HERE, .. }]);
     assert_eq!(effects.leases(), [(3, 2, 1)]);
 }
 

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use flotilla_messages::Outcome::{self, Crash, Fail, Pass, Skip, Timeout};
@@ -230,7 +231,7 @@ fn a_repair_does_not_restore_a_line_that_would_hide_a_regression() {
         let text = format!("<<<<<<<\n{line}\n|||||||\n{line}\n=======\n>>>>>>>\n");
         let updated = try_update(["", &text, ""], &run("a:PPPP"), false);
         let wanted = [format!("line 2: {line}")];
-        assert!(matches!(updated, Err(ListUpdateError::OneSided(lines)) if lines == wanted));
+        assert_matches!(updated, Err(ListUpdateError::OneSided(lines)) if lines == wanted);
         check(
             &format!("<<<<<<<; {line}; =======; {line}; >>>>>>>"),
             "a:PPPP",
@@ -300,10 +301,7 @@ fn conflicts_are_repaired_only_with_results() {
         let text = text.replace("; ", "\n");
         assert!(list(&text).conflict.is_some());
         let updated = try_update(["", &text, ""], &run("a:--FF"), false);
-        assert!(
-            matches!(updated, Err(ListUpdateError::Unsettled(..))),
-            "{text}"
-        );
+        assert_matches!(updated, Err(ListUpdateError::Unsettled(..)), "{text}");
     }
     assert!(
         list("s/a\ns/a FAIL SLOW\ns/a (strict) PASS")

@@ -1,5 +1,6 @@
 //! Tests of finding and reading builds of several eras.
 
+use std::assert_matches;
 use std::fs;
 
 use serde_json::{Map, Value};
@@ -421,10 +422,10 @@ fn without_a_build_this_host_counts() {
     let build = V8Build::read(&options, &V9_2, false).unwrap();
     assert_eq!((build.arch.as_str(), build.mode), ("arm", BuildMode::Debug));
     options.outdir = "elsewhere".into();
-    assert!(matches!(
+    assert_matches!(
         V8Build::read(&options, &V9_2, false),
         Err(OpenError::NoBuild { .. })
-    ));
+    );
 }
 
 fn is_true(variables: &ConditionVariables, name: &str) -> bool {
