@@ -6,12 +6,6 @@
 //! actors wire them. The [`audit`] checks the invariants of runs, and the [`ledger`] those of
 //! trust.
 
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    reason = "a violation is a panic, like a defect in a core"
-)]
-
 mod audit;
 mod daemon;
 mod ledger;
