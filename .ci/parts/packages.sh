@@ -1,7 +1,7 @@
-# Installs the Debian packages that the tests and the other parts need.
+# Installs the Debian packages and the Node.js that the tests and the other parts need.
 declare -A packages=(
   [bwrap]=bubblewrap [cc]=gcc [chromium]=chromium [curl]=curl [eu-stack]=elfutils [fusermount3]=fuse3 [gdb]=gdb
-  [git]=git [ip]=iproute2 [jq]=jq [lldb]=lldb [munged]=munge [node]=nodejs [npm]=npm [openssl]=openssl [perl]=perl
+  [git]=git [ip]=iproute2 [jq]=jq [lldb]=lldb [munged]=munge [npm]=npm [openssl]=openssl [perl]=perl
   [pkill]=procps [python3]=python3 [qemu-aarch64-static]=qemu-user-static [rhino]=rhino [slurmctld]=slurm-wlm
   [ssh-keygen]=openssh-client [sshd]=openssh-server [unshare]=util-linux [unzip]=unzip [wine]=wine
   [x86_64-w64-mingw32-gcc]=gcc-mingw-w64-x86-64-win32 [podman]=podman [catatonit]=catatonit [debootstrap]=debootstrap
@@ -24,3 +24,5 @@ if [ ${#missing[@]} -gt 0 ]; then
   apt-get update -qq
   apt-get install -y -qq "${missing[@]}"
 fi
+# Debian's is too old.
+[ "$(node -p 'parseInt(process.versions.node)')" -ge 26 ] || npm install --silent --global node@26 || skip "Node.js 26"

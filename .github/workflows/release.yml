@@ -25,6 +25,9 @@ jobs:
         with:
           persist-credentials: false
       - run: .ci/toolchain
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # 7.2.0
+        with:
+          node-version: 26
       - name: Check that the tag names the version of Cargo.toml
         if: github.event_name == 'push'
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid | sed 's/.*[#@]//')"

@@ -23,6 +23,9 @@ jobs:
         with:
           persist-credentials: false
       - run: .ci/toolchain
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # 7.2.0
+        with:
+          node-version: 26
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # 2.9.2
         with:
           cache-on-failure: true
