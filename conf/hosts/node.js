@@ -121,8 +121,12 @@ function link(module) {
 
 const importer = (file) => async (specifier, _, attributes, phase) => {
   const module = moduleAt(at(specifier, file), typeOf(attributes));
-  // Bun's `vm` leaves this to the loader. Bun's default loader throws the same error.
-  if (phase === "source" && typeof Bun === "object") throw new SyntaxError("a module of JavaScript has no source");
+  if (phase === "source") {
+    // Bun's `vm` leaves this to the loader. Bun's default loader throws the same error.
+    if (typeof Bun === "object") throw new SyntaxError("a module of JavaScript has no source");
+    // In this phase, a module is neither linked nor evaluated.
+    return module;
+  }
   await link(module);
   await module.evaluate();
   // Bun does not unwrap a module.
@@ -166,8 +170,9 @@ function install(global, context, file) {
       return $262.IsHTMLDDA;
     },
   };
-  const source = Reflect.getPrototypeOf(WebAssembly.Module);
-  if (source !== Function.prototype) $262.AbstractModuleSource = source;
+  // There is no WebAssembly with `--jitless`.
+  const source = global.WebAssembly && Reflect.getPrototypeOf(global.WebAssembly.Module);
+  if (source && source !== global.Function.prototype) $262.AbstractModuleSource = source;
   // Output from a warm test after its result would be attributed to a later test.
   const owner = realm;
   define(global, "print", (text) => { if (realm === owner) say(1, `${text}\n`); });

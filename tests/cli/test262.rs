@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use insta::assert_snapshot;
 use support::runs::without_date;
 use support::test262::{LEFT_OUT, checkout, verdicts};
-use support::{Fixture, Ran, json, runner_path, until};
+use support::{Fixture, Ran, assert_output, json, runner_path, until};
 
 /// Runs the tree and returns whether each half passed, by name.
 fn outcomes(tree: &Fixture, args: &[&str]) -> (Ran, BTreeMap<String, bool>) {
@@ -147,6 +147,41 @@ fn node_runs_scripts_and_modules_as_the_built_in_shell_does() {
         }
     }
     assert_eq!(compared, 3 + 2 + 2 * 4, "{}", ran.all());
+}
+
+/// Regression: `import.source()` got a namespace, and warm tests got the main realm's constructor.
+#[test]
+#[ignore = "needs node"]
+fn node_has_the_source_phase_cold_and_warm() {
+    let tree = checkout();
+    tree.file("test/x/module_FIXTURE.js", "throw 'it was evaluated';");
+    tree.file(
+        "test/x/import.js",
+        "/*---\nflags: [async]\n---*/\nimport.source('./module_FIXTURE.js').then(\n\
+         () => $DONE('no error'), (error) => $DONE(error.name !== 'SyntaxError' && error));",
+    );
+    tree.file(
+        "test/x/constructor.js",
+        "/*---\n---*/\nif (!($262.AbstractModuleSource instanceof Function)) throw 'of another realm';",
+    );
+    for (mode, summary) in [
+        ("--no-warm", "4 tests: 4 passed ("),
+        ("--warm=100", "4 tests: 4 passed; 4 warm ("),
+    ] {
+        assert_output(&tree.run(&["--shell", "node", mode, "x"]), 0, &[summary]);
+    }
+}
+
+/// Regression: the prelude threw before any test could start.
+#[test]
+#[ignore = "needs node"]
+fn node_runs_tests_without_webassembly() {
+    let ran = checkout().run(&[
+        "--shell=node",
+        "--extra-flags=--jitless",
+        "built-ins/Array/includes",
+    ]);
+    assert_output(&ran, 0, &["2 tests: 2 passed"]);
 }
 
 /// A host file for the built-in shell as if it read only one file.
@@ -827,12 +862,12 @@ fn one_mode_runs_each_file_once_and_writes_nothing_of_the_other_mode() {
     let (ran, found) = outcomes(&tree, &words);
     let strict: Vec<bool> = found.keys().map(|name| name.ends_with(" strict")).collect();
     assert_eq!(strict, [false, true, false], "{}", ran.all());
-    support::assert_output(&ran, 0, &["+ test262/built-ins/Array/fail (sloppy) FAIL"]);
+    assert_output(&ran, 0, &["+ test262/built-ins/Array/fail (sloppy) FAIL"]);
 
     // What a list knows of the other mode is not lost.
     tree.file("known.txt", "test262/built-ins/Array/fail FAIL\n");
     outcomes(&tree, &words);
-    support::assert_output(
+    assert_output(
         &tree.run(&[&tests[0], "--expectations", &list]),
         0,
         &["2 known failures"],
@@ -846,7 +881,7 @@ fn a_word_that_names_tests_is_no_list_to_write() {
     let source = support::runs::text(&tree, test);
     for word in ["built-ins/Array", "only-strict", test] {
         let ran = tree.subcommand(&["language/parse", "--write-expectations", word]);
-        support::assert_output(&ran, 2, &["which selects tests"]);
+        assert_output(&ran, 2, &["which selects tests"]);
     }
     assert_eq!(support::runs::text(&tree, test), source);
 }
@@ -874,7 +909,7 @@ fn a_test_that_is_edited_during_a_run_is_judged_by_its_new_frontmatter() {
             "#!/bin/sh\ngrep -qsI EDITS -- \"$@\" && cp new.js test/edit/b.js\nexec \"$@\"",
         );
         let ran = tree.run(&["-j1", "--command-prefix=./prefix", "edit"]);
-        support::assert_output(&ran, code, &[shown]);
+        assert_output(&ran, code, &[shown]);
         assert_ne!(
             fs::read_to_string(tree.path("test/edit/b.js")).unwrap(),
             strict
