@@ -259,7 +259,7 @@ option_group! {
         #[arg(long)]
         pub expect_fail: bool [history],
 
-        /// Make V8 optimize all functions, and fail tests in which a function is deoptimized.
+        /// Fail tests in which a function is deoptimized. Before Node 25, also optimize all functions.
         #[arg(long)]
         pub check_deopts: bool [history],
 

@@ -166,11 +166,8 @@ impl PreparedNodeTest {
             }
             words.extend_from_slice(&options.node_args);
             if options.check_deopts {
-                words.extend(owned(&[
-                    "--trace-opt",
-                    "--trace-file-names",
-                    upstream.always_optimize,
-                ]));
+                words.extend(owned(&["--trace-opt", "--trace-file-names"]));
+                words.extend(upstream.always_optimize.map(String::from));
             }
             if runtime.is_node && upstream.error_reporter == FailureReporterScope::Always {
                 words.extend(owned(&ERROR_REPORTER));

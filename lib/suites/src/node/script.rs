@@ -7,7 +7,7 @@ use flotilla_os::ReadRoot;
 use crate::common::error::OpenError;
 use crate::files::read_text_if_there;
 
-/// The suites that do not run by default (Node 24).
+/// The suites that do not run by default (Node 26).
 const IGNORED_SUITES: &str = "addons benchmark doctool embedding ffi internet js-native-api node-api pummel sqlite \
                               system-ca tick-processor v8-updates";
 
@@ -19,7 +19,7 @@ pub enum FailureReporterScope {
     /// All tests. The reporter's flags follow `--node-args` (Node 22).
     Always,
     /// Tests whose source mentions `node:test`. The reporter's flags precede `--node-args` (Node
-    /// 24).
+    /// 24 and later).
     WhereUsed,
 }
 
@@ -32,8 +32,8 @@ pub struct NodeRunnerRules {
     pub env: Vec<(&'static str, &'static str)>,
     /// Whether `$asan` is taken from the `ASAN` environment variable instead of the binary.
     pub asan_from_env: bool,
-    /// The flag that makes V8 optimize all functions.
-    pub always_optimize: &'static str,
+    /// The flag with which `--check-deopts` makes V8 optimize all functions. Node 25 removed it.
+    pub always_optimize: Option<&'static str>,
     /// Which tests use the error reporter.
     pub error_reporter: FailureReporterScope,
     /// Whether `// Env:` is supported.
@@ -92,11 +92,9 @@ impl NodeRunnerRules {
                 .filter_map(|(is_set, variable)| is_set.then_some(variable))
                 .collect(),
             asan_from_env: !has("process.config.variables.asan", true),
-            always_optimize: if has("\"--always-opt\"", false) {
-                "--always-opt"
-            } else {
-                "--always-turbofan"
-            },
+            always_optimize: ["--always-opt", "--always-turbofan"]
+                .into_iter()
+                .find(|flag| has(&format!("\"{flag}\""), false)),
             error_reporter: match (
                 testpy.contains("NODE_TEST_PATTERN"),
                 has("test-error-reporter.js", false),
@@ -165,5 +163,15 @@ mod tests {
             NodeRunnerRules::from_scripts(None, &format!("{testpy} t.parallel = True\n"))
                 .parallel_addons
         );
+    }
+
+    /// Regression: Node 26 rejects `--always-turbofan`, so `--check-deopts` failed every test.
+    #[test]
+    fn functions_are_only_optimized_with_a_flag_that_the_runner_passes() {
+        for flag in [Some("--always-opt"), Some("--always-turbofan"), None] {
+            let runner = format!("node_args.append({:?})", flag.unwrap_or("--trace-opt"));
+            let rules = NodeRunnerRules::from_scripts(Some(&runner), "");
+            assert_eq!(rules.always_optimize, flag);
+        }
     }
 }
