@@ -100,6 +100,11 @@ need_built_node_tree() {
   need_node_binary "$node_tree" "$node_version"
 }
 
+need_built_node26_tree() {
+  need_node_tree_of 26.7.0 "${FLOTILLA_NODE26_TREE:-}"
+  need_node_binary "$node_tree" "$node_version"
+}
+
 # Sets php_tree to the sources of the installed PHP.
 need_php_tree() {
   local version

@@ -1,4 +1,4 @@
-# Checks that the listing and results of Node's tests match those of Node's runner.
+# Checks that the listing and results of Node 18's tests match those of its runner.
 need_root
 need_programs npm
 need_built_node_tree

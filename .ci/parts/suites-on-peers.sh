@@ -6,7 +6,7 @@ need_programs c++ ip npm php python3
 [ -d /usr/share/i18n/locales ] || skip "the sources of locales, from the package locales"
 need_test262
 need_wpt
-need_built_node_tree
+need_built_node26_tree
 need_php_tree
 cargo build --release --locked
 node=$node_tree/out/Release/node

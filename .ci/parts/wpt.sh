@@ -1,7 +1,6 @@
 # Checks that Web Platform Tests results match those of Node's runner, and that a fetch test passes with the real server.
 need_programs npm python3
-need_node_tree_of 24.21.0 "${FLOTILLA_NODE24_TREE:-}"
-need_node_binary "$node_tree" "$node_version"
+need_built_node26_tree
 need_wpt
 build_runner
 tests/conformance/wpt.py --runner "$RUNNER" node "$node_tree"

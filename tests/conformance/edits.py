@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Edits the Python of real trees as their projects do, and checks that `runner` follows each edit.
 
-usage: edits.py NODE_24_TREE V8_13.8_TREE
+usage: edits.py NODE_26_TREE V8_13.8_TREE
 
 Both trees need a build. They are edited in place, and restored. For each edit:
 - with Python, `runner verify` finds no difference, and the listing has changed unless the edit only renames;
@@ -35,7 +35,7 @@ NODE_EDITS = [
     ("a flag added", "wasi", [("test/wasi/testcfg.py", r"'wasi'\)", "'wasi', ['--no-warnings'])")]),
     ("a flag added", "message", [("test/message/testcfg.py", r"result.append\(self.file\)", "result += ['--no-warnings', self.file]")]),
     ("a flag dropped", "test-runner", [(TESTPY, "self.context.use_error_reporter and", "False and")]),
-    ("a flag of an option dropped", "abort --check-deopts", [(RUNNER, r'options.node_args.append\("--always-turbofan"\)', "pass")]),
+    ("a flag of an option dropped", "abort --check-deopts", [(RUNNER, r'options.node_args.append\("--trace-file-names"\)', "pass")]),
     ("a flag of an option added", "abort --worker", [(RUNNER, r"append\(run_worker\)", "extend(['--no-warnings', run_worker])")]),
     ("a variable added", "pseudo-tty", [(RUNNER, "NODE_SKIP_FLAG_CHECK\"]", "NODE_NEW\"]")]),
     ("a variable of status files changed", "parallel/test-fs-cp*", [(RUNNER, r"utils.GuessOS\(\),", "'win32',")]),

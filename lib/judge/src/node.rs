@@ -1,4 +1,4 @@
-//! The judge for Node's tests (Node 18 to 25 `tools/test.py`: `TestOutput`; `testcfg.py` in the
+//! The judge for Node's tests (Node 18 to 26 `tools/test.py`: `TestOutput`; `testcfg.py` in the
 //! message and pseudo-tty suites).
 
 use std::sync::LazyLock;

@@ -24,7 +24,7 @@ use crate::interface::{
     TestFile, TestFileError, TestRef, UpstreamTest, VariantChoice,
 };
 
-/// The V8 files that tests in Node 18 to 25 read: `parallel/test-icu-minimum-version` and
+/// The V8 files that tests in Node 18 to 26 read: `parallel/test-icu-minimum-version` and
 /// `js-native-api/test_general/testInstanceOf`.
 const V8_FILES: [&str; 3] = [
     "deps/v8/src/objects/intl-objects.h",

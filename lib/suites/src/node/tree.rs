@@ -110,7 +110,7 @@ impl NodeTree {
                 "rules"
             };
             warnings.push(format!(
-                "{} differs from the versions in Node 18 to 25; using their {rules}",
+                "{} differs from the versions in Node 18 to 26; using their {rules}",
                 file.display()
             ));
         }

@@ -30,7 +30,7 @@ sys.stdout = sys.stderr
 OUTCOMES = {'pass', 'fail', 'crash', 'timeout'}
 # The values of these variables are only known when a test starts.
 SUPPLIED = {'TEST_SERIAL_ID': 'supplied', 'TEST_THREAD_ID': 'supplied'}
-# Checksums of the methods that turn an output into an outcome in Node 18 to 24: those of TestOutput, and DidFail.
+# Checksums of the methods that turn an output into an outcome in Node 18 to 26: those of TestOutput, and DidFail.
 KNOWN_JUDGING = {0xde3b9831, 0xfd397ea5, 0xc596e300, 0xb354245a, 0x461b7a73}
 # The variables that Node's runner unsets. They are listed even if they are not set here, since they may be on other machines.
 REMOVED = {'NODE_OPTIONS', 'NODE_PATH', 'NODE_REPL_EXTERNAL_MODULE'}
