@@ -1,7 +1,7 @@
 # Changes the code that decides a verdict, one mutation at a time, and checks that a test fails. Only runs if it is
 # named. FLOTILLA_MUTANTS has further options for cargo-mutants.
 has cargo-mutants || cargo install --debug --locked --quiet cargo-mutants@27.1.0
-has cargo-nextest || cargo install --debug --locked --quiet cargo-nextest@0.9.143
+has cargo-nextest || cargo install --debug --locked --quiet cargo-nextest@0.9.155
 
 # The mutants are built in a temporary copy of the tree, and must not end up in the usual build either.
 export CARGO_TARGET_DIR=target CARGO_INCREMENTAL=1
