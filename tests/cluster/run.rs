@@ -81,10 +81,11 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
     }
     let home = cluster.peers[0].home();
     let root = tree_root(tree);
-    let placed = |place: PathBuf| MappedPath {
-        source: root.join(&place),
-        place,
+    let placed = |source: &PathBuf| MappedPath {
+        source: source.clone(),
+        place: inputs.place_of(source, &root),
     };
+    let files = inputs.programs.values().flat_map(|program| &program.files);
     let target = |&number: &usize| {
         let address: SocketAddr = cluster.daemon(number).addresses().work;
         let name = format!("peer{number}");
@@ -95,7 +96,7 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         }
     };
     // Like a real run, send the files in the root unless they are hidden.
-    let mut chosen = inputs.named;
+    let mut chosen = Vec::from_iter(inputs.named.clone());
     for entry in root.read_dir().unwrap().flatten() {
         if entry.path().is_file() && !entry.file_name().to_string_lossy().starts_with('.') {
             chosen.push(entry.file_name().into());
@@ -108,11 +109,11 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         excluded: Vec::new(),
         root: root.clone().into(),
         chosen,
-        placed: inputs.engines.into_iter().map(placed).collect(),
+        placed: files.map(placed).collect(),
         program_rule: None,
     };
     let engine = EngineSpec::Native(NativeEngine {
-        probes: inputs.probes,
+        probes: inputs.probes(&root),
         ..NativeEngine::here()
     });
     PeersOptions {

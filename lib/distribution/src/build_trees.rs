@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_suites::PeerInputs;
 
-use crate::contents::ShipmentContents;
+use crate::contents::{ShipmentContents, main_programs};
 use crate::engine_directory::{contains_any, intermediates};
 use crate::listing::ProjectFileLister;
 use crate::places::{is_within, real_place};
@@ -52,9 +52,8 @@ pub fn unneeded_builds(
 /// Whether the engine's location is known. A script, or an interpreter such as `sh`, may start the
 /// real engine from any directory.
 fn has_native_engine(inputs: &PeerInputs, root: &Path) -> bool {
-    let programs = &inputs.main_programs;
-    let is_engine = |path: &PathBuf| inputs.shells.contains(path) || path.starts_with(root);
-    programs.iter().any(is_engine) && !programs.iter().any(|path| is_script(path))
+    let is_engine = |path: &PathBuf| inputs.programs[path].is_shell || path.starts_with(root);
+    main_programs(inputs).any(is_engine) && !main_programs(inputs).any(|path| is_script(path))
 }
 
 /// Returns those of the root's `entries` that git ignores, and that contain a marker.

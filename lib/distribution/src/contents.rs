@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_os::PathExt;
 use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
-use flotilla_suites::{InputScope, PeerInputs, is_node_checkout, is_v8_checkout};
+use flotilla_suites::{InputScope, PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout};
 
 use crate::mentions::mentioned_outside_paths;
 use crate::places::{follow_links, is_within, link_chain, real_place};
@@ -55,7 +55,7 @@ impl ShipmentContents {
         let mut scope = inputs.scope;
         // A wrapper may start anything in the project, or else fall back to an installed engine.
         let is_own_script = |path: &PathBuf| is_script(path) && real_place(root, path).is_some();
-        if inputs.main_programs.iter().any(is_own_script) {
+        if main_programs(&inputs).any(is_own_script) {
             scope = scope.max(InputScope::Sources);
         }
         let (extent, helpers): (_, &[&str]) = match scope {
@@ -68,7 +68,7 @@ impl ShipmentContents {
             InputScope::Sources | InputScope::Project => (SendScope::Whole, &[]),
         };
 
-        let mut paths = BTreeSet::from_iter(std::mem::take(&mut inputs.named));
+        let mut paths = std::mem::take(&mut inputs.named);
         let helpers = helpers.iter().map(PathBuf::from);
         paths.extend(helpers.filter(|place| root.join(place).exists()));
         // A link below a named directory is not followed, unless it is named itself.
@@ -133,7 +133,16 @@ impl ShipmentContents {
 
     /// Returns the engines' files in the project, and the symlinks that lead to them.
     pub fn engine_files(&self, root: &Path) -> impl Iterator<Item = PathBuf> {
-        let files = self.inputs.engines.iter();
-        files.flat_map(move |file| link_chain(root, file))
+        let programs = self.inputs.programs.values();
+        let files = programs
+            .filter(|program| !program.is_external)
+            .flat_map(|program| &program.files);
+        files.flat_map(move |file| link_chain(root, file.trim_prefix(root)))
     }
+}
+
+/// Returns the absolute paths of the programs that run most of a suite's tests.
+pub fn main_programs(inputs: &PeerInputs) -> impl Iterator<Item = &PathBuf> {
+    let programs = inputs.programs.iter();
+    programs.filter_map(|(path, program)| (program.role == ProgramRole::Main).then_some(path))
 }

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use flotilla_messages::SuiteId;
 use flotilla_messages::case::normalize;
-use flotilla_messages::packet::{COMMON_LIBRARIES, EngineSpec, ExternalDir, NativeEngine};
+use flotilla_messages::packet::{COMMON_LIBRARIES, EngineSpec, NativeEngine};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_store::engine::{LibraryResolver, RequirementsError, arch_of, runs_here, runs_on};
 use flotilla_store::exclusion::{ExclusionError, ExclusionPattern, is_excluded};
 use flotilla_store::inputs::{InputSelection, MappedPath, ProgramNeedsRule};
-use flotilla_suites::{CompanionProgram, ExternalFile, PeerInputs};
+use flotilla_suites::PeerInputs;
 
 use crate::contents::{SendScope, ShipmentContents};
 use crate::environment::PeerEnvironment;
@@ -232,7 +232,7 @@ impl DistributionPlan {
         for program in BTreeSet::from_iter(
             suites
                 .iter()
-                .flat_map(|suite| suite.contents.inputs.programs.clone()),
+                .flat_map(|suite| suite.contents.inputs.program_paths()),
         ) {
             if let Some(arch) = arch_of(&program) {
                 let required = resolver.requirements(std::slice::from_ref(&program))?;
@@ -251,7 +251,7 @@ impl DistributionPlan {
             }
         }
         self.keep_here(suites, |suite| {
-            let mut programs = suite.contents.inputs.programs.iter();
+            let mut programs = suite.contents.inputs.programs.keys();
             let &library = programs.find_map(|program| conflicts.get(program))?;
             Some(LocalSuiteReason::LibraryConflict(library.into()))
         });
@@ -317,7 +317,7 @@ fn merge_by_platform(suites: &[SentSuite]) -> Vec<PlatformContents> {
     // A build without an architecture has only the built-in shell, which runs everywhere.
     let mut archs = Vec::new();
     for ShipmentContents { inputs, .. } in builds.values() {
-        let mut of_programs = inputs.programs.iter().filter_map(|path| arch_of(path));
+        let mut of_programs = inputs.programs.keys().filter_map(|path| arch_of(path));
         let foreign = of_programs.find(|arch| !runs_here(arch));
         archs.push(inputs.native.then_some(foreign.unwrap_or(ARCH)));
     }
@@ -373,7 +373,7 @@ fn engine(
     if !contents.inputs.native {
         return Ok((EngineSpec::Builtin, SentLibraries::default()));
     }
-    let mut required = resolver.requirements(&contents.inputs.programs)?;
+    let mut required = resolver.requirements(&contents.inputs.program_paths())?;
     // A peer might silently load its system's library of that name instead.
     if let Some(library) = required
         .own_libraries()
@@ -404,7 +404,7 @@ fn engine(
             arch,
             of_suites: inputs
                 .programs
-                .iter()
+                .keys()
                 .flat_map(|path| path.real_path())
                 .collect(),
         }));
@@ -413,33 +413,19 @@ fn engine(
         let place = Path::new(COMMON_LIBRARIES).join(name);
         libraries.common.push(MappedPath { source, place });
     }
-    let text = |path: &Path| path.to_string_lossy().into_owned();
-    let mut elsewhere: Vec<ExternalDir> = Vec::new();
-    for ExternalFile { source, place } in &inputs.outside {
-        let (Some(dir), Some(place)) = (source.parent(), place.parent()) else {
-            continue;
-        };
-        let found = ExternalDir {
-            place: text(place),
-            path: text(dir),
-        };
-        if !elsewhere.contains(&found) {
-            elsewhere.push(found);
-        }
-    }
     let native = NativeEngine {
         arch: arch.into(),
         versions: required.versions,
         loaders: required.loaders,
         system_libraries: required.system_libraries,
         level: required.level,
-        probes: inputs.probes.clone(),
+        probes: inputs.probes(&project.root),
         libraries: if libraries.common.is_empty() {
             Vec::new()
         } else {
             vec![COMMON_LIBRARIES.into()]
         },
-        elsewhere,
+        elsewhere: inputs.external_dirs(),
         path,
         ..NativeEngine::here()
     };
@@ -471,7 +457,7 @@ fn selection(
     } = contents;
     let optional = &listed - &named;
     let mut chosen = Vec::from_iter(&named | &listed);
-    for program in inputs.programs.iter().chain(&sources) {
+    for program in inputs.programs.keys().chain(&sources) {
         let chain = link_chain(root, program.trim_prefix(root));
         if chain
             .iter()
@@ -480,24 +466,28 @@ fn selection(
             return Err(DistributionError::Excluded(program.clone()));
         }
     }
-    let mut placed = Vec::new();
-    for mut place in inputs.engines {
-        let source = root.join(&place);
-        // An engine looks for its files beside its real path, so links to it must remain links.
-        if extent == SendScope::Whole || !inputs.companions.is_empty() {
-            place = follow_links(root, &place, &mut chosen);
+    // An engine looks for its files beside its real path, so links to it must remain links.
+    let mut programs = inputs.programs.values();
+    let keeps_links =
+        extent == SendScope::Whole || programs.any(|program| !program.companions.is_empty());
+    let mut placed = libraries.common;
+    for (path, program) in &inputs.programs {
+        let mut place_of = |file: &Path| match inputs.place_of(file, root) {
+            place if keeps_links && !program.is_external => follow_links(root, &place, &mut chosen),
+            place => place,
+        };
+        for source in program.files.iter().cloned() {
+            let place = place_of(&source);
+            placed.push(MappedPath { source, place });
         }
-        placed.push(MappedPath { source, place });
+        for source in program.companions.iter().cloned() {
+            let place = place_of(path).with_file_name(source.file_name().unwrap_or_default());
+            placed.push(MappedPath { source, place });
+        }
     }
-    for CompanionProgram { source, engine } in inputs.companions {
-        let real_engine = follow_links(root, &engine, &mut Vec::new());
-        let place = real_engine.with_file_name(source.file_name().unwrap_or_default());
-        placed.push(MappedPath { source, place });
-    }
-    for ExternalFile { source, place } in inputs.outside {
-        placed.push(MappedPath { source, place });
-    }
-    placed.extend(libraries.common);
+    // Programs in one directory share their libraries, which may be large.
+    placed.sort();
+    placed.dedup();
     Ok(InputSelection {
         root: ReadRoot::restricted(root, allowed).map_err(DistributionError::Tree)?,
         chosen,

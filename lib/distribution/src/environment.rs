@@ -70,12 +70,12 @@ impl PeerEnvironment {
                 continue;
             };
             // Sanitizers look in the working directory, and beside the program.
-            let beside = inputs.programs.iter().filter_map(|path| path.parent());
+            let beside = inputs.programs.keys().filter_map(|path| path.parent());
             for dir in beside.chain([root]) {
                 if let Ok(real) = dir.join(with_root(file, root)).real_path()
                     && let Ok(inside) = real.strip_prefix(root)
                 {
-                    inputs.named.push(inside.into());
+                    inputs.named.insert(inside.into());
                 }
             }
         }

@@ -43,7 +43,7 @@ impl<'a> IgnoredFileSearch<'a> {
             place.map_or_else(Vec::new, |place| link_chain(root, &place))
         };
         let mut engines = BTreeSet::new();
-        for program in &inputs.programs {
+        for program in inputs.programs.keys() {
             let places = chain(program).into_iter();
             engines.extend(places.filter(|place| is_engine(inputs, program, place, root)));
         }
@@ -57,7 +57,7 @@ impl<'a> IgnoredFileSearch<'a> {
         );
         named.remove(Path::new(""));
         // An error is reported when the libraries are selected.
-        if let Ok(required) = lister.resolver.requirements(&inputs.programs) {
+        if let Ok(required) = lister.resolver.requirements(&inputs.program_paths()) {
             named.extend(required.own_libraries().flat_map(chain));
         }
         let withheld = project.withheld.iter().chain(&project.key_dir);

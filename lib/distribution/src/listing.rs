@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use flotilla_os::PathExt;
 use flotilla_store::engine::LibraryResolver;
 use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
-use flotilla_suites::{PeerInputs, is_node_checkout, is_v8_checkout};
+use flotilla_suites::{PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout};
 
 use crate::build_trees::unneeded_builds;
 use crate::contents::{SendScope, ShipmentContents};
@@ -214,7 +214,7 @@ impl ProjectFileLister<'_> {
 fn program_places(inputs: &PeerInputs, root: &Path) -> (Vec<PathBuf>, Vec<PathBuf>) {
     let mut engines = Vec::new();
     let mut setups = Vec::new();
-    for program in &inputs.programs {
+    for program in inputs.programs.keys() {
         let Ok(path) = program.strip_prefix(root) else {
             continue;
         };
@@ -233,7 +233,7 @@ fn program_places(inputs: &PeerInputs, root: &Path) -> (Vec<PathBuf>, Vec<PathBu
 /// Whether a program needs the files around `place`, which is a step of its link chain.
 pub fn is_engine(inputs: &PeerInputs, program: &Path, place: &Path, root: &Path) -> bool {
     let mut dirs = place.ancestors();
-    inputs.test_programs.contains_key(program)
+    inputs.programs[program].role > ProgramRole::Setup
         || dirs.any(|dir| root.join(dir).join("pyvenv.cfg").exists())
 }
 

@@ -9,7 +9,7 @@ use flotilla_store::engine::{RequirementsError, requirements};
 use flotilla_store::exclusion::pattern_for;
 use flotilla_suites::{LocalOnlyReason, is_root};
 
-use crate::contents::{SendScope, ShipmentContents};
+use crate::contents::{SendScope, ShipmentContents, main_programs};
 use crate::outside_files::{OutsideFileError, outside_files, shown};
 use crate::places::top_level;
 use crate::project::{GitFailure, PeerConsent, ProjectSettings};
@@ -127,15 +127,11 @@ pub fn check_sendable(
             return Err(LocalSuiteReason::NoProject(root.clone()));
         }
     }
-    if let Some(script) = inputs
-        .main_programs
-        .iter()
-        .find(|path| is_tied_to(path, root))
-    {
+    if let Some(script) = main_programs(inputs).find(|path| is_tied_to(path, root)) {
         return Err(LocalSuiteReason::AbsolutePath(script.clone()));
     }
     let library_path = &project.library_path;
-    if let Some(script) = requirements(&inputs.programs, library_path)?.not_elf
+    if let Some(script) = requirements(&inputs.program_paths(), library_path)?.not_elf
         && !library_path.is_empty()
     {
         return Err(LocalSuiteReason::Script(script));

@@ -36,7 +36,7 @@ pub fn mentioned_outside_paths(inputs: &PeerInputs, root: &Path) -> BTreeSet<Pat
     let entries = root.read_dir().into_iter().flatten().flatten();
     let mut links = BTreeSet::from_iter(entries.map(|entry| PathBuf::from(entry.file_name())));
     links.retain(|entry| root.join(entry).is_symlink() && real_place(root, entry).is_none());
-    let programs = BTreeSet::from_iter(inputs.programs.iter().flat_map(|path| path.real_path()));
+    let programs = BTreeSet::from_iter(inputs.programs.keys().flat_map(|path| path.real_path()));
     let mut places = mentioned_paths(inputs, &links, root);
     places.retain(|place| {
         root.join(place)

@@ -115,17 +115,10 @@ impl<'a> Rule<'a> {
     /// Returns the engine files outside the tree: programs, libraries, and data files next to the
     /// programs.
     fn engine_files(&self, libraries: &[PathBuf]) -> Result<BTreeSet<PathBuf>, OutsideFileError> {
-        let engines = self
-            .inputs
-            .engines
-            .iter()
-            .map(|place| self.project.root.join(place));
-        let outside = self.inputs.outside.iter().map(|file| &file.source);
-        let companions = self.inputs.companions.iter().map(|file| &file.source);
-        let others = outside.chain(companions).cloned();
-
+        let programs = self.inputs.programs.values();
+        let own = programs.flat_map(|program| program.files.iter().chain(&program.companions));
         let mut files = BTreeSet::new();
-        for path in engines.chain(others).chain(libraries.to_vec()) {
+        for path in own.chain(libraries) {
             // A missing file cannot leak anything.
             let Ok(real) = path.real_path() else {
                 continue;
@@ -133,8 +126,8 @@ impl<'a> Rule<'a> {
             if self.is_inside(&real)? {
                 continue;
             }
-            if !libraries.contains(&path) && !self.allows(&path, &real) {
-                return Err(not_allowed(path, real));
+            if !libraries.contains(path) && !self.allows(path, &real) {
+                return Err(not_allowed(path.clone(), real));
             }
             files.insert(real);
         }
@@ -148,7 +141,7 @@ impl<'a> Rule<'a> {
             return true;
         }
         let programs = &self.inputs.programs;
-        if programs.iter().any(|program| program == path) {
+        if programs.contains_key(path) {
             let is_in_trusted_location = is_system_path(real, self.project)
                 || is_in_path(path, real, self.project)
                 || self.is_in_build(path);
@@ -158,7 +151,7 @@ impl<'a> Rule<'a> {
         // is inside the tree, because the tree can contain a link to anywhere.
         let is_parent_outside_tree =
             real_parent(path).is_some_and(|dir| !dir.starts_with(&self.project.root));
-        let mut targets = programs.iter().flat_map(|program| program.real_path());
+        let mut targets = programs.keys().flat_map(|program| program.real_path());
         is_parent_outside_tree
             || self.is_in_build(path)
             || targets.any(|target| target.parent() == real.parent())

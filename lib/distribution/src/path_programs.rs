@@ -6,6 +6,7 @@ use flotilla_messages::packet::Portability;
 use flotilla_os::PathExt;
 use flotilla_store::engine::{EngineRequirements, LibraryResolver};
 use flotilla_store::exclusion::{ExclusionPattern, is_excluded, is_included};
+use flotilla_suites::PeerProgram;
 
 use crate::contents::ShipmentContents;
 use crate::outside_files::is_system_path;
@@ -48,9 +49,12 @@ impl PathPrograms<'_> {
             && is_system_path(&real, self.project)
             && !self.is_engine_file(link)
         {
-            let inputs = &mut self.contents.inputs;
-            inputs.engines.push(link.clone());
-            inputs.programs.push(self.project.root.join(link));
+            let path = self.project.root.join(link);
+            let helper = PeerProgram {
+                files: [path.clone()].into(),
+                ..PeerProgram::default()
+            };
+            self.contents.inputs.add_program(path, helper);
         }
         Portability::Portable
     }

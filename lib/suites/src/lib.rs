@@ -63,16 +63,17 @@ pub use files::submodules::{Submodule, UPDATE_SUBMODULE, submodules};
 pub use interface::UpstreamTest;
 pub use interface::{
     Conventions, DEFAULT as DEFAULT_VARIANT, InputScope, LocalOnlyReason, MissingProgram,
-    ScoringMethod, TreeLayout, UpstreamProperty,
+    ProgramRole, ScoringMethod, TreeLayout, UpstreamProperty,
 };
 pub use listing::build_matrix::{BuildMatrix, BuildMatrixError, EnvironmentRules, V8_LANG};
 pub use listing::description::TreeDescription;
 pub use listing::filter::IneffectiveExclusions;
-pub use listing::inputs::{CompanionProgram, ExternalFile, PeerInputs, SuiteInputs};
+pub use listing::inputs::{PeerInputs, SuiteInputs};
 pub use listing::instance::ListedInstance;
 pub use listing::layout::{
     default_test_root, enclosing_roots, guide_topic, has_suite, is_root, suite_of_file,
 };
+pub use listing::programs::PeerProgram;
 pub use listing::provenance::{
     FlagsWithSource, InstanceProvenance, MatchedRule, OmittedVariants, TestProvenance,
 };

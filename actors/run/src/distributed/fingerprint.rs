@@ -10,7 +10,7 @@ use flotilla_messages::{ListCommandRunner, ProbeCommand, ProcessExit, SuiteEnv};
 use flotilla_os::PathExt;
 use flotilla_plan::engine_version::{VersionQueryError, query_version, version_args};
 use flotilla_plan::request::RunRequest;
-use flotilla_suites::PeerInputs;
+use flotilla_suites::{PeerInputs, PeerProgram, ProgramRole};
 
 /// Queries the version of each script among the main programs, of the run's engine, and of
 /// programs from the user's `PATH`. Warns if a script's output is unusable.
@@ -24,21 +24,17 @@ pub(super) fn query_fingerprints(
     if args.is_empty() {
         return fingerprints;
     }
-    for (program, env) in &inputs.test_programs {
-        let is_wrapper = is_script(program) && inputs.main_programs.contains(program);
+    let root = &request.test_target.root;
+    for (program, record @ PeerProgram { env, .. }) in &inputs.programs {
+        let is_wrapper = is_script(program) && record.role == ProgramRole::Main;
         // Other native programs may ignore the arguments. GoogleTest would run all its tests.
-        if !is_wrapper
-            && !inputs.shells.contains(program)
-            && !is_from_users_path(program, &request.test_target.root)
-        {
+        let has_version = is_wrapper || record.is_shell || is_from_users_path(program, root);
+        if !has_version || record.role == ProgramRole::Setup {
             continue;
         }
-        let place = match inputs.outside.iter().find(|file| file.source == *program) {
-            Some(outside) => &outside.place,
-            None => program.trim_prefix(&request.test_target.root),
-        };
+        let place = inputs.place_of(program, root);
         let local_env = SuiteEnv {
-            set: env_with_root(&env.set, &request.test_target.root),
+            set: env_with_root(&env.set, root),
             unset: env.unset.clone(),
         };
         let answer = query_twice(runner, program, args, &local_env);

@@ -75,14 +75,14 @@ const LAYOUTS: &[Layout] = &[
         name: "a setup in a hidden directory",
         script: "script .ci/prepare; files .ci/key",
         engines: &[".ci/prepare"],
-        adjust: |_, inputs| inputs.test_programs.clear(),
+        adjust: as_setup,
         expected: &["sends .ci/prepare", "not sends .ci/key", "omits .ci"],
     },
     Layout {
         name: "a setup in a virtual environment",
         script: "script .venv/prepare; files .venv/pyvenv.cfg",
         engines: &[".venv/prepare"],
-        adjust: |_, inputs| inputs.test_programs.clear(),
+        adjust: as_setup,
         expected: &["sends .venv/pyvenv.cfg", "notes HiddenDirectory"],
     },
     Layout {
@@ -310,7 +310,7 @@ const LAYOUTS: &[Layout] = &[
     Layout {
         name: "a named link out of the project",
         script: "native build/js; files ../ssh/key; ln -s ../../ssh test/data",
-        adjust: |_, inputs| inputs.named.push("test/data".into()),
+        adjust: |_, inputs| inputs.named.extend(["test/data".into()]),
         expected: &["keeps build/js: OutsideFile"],
         ..PLAIN
     },
@@ -319,7 +319,7 @@ const LAYOUTS: &[Layout] = &[
         script: "native build/js; files ../main/a.js; ln -s ../../main test/data",
         adjust: |project, inputs| {
             project.data_dirs.push(project.root.join("test/data"));
-            inputs.named.push("test".into());
+            inputs.named.insert("test".into());
         },
         expected: &["sends test/data/a.js", "not lacks"],
         ..PLAIN
@@ -352,7 +352,7 @@ const LAYOUTS: &[Layout] = &[
         engines: &["build/bin/js"],
         adjust: |project, inputs| {
             share(project, inputs);
-            inputs.named.push("test".into());
+            inputs.named.insert("test".into());
             type_exclusion(project, "*.pem");
         },
         expected: &["sends build/lib/std.js", "sends test/gen.js", "not keeps"],
@@ -403,6 +403,13 @@ fn type_exclusion(project: &mut ProjectSettings, pattern: &str) {
         pattern: pattern.into(),
         typed_in: Some(project.root.join("web")),
     });
+}
+
+/// Makes the suite's program its setup.
+fn as_setup(_: &mut ProjectSettings, inputs: &mut PeerInputs) {
+    for program in inputs.programs.values_mut() {
+        program.role = ProgramRole::Setup;
+    }
 }
 
 /// Has a file in the repository ask for other machines, instead of the user.

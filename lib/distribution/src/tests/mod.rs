@@ -5,8 +5,7 @@ mod layouts;
 
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::SuiteEnv;
-use flotilla_suites::{InputScope, PeerInputs};
+use flotilla_suites::{InputScope, PeerInputs, PeerProgram, ProgramRole};
 
 use super::*;
 
@@ -57,13 +56,15 @@ impl CheckoutQueries for FakeCheckout {
 
 /// Returns the needs of a `suite.toml` whose command starts `engine`.
 fn needs(root: &Path, engine: &str) -> PeerInputs {
+    let program = PeerProgram {
+        role: ProgramRole::Main,
+        files: [root.join(engine)].into(),
+        ..PeerProgram::default()
+    };
     PeerInputs {
         scope: InputScope::Project,
         outdirs: ["out".into()].into(),
-        engines: vec![engine.into()],
-        programs: vec![root.join(engine)],
-        main_programs: [root.join(engine)].into(),
-        test_programs: [(root.join(engine), SuiteEnv::default())].into(),
+        programs: [(root.join(engine), program)].into(),
         native: true,
         ..PeerInputs::default()
     }

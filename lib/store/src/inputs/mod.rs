@@ -72,7 +72,7 @@ pub struct InputSelection {
 }
 
 /// A file or directory, such as the engine, that is mapped to a given place in the tree.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MappedPath {
     /// The path on disk. A link is followed.
     pub source: PathBuf,

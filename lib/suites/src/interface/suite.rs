@@ -432,15 +432,16 @@ pub struct EngineProgram {
     pub role: ProgramRole,
 }
 
-/// What a suite uses a program for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a suite uses a program for, in order of importance.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProgramRole {
-    /// The program runs most of the suite's tests.
-    Main,
+    /// The program is a setup command, a service or another helper.
+    #[default]
+    Setup,
     /// The program runs individual tests.
     Test,
-    /// The program is a setup command or a service.
-    Setup,
+    /// The program runs most of the suite's tests.
+    Main,
 }
 
 /// The reason why the tests can run only on this machine.

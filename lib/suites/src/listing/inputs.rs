@@ -3,50 +3,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::packet::RESERVED;
-use flotilla_messages::{
-    CommandArg, ListCommandRunner, ProbeCommand, SmokeTest, SuiteEnv, TestProgram,
-};
-use flotilla_os::PathExt;
+use flotilla_messages::packet::{ExternalDir, RESERVED};
+use flotilla_messages::{CommandArg, ListCommandRunner, ProbeCommand, SmokeTest, TestProgram};
 
 use super::build_matrix::BuildMatrix;
+use super::programs::{PeerProgram, companions_of, external_files, with_loaded_files};
 use super::tree::{SelectedSuite, TestTree};
-use crate::interface::{EngineProgram, InputScope, LocalOnlyReason, ProgramRole, SourceText};
-
-/// The extensions of files that V8's engine loads from its directory: snapshots, ICU data, and the
-/// shared libraries of component builds.
-const LOADED: [&str; 3] = ["bin", "dat", "so"];
+use crate::interface::{InputScope, LocalOnlyReason, SourceText};
 
 /// The directory below [`RESERVED`] that holds engines from outside the tree.
 const ENGINES: &str = "engine";
+
 /// The inputs that another machine needs to run the selected tests. Paths are relative to the
 /// root unless stated otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerInputs {
     /// The directories and files that the suites name.
-    pub named: Vec<PathBuf>,
+    pub named: BTreeSet<PathBuf>,
     /// What tests may read besides those.
     pub scope: InputScope,
     /// The output directory, and the build directory if it is inside the root.
     pub outdirs: BTreeSet<PathBuf>,
     /// Arguments and values of variables, which may mention files in build trees.
     pub mentions: BTreeSet<String>,
-    /// The absolute path of each build's JavaScript shell, such as that of `--shell`.
-    pub shells: Vec<PathBuf>,
-    /// The engines' files. For a symlink, the target is sent instead.
-    pub engines: Vec<PathBuf>,
-    /// The programs that tests look for beside one of `engines`.
-    pub companions: BTreeSet<CompanionProgram>,
-    /// Files of engines that are outside the tree.
-    pub outside: Vec<ExternalFile>,
-    /// The absolute paths of the engines' executables.
-    pub programs: Vec<PathBuf>,
-    /// The subset of `programs` that are main engines, and can therefore be queried for their
-    /// version.
-    pub main_programs: BTreeSet<PathBuf>,
-    /// The subset of `programs` that run tests, as opposed to setups and services. Each has the
-    /// environment of the first suite that uses it.
-    pub test_programs: BTreeMap<PathBuf, SuiteEnv>,
+    /// The programs that tests, setups and services run, by their absolute paths.
+    pub programs: BTreeMap<PathBuf, PeerProgram>,
     /// The environment variables that the suites set.
     pub env: Vec<(String, String)>,
     /// Whether a setup or a service runs before the tests, and may create files for them.
@@ -57,30 +38,10 @@ pub struct PeerInputs {
     pub allows_distribution: bool,
     /// The smoke tests of the suites, which need their files.
     pub smoke_tests: Vec<SmokeTest>,
-    /// Commands that check whether the engines run.
-    pub probes: Vec<ProbeCommand>,
     /// Whether any test needs native code other than the built-in shell, such as an engine.
     pub native: bool,
     /// The absolute paths of the build directories.
-    pub builds: Vec<PathBuf>,
-}
-
-/// A program that tests look for beside an engine's real file.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CompanionProgram {
-    /// The program's absolute path on this machine.
-    pub source: PathBuf,
-    /// The engine, relative to the root. It may be a link, or below one.
-    pub engine: PathBuf,
-}
-
-/// A file outside the tree.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ExternalFile {
-    /// Path of the file on this machine.
-    pub source: PathBuf,
-    /// Path of the file on another machine, relative to the root and below [`RESERVED`].
-    pub place: PathBuf,
+    pub builds: BTreeSet<PathBuf>,
 }
 
 /// What another machine needs for one selected suite.
@@ -130,7 +91,7 @@ impl TestTree {
         let build = run.build.dir.as_ref();
         let build = build.and_then(|dir| Some(dir.strip_prefix(root).ok()?.to_owned()));
         let mut inputs = PeerInputs {
-            named: needs.paths,
+            named: BTreeSet::from_iter(needs.paths),
             scope: needs.scope,
             outdirs: BTreeSet::from_iter(build.into_iter().chain([run.options.outdir.clone()])),
             native: needs.native,
@@ -138,28 +99,44 @@ impl TestTree {
             has_setup: needs.has_setup,
             is_custom: needs.is_custom,
             allows_distribution: needs.allows_distribution,
-            builds: Vec::from_iter(run.build.dir.clone()),
+            builds: BTreeSet::from_iter(run.build.dir.clone()),
             mentions: BTreeSet::from_iter(run.build.extra_flags.clone()),
             smoke_tests: suite.info.smoke_tests.clone(),
             ..PeerInputs::default()
         };
         inputs.mentions.extend(suite.kind.mentions());
-        if let TestProgram::Shell(shell) = run.engine() {
-            inputs.shells.push(shell.resolve(root).into());
-        }
-        let mut dirs = Vec::new();
         for engine in &needs.engines {
             // A program whose tests are all skipped may not even be built.
             let program = &engine.program;
-            if !suite.info.programs.contains(program) || self.is_program_needed(suite, program) {
-                inputs.add(engine, &env, needs.companions, root, &mut dirs)?;
+            if suite.info.programs.contains(program) && !self.is_program_needed(suite, program) {
+                continue;
             }
+            let (path, files, is_external) = match program {
+                TestProgram::Builtin => continue,
+                TestProgram::Shell(CommandArg::Path(place)) => {
+                    let files = with_loaded_files(root, place.as_ref());
+                    (root.join(place), files, false)
+                }
+                TestProgram::Shell(CommandArg::Text(path)) if Path::new(path).is_absolute() => {
+                    (path.into(), external_files(path.as_ref()), true)
+                }
+                TestProgram::Shell(name) => return Err(LocalOnlyReason::Engine(name.relative())),
+            };
+            let record = PeerProgram {
+                role: engine.role,
+                is_shell: *program == run.engine(),
+                is_external,
+                files,
+                companions: companions_of(&path, needs.companions),
+                env: env.clone(),
+                probe: engine.probe,
+            };
+            inputs.add_program(path, record);
         }
         inputs.named.extend(run.build.symbolizer.map(PathBuf::from));
         inputs
             .named
             .retain(|path| root.join(path).symlink_metadata().is_ok());
-        inputs.sort_and_dedup();
         Ok(inputs)
     }
 
@@ -193,97 +170,28 @@ impl BuildMatrix {
 }
 
 impl PeerInputs {
-    /// Merges the inputs of another suite or build. Its engines from outside the tree are moved to
-    /// directories that these inputs do not use.
+    /// Adds the inputs of another suite or build.
     pub fn merge(&mut self, other: Self) {
         let Self {
             named,
             scope,
             outdirs,
             mentions,
-            shells,
-            engines,
-            companions,
-            outside,
             programs,
-            main_programs,
-            test_programs,
             env,
             has_setup,
             is_custom,
             allows_distribution,
             smoke_tests,
-            probes,
             native,
             builds,
         } = other;
-        // Each side has numbered its outside directories from 0, so both may have an `engine/0`
-        // with different contents. The numbers of `other` are therefore shifted past the highest
-        // one here.
-        let number = |place: &Path| -> Option<usize> {
-            let below = place.strip_prefix(Path::new(RESERVED).join(ENGINES)).ok()?;
-            below.iter().next()?.to_str()?.parse().ok()
-        };
-        let first = self
-            .outside
-            .iter()
-            .filter_map(|known| number(&known.place))
-            .max()
-            .map_or(0, |last| last + 1);
-        // If both sides use the same outside directory, reuse the location that it already has
-        // here: an engine only finds its libraries and data next to itself.
-        let moved = |place: &Path| -> PathBuf {
-            let name = place.file_name().unwrap_or_default();
-            let file = outside.iter().find(|outside| outside.place == place);
-            let dir = file.and_then(|outside| outside.source.parent());
-            let known = self
-                .outside
-                .iter()
-                .find(|known| dir.is_some() && known.source.parent() == dir);
-            match (known.and_then(|known| known.place.parent()), number(place)) {
-                (Some(known), _) => known.join(name),
-                (None, Some(index)) => Path::new(RESERVED)
-                    .join(ENGINES)
-                    .join((first + index).to_string())
-                    .join(name),
-                (None, None) => place.to_owned(),
-            }
-        };
-        let more: Vec<ExternalFile> = outside
-            .iter()
-            .map(|outside| ExternalFile {
-                place: moved(&outside.place),
-                source: outside.source.clone(),
-            })
-            .collect();
-        for mut probe in probes {
-            if let Some(word) = probe.argv.first_mut() {
-                *word = moved(Path::new(word)).to_string_lossy().into_owned();
-            }
-            if self
-                .probes
-                .iter()
-                .all(|known| known.argv.first() != probe.argv.first())
-            {
-                self.probes.push(probe);
-            }
-        }
-        self.outside.extend(more);
         self.named.extend(named);
         self.scope = self.scope.max(scope);
         self.outdirs.extend(outdirs);
         self.mentions.extend(mentions);
-        self.shells.extend(shells);
-        self.engines.extend(engines);
-        self.companions.extend(companions);
-        for program in programs {
-            if !self.programs.contains(&program) {
-                self.programs.push(program);
-            }
-        }
-        self.main_programs.extend(main_programs);
-        for (program, env) in test_programs {
-            self.test_programs.entry(program).or_insert(env);
+        for (path, program) in programs {
+            self.add_program(path, program);
         }
         self.env.extend(env);
         self.has_setup |= has_setup;
@@ -292,168 +200,64 @@ impl PeerInputs {
         self.smoke_tests.extend(smoke_tests);
         self.native |= native;
         self.builds.extend(builds);
-        self.sort_and_dedup();
     }
 
-    /// Sorts the file lists and removes duplicates.
-    fn sort_and_dedup(&mut self) {
-        for paths in [&mut self.named, &mut self.engines] {
-            paths.sort();
-            paths.dedup();
-        }
-        self.outside.sort();
-        self.outside.dedup();
-    }
-
-    /// Adds a program that a suite needs, and those of its `companions` that exist.
-    fn add(
-        &mut self,
-        engine: &EngineProgram,
-        env: &SuiteEnv,
-        companions: &[&str],
-        root: &Path,
-        dirs: &mut Vec<PathBuf>,
-    ) -> Result<(), LocalOnlyReason> {
-        let (path, place) = match &engine.program {
-            TestProgram::Builtin => return Ok(()),
-            TestProgram::Shell(CommandArg::Path(engine)) => {
-                let engine = Path::new(engine);
-                self.engines.extend(with_loaded_files(root, engine));
-                for source in companions_of(&root.join(engine), companions) {
-                    let engine = engine.to_owned();
-                    self.companions.insert(CompanionProgram { source, engine });
-                }
-                (root.join(engine), engine.to_owned())
-            }
-            TestProgram::Shell(CommandArg::Text(engine)) if Path::new(engine).is_absolute() => {
-                let engine = Path::new(engine);
-                (
-                    engine.to_owned(),
-                    self.add_outside(engine, companions, dirs),
-                )
-            }
-            TestProgram::Shell(engine) => return Err(LocalOnlyReason::Engine(engine.relative())),
-        };
+    /// Adds a use of the program at an absolute path.
+    pub fn add_program(&mut self, path: PathBuf, program: PeerProgram) {
         self.native = true;
-        if engine.role != ProgramRole::Setup {
-            self.test_programs.insert(path.clone(), env.clone());
-        }
-        if engine.role == ProgramRole::Main {
-            self.main_programs.insert(path.clone());
-        }
-        let probe = engine.probe.map(|argument| ProbeCommand {
-            argv: vec![place.to_string_lossy().into_owned(), argument.into()],
-            env: env.clone(),
-        });
-        self.add_program(path, probe);
-        Ok(())
-    }
-
-    /// Adds an engine and the command that checks whether it runs. Does nothing if it is known.
-    fn add_program(&mut self, path: PathBuf, probe: Option<ProbeCommand>) {
-        if !self.programs.contains(&path) {
-            self.programs.push(path);
-            self.probes.extend(probe);
+        match self.programs.get_mut(&path) {
+            Some(known) => known.merge(program),
+            None => {
+                self.programs.insert(path, program);
+            }
         }
     }
 
-    /// Adds an engine from outside the tree with the files that it loads, and returns its path
-    /// within the tree. Files from the same directory stay together.
-    fn add_outside(
-        &mut self,
-        engine: &Path,
-        companions: &[&str],
-        dirs: &mut Vec<PathBuf>,
-    ) -> PathBuf {
-        let dir = engine.parent().unwrap_or(Path::new("/"));
-        let number = dirs
+    /// Returns the absolute paths of the programs.
+    pub fn program_paths(&self) -> Vec<PathBuf> {
+        self.programs.keys().cloned().collect()
+    }
+
+    /// Returns the directories of the programs outside the tree. Each gets one place, because an
+    /// engine only finds its libraries and data next to itself.
+    pub fn external_dirs(&self) -> Vec<ExternalDir> {
+        let external = self
+            .programs
             .iter()
-            .position(|known| known == dir)
-            .unwrap_or_else(|| {
-                dirs.push(dir.to_owned());
-                dirs.len() - 1
-            });
-        let place = Path::new(RESERVED).join(ENGINES).join(number.to_string());
-        let name = engine.file_name().unwrap_or_default();
-        let mut files = with_loaded_files(dir, Path::new(name));
-        // Keep only known files, because a directory outside the tree, such as `~/bin`, also
-        // contains unrelated ones.
-        files.retain(|file| file == name || is_library_or_v8_data(&file.to_string_lossy()));
-        for file in files {
-            self.outside.push(ExternalFile {
-                source: dir.join(&file),
-                place: place.join(&file),
-            });
-        }
-        for source in companions_of(engine, companions) {
-            let place = place.join(source.file_name().unwrap_or_default());
-            self.outside.push(ExternalFile { source, place });
-        }
-        place.join(name)
+            .filter(|(_, program)| program.is_external);
+        let dirs = BTreeSet::from_iter(external.filter_map(|(path, _)| path.parent()));
+        let with_place = |(number, dir): (usize, &Path)| ExternalDir {
+            place: format!("{RESERVED}/{ENGINES}/{number}"),
+            path: dir.to_string_lossy().into_owned(),
+        };
+        dirs.into_iter().enumerate().map(with_place).collect()
     }
-}
 
-/// Whether a file has the name of a shared library, of one of V8's snapshots, or of ICU's data.
-fn is_library_or_v8_data(name: &str) -> bool {
-    let unversioned = name.trim_end_matches(|char: char| char.is_ascii_digit() || char == '.');
-    let extension = Path::new(unversioned).extension().unwrap_or_default();
-    extension == "so"
-        || ["snapshot", "natives_blob", "icudt"]
-            .iter()
-            .any(|word| name.contains(word))
-}
+    /// Returns the path that a program, or one of its files, has on other machines.
+    pub fn place_of(&self, file: &Path, root: &Path) -> PathBuf {
+        let mut dirs = self.external_dirs().into_iter();
+        match dirs.find(|dir| file.parent() == Some(dir.path.as_ref())) {
+            Some(dir) => Path::new(&dir.place).join(file.trim_prefix(dir.path)),
+            None => file.trim_prefix(root).into(),
+        }
+    }
 
-/// Returns the files with these names beside the real file of `engine`. Paths are absolute.
-fn companions_of(engine: &Path, names: &[&str]) -> Vec<PathBuf> {
-    let Ok(real) = engine.real_path() else {
-        return Vec::new();
-    };
-    let files = names.iter().map(|name| real.with_file_name(name));
-    files.filter(|file| file.is_file()).collect()
-}
-
-/// Returns the engine and the files next to it that it loads, relative to the root. A symlink is
-/// included only if its target is inside the root, is next to the engine, or is a library.
-/// Otherwise a tree could cause any of the user's files to be sent.
-fn with_loaded_files(root: &Path, engine: &Path) -> Vec<PathBuf> {
-    let dir = engine.parent().unwrap_or(Path::new(""));
-    let loaded = |name: &Path| {
-        let known = name
-            .extension()
-            .is_some_and(|kind| LOADED.iter().any(|loaded| kind == *loaded));
-        let name = name.to_string_lossy();
-        // In the root, a file such as `wallet.dat` may have nothing to do with the engine.
-        let is_in_root = dir.is_empty();
-        (known || name.contains(".so.")) && (!is_in_root || is_library_or_v8_data(&name))
-    };
-    let real = |path: &Path| root.join(path).real_path().ok();
-    let real_root = real(Path::new(""));
-    let real_engine = real(engine);
-    let belongs = |file: PathBuf| {
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let is_library = name.ends_with(".so") || name.contains(".so.");
-        let is_beside = loaded(Path::new(&*name))
-            && real_engine
-                .as_ref()
-                .is_some_and(|engine| engine.parent() == file.parent());
-        file.is_file()
-            && (is_library
-                || is_beside
-                || real_root
-                    .as_ref()
-                    .is_some_and(|root| file.starts_with(root)))
-    };
-    let beside = root.join(dir).read_dir().into_iter().flatten().flatten();
-    let beside = beside
-        .map(|entry| entry.file_name())
-        .filter(|name| loaded(Path::new(name)) && real(&dir.join(name)).is_some_and(belongs))
-        .map(|name| dir.join(name));
-    std::iter::once(engine.to_owned()).chain(beside).collect()
+    /// Returns the commands that check whether the engines run.
+    pub fn probes(&self, root: &Path) -> Vec<ProbeCommand> {
+        let command = |(path, program): (&PathBuf, &PeerProgram)| {
+            let argument = program.probe?.into();
+            let place = self.place_of(path, root);
+            Some(ProbeCommand {
+                argv: vec![place.to_string_lossy().into_owned(), argument],
+                env: program.env.clone(),
+            })
+        };
+        self.programs.iter().filter_map(command).collect()
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
     use std::fs;
     use std::sync::Arc;
 
@@ -463,7 +267,6 @@ mod tests {
     use super::*;
     use crate::SuiteOptions;
     use crate::common::options::{ListingContext, ShellChoice, TreeOptions};
-    use crate::interface::EMPTY_SCRIPT;
 
     fn tree() -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
@@ -503,18 +306,14 @@ mod tests {
         TestTree::open(options).unwrap().inputs()?.remove(0).inputs
     }
 
-    fn paths(of: &[&str]) -> Vec<PathBuf> {
+    fn paths(of: &[&str]) -> BTreeSet<PathBuf> {
         of.iter().map(PathBuf::from).collect()
     }
 
-    #[test]
-    fn an_engine_in_the_root_only_brings_the_data_files_of_v8() {
-        let dir = tempfile::tempdir().unwrap();
-        for name in ["d8", "icudtl.dat", "wallet.dat"] {
-            fs::write(dir.path().join(name), "").unwrap();
-        }
-        let files = with_loaded_files(dir.path(), Path::new("d8"));
-        assert_eq!(files, paths(&["d8", "icudtl.dat"]));
+    /// Returns the places of all files of the programs.
+    fn files(inputs: &PeerInputs, root: &Path) -> BTreeSet<PathBuf> {
+        let files = inputs.programs.values().flat_map(|program| &program.files);
+        files.map(|file| inputs.place_of(file, root)).collect()
     }
 
     #[test]
@@ -523,100 +322,45 @@ mod tests {
         let found = inputs(root.path(), ShellChoice::Path("bin/qjs".into()), "").unwrap();
         assert!(found.native);
         assert_eq!(
-            found.engines,
+            files(&found, root.path()),
             paths(&["bin/icudtl.dat", "bin/libv8.so.1", "bin/qjs"])
         );
         assert_eq!(found.named, paths(&["test/mjsunit", "test/webkit"]));
         assert_eq!(found.scope, InputScope::Project);
         let builtin = inputs(root.path(), ShellChoice::Builtin, "").unwrap();
-        assert!(!builtin.native && builtin.engines.is_empty() && builtin.probes.is_empty());
+        assert!(!builtin.native && builtin.programs.is_empty());
     }
 
     #[test]
-    fn engines_outside_of_the_tree_get_a_place_in_it() {
+    fn engines_outside_of_the_tree_get_one_place_for_each_directory() {
         let root = tree();
+        let root = root.path();
         let apart = tempfile::tempdir().unwrap();
-        for file in ["qjs", "snapshot_blob.bin", "notes.txt"] {
-            fs::write(apart.path().join(file), "").unwrap();
-        }
-        let qjs = apart.path().join("qjs");
-        let found = inputs(root.path(), ShellChoice::Path(qjs.clone()), "").unwrap();
-        assert!(found.native && found.engines.is_empty());
-        let placed = |name: &str| ExternalFile {
-            source: apart.path().join(name),
-            place: Path::new(".flotilla/engine/0").join(name),
-        };
-        assert_eq!(found.outside, [placed("qjs"), placed("snapshot_blob.bin")]);
-        assert_eq!(found.programs, [qjs]);
-        assert_eq!(
-            found.probes,
-            [ProbeCommand::new([".flotilla/engine/0/qjs", "/dev/null"])]
-        );
-    }
-
-    #[test]
-    fn beside_an_engine_outside_only_libraries_and_v8s_data_count() {
-        for name in [
-            "libv8.so",
-            "libicu.so.72.1",
-            "snapshot_blob.bin",
-            "icudtl.dat",
+        for file in [
+            "a/qjs",
+            "a/d8",
+            "a/snapshot_blob.bin",
+            "a/notes.txt",
+            "b/qjs",
         ] {
-            assert!(is_library_or_v8_data(name), "{name}");
+            let path = apart.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
         }
-        for name in ["wallet.dat", "key.bin", "notes.so.txt"] {
-            assert!(!is_library_or_v8_data(name), "{name}");
-        }
-    }
+        let of = |shell| inputs(root, ShellChoice::Path(apart.path().join(shell)), "").unwrap();
+        let mut all = of("a/qjs");
+        all.merge(of("a/qjs"));
+        assert!(all.native && all.programs == of("a/qjs").programs);
 
-    #[test]
-    fn products_share_what_is_the_same_and_keep_what_is_not() {
-        let inputs = |engines: &[&str]| {
-            let mut inputs = PeerInputs::default();
-            let mut dirs = Vec::new();
-            for engine in engines {
-                let engine = Path::new(engine);
-                let place = inputs.add_outside(engine, &[], &mut dirs);
-                let probe = ProbeCommand::new([place.to_str().unwrap(), EMPTY_SCRIPT]);
-                inputs.add_program(engine.to_owned(), Some(probe));
-            }
-            inputs
-        };
-        let mut all = inputs(&["/a/d8"]);
-        all.merge(inputs(&["/a/d8"]));
-        assert_eq!(all, inputs(&["/a/d8"]));
-        all.merge(inputs(&["/b/d8", "/a/inspector-test"]));
-        let places: Vec<(&str, &str)> = all
-            .outside
-            .iter()
-            .map(|outside| {
-                (
-                    outside.source.to_str().unwrap(),
-                    outside.place.to_str().unwrap(),
-                )
-            })
-            .collect();
-        let expected = [
-            ("/a/d8", ".flotilla/engine/0/d8"),
-            ("/a/inspector-test", ".flotilla/engine/0/inspector-test"),
-            ("/b/d8", ".flotilla/engine/1/d8"),
-        ];
-        assert_eq!(places, expected);
-        let probes: BTreeSet<&str> = all
-            .probes
-            .iter()
-            .map(|probe| probe.argv[0].as_str())
-            .collect();
+        all.merge(of("b/qjs"));
+        all.merge(of("a/d8"));
+        let engines = ["0/d8", "0/qjs", "1/qjs"].map(|name| format!(".flotilla/engine/{name}"));
+        let mut places = BTreeSet::from(engines.clone().map(PathBuf::from));
+        places.insert(".flotilla/engine/0/snapshot_blob.bin".into());
+        assert_eq!(files(&all, root), places);
         assert_eq!(
-            probes,
-            expected
-                .map(|(_, place)| place)
-                .into_iter()
-                .collect::<BTreeSet<_>>()
-        );
-        assert_eq!(
-            all.programs,
-            paths(&["/a/d8", "/b/d8", "/a/inspector-test"])
+            all.probes(root),
+            engines.map(|place| ProbeCommand::new([&*place, "/dev/null"]))
         );
     }
 
@@ -669,14 +413,17 @@ mod tests {
             ShellChoice::Path("bin/qjs".into()),
         )
         .unwrap();
-        assert_eq!(found.probes, [ProbeCommand::new(["bin/qjs", "/dev/null"])]);
+        assert_eq!(
+            found.probes(root.path()),
+            [ProbeCommand::new(["bin/qjs", "/dev/null"])]
+        );
         let with = |command: &str| {
             format!("kind = 'files'\nfiles = '*.js'\ncommand = '{command} {{file}}'\n")
         };
         let found = own(root.path(), "own", &with("bin/qjs"), ShellChoice::Builtin).unwrap();
-        assert!(found.native && found.probes.is_empty());
+        assert!(found.native && found.probes(root.path()).is_empty());
         assert_eq!(
-            found.engines,
+            self::files(&found, root.path()),
             paths(&["bin/icudtl.dat", "bin/libv8.so.1", "bin/qjs"])
         );
         let found = own(
@@ -687,14 +434,17 @@ mod tests {
         )
         .unwrap();
         assert_eq!(
-            found.programs,
-            [root.path().join("lib/a.js"), root.path().join("bin/qjs")]
+            found.program_paths(),
+            [root.path().join("bin/qjs"), root.path().join("lib/a.js")]
         );
-        assert_eq!(found.probes, [ProbeCommand::new(["bin/qjs", "/dev/null"])]);
+        assert_eq!(
+            found.probes(root.path()),
+            [ProbeCommand::new(["bin/qjs", "/dev/null"])]
+        );
         // Tests that are programs themselves.
         let itself = "kind = 'files'\nfiles = '*.js'\ncommand = '{file}'\n";
         let found = own(root.path(), "own", itself, ShellChoice::Builtin).unwrap();
-        assert!(found.native && found.engines.is_empty() && found.programs.is_empty());
+        assert!(found.native && found.programs.is_empty());
         // The path of an engine outside the tree would be wrong on another machine.
         let bound = own(
             root.path(),
@@ -753,15 +503,11 @@ mod tests {
         };
         let beside = |engine: &str| paths(&["bin/icudtl.dat", "bin/libv8.so.1", engine]);
         assert_eq!(
-            inputs("fuzzer").engines,
+            files(&inputs("fuzzer"), root.path()),
             beside("bin/v8_simple_json_fuzzer")
         );
         // The scripts run d8. Their interpreter is not sent.
-        let mut found = inputs("debugging").engines;
-        found.sort();
-        let mut expected = beside("bin/d8");
-        expected.sort();
-        assert_eq!(found, expected);
+        assert_eq!(files(&inputs("debugging"), root.path()), beside("bin/d8"));
     }
 
     #[test]
@@ -774,7 +520,7 @@ mod tests {
         let toml = "kind = 'gtest'\nprogram = '{root}/bin/units'\n";
         let found = own(root.path(), "own", toml, ShellChoice::Builtin).unwrap();
         assert_eq!(
-            found.probes,
+            found.probes(root.path()),
             [ProbeCommand::new(["bin/units", "--gtest_list_tests"])]
         );
     }

@@ -32,6 +32,7 @@ pub mod build_matrix;
 pub mod filter;
 mod open;
 mod paths;
+pub mod programs;
 mod project;
 pub mod provenance;
 pub mod repeats;
