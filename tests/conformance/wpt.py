@@ -34,11 +34,13 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-# What Node's scripts in test/wpt prepare, by the beginnings of the tests that depend on it.
-PREPARED = {
+# What Node's runner and its scripts in test/wpt do differently, by the beginnings of the tests that depend on it.
+KNOWN_CAUSES = {
     "/performance-timeline/case-sensitivity": "test-performance-timeline.js makes up an entry for the page",
     "/resource-timing/idlharness": "test-resource-timing.js makes up a resource",
     "/url/historical": "Node's runner makes a URL the location",
+    "/webidl/ecmascript-binding/class-string-named-properties-object": "Node's runner defines no Window",
+    "/webidl/ecmascript-binding/global-mutable-prototype": "Node's runner runs a test for ShadowRealm in the main realm",
     "/webstorage/": "test-webstorage.js passes flags and a file for the storage",
 }
 
@@ -112,15 +114,15 @@ def node(args):
     found, our_time = ours(args, args.tree / "test/fixtures/wpt", binary, theirs)
     kinds = collections.Counter()
     for test, statuses in sorted(theirs.items()):
-        prepared = [why for start, why in PREPARED.items() if test.startswith(start)]
+        causes = [why for start, why in KNOWN_CAUSES.items() if test.startswith(start)]
         own = found.get(test, {})
         for name in {**statuses, **own}:
             if statuses.get(name) == own.get(name):
                 kinds["same"] += 1
             elif statuses.get(name) == "NOTRUN":
                 kinds[f"Node's lists skip it: {test}"] += 1
-            elif prepared:
-                kinds[prepared[0]] += 1
+            elif causes:
+                kinds[causes[0]] += 1
             else:
                 kinds["DIFFERENT"] += 1
                 print(f"{test} :: {name!r}: {statuses.get(name)} there, {own.get(name)} here")
