@@ -71,6 +71,8 @@ pub struct FooterReporter {
     name_parts: Vec<String>,
     subtests: SubtestCounts,
     shares: MachineShares,
+    /// The notices of the run, which may have explained why a peer is not used.
+    notices: Vec<String>,
 }
 
 impl FooterReporter {
@@ -110,6 +112,7 @@ impl FooterReporter {
             name_parts: Vec::new(),
             subtests: SubtestCounts::default(),
             shares: MachineShares::default(),
+            notices: Vec::new(),
         }
     }
 
@@ -153,7 +156,7 @@ impl FooterReporter {
             ));
         }
         lines.extend(self.without_verdict(end));
-        lines.extend(where_tests_ran(end, &self.shares));
+        lines.extend(where_tests_ran(end, &self.shares, &self.notices));
         lines.extend(
             end.omissions
                 .iter()
@@ -320,6 +323,9 @@ impl FooterReporter {
 
 impl Reporter for FooterReporter {
     fn event(&mut self, event: &Event) {
+        if let EventKind::Notice(text) = &event.kind {
+            self.notices.push(text.clone());
+        }
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
             self.has_other_blocks |= report.flaky()
@@ -452,7 +458,7 @@ impl MachineShares {
 
 /// Formats `0 tests ran on this machine, 30 on bob (100% of test time).`, plus a line for each peer
 /// that was unused or dropped out. Returns `None` if no peer was contacted.
-fn where_tests_ran(end: &RunEnd, shares: &MachineShares) -> Option<String> {
+fn where_tests_ran(end: &RunEnd, shares: &MachineShares, notices: &[String]) -> Option<String> {
     let was_used = |peer: &PeerContribution| peer.tests > 0 || peer.sent.is_some();
     if !end.peers.values().any(|peer| peer.asked || was_used(peer)) {
         return None;
@@ -481,14 +487,13 @@ fn where_tests_ran(end: &RunEnd, shares: &MachineShares) -> Option<String> {
         )),
         (true, reason) => Some(format!("used for only part of the run: {}", reason?)),
     };
-    // Skip peers that the run's fatal error already mentions.
-    let is_cause = |peer: &PeerContribution| {
-        end.cause
-            .as_ref()
-            .zip(peer.why_unused.as_ref())
-            .is_some_and(|(cause, why)| cause.contains(why))
+    // Don't repeat the run's fatal error, or the notice that has left a peer out.
+    let is_explained = |peer: &PeerContribution| {
+        let mut printed = notices.iter().filter(|_| !was_used(peer)).chain(&end.cause);
+        let why = peer.why_unused.as_ref();
+        why.is_some_and(|why| printed.any(|text| text.contains(why)))
     };
-    let others = end.peers.iter().filter(|(_, peer)| !is_cause(peer));
+    let others = end.peers.iter().filter(|(_, peer)| !is_explained(peer));
     let statuses: Vec<_> = others
         .filter_map(|(name, peer)| Some((name, status(peer)?)))
         .collect();
@@ -749,7 +754,7 @@ mod tests {
     #[test]
     fn peers_are_summed_up_with_their_shares_or_why_they_were_not_used() {
         let mut end = end();
-        assert_eq!(where_tests_ran(&end, &MachineShares::default()), None);
+        assert_eq!(where_tests_ran(&end, &MachineShares::default(), &[]), None);
         let out = |reason: &str| Some(reason.to_owned());
         for (peer, asked, sent, out) in [
             ("anna", true, Some(4_000_000), None),
@@ -774,7 +779,7 @@ mod tests {
             differences: [(anna, 2)].into(),
         };
         assert_eq!(
-            where_tests_ran(&end, &shares).unwrap(),
+            where_tests_ran(&end, &shares, &[]).unwrap(),
             "0 tests ran on this machine (25% of test time), \
              0 on anna (75% of test time, 2 differences), 0 on bob.\n\
              bob was used for only part of the run: its link is cut.\n\
@@ -782,6 +787,9 @@ mod tests {
              dora was not used: it does not trust this machine.\n\
              emil was not used: the run ended before it was ready."
         );
+        let notices = ["carl is not used: it is full\nhelp: empty it".to_owned()];
+        let text = where_tests_ran(&end, &shares, &notices).unwrap();
+        assert!(text.contains("dora") && !text.contains("carl"), "{text}");
     }
 
     #[test]
@@ -795,7 +803,7 @@ mod tests {
         end.peers
             .extend((1..=8).map(|number| (format!("slurm-{number}"), share.clone())));
         assert_eq!(
-            where_tests_ran(&end, &MachineShares::default()).unwrap(),
+            where_tests_ran(&end, &MachineShares::default(), &[]).unwrap(),
             "0 tests ran on this machine.\nslurm-1 and 7 others were not used: no queue."
         );
     }
@@ -810,6 +818,6 @@ mod tests {
                 ..PeerContribution::default()
             },
         );
-        assert_eq!(where_tests_ran(&end, &MachineShares::default()), None);
+        assert_eq!(where_tests_ran(&end, &MachineShares::default(), &[]), None);
     }
 }
