@@ -401,32 +401,24 @@ fn names_that_are_not_utf8_are_refused_with_their_bytes() {
     assert_output(&ran, 2, &["runner: invalid test name b\\xff.sh: not UTF-8"]);
 }
 
-/// Tests of all suites saw the LANG of V8's runner.
 #[test]
-fn tests_of_own_suites_see_the_callers_language_and_v8s_see_english() {
+fn each_suite_has_its_own_locale_unless_the_caller_names_one() {
     let tree = own(&[("lang", "echo \"own $LANG ${LC_TIME-}.\"; exit 1")]);
     tree.test("lang", "echo \"v8 $LANG.\"; exit 1");
-    let run = |lang: Option<&str>, tests: &[&str]| {
-        let mut command = tree.command(tests);
-        command.env_remove("LANG").env("LC_TIME", "C");
-        lang.map(|lang| command.env("LANG", lang));
+    let run = |args: &[&str]| {
+        let mut command = tree.command(args);
+        command.env_remove("LC_ALL");
+        command.envs([("LANG", "de_DE.UTF-8"), ("LC_TIME", "C")]);
         Ran(command.output().unwrap())
     };
-    assert_output(
-        &run(Some("de_DE.UTF-8"), &["own"]),
-        1,
-        &["own de_DE.UTF-8 C."],
-    );
-    assert_output(
-        &run(Some("de_DE.UTF-8"), &["own", "mjsunit"]),
-        1,
-        &["own de_DE.UTF-8 C.", "v8 en_US.UTF-8."],
-    );
-    assert_output(
-        &run(None, &["own", "mjsunit"]),
-        1,
-        &["own  C.", "v8 en_US.UTF-8."],
-    );
+    let expected = ["own C.UTF-8 .", "v8 en_US.UTF-8."];
+    assert_output(&run(&["own", "mjsunit"]), 1, &expected);
+
+    let named = run(&["own", "--env=LANG"]);
+    assert_output(&named, 1, &["own de_DE.UTF-8 ."]);
+    let printed = named.stdout();
+    let debug = printed.lines().find(|line| line.contains("Debug: "));
+    assert!(debug.unwrap().contains("--env LANG"), "{printed}");
 }
 
 /// Regression: the tests behind such links were left out in silence.

@@ -57,7 +57,7 @@ pub use common::options::{
 };
 pub use common::setting_source::SettingSource;
 pub use common::{host_arch, map_in_parallel};
-pub use custom::{GoogleTestSuite, is_google_test};
+pub use custom::{GoogleTestSuite, LOCALE_VARIABLES, is_google_test};
 pub use files::select::UnmatchedSelector;
 pub use files::submodules::{Submodule, UPDATE_SUBMODULE, submodules};
 pub use interface::UpstreamTest;

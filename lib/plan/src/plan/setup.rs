@@ -7,8 +7,8 @@ use std::sync::Arc;
 use flotilla_os::ReadRoot;
 use flotilla_report::notice;
 use flotilla_suites::{
-    BuildMatrix, ListingContext, NodeContext, RepeatSettings, ShellChoice, TestTree,
-    TreeDescription, TreeOptions, WarmSettings,
+    BuildMatrix, LOCALE_VARIABLES, ListingContext, NodeContext, RepeatSettings, ShellChoice,
+    TestTree, TreeDescription, TreeOptions, WarmSettings,
 };
 
 use super::commands::command_runner;
@@ -191,6 +191,7 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
         cache: request.cache_directory().map(PathBuf::from),
         here: environment.here.clone(),
         variables: Arc::new(suite_variables(environment)),
+        sent_variables: request.machines.env.clone(),
         ..TreeOptions::default()
     }
 }
@@ -214,11 +215,17 @@ fn warming(request: &RunRequest) -> Option<WarmSettings> {
     Some(warming)
 }
 
-/// Returns the environment variables that suites read: the sanitizer options, LANG, and ASAN for
+/// Returns the environment variables that suites read: the sanitizer options, the locale, and ASAN for
 /// older versions of Node.js.
 fn suite_variables(environment: &CallerEnvironment) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
-    for name in SANITIZER_OPTIONS.into_iter().chain(["LANG", "TZ", "ASAN"]) {
+    for name in [
+        &SANITIZER_OPTIONS[..],
+        &LOCALE_VARIABLES,
+        &["LC_ALL", "TZ", "ASAN"],
+    ]
+    .concat()
+    {
         if let Some(value) = environment.variable(name).and_then(|value| value.to_str()) {
             variables.insert(name.to_owned(), value.to_owned());
         }

@@ -43,6 +43,9 @@ const PEER_LIMITS: [&str; 6] = [
     "network-min-seconds",
 ];
 
+/// The one setting for machines that also affects local tests, since it can name their locale.
+const SENT_VARIABLES: &str = "env";
+
 /// Environment variables, by name.
 type Variables = BTreeMap<String, String>;
 
@@ -226,7 +229,9 @@ impl RunRequest {
 
     fn machine_args(&self) -> Vec<OsString> {
         let here = self.environment.here.as_deref();
-        let machines = self.given(|request| NonDefaultOptions::of(&request.machines));
+        let machines = self
+            .given(|request| NonDefaultOptions::of(&request.machines))
+            .only(|option| option.field != SENT_VARIABLES);
         // Neither --peer nor an executor can be given together with --no-network.
         if self.machines.no_network {
             return machines.only(|option| option.field != "peer").args(here);
@@ -262,6 +267,7 @@ impl RunRequest {
             keys::<SuiteOptions>(),
             keys::<SelectOptions>(),
             keys::<InvocationOptions>(),
+            vec![SENT_VARIABLES.into()],
         ];
         let mut variables = self.variables_of(&keys.concat());
         let zone = self.environment.text("TZ").filter(|zone| !zone.is_empty());
@@ -319,6 +325,7 @@ impl RunRequest {
         for values in self.result_affecting_values() {
             args.extend(values.args(here));
         }
+        args.extend(self.given_among(&[SENT_VARIABLES], here));
         args
     }
 

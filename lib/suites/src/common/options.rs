@@ -38,8 +38,10 @@ pub struct TreeOptions {
     pub node_context: NodeContext,
     /// Options for test262.
     pub test262: Test262Options,
-    /// The caller's environment variables that suites read: LANG, TZ, ASAN, and the sanitizer options.
+    /// The caller's environment variables that suites read: the locale, TZ, ASAN, and the sanitizer options.
     pub variables: Arc<BTreeMap<String, String>>,
+    /// The names of the variables in `--env`.
+    pub sent_variables: Vec<String>,
     /// The build directory (`--outdir`), relative to the root. Either it or its `build`
     /// subdirectory contains `v8_build_config.json`.
     pub outdir: PathBuf,
@@ -155,6 +157,7 @@ impl Default for TreeOptions {
             node_context: NodeContext::default(),
             test262: Test262Options::default(),
             variables: Arc::default(),
+            sent_variables: Vec::new(),
             allow_substring: false,
             outdir: "out".into(),
             arch: None,

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use flotilla_messages::case::normalize;
-use flotilla_messages::{CommandArg, SetupCommand, TestProgram, TestService};
+use flotilla_messages::{CommandArg, OperatingSystem, SetupCommand, TestProgram, TestService};
 use flotilla_os::{PathExt, ReadRoot, is_absent};
 
 use super::case::override_warnings;
 use super::config::{CustomSuiteConfig, DiscoveryMethod, SUITE_PLACEHOLDERS, parse_command};
 use super::discovery::{FoundTests, stem};
 use super::google_test_suite::GoogleTestSuite;
+use super::locale;
 use super::suite::{CustomSuite, ResolvedProgram, TestCommand};
 use super::template::{ArgsTemplate, Placeholder, PlaceholderValues, no_value_message};
 use crate::common::arg_dir::ArgDir;
@@ -239,6 +240,9 @@ impl SuiteLoader for CustomLoader {
         };
         for value in config.env.values_mut() {
             *value = placeholder_values.with_directories(value);
+        }
+        if OperatingSystem::HOST == OperatingSystem::Linux {
+            locale::set_default(&mut config, &run.options);
         }
         // Selecting a variant must not drop a project's tests. In a V8 checkout, a suite
         // without variants follows the rule of the suites around it.

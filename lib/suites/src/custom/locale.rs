@@ -1,0 +1,107 @@
+//! The locale of a custom suite. It is the same on every machine, so that results don't depend on who
+//! runs the tests, and peers need no other.
+
+use std::collections::BTreeMap;
+
+use super::config::CustomSuiteConfig;
+use crate::common::options::TreeOptions;
+
+/// The locale of tests for which nothing names one.
+const DEFAULT_LOCALE: &str = "C.UTF-8";
+/// The variable that overrides all others. Desktops don't set it, so it states what the user wants.
+const LC_ALL: &str = "LC_ALL";
+/// The other variables from which glibc takes a locale.
+pub const LOCALE_VARIABLES: [&str; 14] = [
+    "LANG",
+    "LANGUAGE",
+    "LC_ADDRESS",
+    "LC_COLLATE",
+    "LC_CTYPE",
+    "LC_IDENTIFICATION",
+    "LC_MEASUREMENT",
+    "LC_MESSAGES",
+    "LC_MONETARY",
+    "LC_NAME",
+    "LC_NUMERIC",
+    "LC_PAPER",
+    "LC_TELEPHONE",
+    "LC_TIME",
+];
+
+/// Replaces the locale that a suite would inherit, except where `LC_ALL`, the suite or `--env` names one.
+pub(super) fn set_default(config: &mut CustomSuiteConfig, options: &TreeOptions) {
+    if variables(config, options).contains_key(LC_ALL) {
+        return;
+    }
+    for name in LOCALE_VARIABLES.map(String::from) {
+        if config.env.contains_key(&name) || config.unset_env.contains(&name) {
+            continue;
+        }
+        let is_inherited = options.variables.contains_key(&name);
+        match name.as_str() {
+            _ if is_inherited && options.sent_variables.contains(&name) => {}
+            "LANG" => config.env.extend([(name, DEFAULT_LOCALE.into())]),
+            _ if is_inherited => config.unset_env.push(name),
+            _ => {}
+        }
+    }
+}
+
+/// Returns the variables that choose the locale of a suite's tests.
+fn variables<'a>(
+    config: &'a CustomSuiteConfig,
+    options: &'a TreeOptions,
+) -> BTreeMap<&'static str, &'a str> {
+    let value = |name: &'static str| {
+        let is_unset = config.unset_env.iter().any(|unset| unset == name);
+        let inherited = options.variables.get(name).filter(|_| !is_unset);
+        let value = config.env.get(name).or(inherited)?;
+        (!value.is_empty()).then_some((name, value.as_str()))
+    };
+    let names = LOCALE_VARIABLES.into_iter().chain([LC_ALL]);
+    names.filter_map(value).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn only_a_named_locale_replaces_the_default() {
+        const DESKTOP: &str = "LANG=de LC_TIME=sv LANGUAGE=fr LC_TERMINAL=iTerm2";
+        // The user's variables, `--env`, the suite's settings, and what tests get.
+        for (inherited, sent, settings, expected) in [
+            ("", "", "", "LANG=C.UTF-8"),
+            (DESKTOP, "", "", "LANG=C.UTF-8"),
+            (DESKTOP, "LANG", "", "LANG=de"),
+            (DESKTOP, "LC_TIME", "", "LANG=C.UTF-8 LC_TIME=sv"),
+            ("", "LANG", "", "LANG=C.UTF-8"),
+            (DESKTOP, "", "env.LANG = 'es'", "LANG=es"),
+            (DESKTOP, "", "unset-env = ['LANG']", ""),
+            ("LANG=de LC_ALL=it", "", "", "LANG=de LC_ALL=it"),
+            ("LANG=de LC_ALL=", "", "", "LANG=C.UTF-8"),
+            (
+                "LANG=de LC_ALL=it",
+                "",
+                "unset-env = ['LC_ALL']",
+                "LANG=C.UTF-8",
+            ),
+            ("LC_ALL=it", "", "env.LC_ALL = 'es'", "LC_ALL=es"),
+        ] {
+            let pairs = |text: &'static str| text.split(' ').filter_map(|it| it.split_once('='));
+            let inherited = pairs(inherited).map(|(name, value)| (name.into(), value.into()));
+            let options = TreeOptions {
+                variables: Arc::new(inherited.collect()),
+                sent_variables: vec![sent.into()],
+                ..TreeOptions::default()
+            };
+            let text = format!("files = '*.js'\n{settings}");
+            let mut config = CustomSuiteConfig::read(Path::new("suite.toml"), &text).unwrap();
+            set_default(&mut config, &options);
+            assert_eq!(variables(&config, &options), pairs(expected).collect());
+        }
+    }
+}
