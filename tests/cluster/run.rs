@@ -125,6 +125,7 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         others_join: false,
         difference_policy: DifferencePolicy::Warn,
         suite_locales: Default::default(),
+        omission_hint: None,
         trusted: Vec::new(),
         after: Duration::ZERO,
         platforms: vec![(

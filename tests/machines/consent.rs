@@ -1,12 +1,11 @@
-//! Files that git ignores only leave this machine if the user has asked, or something names them.
+//! Files that git ignores only leave this machine if something names them, whoever asks.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use support::{Fixture, assert_output};
+use support::{Fixture, Ran, assert_output, quoted_runner, runner_path};
 
 const SUITE: &str = "files = '*.sh'\ncommand = 'sh {file}'\n";
-const STAYS: &str = "other machines would get files that git ignores";
 
 /// Returns a repository with one suite, and an ignored key.
 fn project(suite_settings: &str) -> Fixture {
@@ -22,7 +21,24 @@ fn project(suite_settings: &str) -> Fixture {
 
 /// Returns what `runner peers -v` prints, which includes the files that would be sent.
 fn listing(tree: &Fixture, args: &[&str]) -> String {
-    tree.subcommand(&[&["peers", "-v"], args].concat()).all()
+    let mut runner = tree.in_environment(runner_path());
+    runner.args(["peers", "-v"]).args(args);
+    runner
+        .current_dir(tree.root())
+        .env("HOME", tree.path("no-home"));
+    Ran(runner.output().unwrap()).all()
+}
+
+/// Runs the tests on a worker alone.
+fn on_worker(tree: &Fixture, args: &[&str]) -> Ran {
+    let store = Fixture::empty();
+    let worker = format!(
+        "--launch={} worker --store {}",
+        quoted_runner(),
+        store.root().display()
+    );
+    let options = ["--local-jobs=0", "--infra-wait=0", &worker];
+    tree.subcommand(&[&options, args].concat())
 }
 
 #[track_caller]
@@ -34,12 +50,9 @@ fn assert_sent(listing: &str, file: &str) {
 }
 
 #[track_caller]
-fn assert_stays(listing: &str, file: &str) {
-    let message = format!("{STAYS}: {file}\n");
-    assert!(
-        listing.contains(&message) && !listing.contains("a.sh"),
-        "{listing}"
-    );
+fn assert_left_out(listing: &str, file: &str) {
+    assert_sent(listing, "a.sh");
+    assert!(!listing.contains(file), "{listing}");
 }
 
 fn write_settings(tree: &Fixture, file: &str, text: &str, mode: u32) {
@@ -48,46 +61,119 @@ fn write_settings(tree: &Fixture, file: &str, text: &str, mode: u32) {
 }
 
 #[test]
-fn a_shared_file_cannot_ask_for_the_user() {
-    for setting in ["network = true", "peer = ['127.0.0.1:1']", "local-jobs = 0"] {
-        let tree = project("");
-        write_settings(&tree, "runner.toml", setting, 0o644);
-        assert_stays(&listing(&tree, &[]), "keys/deploy.pem");
-        write_settings(&tree, "runner.toml", setting, 0o600);
-        assert_sent(&listing(&tree, &[]), "keys/deploy.pem");
+fn no_kind_of_consent_sends_an_ignored_file() {
+    let tree = project("");
+    assert!(listing(&tree, &[]).contains("stay on this machine"));
+    for option in [
+        "--network",
+        "--peer=127.0.0.1:1",
+        "--local-jobs=0",
+        "--launch=exit 1",
+    ] {
+        assert_left_out(&listing(&tree, &[option]), "deploy.pem");
+    }
+    for setting in ["distribute = true", "network = true", "local-jobs = 0"] {
+        for mode in [0o644, 0o600] {
+            write_settings(&tree, "runner.toml", setting, mode);
+            assert_left_out(&listing(&tree, &[]), "deploy.pem");
+        }
     }
 }
 
 #[test]
-fn each_way_out_works_as_printed() {
-    let tree = project("distribute = true\n");
-    let message = listing(&tree, &[]);
-    assert_stays(&message, "keys/deploy.pem");
-    let advice = |before: &str| {
-        let (_, rest) = message.split_once(before).unwrap();
-        rest.lines().next().unwrap().to_owned()
-    };
+fn the_advice_for_a_missing_directory_works_as_printed() {
+    let tree = project("");
+    tree.file(".gitignore", "*.pem\n*.o\n/cache\n/gen data\n");
+    tree.file("gen data/table", "");
+    tree.file("test/s/a.sh", "cat 'gen data/table'");
+    for number in 0..20 {
+        tree.file(&format!("{number}.o"), "");
+    }
+    let ran = on_worker(&tree, &[]);
+    assert_output(
+        &ran,
+        1,
+        &[
+            "not sent to other machines: gen data, 0.o, ",
+            "and 15 more\n",
+        ],
+    );
+    let printed = ran.stderr();
+    let (_, advice) = printed.split_once("to suite.toml: ").unwrap();
+    assert_eq!(advice, "inputs = [\"gen data\"]\n");
 
-    assert_sent(&listing(&tree, &["--network"]), "keys/deploy.pem");
-
-    let own_settings = &advice("in your own ");
-    write_settings(&tree, own_settings, "network = true", 0o644);
-    assert_sent(&listing(&tree, &[]), "keys/deploy.pem");
-    fs::remove_file(tree.path(own_settings)).unwrap();
-
-    write_settings(&tree, "runner.toml", &advice("in runner.toml: "), 0o644);
-    let without_key = listing(&tree, &[]);
-    assert_sent(&without_key, "a.sh");
-    assert!(!without_key.contains("deploy.pem"), "{without_key}");
-    fs::remove_file(tree.path("runner.toml")).unwrap();
-
-    let naming = [SUITE, "distribute = true\n", &advice("in suite.toml: ")];
-    tree.file("test/s/suite.toml", naming.concat());
-    assert_sent(&listing(&tree, &[]), "keys/deploy.pem");
+    assert_output(&on_worker(&tree, &["--inputs=gen data"]), 0, &["1 passed"]);
+    tree.file("test/s/suite.toml", [SUITE, advice].concat());
+    assert_output(&on_worker(&tree, &[]), 0, &["1 passed"]);
 }
 
 #[test]
-fn a_tracked_file_or_one_beside_the_tests_needs_no_request() {
+fn what_is_left_out_is_named_if_the_engine_cannot_start_without_it() {
+    let tree = project("");
+    tree.file(".gitignore", "/cache\n/build\n");
+    tree.file("test/s/suite.toml", "files = '*.sh'");
+    tree.program("tools/js", "#!/bin/sh\nexec build/js \"$@\"\n");
+    tree.program("build/js", "#!/bin/sh\n");
+    let ran = on_worker(&tree, &["--shell=tools/js"]);
+    assert_output(&ran, 5, &["the engine does not work"]);
+    assert_eq!(
+        ran.all().matches(r#"inputs = ["build"]"#).count(),
+        1,
+        "{}",
+        ran.all()
+    );
+}
+
+#[test]
+fn only_a_script_before_the_test_brings_its_directory() {
+    let tree = project("");
+    tree.file(".gitignore", "/cache\n/out\n/gen\n/private\n");
+    for file in [
+        "out/cli.sh",
+        "out/lib/a",
+        "gen/data.sh",
+        "gen/key",
+        "private/key",
+    ] {
+        tree.file(file, "");
+    }
+    let suite = "files = '*.sh'\ncommand = 'sh out/cli.sh {file} gen/data.sh' # not private/key\n\
+        exclude = ['private/key']\ndistribute = true";
+    tree.file("test/s/suite.toml", suite);
+    let listing = listing(&tree, &[]);
+    assert_sent(&listing, "out/lib/a");
+    assert_sent(&listing, "gen/data.sh");
+    assert_left_out(&listing, "/key");
+}
+
+#[test]
+fn an_excluded_suite_stays_here_and_the_others_leave() {
+    let tree = project("distribute = true\n");
+    tree.file("test/t/b.sh", "");
+    tree.file("test/t/suite.toml", [SUITE, "distribute = true"].concat());
+    write_settings(&tree, "runner.toml", "inputs = ['!/test/t']", 0o644);
+    let stays = "the tests of t stay on this machine: `inputs` excludes test/t/b.sh";
+    assert_output(&on_worker(&tree, &[]), 5, &[stays, "1 passed"]);
+    assert_output(
+        &tree.subcommand(&["--launch=exit 1"]),
+        0,
+        &[stays, "2 passed"],
+    );
+}
+
+#[test]
+fn a_checkout_of_mercurial_stays_until_its_root_is_passed() {
+    let tree = project("distribute = true\n");
+    fs::rename(tree.path(".git"), tree.path(".hg")).unwrap();
+    let message = listing(&tree, &[]);
+    assert!(!message.contains("a.sh"), "{message}");
+    let (_, rest) = message.split_once("pass --root ").unwrap();
+    let (root, _) = rest.split_once(';').unwrap();
+    assert_left_out(&listing(&tree, &["--root", root]), "deploy.pem");
+}
+
+#[test]
+fn a_tracked_file_or_one_beside_the_tests_is_sent() {
     let tree = project("distribute = true\n");
     tree.git(&["add", "--force", "keys/deploy.pem"]);
     tree.file("test/s/fixture.pem", "");
@@ -102,13 +188,15 @@ fn a_nested_repository_decides_what_it_ignores() {
     tree.file("keys/.gitignore", "*.token\n");
     tree.file("keys/a.token", "");
     tree.git_in(&tree.path("keys"), &["init"]);
-    assert_stays(&listing(&tree, &[]), "keys/a.token");
+    assert_left_out(&listing(&tree, &[]), "keys/a.token");
 }
 
 #[test]
-fn a_root_that_is_ignored_has_no_repository() {
+fn a_root_that_is_ignored_has_only_its_own_rules() {
     let outer = project("");
-    outer.file(".gitignore", "/inner\n");
+    outer.file(".gitignore", "*\n");
+    outer.file("inner/.gitignore", "*.key\n");
+    outer.file("inner/lib/a.key", "");
     outer.file("inner/runner.toml", "");
     outer.file("inner/test/s/a.sh", "");
     outer.file(
@@ -116,31 +204,35 @@ fn a_root_that_is_ignored_has_no_repository() {
         [SUITE, "distribute = true"].concat(),
     );
     outer.file("inner/lib/data.txt", "");
-    assert_sent(&listing(&outer, &["--root=inner"]), "lib/data.txt");
+    let listing = listing(&outer, &["--root=inner"]);
+    assert_sent(&listing, "lib/data.txt");
+    assert_left_out(&listing, "a.key");
 }
 
 #[test]
-fn the_user_has_to_ask_if_git_fails() {
+fn every_kind_of_ignore_file_applies_if_git_fails() {
     let tree = project("distribute = true\n");
     tree.file(".git/index", "damaged");
-    let message = listing(&tree, &[]);
+    tree.file(".git/info/exclude", "*.local");
+    tree.file("no-config/git/ignore", "*.global");
+    tree.file("keys/deploy.local", "");
+    tree.file("keys/deploy.global", "");
+    let listing = listing(&tree, &[]);
+    assert_sent(&listing, "keys/README");
+    assert_left_out(&listing, "keys/deploy");
     assert!(
-        message.contains("cannot tell which files git ignores") && !message.contains("deploy.pem"),
-        "{message}"
+        listing.contains("cannot tell which files git tracks"),
+        "{listing}"
     );
-    assert_sent(&listing(&tree, &["--network"]), "keys/deploy.pem");
 }
 
 #[test]
-fn the_reports_of_an_earlier_run_keep_no_suite_here() {
+fn the_reports_of_an_earlier_run_are_not_sent() {
     let tree = project("distribute = true\n");
-    tree.file(".gitignore", "/cache\n/report.xml\n");
     write_settings(&tree, "runner.toml", "junit = 'report.xml'", 0o644);
     assert_output(&tree.subcommand(&[]), 0, &["1 passed"]);
     assert!(tree.path("report.xml").exists());
-    let listing = listing(&tree, &[]);
-    assert_sent(&listing, "a.sh");
-    assert!(!listing.contains("report.xml"), "{listing}");
+    assert_left_out(&listing(&tree, &[]), "report.xml");
 }
 
 #[test]

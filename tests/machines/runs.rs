@@ -161,7 +161,8 @@ fn the_exit_code_of_a_networked_run_is_not_inverted_and_reports_agree() {
             "{line}"
         );
         assert!(line.ends_with("(100% of test time)."), "{line}");
-        assert!(out.contains("\n127.0.0.1:1 was not used: "), "{out}");
+        assert_eq!(out.matches("127.0.0.1:1 is not used").count(), 1, "{out}");
+        assert!(!out.contains("was not used"), "{out}");
         assert!(
             out.contains(&format!("mjsunit/a default: pass (on {address})")),
             "{out}"
@@ -461,8 +462,6 @@ fn consent_for_a_worker_is_none_for_discovered_peers() {
     let (own, _peers) = with_discovered(&["spare"]);
     let tree = Fixture::empty();
     tree.file("test/s/a.sh", "");
-    tree.file(".gitignore", "*.pem");
-    tree.file("deploy.pem", "");
     tree.git(&["init"]);
     let peers = |suite_settings: &str, option: &str| {
         let suite = ["files = '*.sh'\ncommand = 'sh {file}'\n", suite_settings];
@@ -475,34 +474,40 @@ fn consent_for_a_worker_is_none_for_discovered_peers() {
         Ran(command.output().unwrap()).all()
     };
     let kept_out = "to add paired machines, pass --network";
-    for settings in ["", "distribute = true"] {
-        let listing = peers(settings, "-j1");
-        assert!(listing.contains(kept_out), "{listing}");
-        let listing = peers(settings, "--network");
-        assert!(!listing.contains(kept_out), "{listing}");
+    for (settings, option, is_kept_out) in [
+        ("", "-j1", true),
+        ("", "--network", false),
+        ("distribute = true", "-j1", false),
+    ] {
+        let listing = peers(settings, option);
+        assert_eq!(listing.contains(kept_out), is_kept_out, "{listing}");
     }
-    let listing = peers("distribute = true", "--inputs=!*.pem");
-    assert!(!listing.contains(kept_out), "{listing}");
 }
 
 #[test]
 fn coverage_keeps_a_run_away_from_discovered_peers() {
     let (own, _peers) = with_discovered(&["spare"]);
     let tree = Fixture::with(&[("a", "")]);
+    let events = tree.path("events");
     let output = |option| {
-        let mut command = runner(&own, &tree.root(), &[option]);
+        let mut command = runner(&own, &tree.root(), &[option, "--events"]);
         Ran(command
+            .arg(&events)
+            .env("FLOTILLA_RUNNER__DISTRIBUTE", "true")
             .env("LLVM_PROFILE_FILE", "a.profraw")
             .output()
             .unwrap())
         .all()
     };
-    assert!(
-        output("--network-min-seconds=0")
-            .contains("paired machines were not used: LLVM_PROFILE_FILE")
-    );
     assert!(!output("--network-min-seconds=600").contains("LLVM_PROFILE_FILE"));
     assert!(output("--local-jobs=0").contains("warning: LLVM_PROFILE_FILE"));
+
+    let events = events.display();
+    let wait = format!("until grep -q notice '{events}'; do sleep 0.05; done");
+    tree.test("a", &wait);
+    let printed = output("--network-min-seconds=0");
+    let reason = "paired machines are not used: LLVM_PROFILE_FILE";
+    assert!(printed.contains(reason), "{printed}");
 }
 
 #[test]

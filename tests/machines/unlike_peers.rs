@@ -62,6 +62,28 @@ fn an_unsent_variable_of_the_engine_keeps_discovered_peers_out() {
         0,
         &["all tests run on this machine: other machines would lack MYJS_GC"],
     );
+    // Without a request, the reason comes when the peer would have joined: before the test can end.
+    tree.file(
+        "test/s/b.sh",
+        "until grep -q notice.*MYJS_GC events; do sleep 0.05; done",
+    );
+    tree.file("runner.toml", "distribute = true");
+    let mut unasked = tree.in_environment(support::runner_path());
+    unasked
+        .args([
+            "--shell=build/myjs",
+            "--events=events",
+            "--network-min-seconds=0.1",
+            "s/b",
+        ])
+        .current_dir(tree.root())
+        .env("FLOTILLA_HOME", own.path(""))
+        .env("MYJS_GC", "stress");
+    let unasked = Ran(unasked.output().unwrap());
+    assert_output(&unasked, 0, &["1 passed"]);
+    assert_eq!(unasked.all().matches("would lack MYJS_GC").count(), 1);
+    tree.file("test/s/b.sh", "");
+
     assert_output(
         &run(&advice(&kept_out.all(), "--env")),
         0,
@@ -73,41 +95,29 @@ fn an_unsent_variable_of_the_engine_keeps_discovered_peers_out() {
 }
 
 #[test]
-fn a_foreign_build_does_not_let_an_unlike_peer_run_the_native_one() {
-    let (own, _peers) = with_discovered(&["spare"]);
-    let tree = with_foreign_build();
-    let wait = r#"until grep -q '"role":"joined"' events; do sleep 0.05; done"#;
-    tree.test("a", &format!("[ ! -e events ] || {wait}"));
-    for number in 0..20 {
-        tree.test(&format!("gc{number}"), r#"[ -z "$D8_GC" ]"#);
-    }
-    let options = [BOTH_BUILDS, "--infra-wait=0", "--max-fail=0"];
-    let mut command = on_network(&own, &tree, &options);
-    let ran = Ran(command.env("D8_GC", "stress").output().unwrap());
-    assert_output(&ran, 5, &["spare joined", "2 passed", "20 failed"]);
-}
-
-#[test]
 #[ignore = "needs root"]
-fn a_missing_locale_keeps_an_own_suite_off_a_discovered_peer() {
+fn only_a_named_locale_keeps_an_own_suite_off_a_discovered_peer() {
     let (own, _peers) = with_discovered(&["spare"]);
     let tree = project("sh");
     let here =
         with_mount("mount -t tmpfs none /usr/lib/locale && mkdir /usr/lib/locale/zz_ZZ.utf8");
-    let run = |args: &[&str]| {
-        run_behind(
-            &here,
-            on_network(&own, &tree, args).env("LANG", "zz_ZZ.UTF-8"),
-        )
+    let run_with = |variable: &str, args: &[&str]| {
+        let mut command = on_network(&own, &tree, args);
+        run_behind(&here, command.env(variable, "zz_ZZ.UTF-8"))
     };
-    let kept_out = run(&[]);
-    assert_output(&kept_out, 0, &["it lacks the locale zz_ZZ.UTF-8\n"]);
-    assert!(
-        !kept_out.all().contains("spare joined"),
-        "{}",
-        kept_out.all()
-    );
-    let named = run(&advice(&kept_out.all(), "--peer"));
+    for variable in ["LANG", "LC_PAPER"] {
+        let unnamed = run_with(variable, &[]);
+        assert_output(&unnamed, 0, &["spare joined"]);
+        assert!(!unnamed.all().contains("zz_ZZ"), "{}", unnamed.all());
+    }
+    let run = |args: &[&str]| run_with("LC_ALL", args);
+    for kept_out in [run(&[]), run_with("LANG", &["--env=LANG"])] {
+        let printed = kept_out.all();
+        assert_output(&kept_out, 0, &["it lacks the locale zz_ZZ.UTF-8\n"]);
+        assert_eq!(printed.matches("zz_ZZ").count(), 1, "{printed}");
+        assert!(!printed.contains("spare joined"), "{printed}");
+    }
+    let named = run(&["--peer=spare"]);
     assert_output(&named, 0, &["spare joined", "tests get the C locale there"]);
 
     tree.file(
@@ -130,29 +140,53 @@ fn a_missing_locale_keeps_an_own_suite_off_a_discovered_peer() {
     );
 }
 
-#[test]
-#[ignore = "needs root, cc"]
-fn another_version_of_a_system_library_keeps_a_discovered_peer_out() {
-    let (own, _peers) = with_discovered(&["spare"]);
-    let tree = project("{shell}");
+/// Compiles `main` into a program that links zlib, and returns the prefix of a command that gets another
+/// version of that library than peers.
+fn with_other_zlib(tree: &Fixture, program: &str, main: &str) -> String {
+    let headers = "#include <stdlib.h>\n#include <unistd.h>";
     tree.file(
         "main.c",
-        "#include <unistd.h>\nint main(int n, char **argv) { return execv(\"/bin/sh\", argv); }",
+        format!("{headers}\nint main(int n, char **argv) {{ {main} }}"),
     );
-    let script = "mkdir build .upper; cc main.c -Wl,--no-as-needed -l:libz.so.1 -o build/myjs
+    let script = "mkdir -p $(dirname $0) .upper; cc main.c -Wl,--no-as-needed -l:libz.so.1 -o $0
         library=$(realpath $(cc -print-file-name=libz.so.1))
         cp $library .upper/libz.so.1.999; ln -s libz.so.1.999 .upper/libz.so.1; dirname $library";
     let mut shell = tree.in_environment("sh");
     let dir = Ran(shell
-        .args(["-ec", script])
+        .args(["-ec", script, program])
         .current_dir(tree.root())
         .output()
         .unwrap())
     .stdout();
     let dir = dir.trim();
-    let here = with_mount(&format!(
+    with_mount(&format!(
         "mount -t overlay overlay -o lowerdir=.upper:{dir} {dir}"
-    ));
+    ))
+}
+
+#[test]
+#[ignore = "needs root, cc"]
+fn a_foreign_build_does_not_let_an_unlike_peer_run_the_native_one() {
+    let (own, _peers) = with_discovered(&["spare"]);
+    let tree = with_foreign_build();
+    let main = r#"return n > 3 && getenv("HERE") && system(getenv("HERE"));"#;
+    let here = with_other_zlib(&tree, "builds/own/d8", main);
+    for number in 0..20 {
+        tree.test(&format!("t{number}"), "");
+    }
+    let options = [BOTH_BUILDS, "--infra-wait=0", "--max-fail=0"];
+    let mut command = on_network(&own, &tree, &options);
+    let wait_and_fail = r#"until grep -q '"role":"joined"' events; do sleep 0.05; done; exit 1"#;
+    let ran = run_behind(&here, command.env("HERE", wait_and_fail));
+    assert_output(&ran, 5, &["spare joined", "22 failed"]);
+}
+
+#[test]
+#[ignore = "needs root, cc"]
+fn another_version_of_a_system_library_keeps_a_discovered_peer_out() {
+    let (own, _peers) = with_discovered(&["spare"]);
+    let tree = project("{shell}");
+    let here = with_other_zlib(&tree, "build/myjs", r#"return execv("/bin/sh", argv);"#);
     let run = |args: &[&str]| {
         run_behind(
             &here,
@@ -170,7 +204,9 @@ fn another_version_of_a_system_library_keeps_a_discovered_peer_out() {
     let sent = run(&advice(&kept_out.all(), "--inputs"));
     assert_output(&sent, 0, &["spare joined"]);
     assert!(!sent.all().contains("instead of"), "{}", sent.all());
-    let named = run(&advice(&kept_out.all(), "--peer"));
+    // That would leave out all other peers, so it must not be advised.
+    assert!(!kept_out.all().contains("--peer"), "{}", kept_out.all());
+    let named = run(&["--peer=spare"]);
     assert_output(&named, 0, &["spare joined", "instead of libz.so.1.999"]);
 }
 

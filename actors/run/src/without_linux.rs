@@ -69,16 +69,21 @@ impl PeerSearchSetup {
         self,
         _: &PeerSearchContext<'_>,
     ) -> Result<AvailablePeers, NoExecutorsError> {
-        Ok(AvailablePeers::default())
+        Ok(AvailablePeers)
     }
 }
 
-#[derive(Default)]
-pub struct AvailablePeers {
-    pub unusable: Vec<PeerRoleChange>,
-}
+pub struct AvailablePeers;
 
 impl AvailablePeers {
+    pub fn take_unusable(&mut self) -> Vec<PeerRoleChange> {
+        Vec::new()
+    }
+
+    pub fn delayed_notice(&self, _: &MachineOptions) -> Option<(Duration, String)> {
+        None
+    }
+
     pub fn why_no_peers(&self) -> Option<&NoPeers> {
         None
     }
@@ -99,7 +104,7 @@ impl AvailablePeers {
         None
     }
 
-    pub(crate) fn report_omitted_trees(&self, _: &ReporterSet<'_>) {}
+    pub(crate) fn report_omitted_paths(&self, _: &ReporterSet<'_>) {}
 
     pub fn explain_unused_peers(&self, _: &MachineOptions, _elapsed: Duration) {}
 

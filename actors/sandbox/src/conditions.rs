@@ -7,26 +7,28 @@ use flotilla_os::linux::time_zone::{is_utc, zone_file};
 use rustix::fs::Mode;
 use rustix::process::{Resource, getrlimit, setrlimit, umask};
 
-/// Returns the conditions of this process's tests, given the variables that any of them get.
-pub fn current<'a>(env: impl IntoIterator<Item = &'a (String, String)>) -> SystemConditions {
+/// Returns the conditions of this process's tests, given the variables that any of them get and the
+/// locales that they need.
+pub fn current<'a>(
+    env: impl IntoIterator<Item = &'a (String, String)>,
+    locales: impl IntoIterator<Item = &'a String>,
+) -> SystemConditions {
     let mut conditions = SystemConditions {
         umask: flotilla_os::machine::umask(),
         stack_limit: Some(getrlimit(Resource::Stack).current.unwrap_or(u64::MAX)),
         ..SystemConditions::default()
     };
-    let locales = locale::installed();
     for (name, value) in env {
         // UTC and rules such as `JST-9` work without a database.
         let zone = value.trim_start_matches(':');
         if name == "TZ" && !is_utc(zone) && zone_file(zone).is_some() {
             conditions.time_zones.insert(zone.into());
         }
-        if (name == "LANG" || name.starts_with("LC_"))
-            && locales.contains(&locale::normalized(value))
-        {
-            conditions.locales.insert(value.clone());
-        }
     }
+    // Without a locale, tests get the C locale on both machines.
+    let installed = locale::installed();
+    let is_installed = |name: &&String| installed.contains(&locale::normalized(name));
+    conditions.locales = locales.into_iter().filter(is_installed).cloned().collect();
     conditions
 }
 

@@ -11,7 +11,7 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::with_bytes_shown;
 use flotilla_options::{OptionGroup, all};
 use flotilla_os::PathExt;
-use flotilla_plan::request::{BUILTIN, RemoteUrl, SharedPeerSettings, expanded};
+use flotilla_plan::request::{BUILTIN, RemoteUrl, expanded};
 use flotilla_suites::{SETTINGS_FILE, guide_topic};
 use serde::Deserialize;
 use serde::de::Error as _;
@@ -104,7 +104,6 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     let FileLayers {
         general,
         of_profile: mut specific,
-        own: mut own_layers,
     } = if sources.reads_files {
         file_layers(sources, profile.as_deref())?
     } else {
@@ -120,18 +119,10 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     let configured = merged(layers.clone(), sources.root)?;
     let disables_executors = configured.machines.no_network && has_executors_above_network(&layers);
     let typed = layer_of(&resolve_from_cwd(sources.options.clone())?, is_given)?;
-    layers.push(typed.clone());
-    own_layers.extend([environment, typed]);
-    let is_shared = |key| last_value(&layers, key) != last_value(&own_layers, key);
-    let shared = SharedPeerSettings {
-        network: is_shared("network"),
-        peer: is_shared("peer"),
-        local_jobs: is_shared("local-jobs"),
-    };
+    layers.push(typed);
 
     let mut settings = merged(layers, sources.root)?;
     settings.machines.configured_inputs = configured.machines.inputs.len();
-    settings.machines.shared = shared;
     Ok(RunnerConfig {
         settings,
         configured,
@@ -296,8 +287,6 @@ struct FileLayers {
     general: Vec<Table>,
     /// The selected profile.
     of_profile: Vec<Table>,
-    /// Those of both kinds that only the user can have written.
-    own: Vec<Table>,
 }
 
 /// Reads both files.
@@ -338,7 +327,6 @@ fn file_layers(
     }
     let mut layers = Vec::new();
     let mut of_profile = Vec::new();
-    let mut own = [Vec::new(), Vec::new()];
     for (file, of_tree) in [(&user, false), (&tree, true)] {
         let Some(file) = file else { continue };
         let permissions = ProjectFilePermissions {
@@ -360,10 +348,6 @@ fn file_layers(
             .and_then(|name| file.profiles.get(name)?.as_table())
             .map(layer)
             .transpose()?;
-        if !of_tree || file.private {
-            own[0].push(general.clone());
-            own[1].extend(specific.clone());
-        }
         layers.push(general);
         of_profile.extend(specific);
     }
@@ -383,7 +367,6 @@ fn file_layers(
     Ok(FileLayers {
         general: layers,
         of_profile,
-        own: own.concat(),
     })
 }
 

@@ -7,8 +7,8 @@ use flotilla_os::PathExt;
 use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
 use flotilla_suites::{InputScope, PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout};
 
-use crate::mentions::mentioned_outside_paths;
-use crate::places::{follow_links, is_within, link_chain, real_place};
+use crate::mentions::mentioned_places;
+use crate::places::{follow_links, is_hidden, is_within, link_chain, real_place};
 use crate::project::ProjectSettings;
 use crate::scripts::is_script;
 
@@ -25,7 +25,7 @@ pub enum SendScope {
     Named,
     /// The published sources in a checkout of Node, which need no consent.
     NodeSources,
-    /// The whole project.
+    /// The project, without what git ignores.
     Whole,
 }
 
@@ -40,12 +40,14 @@ pub struct ShipmentContents {
     pub named: BTreeSet<PathBuf>,
     /// The named places at or below a symlink that leads out of the project.
     pub linked: BTreeSet<PathBuf>,
-    /// The files and directories that nothing names.
+    /// The other files and directories, which may vanish before they are read.
     pub listed: BTreeSet<PathBuf>,
+    /// The hidden files that one suite mentions. A mention is not enough to send those.
+    pub hidden_mentions: Vec<PathBuf>,
 }
 
 impl ShipmentContents {
-    /// Returns what one suite needs, with the user's `inputs`. Nothing is listed yet.
+    /// Returns what one suite needs, with the user's `inputs`. The project is not listed yet.
     pub fn of_suite(
         project: &ProjectSettings,
         mut inputs: PeerInputs,
@@ -76,9 +78,6 @@ impl ShipmentContents {
         let mut data_links = Vec::from_iter(data_dirs.filter_map(|dir| dir.path_in(root)));
         data_links.retain(|link| is_within(link, &paths));
         paths.extend(data_links);
-        if extent == SendScope::Whole {
-            paths.extend(mentioned_outside_paths(&inputs, root));
-        }
         paths.extend(project.included.iter().flat_map(|path| path.path_in(root)));
 
         let mut contents = Self {
@@ -89,7 +88,27 @@ impl ShipmentContents {
         for path in paths {
             contents.name(root, &path, exclusions);
         }
+        if contents.extent == SendScope::Whole {
+            contents.add_mentions(root, exclusions);
+        }
         contents
+    }
+
+    /// Lists the paths that the suite mentions. They aren't required to last, since some are outputs.
+    fn add_mentions(&mut self, root: &Path, exclusions: &[ExclusionPattern]) {
+        let named = std::mem::take(&mut self.named);
+        // Programs are sent in another way, also from outside the project.
+        let programs = self.inputs.programs.keys();
+        let programs = BTreeSet::from_iter(programs.flat_map(|path| path.real_path()));
+        for place in mentioned_places(&self.inputs.mentions, &named, root) {
+            let real = root.join(&place).real_path();
+            if is_hidden(&place) || place.file_name().is_some_and(is_hidden) {
+                self.hidden_mentions.push(place);
+            } else if real.is_ok_and(|real| !programs.contains(&real)) {
+                self.name(root, &place, exclusions);
+            }
+        }
+        self.listed = std::mem::replace(&mut self.named, named);
     }
 
     /// Adds what it takes for a path to open by that name on a peer, unless it is excluded.

@@ -6,22 +6,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::SuiteId;
-use flotilla_messages::case::normalize;
 use flotilla_messages::packet::{COMMON_LIBRARIES, EngineSpec, NativeEngine};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_store::engine::{LibraryResolver, RequirementsError, arch_of, runs_here, runs_on};
-use flotilla_store::exclusion::{ExclusionError, ExclusionPattern, is_excluded};
+use flotilla_store::exclusion::{ExclusionError, ExclusionPattern};
 use flotilla_store::inputs::{InputSelection, MappedPath, ProgramNeedsRule};
 use flotilla_suites::PeerInputs;
 
 use crate::contents::{SendScope, ShipmentContents};
 use crate::environment::PeerEnvironment;
 use crate::listing::{ListingReport, ProjectFileLister};
-use crate::local_suites::{LocalSuite, LocalSuiteReason, check_sendable};
-use crate::notice::UserNotice;
+use crate::local_suites::{LocalSuite, LocalSuiteReason, check_sendable, needs_request};
+use crate::notice::{UserNotice, omission_hint};
 use crate::outside_files::{OutsideFileError, outside_files, outside_notice};
 use crate::path_programs::PathPrograms;
-use crate::places::{follow_links, link_chain};
+use crate::places::follow_links;
 use crate::private_libraries::PrivateLibraries;
 use crate::project::{CandidateSuite, CheckoutQueries, ExcludedPattern, ProjectSettings};
 use crate::project_path::project_path;
@@ -34,8 +33,10 @@ pub struct DistributionPlan {
     pub shipments: Vec<Shipment>,
     /// The suites that stay here.
     pub local_suites: Vec<LocalSuite>,
-    /// The directories that are left out, relative to the root, and the exclusions with their `!`.
-    pub omitted: BTreeSet<PathBuf>,
+    /// Whether a suite only leaves because the run asks for other machines.
+    pub needs_request: bool,
+    /// The message that names what is left out, for results that this could explain.
+    pub omission_hint: Option<String>,
     /// What the user should know.
     pub notices: BTreeSet<UserNotice>,
     /// The environment variables that the distributed suites set.
@@ -62,12 +63,6 @@ pub struct Shipment {
 pub enum DistributionError {
     #[error("cannot {0}")]
     Requirements(#[from] RequirementsError),
-    #[error(
-        "`inputs` excludes {}, which other machines need\n\
-         help: narrow the exclusion, or keep the suite here with `distribute = false` or --no-network",
-        .0.display()
-    )]
-    Excluded(PathBuf),
     #[error(transparent)]
     Exclusion(#[from] ExclusionError),
     #[error(transparent)]
@@ -119,29 +114,34 @@ impl DistributionPlan {
                 }),
             }
         }
-        distribution.keep_here(&mut sent, |suite| {
-            check_sendable(project, &suite.contents).err()
-        });
         let resolver = LibraryResolver::new(&project.library_path, project.included.clone());
+        distribution.keep_here(&mut sent, |suite| {
+            let checked = check_sendable(project, &suite.contents, &resolver, &exclusions);
+            checked.err().or_else(|| {
+                let test = excluded_test(suite, &exclusions, checkout)?;
+                Some(LocalSuiteReason::Excluded(
+                    test.trim_prefix(&project.root).into(),
+                ))
+            })
+        });
         distribution.keep_conflicting_suites_here(&mut sent, &resolver)?;
         let lister = ProjectFileLister {
             project,
             checkout,
-            resolver: &resolver,
             exclusions: &exclusions,
         };
-        let platforms = distribution.list_platforms(lister, &mut sent);
-        check_tests_are_included(&sent, &exclusions, checkout)?;
-        for suite in &sent {
-            let locales = variables.locales_of(&suite.contents.inputs);
+        let mut omitted = BTreeSet::new();
+        for (platform, report) in distribution.list_platforms(lister, &mut sent) {
+            omitted.extend(report.omitted);
+            distribution.notices.extend(report.notices);
+            distribution.add_shipment(lister, &resolver, platform)?;
+        }
+        distribution.omission_hint = omission_hint(project, &omitted);
+        for SentSuite { name, contents, .. } in sent {
+            distribution.needs_request |= needs_request(project, &contents);
             distribution
                 .suite_locales
-                .insert(suite.name.clone(), locales);
-        }
-        for (platform, report) in platforms {
-            distribution.omitted.extend(report.omitted);
-            distribution.notices.extend(report.notices);
-            distribution.add_shipment(lister, platform)?;
+                .insert(name, contents.inputs.locales);
         }
         Ok(distribution)
     }
@@ -177,8 +177,9 @@ impl DistributionPlan {
             for mut platform in merge_by_platform(suites) {
                 let report = lister.list(&mut platform.contents);
                 self.keep_here(suites, |suite| {
-                    let obstacle = lister.obstacle(&suite.contents, &platform.contents, &report);
-                    obstacle.filter(|_| !platform.lacks.contains(&suite.id.0))
+                    let file = lister.unsent_hidden_file(&suite.contents, &platform.contents)?;
+                    let is_affected = !platform.lacks.contains(&suite.id.0);
+                    is_affected.then_some(LocalSuiteReason::HiddenFile(file))
                 });
                 platforms.push((platform, report));
             }
@@ -192,6 +193,7 @@ impl DistributionPlan {
     fn add_shipment(
         &mut self,
         lister: ProjectFileLister<'_>,
+        resolver: &LibraryResolver,
         platform: PlatformContents,
     ) -> Result<(), DistributionError> {
         let PlatformContents {
@@ -208,7 +210,7 @@ impl DistributionPlan {
             }
         }
         self.suite_env.append(&mut contents.inputs.env);
-        let (engine, libraries) = engine(lister, &mut contents, arch)?;
+        let (engine, libraries) = engine(lister, resolver, &mut contents, arch)?;
         let inputs = contents.inputs.clone();
         let excluded = lister.exclusions.to_vec();
         let selection = selection(project, contents, libraries, excluded, &mut self.notices)?;
@@ -258,7 +260,7 @@ impl DistributionPlan {
         Ok(())
     }
 
-    /// Returns the user's exclusions, and notes them for messages.
+    /// Returns the user's exclusions, and notes those that have no effect.
     fn exclusions(
         &mut self,
         project: &ProjectSettings,
@@ -279,28 +281,22 @@ impl DistributionPlan {
                 self.notices
                     .insert(UserNotice::UnusedExclusion(pattern.clone(), root.clone()));
             }
-            self.omitted.insert(format!("!{pattern}").into());
             exclusions.push(exclusion);
         }
         Ok(exclusions)
     }
 }
 
-/// Fails if an exclusion matches a test of these suites.
-fn check_tests_are_included(
-    suites: &[SentSuite],
+/// Returns the absolute path of a suite's first test that an exclusion matches.
+fn excluded_test(
+    suite: &SentSuite,
     exclusions: &[ExclusionPattern],
     checkout: &dyn CheckoutQueries,
-) -> Result<(), DistributionError> {
-    for exclusion in exclusions {
-        for suite in suites {
-            let is_excluded = |test: &Path| exclusion.matches(test, false);
-            if let Some(test) = checkout.find_test_file(suite.id.0, &suite.name, &is_excluded) {
-                return Err(DistributionError::Excluded(test));
-            }
-        }
-    }
-    Ok(())
+) -> Option<PathBuf> {
+    exclusions.iter().find_map(|exclusion| {
+        let is_excluded = |test: &Path| exclusion.matches(test, false);
+        checkout.find_test_file(suite.id.0, &suite.name, &is_excluded)
+    })
 }
 
 /// Returns the contents for each architecture among the builds of these suites.
@@ -361,12 +357,12 @@ struct SentLibraries {
 /// with them. Adds what the programs in `PATH` need to `contents`.
 fn engine(
     lister: ProjectFileLister<'_>,
+    resolver: &LibraryResolver,
     contents: &mut ShipmentContents,
     arch: &'static str,
 ) -> Result<(EngineSpec, SentLibraries), DistributionError> {
     let ProjectFileLister {
         project,
-        resolver,
         exclusions,
         ..
     } = lister;
@@ -374,13 +370,6 @@ fn engine(
         return Ok((EngineSpec::Builtin, SentLibraries::default()));
     }
     let mut required = resolver.requirements(&contents.inputs.program_paths())?;
-    // A peer might silently load its system's library of that name instead.
-    if let Some(library) = required
-        .own_libraries()
-        .find(|path| is_excluded(&normalize(path), exclusions))
-    {
-        return Err(DistributionError::Excluded(library.into()));
-    }
     let mut path = project_path(project);
     let mut others = PathPrograms {
         project,
@@ -454,18 +443,10 @@ fn selection(
         named,
         linked,
         listed,
+        ..
     } = contents;
     let optional = &listed - &named;
     let mut chosen = Vec::from_iter(&named | &listed);
-    for program in inputs.programs.keys().chain(&sources) {
-        let chain = link_chain(root, program.trim_prefix(root));
-        if chain
-            .iter()
-            .any(|path| is_excluded(&root.join(path), &excluded))
-        {
-            return Err(DistributionError::Excluded(program.clone()));
-        }
-    }
     // An engine looks for its files beside its real path, so links to it must remain links.
     let mut programs = inputs.programs.values();
     let keeps_links =

@@ -71,6 +71,6 @@ fn is_sibling_build(dir: &Path, parent: &Path, engine: &Path) -> bool {
 }
 
 /// Whether `dir` has an entry with one of these names.
-pub fn contains_any(dir: &Path, names: &[&str]) -> bool {
+fn contains_any(dir: &Path, names: &[&str]) -> bool {
     names.iter().any(|name| dir.join(name).exists())
 }

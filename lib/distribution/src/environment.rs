@@ -1,16 +1,15 @@
 //! Decides which environment variables tests get on other machines. The environment contains
 //! secrets, so only well-known variables and those of `--env` are sent, and values are never printed.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::TestProgram;
 use flotilla_messages::case::{ROOT, with_root};
 use flotilla_os::PathExt;
 use flotilla_os::linux::installed::is_installed;
 use flotilla_os::linux::time_zone::system_zone;
-use flotilla_suites::PeerInputs;
+use flotilla_suites::{HostConfig, PeerInputs};
 
 use crate::notice::UserNotice;
 
@@ -78,24 +77,6 @@ impl PeerEnvironment {
                     inputs.named.insert(inside.into());
                 }
             }
-        }
-    }
-
-    /// Returns the locales in which a suite's tests run, if the project defines it. The other suites are
-    /// made for machines of any kind.
-    pub(crate) fn locales_of(&self, suite: &PeerInputs) -> BTreeSet<String> {
-        if !suite.is_custom {
-            return BTreeSet::new();
-        }
-        let variables = self.sent.iter().chain(&suite.env);
-        let mut variables =
-            BTreeMap::from_iter(variables.map(|(name, value)| (name.as_str(), value)));
-        variables.retain(|name, value| {
-            (*name == "LANG" || name.starts_with("LC_")) && !value.is_empty()
-        });
-        match variables.get("LC_ALL") {
-            Some(&only) => [only.clone()].into(),
-            None => variables.into_values().cloned().collect(),
         }
     }
 
@@ -180,18 +161,15 @@ fn refers_to_this_machine(name: &str, value: &str) -> bool {
     }
 }
 
-/// Returns the likely prefix of an engine's own variables, such as `MYJS_`. The runtimes have none,
-/// because version managers and containers set many harmless ones, such as `NODE_VERSION`.
+/// Returns the likely prefix of an engine's own variables, such as `MYJS_`. The shells of the shipped
+/// hosts have none: what they read is well known, while tools set many others, such as `D8_PATH`.
 fn variable_prefix(engine: &TestProgram) -> Option<String> {
     let TestProgram::Shell(path) = engine else {
         return None;
     };
-    let name = Path::new(&path.relative())
-        .file_stem()?
-        .to_str()?
-        .to_uppercase();
-    let is_runtime = ["NODE", "DENO", "BUN"].contains(&name.as_str());
-    (!is_runtime).then(|| name.replace('-', "_") + "_")
+    let path = PathBuf::from(path.relative());
+    let name = path.file_stem()?.to_str()?.to_uppercase();
+    (!HostConfig::is_known_shell(&path)).then(|| name.replace('-', "_") + "_")
 }
 
 /// Splits options around the value of the last `suppressions` option, which may be quoted (compiler-rt
@@ -238,28 +216,17 @@ mod tests {
     }
 
     #[test]
-    fn a_suites_own_locale_replaces_the_users() {
-        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-        let environment = PeerEnvironment {
-            sent: vec![
-                pair("LANG", "de_DE"),
-                pair("LC_TIME", "sv_SE"),
-                pair("TZ", "UTC"),
-            ],
-            ..PeerEnvironment::default()
-        };
-        let locales = |is_custom, env| {
-            let suite = PeerInputs {
-                is_custom,
-                env,
-                ..PeerInputs::default()
-            };
-            Vec::from_iter(environment.locales_of(&suite))
-        };
-        assert_eq!(locales(true, vec![]), ["de_DE", "sv_SE"]);
-        assert_eq!(locales(true, vec![pair("LANG", "C")]), ["C", "sv_SE"]);
-        assert_eq!(locales(true, vec![pair("LC_ALL", "C")]), ["C"]);
-        assert!(locales(false, vec![]).is_empty());
+    fn only_an_unknown_shell_has_variables_of_its_own() {
+        for (shell, prefix) in [
+            ("build/my-js", Some("MY_JS_")),
+            ("build/json-vm", Some("JSON_VM_")),
+            ("out/x64.release/d8", None),
+            ("build/qjs", None),
+            ("/usr/bin/node", None),
+        ] {
+            let engine = TestProgram::Shell(flotilla_messages::CommandArg::Path(shell.into()));
+            assert_eq!(variable_prefix(&engine).as_deref(), prefix);
+        }
     }
 
     #[test]

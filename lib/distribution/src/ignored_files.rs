@@ -1,130 +1,93 @@
-//! Finds the files that git ignores, and that would be sent although nothing names them. That is where
-//! people keep their keys.
+//! Finds the files that git ignores. That is where people keep their keys.
 
 use std::collections::BTreeSet;
-use std::fs::FileType;
 use std::path::{Path, PathBuf};
 
-use flotilla_os::{PathExt, is_repository};
-use flotilla_store::exclusion::is_excluded;
+use flotilla_os::{is_repository, repository_of};
+use ignore::WalkBuilder;
 
-use crate::contents::ShipmentContents;
-use crate::listing::{ProjectFileLister, is_engine};
-use crate::places::{has_any_of, is_never_sent, is_within, link_chain};
-use crate::project::GitFailure;
+use crate::places::{children, is_never_sent, is_within};
+use crate::project::{CheckoutQueries, GitFailure};
 
-/// A walk of the listed part of a project. It asks git about each repository that it enters, because a
-/// repository says nothing about the files of those inside it.
-pub struct IgnoredFileSearch<'a> {
-    lister: ProjectFileLister<'a>,
-    listed: &'a BTreeSet<PathBuf>,
-    /// The places that the suites, the user and the engines name.
-    named: BTreeSet<PathBuf>,
-    /// The places of the engines, and of the links to them.
-    engines: BTreeSet<PathBuf>,
-    /// The real paths that the scan leaves out.
-    withheld: BTreeSet<PathBuf>,
-    /// The absolute paths that git has reported so far.
-    ignored: BTreeSet<PathBuf>,
-    found: Vec<PathBuf>,
+/// The places that git ignores. A directory stands for all that is in it.
+#[derive(Default)]
+pub struct IgnoredPlaces {
+    pub places: BTreeSet<PathBuf>,
+    /// Why git has not answered, if some of the places are from the ignore files alone.
+    pub git_failure: Option<GitFailure>,
 }
 
-impl<'a> IgnoredFileSearch<'a> {
-    /// Returns the sorted places of those files. A directory stands for all that is in it.
-    pub fn run(
-        lister: ProjectFileLister<'a>,
-        contents: &'a ShipmentContents,
-    ) -> Result<Vec<PathBuf>, GitFailure> {
-        let ProjectFileLister { project, .. } = lister;
-        let root = &project.root;
-        let inputs = &contents.inputs;
-        let chain = |path: &Path| {
-            let place = path.path_in(root);
-            place.map_or_else(Vec::new, |place| link_chain(root, &place))
-        };
-        let mut engines = BTreeSet::new();
-        for program in inputs.programs.keys() {
-            let places = chain(program).into_iter();
-            engines.extend(places.filter(|place| is_engine(inputs, program, place, root)));
+impl IgnoredPlaces {
+    /// Asks about the project at `root`, and about each repository in `dirs`, because a repository says
+    /// nothing about the files of those inside it. What is `named` needs no answer.
+    pub fn find(
+        root: &Path,
+        checkout: &dyn CheckoutQueries,
+        mut dirs: Vec<PathBuf>,
+        named: &BTreeSet<PathBuf>,
+    ) -> Self {
+        let mut ignored = Self::default();
+        ignored.add(root, root, checkout);
+        // Git reports a directory that has only ignored files, but the root is never handled as a whole.
+        if ignored.places.remove(Path::new("")) {
+            ignored.places.extend(children(root, Path::new("")));
         }
-        let mut named = &contents.named | &contents.linked;
-        named.extend(contents.engine_files(root));
-        named.extend(
-            engines
-                .iter()
-                .filter_map(|place| place.parent())
-                .map(PathBuf::from),
-        );
-        named.remove(Path::new(""));
-        // An error is reported when the libraries are selected.
-        if let Ok(required) = lister.resolver.requirements(&inputs.program_paths()) {
-            named.extend(required.own_libraries().flat_map(chain));
-        }
-        let withheld = project.withheld.iter().chain(&project.key_dir);
-        let mut search = Self {
-            lister,
-            listed: &contents.listed,
-            named,
-            engines,
-            withheld: withheld.flat_map(|path| path.real_path()).collect(),
-            ignored: BTreeSet::from_iter(lister.checkout.ignored(root, &[])?),
-            found: Vec::new(),
-        };
-        search.visit_entries(Path::new(""), search.ignored.contains(root))?;
-        search.found.sort();
-        Ok(search.found)
-    }
-
-    fn visit(
-        &mut self,
-        place: &Path,
-        kind: FileType,
-        is_in_ignored: bool,
-    ) -> Result<(), GitFailure> {
-        let path = self.lister.project.root.join(place);
-        let is_ignored = is_in_ignored || self.ignored.contains(&path);
-        let may_matter = kind.is_dir() || is_ignored && (kind.is_file() || kind.is_symlink());
-        if !may_matter || self.named.contains(place) || !self.is_sent(place, &path) {
-            return Ok(());
-        }
-        if !kind.is_dir() {
-            self.found.push(place.into());
-            return Ok(());
-        }
-        // With `build` ignored, `build/bin/js` names `build/lib` too.
-        if is_ignored && has_any_of(place, &self.engines) {
-            return Ok(());
-        }
-        if !is_ignored && is_repository(&path) {
-            self.ignored
-                .extend(self.lister.checkout.ignored(&path, &[])?);
-        }
-        self.visit_entries(place, is_ignored)
-    }
-
-    fn visit_entries(&mut self, dir: &Path, is_ignored: bool) -> Result<(), GitFailure> {
-        let is_uniform = is_ignored && is_within(dir, self.listed) && !has_any_of(dir, &self.named);
-        let count = self.found.len();
-        // The scan reports a directory that cannot be read.
-        let entries = self.lister.project.root.join(dir).read_dir();
-        for entry in entries.into_iter().flatten().flatten() {
-            if let Ok(kind) = entry.file_type() {
-                self.visit(&dir.join(entry.file_name()), kind, is_ignored)?;
+        while let Some(dir) = dirs.pop() {
+            if is_within(&dir, &ignored.places) || named.contains(&dir) || is_never_sent(&dir) {
+                continue;
             }
-            if is_uniform && self.found.len() > count {
-                self.found.truncate(count);
-                self.found.push(dir.into());
-                break;
+            let path = root.join(&dir);
+            if !path.is_symlink() {
+                if is_repository(&path) {
+                    ignored.add(root, &path, checkout);
+                }
+                let entries = path.read_dir().into_iter().flatten().flatten();
+                let below = entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir()));
+                dirs.extend(below.map(|entry| dir.join(entry.file_name())));
             }
         }
-        Ok(())
+        ignored
     }
 
-    /// Whether the scan would get an entry, or anything below it.
-    fn is_sent(&self, place: &Path, path: &Path) -> bool {
-        (is_within(place, self.listed) || has_any_of(place, self.listed))
-            && !is_never_sent(place)
-            && !self.withheld.contains(path)
-            && !is_excluded(path, self.lister.exclusions)
+    /// Returns the outermost ignored place that is `place`, or contains it.
+    pub fn around<'a>(&self, place: &'a Path) -> Option<&'a Path> {
+        let parts = place.ancestors();
+        parts.filter(|part| self.places.contains(*part)).last()
     }
+
+    fn add(&mut self, root: &Path, dir: &Path, checkout: &dyn CheckoutQueries) {
+        let paths = match checkout.ignored(dir) {
+            Ok(Some(paths)) => paths,
+            // A repository around `dir` ignores all of it, so its rules are for other files.
+            Ok(None) => by_ignore_files(dir, repository_of(dir).is_none()),
+            Err(failure) => {
+                self.git_failure = Some(failure);
+                by_ignore_files(dir, true)
+            }
+        };
+        let places = paths.iter().map(|path| path.trim_prefix(root).into());
+        self.places.extend(places);
+    }
+}
+
+/// Returns the absolute paths in `dir` that match a `.gitignore`, `.git/info/exclude` or the user's global
+/// ignore file. Unlike git, this can't spare the files that are tracked.
+fn by_ignore_files(dir: &Path, reads_parents: bool) -> Vec<PathBuf> {
+    let walk = WalkBuilder::new(dir)
+        .current_dir(dir)
+        .hidden(false)
+        .ignore(false)
+        .require_git(false)
+        .parents(reads_parents)
+        .filter_entry(|entry| !is_never_sent(entry.path()))
+        .build();
+    let mut others = BTreeSet::new();
+    for entry in walk.flatten() {
+        // A directory comes before its entries.
+        others.remove(entry.path());
+        if entry.file_type().is_some_and(|kind| kind.is_dir()) {
+            others.extend(children(dir, entry.path()));
+        }
+    }
+    Vec::from_iter(others)
 }

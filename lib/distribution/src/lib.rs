@@ -5,11 +5,11 @@
 //!
 //! | Module | Decides |
 //! |---|---|
-//! | `contents` | What a suite names, also through links, and how much else of the project it needs |
-//! | `local_suites` | Whether a suite may be sent at all, including the user's consent |
-//! | `listing` | Which files make up the project |
-//! | `build_trees`, `engine_directory`, `mentions` | Which build directories are left out |
-//! | `ignored_files` | Which of the listed files git ignores, and nothing names |
+//! | `policy` | Whether the run's settings consent to sending the project, and to which machines |
+//! | `contents`, `mentions` | What a suite names or mentions, also through links, and how much else of the project it needs |
+//! | `local_suites` | Whether a suite may be sent at all |
+//! | `listing`, `ignored_files` | Which files make up the project |
+//! | `engine_directory` | Which parts of an engine's build are left out |
 //! | `outside_files` | Which files outside the project may be sent |
 //! | `project_path`, `path_programs` | What the project's programs in `PATH` need |
 //! | `private_libraries` | What all other programs need. This runs during the scan, in the background |
@@ -18,7 +18,6 @@
 //! `decision` applies them in order, together with the user's exclusions. `tests` has a table of
 //! layouts, where a change to a rule needs a row, and a property test of generated ones.
 
-mod build_trees;
 mod contents;
 mod decision;
 mod engine_directory;
@@ -31,6 +30,7 @@ mod notice;
 mod outside_files;
 mod path_programs;
 mod places;
+mod policy;
 mod private_libraries;
 mod project;
 mod project_path;
@@ -43,7 +43,6 @@ pub use environment::PeerEnvironment;
 pub use local_suites::{LocalSuite, LocalSuiteReason, explain};
 pub use notice::UserNotice;
 pub use outside_files::OutsideFileError;
-pub use project::{
-    CandidateSuite, CheckoutQueries, ExcludedPattern, GitFailure, PeerConsent, ProjectSettings,
-};
+pub use policy::{LocalCapacity, MachineSettings, PeerOptOut, PeerPolicy, PeerRequirement};
+pub use project::{CandidateSuite, CheckoutQueries, ExcludedPattern, GitFailure, ProjectSettings};
 pub use scripts::is_script;

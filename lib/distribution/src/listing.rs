@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_os::PathExt;
-use flotilla_store::engine::LibraryResolver;
 use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
 use flotilla_suites::{PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout};
 
-use crate::build_trees::unneeded_builds;
-use crate::contents::{SendScope, ShipmentContents};
-use crate::ignored_files::IgnoredFileSearch;
-use crate::local_suites::LocalSuiteReason;
-use crate::mentions::mentioned_paths;
+use crate::contents::{SendScope, ShipmentContents, main_programs};
+use crate::engine_directory::intermediates;
+use crate::ignored_files::IgnoredPlaces;
+use crate::mentions::mentioned_places;
 use crate::notice::UserNotice;
-use crate::places::{is_hidden, is_never_sent, link_chain, real_place, top_level, without};
-use crate::project::{CheckoutQueries, GitFailure, PeerConsent, ProjectSettings};
+use crate::places::{
+    children, is_hidden, is_never_sent, is_within, link_chain, real_place, top_level, without,
+};
+use crate::project::{CheckoutQueries, GitFailure, ProjectSettings};
+use crate::scripts::{is_script, looks_runnable};
 
 /// What Node's tests don't read in its checkout. Each is larger than all the rest.
 const NODE_OMISSIONS: [&str; 2] = ["deps/v8", "out"];
@@ -25,107 +26,61 @@ const NODE_OMISSIONS: [&str; 2] = ["deps/v8", "out"];
 pub struct ProjectFileLister<'a> {
     pub project: &'a ProjectSettings,
     pub checkout: &'a dyn CheckoutQueries,
-    pub resolver: &'a LibraryResolver,
     pub exclusions: &'a [ExclusionPattern],
 }
 
 /// What a listing has found, besides the files to send. Paths are places.
 #[derive(Default)]
 pub struct ListingReport {
-    /// What a user may not expect to be left out.
+    /// What is left out, and might be needed.
     pub omitted: BTreeSet<PathBuf>,
     /// What the user should know if the files are sent.
-    pub notices: Vec<UserNotice>,
-    /// The listed paths that git ignores, and that nothing names. Empty if the user has asked to send them.
-    ignored: Vec<PathBuf>,
-    /// Why git has not said which files it tracks or ignores.
-    git_failure: Option<GitFailure>,
+    pub notices: BTreeSet<UserNotice>,
 }
 
 impl ProjectFileLister<'_> {
     /// Adds as much of the project to `contents` as their extent requires.
     pub fn list(self, contents: &mut ShipmentContents) -> ListingReport {
+        let root = &self.project.root;
         let mut report = ListingReport::default();
-        let answered = match contents.extent {
-            SendScope::Named => Ok(()),
-            SendScope::NodeSources => self.list_node_sources(contents, &mut report),
-            SendScope::Whole => self.list_whole_project(contents, &mut report),
+        let entries = match contents.extent {
+            SendScope::Named => return report,
+            SendScope::NodeSources => node_sources(root, &contents.inputs),
+            SendScope::Whole => self.project_entries(contents, &mut report),
         };
-        report.omitted.retain(|place| !contents.covers(place));
-        report.git_failure = answered.err();
-        report
-            .notices
-            .extend(report.git_failure.clone().map(UserNotice::GitFailed));
-        report
-    }
-
-    /// Returns why a suite must stay here, given the listing of `all` suites.
-    pub fn obstacle(
-        self,
-        suite: &ShipmentContents,
-        all: &ShipmentContents,
-        report: &ListingReport,
-    ) -> Option<LocalSuiteReason> {
-        if suite.extent == SendScope::Named {
-            return None;
+        let dirs = Vec::from_iter(entries.clone());
+        let mut ignored = IgnoredPlaces::find(root, self.checkout, dirs, &contents.named);
+        let failure = ignored.git_failure.take();
+        report.notices.extend(failure.map(UserNotice::GitFailed));
+        let mut omitted = ignored.places.clone();
+        if contents.extent == SendScope::Whole {
+            let dirs = program_dirs(root, contents, &ignored);
+            omitted.retain(|place| !is_within(place, &dirs));
+            if has_native_engine(root, &contents.inputs) {
+                self.omit_intermediates(contents, &dirs, &mut omitted);
+            }
         }
-        if let Some(failure) = &report.git_failure
-            && self.project.consent != PeerConsent::User
-        {
-            return Some(LocalSuiteReason::GitFailed(failure.clone()));
+        for entry in entries {
+            contents.listed.extend(without(root, entry, &omitted));
         }
-        if suite.extent != SendScope::Whole {
-            return None;
-        }
-        if !report.ignored.is_empty() {
-            return Some(LocalSuiteReason::IgnoredFiles {
-                places: report.ignored.clone(),
-                user_settings: self.project.user_settings.clone(),
-            });
-        }
-        let file = self.unsent_hidden_file(&suite.inputs, all)?;
-        Some(LocalSuiteReason::HiddenFile(file))
-    }
-
-    fn list_node_sources(
-        self,
-        contents: &mut ShipmentContents,
-        report: &mut ListingReport,
-    ) -> Result<(), GitFailure> {
-        let root = &self.project.root;
-        let mut entries = [entries_of(root, ""), entries_of(root, "deps")].concat();
-        entries.retain(|place| {
-            let is_hidden = place
-                .file_name()
-                .is_some_and(|name| is_hidden(name.as_ref()));
-            let mut outdirs = contents.inputs.outdirs.iter();
-            !is_hidden
-                && !root.join(place).is_symlink()
-                && !outdirs.any(|dir| dir.starts_with(place))
-                && !NODE_OMISSIONS
-                    .iter()
-                    .any(|dir| Path::new(dir).starts_with(place))
+        report.omitted.append(&mut omitted);
+        report.omitted.retain(|place| {
+            let is_withheld = self.project.withheld.contains(&root.join(place));
+            !contents.covers(place) && !is_never_sent(place) && !is_withheld
         });
-        contents.listed.extend(entries);
         report
-            .omitted
-            .extend(IgnoredFileSearch::run(self, contents)?);
-        let entries = std::mem::take(&mut contents.listed).into_iter();
-        contents.listed = entries
-            .flat_map(|entry| without(root, entry, &report.omitted))
-            .collect();
-        Ok(())
     }
 
-    fn list_whole_project(
+    /// Returns the root's entries that belong to the project. Of the hidden ones, only lists the files that
+    /// git tracks, unless they have an engine.
+    fn project_entries(
         self,
         contents: &mut ShipmentContents,
         report: &mut ListingReport,
-    ) -> Result<(), GitFailure> {
+    ) -> BTreeSet<PathBuf> {
         let root = &self.project.root;
-        let (hidden, mut entries): (BTreeSet<_>, BTreeSet<_>) = entries_of(root, "")
-            .into_iter()
-            .partition(|entry| is_hidden(entry));
+        let (hidden, mut entries): (BTreeSet<_>, BTreeSet<_>) =
+            entries_of(root, "").partition(|entry| is_hidden(entry));
         if is_v8_checkout(root) || is_node_checkout(root) {
             for dir in contents
                 .inputs
@@ -136,38 +91,57 @@ impl ProjectFileLister<'_> {
                 entries.remove(&dir);
             }
         }
-
-        let (engines, setups) = program_places(&contents.inputs, root);
-        let mut engine_dirs =
-            BTreeSet::from_iter(engines.iter().filter_map(|path| top_level(path)));
-        // Nothing but the engine is sent from a directory outside the project.
-        engine_dirs.retain(|dir| !root.join(dir).is_symlink());
-        for dir in &engine_dirs {
-            if is_hidden(dir) && !contents.named.contains(dir) {
+        for (place, is_engine) in program_places(root, &contents.inputs) {
+            // Nothing but the engine is sent from a directory outside the project.
+            let Some(dir) = top_level(&place).filter(|dir| !root.join(dir).is_symlink()) else {
+                continue;
+            };
+            if is_hidden(&dir) && !is_engine {
+                // A directory such as `.ci` has secrets beside its scripts.
+                report.omitted.insert(dir);
+                continue;
+            }
+            if is_hidden(&dir) && !contents.named.contains(&dir) {
                 report
                     .notices
-                    .push(UserNotice::HiddenDirectory(dir.clone()));
+                    .insert(UserNotice::HiddenDirectory(dir.clone()));
+            }
+            entries.insert(dir);
+        }
+        let tracked = self.tracked_files(&hidden).unwrap_or_else(|failure| {
+            report.notices.insert(UserNotice::GitFailed(failure));
+            Vec::new()
+        });
+        let partly_sent = BTreeSet::from_iter(tracked.iter().filter_map(|file| top_level(file)));
+        report.omitted.extend(&(&hidden - &partly_sent) - &entries);
+        contents.listed.extend(tracked);
+        entries
+    }
+
+    /// Adds what the engines don't need of their top-level directories to `omitted`. A build may share
+    /// files with one that is left out, so the links in `program_dirs` to such files are named.
+    fn omit_intermediates(
+        self,
+        contents: &mut ShipmentContents,
+        program_dirs: &BTreeSet<PathBuf>,
+        omitted: &mut BTreeSet<PathBuf>,
+    ) {
+        let root = &self.project.root;
+        let places = Vec::from_iter(program_places(root, &contents.inputs).map(|(it, _)| it));
+        let engines = Vec::from_iter(places.iter().map(|place| root.join(place)));
+        let mut links = Vec::new();
+        for dir in BTreeSet::from_iter(places.iter().filter_map(|place| top_level(place))) {
+            if dir != *"node_modules" && !root.join(&dir).is_symlink() {
+                let found = intermediates(&root.join(dir), &engines, &mut links);
+                omitted.extend(found.iter().map(|path| path.trim_prefix(root).into()));
             }
         }
-        let other_entries = &entries - &engine_dirs;
-        let omitted = unneeded_builds(self, contents, &engines, &engine_dirs, &other_entries);
-        for entry in &entries | &engine_dirs {
-            contents.listed.extend(without(root, entry, &omitted));
+        let is_shared = |target: PathBuf| is_within(&target, omitted) && !is_hidden(&target);
+        for link in links.iter().map(|link| link.trim_prefix(root)) {
+            if is_within(link, program_dirs) && real_place(root, link).is_some_and(is_shared) {
+                contents.name(root, link, self.exclusions);
+            }
         }
-        let dirs = BTreeSet::from_iter(omitted.iter().filter_map(|path| top_level(path)));
-        for path in mentioned_paths(&contents.inputs, &dirs, root) {
-            contents.name(root, &path, self.exclusions);
-        }
-        report.omitted = omitted;
-        report
-            .omitted
-            .extend(setups.iter().filter_map(|path| top_level(path)));
-
-        contents.listed.extend(self.tracked_files(&hidden)?);
-        if self.project.consent != PeerConsent::User {
-            report.ignored = IgnoredFileSearch::run(self, contents)?;
-        }
-        Ok(())
     }
 
     /// Returns the files that git tracks in these entries of the root, as far as they exist.
@@ -187,66 +161,95 @@ impl ProjectFileLister<'_> {
         Ok(files.iter().filter_map(|file| file.path_in(root)).collect())
     }
 
-    /// Returns a hidden file that a suite mentions, and that is neither sent nor excluded. Sending it alone would not
-    /// do: it may be a script that loads its neighbors, or a secret.
-    fn unsent_hidden_file(self, suite: &PeerInputs, all: &ShipmentContents) -> Option<PathBuf> {
+    /// Returns a hidden file that a suite mentions, and that is neither in the listing of `all` suites nor
+    /// excluded. Sending it alone would not do: it may be a script that loads its neighbors, or a secret.
+    pub fn unsent_hidden_file(
+        self,
+        suite: &ShipmentContents,
+        all: &ShipmentContents,
+    ) -> Option<PathBuf> {
         // A setup would create such a file on peers too.
-        if suite.has_setup {
+        if suite.inputs.has_setup {
             return None;
         }
         let root = &self.project.root;
-        let mut hidden = BTreeSet::from_iter(entries_of(root, ""));
-        hidden.retain(|entry| is_hidden(entry));
-        mentioned_paths(suite, &hidden, root)
-            .into_iter()
-            .find(|place| {
-                let path = root.join(place);
-                path.is_file()
-                    && !all.covers(place)
-                    && !all.engine_files(root).any(|file| file == *place)
-                    && !is_excluded(&path, self.exclusions)
-            })
+        let mut places = suite.hidden_mentions.iter().cloned();
+        places.find(|place| {
+            let path = root.join(place);
+            path.is_file()
+                && !all.covers(place)
+                && !all.engine_files(root).any(|file| file == *place)
+                && !is_excluded(&path, self.exclusions)
+        })
     }
 }
 
-/// Returns the places of the programs in the project and of the links to them: those that bring their
-/// top-level directory along, and those that don't.
-fn program_places(inputs: &PeerInputs, root: &Path) -> (Vec<PathBuf>, Vec<PathBuf>) {
-    let mut engines = Vec::new();
-    let mut setups = Vec::new();
-    for program in inputs.programs.keys() {
-        let Ok(path) = program.strip_prefix(root) else {
-            continue;
-        };
-        for place in link_chain(root, path) {
-            // A directory such as `.ci` has secrets beside its scripts.
-            if is_hidden(&place) && !is_engine(inputs, program, &place, root) {
-                setups.push(place);
-            } else {
-                engines.push(place);
-            }
+/// Returns the entries of Node's checkout, and of its `deps`, that its tests may read.
+fn node_sources(root: &Path, inputs: &PeerInputs) -> BTreeSet<PathBuf> {
+    let mut entries = BTreeSet::from_iter(entries_of(root, "").chain(entries_of(root, "deps")));
+    entries.retain(|place| {
+        let outdirs = inputs.outdirs.iter().map(PathBuf::as_path);
+        let mut unread = outdirs.chain(NODE_OMISSIONS.map(Path::new));
+        !place.file_name().is_some_and(is_hidden)
+            && !root.join(place).is_symlink()
+            && !unread.any(|dir| dir.starts_with(place))
+    });
+    entries
+}
+
+/// Returns the directories that are sent with their ignored files, because an engine or an ignored script
+/// may load anything around it: its own directory, and the ignored one that contains it.
+fn program_dirs(
+    root: &Path,
+    contents: &ShipmentContents,
+    ignored: &IgnoredPlaces,
+) -> BTreeSet<PathBuf> {
+    let inputs = &contents.inputs;
+    let mut programs = Vec::from_iter(program_places(root, inputs));
+    for script in mentioned_places(&inputs.leading_args, &contents.named, root) {
+        if looks_runnable(&root.join(&script)) {
+            programs.extend(link_chain(root, &script).into_iter().map(|it| (it, false)));
         }
     }
-    (engines, setups)
+    let mut dirs = BTreeSet::new();
+    for (place, is_engine) in programs {
+        let around = ignored.around(&place);
+        if is_engine || around.is_some() {
+            dirs.extend(around.into_iter().chain(place.parent()).map(PathBuf::from));
+        }
+    }
+    dirs.remove(Path::new(""));
+    dirs
 }
 
-/// Whether a program needs the files around `place`, which is a step of its link chain.
-pub fn is_engine(inputs: &PeerInputs, program: &Path, place: &Path, root: &Path) -> bool {
-    let mut dirs = place.ancestors();
-    inputs.programs[program].role > ProgramRole::Setup
-        || dirs.any(|dir| root.join(dir).join("pyvenv.cfg").exists())
+/// Returns the places of the project's programs and of the links to them, each with whether it counts as
+/// an engine. A setup only does if it is in a virtual environment.
+fn program_places(root: &Path, inputs: &PeerInputs) -> impl Iterator<Item = (PathBuf, bool)> {
+    let inside = inputs.programs.iter();
+    let inside =
+        inside.filter_map(move |(path, it)| Some((path.strip_prefix(root).ok()?, it.role)));
+    inside.flat_map(move |(path, role)| {
+        link_chain(root, path).into_iter().map(move |place| {
+            let is_venv = |dir: &Path| root.join(dir).join("pyvenv.cfg").exists();
+            let is_engine = role > ProgramRole::Setup || place.ancestors().any(is_venv);
+            (place, is_engine)
+        })
+    })
+}
+
+/// Whether the engine's location is known. A script, or an interpreter such as `sh`, may start the
+/// real engine from any directory.
+fn has_native_engine(root: &Path, inputs: &PeerInputs) -> bool {
+    let is_engine = |path: &PathBuf| inputs.programs[path].is_shell || path.starts_with(root);
+    main_programs(inputs).any(is_engine) && !main_programs(inputs).any(|path| is_script(path))
 }
 
 /// Returns the places of those entries of a directory that peers can get.
-fn entries_of(root: &Path, dir: &str) -> Vec<PathBuf> {
-    if root.join(dir).is_symlink() {
-        return Vec::new();
-    }
-    let entries = root.join(dir).read_dir().into_iter().flatten().flatten();
-    let places = entries.map(|entry| Path::new(dir).join(entry.file_name()));
-    places
-        .filter(|place| !is_never_sent(place) && can_be_sent(root, &root.join(place)))
-        .collect()
+fn entries_of(root: &Path, dir: &str) -> impl Iterator<Item = PathBuf> {
+    let is_link = root.join(dir).is_symlink();
+    children(root, dir.as_ref()).filter(move |place| {
+        !is_link && !is_never_sent(place) && can_be_sent(root, &root.join(place))
+    })
 }
 
 /// Whether an absolute path is a file, a directory, or a link to one in the project.

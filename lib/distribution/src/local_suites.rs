@@ -3,45 +3,37 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::SuiteId;
-use flotilla_os::repository_of;
-use flotilla_store::engine::{RequirementsError, requirements};
-use flotilla_store::exclusion::pattern_for;
+use flotilla_messages::{SuiteId, shell_words};
+use flotilla_os::{is_repository, repository_of};
+use flotilla_store::engine::{LibraryResolver, RequirementsError};
+use flotilla_store::exclusion::{ExclusionPattern, is_excluded, pattern_for};
 use flotilla_suites::{LocalOnlyReason, is_root};
 
 use crate::contents::{SendScope, ShipmentContents, main_programs};
+use crate::notice::toml_string;
 use crate::outside_files::{OutsideFileError, outside_files, shown};
-use crate::places::top_level;
-use crate::project::{GitFailure, PeerConsent, ProjectSettings};
+use crate::places::{is_hidden, link_chain, top_level};
+use crate::project::ProjectSettings;
 use crate::scripts::is_tied_to;
-
-/// The maximum number of ignored paths that a message shows.
-const MAX_SHOWN: usize = 5;
 
 /// Why a suite only runs on this machine.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "each message describes its variant")]
 pub enum LocalSuiteReason {
     #[error(
-        "peers would need your whole project; to send it, pass --network, or set `distribute = true` if the suite has a suite.toml"
+        "peers would need your whole project; to send it, pass --network, or set `distribute = true` in runner.toml"
     )]
     NoConsent,
-    #[error("{}", ignored_files_message(places, user_settings))]
-    IgnoredFiles {
-        places: Vec<PathBuf>,
-        user_settings: PathBuf,
-    },
-    #[error(
-        "cannot tell which files git ignores ({0})\n\
-         help: to send the project with any such files, pass --network"
-    )]
-    GitFailed(GitFailure),
+    #[error("runner.toml has `distribute = false`")]
+    Forbidden,
+    #[error("`inputs` excludes {}, which other machines would need", shown(.0))]
+    Excluded(PathBuf),
     #[error(
         "the suite mentions {}, which is hidden and which git does not track\n\
          help: to send it, add {} to the `inputs` of suite.toml; if no test needs it, add {} to those of runner.toml",
         shown(.0),
-        toml_string(&top_level(.0).unwrap_or_default().to_string_lossy()),
-        exclusion(.0)
+        toml_string(hidden_part(.0)),
+        toml_string(format!("!{}", pattern_for(.0)))
     )]
     HiddenFile(PathBuf),
     #[error(
@@ -50,6 +42,12 @@ pub enum LocalSuiteReason {
         .0.display()
     )]
     NoProject(PathBuf),
+    #[error(
+        "other machines would get the files that Mercurial ignores\n\
+         help: to send them, pass --root {}; withhold any secrets with --inputs '!PATTERN'",
+        String::from_utf8_lossy(&shell_words::word(.0))
+    )]
+    Mercurial(PathBuf),
     #[error(transparent)]
     Suite(#[from] LocalOnlyReason),
     #[error(
@@ -73,11 +71,11 @@ pub enum LocalSuiteReason {
 }
 
 impl LocalSuiteReason {
-    /// Whether the suite's `distribute` key, or its absence, is the reason.
+    /// Whether a `distribute` key, or its absence, is the reason.
     pub fn is_configured(&self) -> bool {
         matches!(
             self,
-            Self::NoConsent | Self::Suite(LocalOnlyReason::Forbidden)
+            Self::NoConsent | Self::Forbidden | Self::Suite(LocalOnlyReason::Forbidden)
         )
     }
 }
@@ -112,74 +110,73 @@ pub fn explain(suites: &[LocalSuite], is_shown: impl Fn(&LocalSuiteReason) -> bo
     messages
 }
 
+/// Whether a suite may only leave if the run asks for other machines.
+pub fn needs_request(project: &ProjectSettings, contents: &ShipmentContents) -> bool {
+    contents.extent == SendScope::Whole
+        && !contents.inputs.allows_distribution
+        && project.distribute != Some(true)
+}
+
 /// Checks whether the contents of a suite may be sent, as far as that is known before a listing.
 pub fn check_sendable(
     project: &ProjectSettings,
     contents: &ShipmentContents,
+    resolver: &LibraryResolver,
+    exclusions: &[ExclusionPattern],
 ) -> Result<(), LocalSuiteReason> {
     let root = &project.root;
     let inputs = &contents.inputs;
-    if contents.extent == SendScope::Whole {
-        if !inputs.allows_distribution && project.consent == PeerConsent::Nobody {
-            return Err(LocalSuiteReason::NoConsent);
-        }
-        if !project.is_root_named && !is_project(root, project.user_home.as_deref()) {
-            return Err(LocalSuiteReason::NoProject(root.clone()));
-        }
+    match project.distribute {
+        _ if !needs_request(project, contents) => {}
+        Some(_) => return Err(LocalSuiteReason::Forbidden),
+        None if project.asks_for_machines => {}
+        None => return Err(LocalSuiteReason::NoConsent),
+    }
+    if contents.extent == SendScope::Whole && !project.is_root_named {
+        check_is_project(root, project.user_home.as_deref())?;
     }
     if let Some(script) = main_programs(inputs).find(|path| is_tied_to(path, root)) {
         return Err(LocalSuiteReason::AbsolutePath(script.clone()));
     }
-    let library_path = &project.library_path;
-    if let Some(script) = requirements(&inputs.program_paths(), library_path)?.not_elf
-        && !library_path.is_empty()
+    let programs = inputs.program_paths();
+    let required = resolver.requirements(&programs)?;
+    if let Some(script) = &required.not_elf
+        && !project.library_path.is_empty()
     {
-        return Err(LocalSuiteReason::Script(script));
+        return Err(LocalSuiteReason::Script(script.clone()));
+    }
+    // A peer might silently load its system's library in place of an excluded one.
+    let files = programs.iter().chain(required.libraries.values());
+    for file in files.map(PathBuf::as_path).chain(required.own_libraries()) {
+        let place = file.trim_prefix(root);
+        let mut chain = link_chain(root, place).into_iter();
+        if chain.any(|step| is_excluded(&root.join(step), exclusions)) {
+            return Err(LocalSuiteReason::Excluded(place.into()));
+        }
     }
     outside_files(project, contents, &[])?;
     Ok(())
 }
 
-fn ignored_files_message(places: &[PathBuf], user_settings: &Path) -> String {
-    let first = &places[..places.len().min(MAX_SHOWN)];
-    let list = |format: &dyn Fn(&Path) -> String| {
-        Vec::from_iter(first.iter().map(|place| format(place))).join(", ")
-    };
-    let (more, and_so_on) = match places.len() - first.len() {
-        0 => (String::new(), ""),
-        count => (
-            format!(" and {count} more"),
-            ", and so on, or use patterns such as \"!*.log\"",
-        ),
-    };
-    format!(
-        "other machines would get files that git ignores: {}{more}\n\
-         help: to withhold them, exclude them in runner.toml: inputs = [{}]{and_so_on}\n\
-         help: to send those that tests need, with all that is in them, name them in suite.toml: inputs = [{}]\n\
-         help: to send them all, pass --network, or set `network = true` in your own {}",
-        list(&shown),
-        list(&exclusion),
-        list(&|place| toml_string(&place.to_string_lossy())),
-        shown(user_settings),
-    )
-}
-
-/// Returns the entry of `inputs` that excludes a place.
-fn exclusion(place: &Path) -> String {
-    toml_string(&format!("!{}", pattern_for(place)))
-}
-
-fn toml_string(text: &str) -> String {
-    toml::Value::from(text).to_string()
-}
-
-/// Whether a root is more than the directory in which the user happened to be.
-fn is_project(root: &Path, home: Option<&Path>) -> bool {
+/// Checks that a root is more than the directory in which the user happened to be, and that we can tell
+/// its private files.
+fn check_is_project(root: &Path, home: Option<&Path>) -> Result<(), LocalSuiteReason> {
+    let mut dirs = root.ancestors().take_while(|dir| !is_repository(dir));
+    if dirs.any(|dir| dir.join(".hg").is_dir()) {
+        return Err(LocalSuiteReason::Mercurial(root.into()));
+    }
     let marked = if is_root(root) {
         Some(root)
     } else {
         repository_of(root)
     };
     // Many people keep their home directory in a repository.
-    marked.is_some_and(|dir| !home.is_some_and(|home| home.starts_with(dir)))
+    let is_project = marked.is_some_and(|dir| !home.is_some_and(|home| home.starts_with(dir)));
+    is_project.ok_or_else(|| LocalSuiteReason::NoProject(root.into()))
+}
+
+/// Returns the top-level entry of a place if that is hidden, or else all of it.
+fn hidden_part(place: &Path) -> PathBuf {
+    let entry = top_level(place).filter(|entry| is_hidden(entry));
+    entry.unwrap_or_else(|| place.into())
 }

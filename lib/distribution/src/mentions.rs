@@ -4,59 +4,83 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
-use flotilla_os::PathExt;
-use flotilla_suites::PeerInputs;
 
-use crate::places::real_place;
+use crate::places::{children, is_within};
 
-/// Returns the existing places in these entries of the root that the suites seem to mention.
-pub fn mentioned_paths(
-    inputs: &PeerInputs,
-    entries: &BTreeSet<PathBuf>,
+/// What separates a path from the rest of an option, of a search path or of a shell command.
+const SEPARATORS: [char; 15] = [
+    '=', ':', ',', ' ', '"', '\'', '<', '>', '|', ';', '&', '(', ')', '[', ']',
+];
+
+/// Returns the existing places that these texts seem to mention, apart from those that are `named`.
+pub fn mentioned_places(
+    texts: &BTreeSet<String>,
+    named: &BTreeSet<PathBuf>,
     root: &Path,
 ) -> BTreeSet<PathBuf> {
-    let mut paths = BTreeSet::new();
-    for text in &inputs.mentions {
-        // A path may be the value of an option, or part of a search path or of a shell command.
-        for word in text
-            .split(['=', ':', ',', ' ', '"', '\''])
-            .chain([text.as_str()])
-        {
-            let names = entries.iter().filter_map(|entry| entry.to_str());
-            let names = names.filter(|name| word.contains(name));
-            paths.extend(names.filter_map(|name| mentioned_path(word, name, root)));
-        }
+    let entries = BTreeSet::from_iter(children(root, Path::new("")));
+    let root_prefix = format!("{}/", root.display());
+    let mut places = BTreeSet::new();
+    for text in texts {
+        let text = text.replace(&root_prefix, "{root}/");
+        let words = text.split(SEPARATORS).chain([text.as_str()]);
+        places.extend(words.filter_map(place_in));
     }
-    paths
-}
-
-/// Returns the places that the suites seem to mention below a top-level link out of the project, such as a
-/// linked build directory. Their programs are sent in another way.
-pub fn mentioned_outside_paths(inputs: &PeerInputs, root: &Path) -> BTreeSet<PathBuf> {
-    let entries = root.read_dir().into_iter().flatten().flatten();
-    let mut links = BTreeSet::from_iter(entries.map(|entry| PathBuf::from(entry.file_name())));
-    links.retain(|entry| root.join(entry).is_symlink() && real_place(root, entry).is_none());
-    let programs = BTreeSet::from_iter(inputs.programs.keys().flat_map(|path| path.real_path()));
-    let mut places = mentioned_paths(inputs, &links, root);
+    // Records may have millions of words, so the disk is asked last.
     places.retain(|place| {
-        root.join(place)
-            .real_path()
-            .is_ok_and(|real| !programs.contains(&real))
+        is_within(place, &entries) && !is_within(place, named) && root.join(place).exists()
     });
     places
 }
 
-/// Returns the existing path in the top-level directory `dir` that `word` seems to mention.
-fn mentioned_path(word: &str, dir: &str, root: &Path) -> Option<PathBuf> {
-    let word = word.replace(&format!("{}/", root.display()), "");
-    let word = word.rsplit("{root}/").next()?;
-    // Skip a prefix such as `-I` or `../`.
-    let mut path = &word[word.find(&format!("{dir}/")).unwrap_or(0)..];
+/// Reads a word as a path that starts at the root.
+fn place_in(word: &str) -> Option<PathBuf> {
+    let mut path = match word.strip_prefix('-') {
+        // As in `-Iinclude`.
+        Some(option) => option.strip_prefix(char::is_alphabetic)?,
+        None => word.trim_prefix('@'),
+    };
+    // A path that climbs out of the tests' directory probably gets as far as the root.
+    for start in ["{root}/", "$PWD/", "../"] {
+        path = path.rsplit(start).next()?;
+    }
     if let Some((fixed, _)) = path.split_once('{') {
         // The placeholder varies by test, so its whole directory is needed.
-        let (directory, _) = fixed.rsplit_once('/')?;
-        path = directory;
+        (path, _) = fixed.rsplit_once('/')?;
     }
-    let path = normalize(Path::new(path));
-    (path.starts_with(dir) && root.join(&path).exists()).then_some(path)
+    Some(normalize(Path::new(path)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_path_from_the_root_is_a_mention() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path();
+        std::fs::create_dir_all(root.join("tmp/a")).unwrap();
+        let absolute = format!("--lib={}/tmp/a", root.display());
+        for (text, place) in [
+            (&*absolute, Some("tmp/a")),
+            ("cat <./tmp/a | wc", Some("tmp/a")),
+            ("-I{root}/tmp/a", Some("tmp/a")),
+            ("-Itmp/a", Some("tmp/a")),
+            ("/lib:$PWD/tmp/a", Some("tmp/a")),
+            ("'{dir}/../../tmp/{name}.out'", Some("tmp")),
+            ("/tmp/{name}", None),
+            ("{dir}/tmp/{name}", None),
+            ("mytmp/a", None),
+            ("--tmp", None),
+            ("tmp/b", None),
+            ("{root}/ .", None),
+        ] {
+            let found = mentioned_places(&[text.into()].into(), &BTreeSet::new(), root);
+            assert_eq!(
+                found,
+                place.map(PathBuf::from).into_iter().collect(),
+                "{text}"
+            );
+        }
+    }
 }

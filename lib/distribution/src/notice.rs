@@ -1,8 +1,14 @@
 //! Consequences of the decision that a user may not expect.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
-use crate::project::GitFailure;
+use crate::outside_files::shown;
+use crate::places::is_hidden;
+use crate::project::{GitFailure, ProjectSettings};
+
+/// The number of omitted paths that a hint names. A build in the source tree leaves hundreds.
+const MAX_NAMED: usize = 8;
 
 /// Something to tell the user.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
@@ -23,9 +29,9 @@ pub enum UserNotice {
         .0.display()
     )]
     HiddenDirectory(PathBuf),
-    /// It is unknown which files git tracks and ignores.
+    /// It is unknown which files git tracks.
     #[error(
-        "warning: cannot tell which files git tracks ({0}), so other machines lack the hidden ones\n\
+        "warning: cannot tell which files git tracks ({0}), so other machines lack those that are hidden or match an ignore pattern\n\
          help: if tests read those, add them with --inputs"
     )]
     GitFailed(GitFailure),
@@ -42,4 +48,46 @@ pub enum UserNotice {
         "warning: cannot determine this machine's time zone, so other machines use their own\nhelp: set TZ"
     )]
     UnknownTimeZone,
+}
+
+/// Returns the hint that names what other machines don't get, if there is anything.
+pub fn omission_hint(project: &ProjectSettings, omitted: &BTreeSet<PathBuf>) -> Option<String> {
+    let is_file = |place: &Path| !project.root.join(place).is_dir();
+    // Tests are least likely to need hidden entries, and CMake's own directories.
+    let rank = |place: &Path| {
+        (
+            is_file(place),
+            is_hidden(place) || place.ends_with("CMakeFiles"),
+        )
+    };
+    let mut places = Vec::from_iter(omitted);
+    places.sort_by_cached_key(|place| rank(place));
+    let mut names = Vec::from_iter(places.iter().take(MAX_NAMED).map(|place| shown(place)));
+    if places.len() > MAX_NAMED {
+        names.push(format!("and {} more", places.len() - MAX_NAMED));
+    }
+    let mut help = String::new();
+    if let Some(first) = places.first() {
+        // People paste this line, so it stops before the kinds of paths that are more often keys.
+        let alike = places
+            .iter()
+            .take(MAX_NAMED)
+            .filter(|it| rank(it) == rank(first));
+        help += &format!(
+            "\nhelp: to send those that tests need, pass them to --inputs, or add them to suite.toml: inputs = [{}]",
+            Vec::from_iter(alike.map(toml_string)).join(", ")
+        );
+    }
+    if !project.excluded.is_empty() {
+        names.extend(project.excluded.iter().map(|it| format!("!{}", it.pattern)));
+        help += "\nhelp: if tests need excluded files, remove their exclusion from `inputs`";
+    }
+    let names = names.join(", ");
+    (!help.is_empty())
+        .then(|| format!("these paths were not sent to other machines: {names}{help}"))
+}
+
+/// Quotes a path or a pattern for a settings file.
+pub fn toml_string(text: impl AsRef<Path>) -> String {
+    toml::Value::from(&*text.as_ref().to_string_lossy()).to_string()
 }

@@ -1,6 +1,7 @@
 //! Operations on *places*, which are normalized paths relative to the root.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
@@ -59,7 +60,7 @@ pub fn is_within(place: &Path, places: &BTreeSet<PathBuf>) -> bool {
 }
 
 /// Whether one of `places` is `dir`, or is below it.
-pub fn has_any_of(dir: &Path, places: &BTreeSet<PathBuf>) -> bool {
+fn has_any_of(dir: &Path, places: &BTreeSet<PathBuf>) -> bool {
     // Paths are sorted by components, so everything in a directory comes right after it.
     let mut following = places.range::<Path, _>((Bound::Included(dir), Bound::Unbounded));
     following.next().is_some_and(|next| next.starts_with(dir))
@@ -75,15 +76,17 @@ pub fn without(root: &Path, place: PathBuf, omitted: &BTreeSet<PathBuf>) -> Vec<
     if is_within(&place, omitted) || is_never_sent(&place) {
         return Vec::new();
     }
-    if has_any_of(&place, omitted)
-        && let Ok(entries) = root.join(&place).read_dir()
-    {
-        let children = entries.flatten().map(|entry| place.join(entry.file_name()));
-        return children
-            .flat_map(|child| without(root, child, omitted))
-            .collect();
+    if !has_any_of(&place, omitted) {
+        return vec![place];
     }
-    vec![place]
+    let entries = children(root, &place);
+    entries.flat_map(|it| without(root, it, omitted)).collect()
+}
+
+/// Returns the places of a directory's entries, or none if it cannot be read.
+pub fn children(root: &Path, dir: &Path) -> impl Iterator<Item = PathBuf> {
+    let entries = root.join(dir).read_dir().into_iter().flatten().flatten();
+    entries.map(move |entry| dir.join(entry.file_name()))
 }
 
 /// Returns the entry of the root that contains a relative path.
@@ -95,6 +98,6 @@ pub fn top_level(path: &Path) -> Option<PathBuf> {
 }
 
 /// Whether a place starts with a hidden name.
-pub fn is_hidden(place: &Path) -> bool {
-    place.as_os_str().as_encoded_bytes().starts_with(b".")
+pub fn is_hidden(place: impl AsRef<OsStr>) -> bool {
+    place.as_ref().as_encoded_bytes().starts_with(b".")
 }

@@ -13,8 +13,10 @@ pub struct ProjectSettings {
     pub root: PathBuf,
     /// Whether the user specified the root.
     pub is_root_named: bool,
-    /// Who has asked for other machines.
-    pub consent: PeerConsent,
+    /// Whether the run asks for other machines; see [`PeerPolicy`](crate::PeerPolicy).
+    pub asks_for_machines: bool,
+    /// The value of `distribute` in `runner.toml`.
+    pub distribute: Option<bool>,
     /// The paths in `inputs`.
     pub included: Vec<PathBuf>,
     /// The exclusions in `inputs`.
@@ -29,26 +31,10 @@ pub struct ProjectSettings {
     pub key_dir: Option<PathBuf>,
     /// The user's canonical home directory.
     pub user_home: Option<PathBuf>,
-    /// The user's own settings file, for messages.
-    pub user_settings: PathBuf,
     /// The value of `PATH`.
     pub search_path: Option<OsString>,
     /// The directories of `LD_LIBRARY_PATH`.
     pub library_path: Vec<PathBuf>,
-}
-
-/// Who has asked for other machines, rather than using those that happen to be there. Each level
-/// allows more than the previous one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PeerConsent {
-    /// Nobody, so the project stays here unless a suite sets `distribute = true`.
-    #[default]
-    Nobody,
-    /// A file that may have come with the repository, or a build that cannot run here. The project is
-    /// sent unless it has ignored files that nothing names.
-    Project,
-    /// The user, on the command line or in their own settings.
-    User,
 }
 
 /// Why git has not answered. Contains its message.
@@ -78,17 +64,17 @@ pub struct CandidateSuite {
 
 /// The facts that are costly to get, and that most decisions don't need.
 pub trait CheckoutQueries {
-    /// Returns the absolute paths that git ignores among these entries of `dir`, or without entries, in
-    /// all of it. `dir` is the root, or a repository below it. A directory stands for all that is in it.
+    /// Returns the absolute paths that git ignores in `dir`, or `None` if no repository manages it. `dir` is
+    /// the root, or a repository below it. A directory stands for all that is in it.
     ///
     /// # Errors
-    /// [`GitFailure`]. Without a repository, the list is empty instead.
-    fn ignored(&self, dir: &Path, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure>;
+    /// [`GitFailure`].
+    fn ignored(&self, dir: &Path) -> Result<Option<Vec<PathBuf>>, GitFailure>;
 
     /// Returns the absolute paths of the files that git tracks in these entries of the root.
     ///
     /// # Errors
-    /// As for [`Self::ignored`].
+    /// [`GitFailure`]. Without a repository, the list is empty instead.
     fn tracked(&self, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure>;
 
     /// Returns the absolute path of a test that would run, and that `is_wanted` accepts.

@@ -1,12 +1,24 @@
-//! Recognizes engine scripts that only work at the project's path on this machine.
+//! Recognizes scripts, and those that only work at the project's path on this machine.
 
 use std::path::Path;
 
 use flotilla_os::PathExt;
+use flotilla_os::files::has_execute_bit;
 use flotilla_store::engine::{arch_of, runs_on};
 
 /// The characters that precede a path in a script, apart from quotes.
 const SEPARATORS: [char; 10] = [' ', '\t', '=', ':', ';', ',', '(', '[', '<', '>'];
+
+/// The extensions of programs that an interpreter starts, and that need no execute bit.
+const INTERPRETED: [&str; 13] = [
+    "js", "mjs", "cjs", "ts", "mts", "py", "rb", "pl", "php", "lua", "sh", "jar", "wasm",
+];
+
+/// Whether an argument of a command seems to be a program, rather than data.
+pub fn looks_runnable(path: &Path) -> bool {
+    let is_interpreted = |extension| INTERPRETED.iter().any(|known| extension == *known);
+    path.is_file() && (has_execute_bit(path) || path.extension().is_some_and(is_interpreted))
+}
 
 /// Whether a program is not a native executable.
 pub fn is_script(path: &Path) -> bool {

@@ -147,15 +147,14 @@ fn build_trees_are_left_out_except_for_what_is_named() {
         "target/release/build/include/a",
         "build-asan/stdin/a",
         "target/debug/option",
-        "build-unmarked/a",
         "build-tracked/CMakeCache.txt",
         "unignored/CMakeCache.txt",
-        "node_modules/CACHEDIR.TAG",
     ];
     let omitted = [
         "target/debug/deps/a.rlib",
         "target/release/deps/a.rlib",
         "build-asan/CMakeCache.txt",
+        "build-unmarked/a",
     ];
     for file in sent.iter().chain(&omitted) {
         project.tree.file(file, "");
@@ -166,7 +165,7 @@ fn build_trees_are_left_out_except_for_what_is_named() {
         &ran,
         1,
         &[
-            "not sent to other machines: build-asan, target/debug, target/release/build, target/release/deps\n",
+            "not sent to other machines: build-asan, build-unmarked, target/debug, target/release/build, target/release/deps, .gitignore\n",
         ],
     );
     for file in sent.iter().chain(&omitted) {
@@ -595,7 +594,7 @@ fn exclusions_accumulate_and_beat_inclusions() {
     let ran = run(project
         .command("")
         .args(["--inputs=!data/secret", "--inputs=data"]));
-    assert_output(&ran, 1, &["./data/kept\n", "!data/secret, !keys"]);
+    assert_output(&ran, 1, &["./data/kept\n", "!keys/, ", "!data/secret\n"]);
     for path in [
         "./keys",
         "./data/keys",
@@ -608,22 +607,22 @@ fn exclusions_accumulate_and_beat_inclusions() {
 }
 
 #[test]
-fn an_exclusion_cannot_remove_the_engine_or_a_test() {
+fn an_exclusion_of_the_engine_or_a_test_keeps_the_suite_here() {
     let project = Project::new("", "");
-    for (input, error) in [
-        ("!target", "myjs, which other machines need"),
-        ("!test/s", "a.sh, which other machines need"),
-        ("!*.sh", "a.sh, which other machines need"),
-        ("!!x", "cannot be negated"),
+    for (input, code, text) in [
+        ("!target", 0, "myjs, which other machines would need"),
+        ("!test/s", 0, "a.sh, which other machines would need"),
+        ("!*.sh", 0, "a.sh, which other machines would need"),
+        ("!!x", 2, "cannot be negated"),
     ] {
-        assert_output(
-            &run(project
-                .command("")
-                .args(["--local-jobs=1", "--inputs", input])),
-            2,
-            &[error],
-        );
+        let mut runner = project.command("");
+        let ran = run(runner.args(["--local-jobs=1", "--inputs", input]));
+        assert_output(&ran, code, &[text]);
+        assert!(!ran.all().contains("launch-1"), "{}", ran.all());
     }
+    let without_slots = run(project.command("").arg("--inputs=!test/s"));
+    assert_output(&without_slots, 5, &["1 not run"]);
+
     let local = Project::new("", "distribute = false");
     assert_output(
         &run(local.command("").args(["--local-jobs=1", "--inputs=!test"])),
@@ -990,9 +989,9 @@ fn suggested_commands_neither_fail_nor_ask_for_other_machines_without_local_slot
 #[test]
 fn a_link_at_the_top_of_the_project_is_sent_but_not_followed() {
     let project = Project::new("./tool && [ ! -e keys/a.pem ]", "");
-    project.tree.program("build/tool", "#!/bin/sh");
+    project.tree.program("tools/tool", "#!/bin/sh");
     project.tree.file(".keys/a.pem", "");
-    for (link, target) in [("tool", "build/tool"), ("keys", ".keys")] {
+    for (link, target) in [("tool", "tools/tool"), ("keys", ".keys")] {
         symlink(target, project.tree.path(link)).unwrap();
     }
     assert_output(&run(&mut project.command("")), 0, &["1 passed"]);

@@ -287,7 +287,7 @@ fn a_locale_that_only_the_client_has_is_named() {
         (NONE, NONE, false),
     ] {
         let mut runner = project.command_behind(&with_mount(there), "");
-        let ran = run_behind(&with_mount(here), runner.env("LANG", "de_DE.UTF-8"));
+        let ran = run_behind(&with_mount(here), runner.env("LC_ALL", "de_DE.UTF-8"));
         assert_output(&ran, 0, &["1 passed"]);
         assert_eq!(ran.all().contains("lacks the locale de_DE.UTF-8"), is_named);
     }

@@ -336,6 +336,7 @@ impl Peers {
             limits: self.limits,
             difference_policy: self.options.difference_policy.clone(),
             suite_locales: self.options.suite_locales.clone(),
+            omission_hint: self.options.omission_hint.clone(),
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),
             case_maker: maker,

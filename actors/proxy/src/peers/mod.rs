@@ -61,6 +61,8 @@ pub struct PeersOptions {
     pub conditions: SystemConditions,
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
+    /// The message that names what peers don't get of the project, if there is anything.
+    pub omission_hint: Option<String>,
     /// Warnings to show once a peer is contacted.
     pub warnings: Vec<String>,
     /// How long a peer may go without progress, on top of the time allowed for its current work.

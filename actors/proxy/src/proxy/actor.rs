@@ -229,7 +229,6 @@ impl PeerProxy {
     /// Acts on a difference at once, so that a peer that is kept out is sent nothing.
     fn on_difference(&mut self, difference: &SystemDifference, context: &mut Context<Self>) {
         let requirements = PeerRequirements {
-            peer: &self.target.name,
             policy: self.difference_policy(),
             engine: &self.inputs.platform.engine,
             locales: &self.job.suite_locales,
@@ -251,6 +250,11 @@ impl PeerProxy {
 
     /// Adds what only this machine knows about how to avoid a refusal.
     fn add_remedy(&self, reason: &mut CloseReason) {
+        if let (CloseReason::EngineFails(text), Some(hint)) =
+            (&mut *reason, &self.job.omission_hint)
+        {
+            *text += &format!("\n{hint}");
+        }
         if let CloseReason::InputsTooLarge(text) = reason {
             *text += &size_advice(&self.inputs.tree);
         }

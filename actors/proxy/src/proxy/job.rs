@@ -33,6 +33,8 @@ pub struct JobSettings {
     pub difference_policy: DifferencePolicy,
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
+    /// The message that names what peers don't get of the project, if there is anything.
+    pub omission_hint: Option<String>,
     /// Starts the peers that are workers.
     pub launchers: Rc<WorkerLaunchers>,
     /// The run's gateway, if it has one.

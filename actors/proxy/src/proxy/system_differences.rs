@@ -20,23 +20,15 @@ pub enum DifferencePolicy {
     Warn,
     /// The peer gets none of the tests that the difference may affect.
     KeepOut,
-    /// The peer only gets the builds that this machine cannot run.
-    KeepBuildsOff {
-        /// The builds that this machine can run.
-        builds: Vec<u32>,
-        /// Whether every peer differs, because it would lack a variable of the engine.
-        has_unsent_variables: bool,
-    },
+    /// The peer gets none of these builds, which are those that this machine can run.
+    KeepBuildsOff(Vec<u32>),
 }
 
 impl DifferencePolicy {
     /// Returns the builds that a peer does not get, given whether it has reported a difference.
     pub(super) fn kept_builds(&self, has_difference: bool) -> &[u32] {
         match self {
-            Self::KeepBuildsOff {
-                builds,
-                has_unsent_variables,
-            } if has_difference || *has_unsent_variables => builds,
+            Self::KeepBuildsOff(builds) if has_difference => builds,
             _ => &[],
         }
     }
@@ -57,8 +49,6 @@ pub(super) enum DifferenceConsequence {
 
 /// What the run asks of one peer.
 pub(super) struct PeerRequirements<'a> {
-    /// The peer's name.
-    pub peer: &'a str,
     pub policy: &'a DifferencePolicy,
     pub engine: &'a EngineSpec,
     pub locales: &'a SuiteLocales,
@@ -83,20 +73,13 @@ impl PeerRequirements<'_> {
             .iter()
             .filter(|(_, needs)| needs.contains(locale));
         let suites = BTreeSet::from_iter(affected.map(|(suite, _)| suite.clone()));
-        let help = format!(
-            "help: install it there, or put env = {{ LC_ALL = \"C\" }} in suite.toml; {}",
-            self.advice_to_name_peer()
-        );
-        let policy = if suites.is_empty() {
-            &DifferencePolicy::Warn
-        } else {
-            self.policy
-        };
-        match policy {
+        let help =
+            "help: install it there, or stop naming it in LC_ALL, --env and the suite's `env`";
+        match self.policy {
             DifferencePolicy::Warn => DifferenceConsequence::Warning(format!(
                 "warning: {lack}, so tests get the C locale there"
             )),
-            DifferencePolicy::KeepBuildsOff { .. } => keeps_builds_off(&lack, &help),
+            DifferencePolicy::KeepBuildsOff(_) => keeps_builds_off(&lack, help),
             DifferencePolicy::KeepOut if suites.len() == self.locales.len() => {
                 DifferenceConsequence::KeepsPeerOut(format!("{lack}\n{help}"))
             }
@@ -119,24 +102,19 @@ impl PeerRequirements<'_> {
             untrusted_text(file, NAME),
             own_file.map_or("your version", String::as_str),
         );
-        let remedy = format!(
+        let help = format!(
             "help: to send yours, pass --inputs {}",
             path.map_or("PATH".into(), |path| quoted(&path.to_string_lossy()))
         );
-        let help = format!("{remedy}; {}", self.advice_to_name_peer());
         match self.policy {
             DifferencePolicy::Warn => {
-                DifferenceConsequence::Warning(format!("warning: {difference}\n{remedy}"))
+                DifferenceConsequence::Warning(format!("warning: {difference}\n{help}"))
             }
             DifferencePolicy::KeepOut => {
                 DifferenceConsequence::KeepsPeerOut(format!("{difference}\n{help}"))
             }
-            DifferencePolicy::KeepBuildsOff { .. } => keeps_builds_off(&difference, &help),
+            DifferencePolicy::KeepBuildsOff(_) => keeps_builds_off(&difference, &help),
         }
-    }
-
-    fn advice_to_name_peer(&self) -> String {
-        format!("to use it as it is, pass --peer {}", quoted(self.peer))
     }
 }
 
@@ -164,7 +142,6 @@ mod tests {
                 .iter()
                 .map(|(name, needs)| (name.to_string(), owned(needs)));
             let requirements = PeerRequirements {
-                peer: "bob",
                 policy: &policy,
                 engine: &EngineSpec::Builtin,
                 locales: &suites.collect(),
@@ -182,24 +159,13 @@ mod tests {
             DifferenceConsequence::Warning(_)
         );
         assert_matches!(
-            consequence(DifferencePolicy::KeepOut, &[test262]),
-            DifferenceConsequence::Warning(_)
-        );
-        assert_matches!(
             consequence(DifferencePolicy::KeepOut, &[own, test262]),
             DifferenceConsequence::KeepsSuitesOff(suites, _) if suites == ["own".into()].into()
         );
-        let mixed = DifferencePolicy::KeepBuildsOff {
-            builds: vec![0],
-            has_unsent_variables: false,
-        };
+        let mixed = DifferencePolicy::KeepBuildsOff(vec![0]);
         assert_matches!(
-            consequence(mixed.clone(), &[own]),
+            consequence(mixed, &[own]),
             DifferenceConsequence::KeepsBuildsOff(_)
-        );
-        assert_matches!(
-            consequence(mixed, &[test262]),
-            DifferenceConsequence::Warning(_)
         );
     }
 }

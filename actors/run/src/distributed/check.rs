@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use flotilla_distribution::{Shipment, explain};
+use flotilla_distribution::{LocalCapacity, Shipment, explain};
 use flotilla_messages::wording::counted;
 use flotilla_messages::{PeerRole, PeerRoleChange};
 use flotilla_proxy::launch::{WorkerLaunchMethod, WorkerLaunchers};
@@ -17,6 +17,7 @@ use flotilla_store::inputs::{StatCache, scan};
 use super::daemons::{FoundPeers, expiring_trust};
 use super::executors::ExecutorsError;
 use super::network::{AvailablePeers, PeerSearchSetup};
+use super::peer_inputs::{decide_distribution, print_first_notices};
 use crate::machines::{ExecutorRow, MachineReport, PeerSearchContext};
 
 impl ExecutorRow {
@@ -51,7 +52,7 @@ async fn check_network(
     let jobs = match setup.foreign.as_slice() {
         _ if search_context.slots == 0 => Err("--local-jobs=0".to_owned()),
         [] => Ok(jobs),
-        [first, ..] if setup.can_run_no_build(search_context) => Err(first.to_string()),
+        [first, ..] if setup.policy.capacity == LocalCapacity::NoBuild => Err(first.to_string()),
         [first, ..] => Ok(format!("{jobs}, but not for all builds: {first}")),
     };
     let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
@@ -71,7 +72,7 @@ async fn check_network(
             Ok::<_, String>(details),
         ));
     }
-    for PeerRoleChange { peer, role } in std::mem::take(&mut network.unusable) {
+    for PeerRoleChange { peer, role } in network.take_unusable() {
         if let PeerRole::Idle { reason } | PeerRole::Out { reason } = role {
             rows.push(ExecutorRow::new(&peer, "peerd", Err(reason)));
         }
@@ -100,7 +101,7 @@ async fn check_network(
             report.notes.push(note);
         }
     }
-    if network.daemon.is_some()
+    if network.search.daemon.is_some()
         && let Some(warnings) = expiring_trust(search_context.request.machines.home.clone()).await
     {
         report.notes.extend(warnings);
@@ -115,10 +116,12 @@ fn describe_inputs(
     search_context: &PeerSearchContext<'_>,
     report: &mut MachineReport,
 ) -> Result<(), Box<dyn Error>> {
-    let distribution = match network.distribution.take() {
+    let setup = &network.setup;
+    let mut distribution = match network.distribution.take() {
         Some(distribution) => distribution,
-        None => network.setup.distribution(search_context)?,
+        None => decide_distribution(search_context, &setup.environment, setup.policy)?,
     };
+    print_first_notices(&mut distribution, search_context.request);
     report.notes = explain(&distribution.local_suites, |_| true);
     report
         .notes

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_distribution::PeerRequirement;
 use flotilla_messages::port::local::{DaemonRequest, PeerView};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::{Fingerprint, PeerRole, PeerRoleChange};
@@ -19,7 +20,7 @@ use flotilla_proxy::proxy::{PeerNames, PeerTarget, PeerTransport};
 use flotilla_report::format::clause;
 use tokio::task::JoinHandle;
 
-use super::no_peers::{PeerRequirement, PeersError, UnusablePeer, list_obstacles};
+use super::no_peers::{PeersError, UnusablePeer, list_obstacles};
 use crate::machines::PeerSearchContext;
 
 /// How long to wait for the daemon before starting the tests without it.

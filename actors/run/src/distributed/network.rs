@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_distribution::{
-    DistributionError, DistributionPlan, LocalSuite, LocalSuiteReason, PeerConsent,
-    PeerEnvironment, explain,
+    DistributionError, DistributionPlan, LocalCapacity, LocalSuite, LocalSuiteReason,
+    MachineSettings, PeerEnvironment, PeerOptOut, PeerPolicy, PeerRequirement, explain,
 };
 use flotilla_messages::{PeerRole, PeerRoleChange, SuiteId};
 use flotilla_net::link::LinkTimeouts;
@@ -24,10 +24,10 @@ use flotilla_sandbox::conditions;
 use flotilla_scheduler::ASSUMED_SLOTS;
 use flotilla_scheduler::peers::PeerSource;
 
-use super::daemons::{DaemonSearch, FoundPeers, LocalDaemonSession, is_paired};
+use super::daemons::{DaemonSearch, FoundPeers, is_paired};
 use super::executors::{DaemonlessExecutors, ExecutorsError};
 use super::foreign::{ForeignBuild, foreign_builds};
-use super::no_peers::{NoPeers, NoPeersReason, PeerOptOut, PeerRequirement, PeersError};
+use super::no_peers::{NoPeers, NoPeersReason, PeersError};
 use super::omitted_paths::OmittedPathsReporter;
 use super::peer_inputs::{
     decide_distribution, peer_environment, print_first_notices, probe_platform,
@@ -74,7 +74,8 @@ pub struct PeerSearchSetup {
     pub(super) foreign: Vec<ForeignBuild>,
     /// The executors that the run launches or calls directly.
     executors: DaemonlessExecutors,
-    environment: PeerEnvironment,
+    pub(super) environment: PeerEnvironment,
+    pub(super) policy: PeerPolicy,
 }
 
 impl PeerSearchSetup {
@@ -90,7 +91,30 @@ impl PeerSearchSetup {
             0 => Vec::new(),
             _ => foreign_builds(search_context.build_matrix, search_context.request),
         };
+        let machines = &search_context.request.machines;
+        let requirement = if !machines.peer.is_empty() {
+            PeerRequirement::Named
+        } else if machines.network {
+            PeerRequirement::Required
+        } else if machines.home.is_some() {
+            PeerRequirement::OnHome
+        } else {
+            PeerRequirement::Optional
+        };
+        let capacity = match foreign.len() {
+            _ if search_context.slots == 0 => LocalCapacity::NoSlots,
+            0 => LocalCapacity::AllBuilds,
+            count if count < search_context.build_matrix.trees().count() => {
+                LocalCapacity::SomeBuilds
+            }
+            _ => LocalCapacity::NoBuild,
+        };
         Ok(Self {
+            policy: PeerPolicy::new(MachineSettings {
+                requirement,
+                has_workers: !executors.is_empty(),
+                capacity,
+            }),
             foreign,
             executors,
             environment: peer_environment(search_context),
@@ -136,7 +160,7 @@ impl PeerSearchSetup {
                 .warn(format!("peers are not used: {why}"));
         }
         let setup = &network.setup;
-        if setup.is_needed(search_context) {
+        if setup.policy.capacity != LocalCapacity::AllBuilds {
             network.print_local_suites(|_| true);
         } else if network.is_wanted {
             network.print_local_suites(|reason| !reason.is_configured());
@@ -148,9 +172,9 @@ impl PeerSearchSetup {
             Err(why)
                 if matches!(
                     *why.reason,
-                    NoPeersReason::Failed(PeersError::Distribution(
-                        DistributionError::Excluded(_) | DistributionError::Exclusion(_)
-                    ))
+                    NoPeersReason::Failed(PeersError::Distribution(DistributionError::Exclusion(
+                        _
+                    )))
                 ) =>
             {
                 return Err(NoExecutorsError::Exclusion(why));
@@ -158,7 +182,7 @@ impl PeerSearchSetup {
             Err(why) if !why.is_expected && search_context.slots == 0 => {
                 return Err(NoExecutorsError::NoSlots(why));
             }
-            Err(why) if setup.can_run_no_build(search_context) => {
+            Err(why) if setup.policy.capacity == LocalCapacity::NoBuild => {
                 return Err(NoExecutorsError::Foreign(setup.foreign[0].clone(), why));
             }
             Err(ref why) if !setup.foreign.is_empty() => {
@@ -179,163 +203,24 @@ impl PeerSearchSetup {
         Ok(network)
     }
 
-    /// Whether this machine can run none of the builds.
-    pub(super) fn can_run_no_build(&self, search_context: &PeerSearchContext<'_>) -> bool {
-        !self.foreign.is_empty()
-            && self.foreign.len() == search_context.build_matrix.trees().count()
-    }
-
-    /// Whether some tests can run only on other machines.
-    fn is_needed(&self, search_context: &PeerSearchContext<'_>) -> bool {
-        search_context.slots == 0 || !self.foreign.is_empty()
-    }
-
-    /// Whether the run asks for other machines, rather than using those that happen to be there.
-    fn is_requested(&self, search_context: &PeerSearchContext<'_>) -> bool {
-        self.requirement(search_context).is_requested() || !self.executors.is_empty()
-    }
-
-    /// Determines what peers would get.
-    pub(super) fn distribution(
-        &self,
-        search_context: &PeerSearchContext<'_>,
-    ) -> Result<DistributionPlan, PeersError> {
-        // Only the user can configure executors. `check_discovered` keeps their consent from daemons.
-        let consent = if self.executors.is_empty() {
-            self.consent_for_daemons(search_context)
-        } else {
-            PeerConsent::User
-        };
-        let mut distribution = decide_distribution(search_context, &self.environment, consent)?;
-        print_first_notices(&mut distribution, search_context.request);
-        Ok(distribution)
-    }
-
-    /// Returns who has asked for peers with daemons.
-    fn consent_for_daemons(&self, search_context: &PeerSearchContext<'_>) -> PeerConsent {
-        let machines = &search_context.request.machines;
-        let shared = machines.shared;
-        if machines.network && !shared.network
-            || !machines.peer.is_empty() && !shared.peer
-            || search_context.slots == 0 && !shared.local_jobs && self.executors.is_empty()
-        {
-            PeerConsent::User
-        } else if self.requirement(search_context).is_requested() {
-            PeerConsent::Project
-        } else {
-            PeerConsent::Nobody
-        }
-    }
-
-    /// Whether a suite only leaves this machine because the run has executors. All machines of a run get
-    /// the same files.
-    fn sends_more_to_executors(&self, search_context: &PeerSearchContext<'_>) -> bool {
-        let consent = self.consent_for_daemons(search_context);
-        let kept = |consent| {
-            let decided = decide_distribution(search_context, &self.environment, consent);
-            decided.map_or(0, |decided| decided.local_suites.len())
-        };
-        !self.executors.is_empty()
-            && consent != PeerConsent::User
-            && kept(consent) > kept(PeerConsent::User)
-    }
-
     /// Looks for peers, and claims slots from the local daemon.
     pub(super) async fn find(self, search_context: &PeerSearchContext<'_>) -> AvailablePeers {
-        let requirement = self.requirement(search_context);
-        let mut search = DaemonSearch::default();
-        let mut why_no_daemons = None;
-        let mut distribution = None;
-        let found = if search_context.request.machines.no_network {
-            Err(PeerOptOut::Off.into())
-        } else {
-            let found = search
-                .find(search_context, requirement, !self.is_needed(search_context))
-                .await;
-            let found = found.map_err(NoPeersReason::from);
-            match found.and_then(|found| self.check_discovered(search_context, found, requirement))
-            {
-                Err(error) if !self.executors.is_empty() => {
-                    why_no_daemons = Some(requirement.no_peers(error));
-                    Ok(FoundPeers::none(search_context.request))
-                }
-                found => found,
-            }
-        };
-        let is_wanted = self.is_requested(search_context)
-            || found.as_ref().is_ok_and(|found| !found.targets.is_empty());
-        let peers = match found {
-            Err(error) => Err(requirement.no_peers(error)),
-            Ok(_) if search_context.request.outputs.updates_expected => {
-                Err(requirement.no_peers(PeerOptOut::WritesExpected.into()))
-            }
-            Ok(found) => {
-                let decided = self
-                    .distribution(search_context)
-                    .map_err(NoPeersReason::from);
-                let options = decided.and_then(|decided| {
-                    self.options(
-                        search_context,
-                        found,
-                        &mut search,
-                        distribution.insert(decided),
-                    )
-                });
-                options.map_err(|reason| NoPeers {
-                    is_expected: match reason {
-                        NoPeersReason::Declined(PeerOptOut::AllLocal) => {
-                            !self.is_requested(search_context)
-                        }
-                        _ => !is_wanted,
-                    },
-                    reason: Box::new(reason),
-                })
-            }
-        };
-        AvailablePeers {
+        let mut network = AvailablePeers {
+            peers: Err(NoPeers::new(PeerOptOut::Off, self.policy.requirement)),
+            why_no_daemons: None,
+            distribution: None,
+            is_wanted: self.policy.asks_for_machines,
+            search: DaemonSearch::default(),
             setup: self,
-            peers,
-            why_no_daemons,
-            distribution,
-            is_wanted,
-            unusable: search.unusable,
-            daemon: search.daemon,
-        }
-    }
-
-    /// Rejects peers that were merely discovered, if tests would lack a variable there, if they would get
-    /// what the user only meant for workers, or if the user has chosen where all tests run.
-    fn check_discovered(
-        &self,
-        search_context: &PeerSearchContext<'_>,
-        found: FoundPeers,
-        requirement: PeerRequirement,
-    ) -> Result<FoundPeers, NoPeersReason> {
-        if search_context.slots == 0 && !requirement.is_requested() {
-            return Err(PeerOptOut::OnlyWorkers.into());
-        }
-        let unsent = &self.environment.unsent;
-        let obstacle = match self.environment.local_only.first() {
-            Some(name) if !requirement.is_requested() => PeerOptOut::LocalVariable(name.clone()),
-            _ if !unsent.is_empty()
-                && self.difference_policy(search_context) == DifferencePolicy::KeepOut =>
-            {
-                PeerOptOut::UnsentVariables(unsent.clone())
-            }
-            _ if self.sends_more_to_executors(search_context) => PeerOptOut::OnlyWorkersAsked,
-            _ => return Ok(found),
         };
-        if found.targets.is_empty() {
-            return Err(PeersError::NoneUsable(Vec::new()).into());
+        if !search_context.request.machines.no_network {
+            network.peers = network.choose(search_context).await;
         }
-        Err(obstacle.into())
+        network
     }
 
     fn difference_policy(&self, search_context: &PeerSearchContext<'_>) -> DifferencePolicy {
-        if self.requirement(search_context) == PeerRequirement::Named
-            || search_context.slots == 0
-            || self.can_run_no_build(search_context)
-        {
+        if self.policy.accepts_differences {
             return DifferencePolicy::Warn;
         }
         if self.foreign.is_empty() {
@@ -345,23 +230,15 @@ impl PeerSearchSetup {
             .zip(search_context.build_matrix.trees())
             .map(|(number, _)| number);
         let is_native = |number: &u32| self.foreign.iter().all(|build| build.number != *number);
-        DifferencePolicy::KeepBuildsOff {
-            builds: builds.filter(is_native).collect(),
-            has_unsent_variables: !self.environment.unsent.is_empty(),
-        }
+        DifferencePolicy::KeepBuildsOff(builds.filter(is_native).collect())
     }
 
-    fn requirement(&self, search_context: &PeerSearchContext<'_>) -> PeerRequirement {
-        let machines = &search_context.request.machines;
-        if !machines.peer.is_empty() {
-            PeerRequirement::Named
-        } else if machines.network || (self.is_needed(search_context) && self.executors.is_empty())
-        {
-            PeerRequirement::Required
-        } else if machines.home.is_some() {
-            PeerRequirement::OnHome
-        } else {
-            PeerRequirement::Optional
+    /// Returns how long a run lasts before it uses other machines.
+    fn delay(&self, machines: &MachineOptions) -> Duration {
+        match machines.network_min_seconds {
+            Some(seconds) => seconds.0,
+            None if self.policy.starts_at_once => Duration::ZERO,
+            None => DEFAULT_NETWORK_MIN_SECONDS.0,
         }
     }
 
@@ -370,20 +247,10 @@ impl PeerSearchSetup {
         &self,
         search_context: &PeerSearchContext<'_>,
         mut found: FoundPeers,
-        search: &mut DaemonSearch,
+        search: &DaemonSearch,
         distribution: &DistributionPlan,
-    ) -> Result<PeersOptions, NoPeersReason> {
+    ) -> Result<PeersOptions, PeersError> {
         let machines = &search_context.request.machines;
-        if distribution.shipments.is_empty() {
-            for target in found.targets {
-                let reason = PeerOptOut::AllLocal.to_string();
-                search.unusable.push(PeerRoleChange {
-                    peer: target.name,
-                    role: PeerRole::Idle { reason },
-                });
-            }
-            return Err(PeerOptOut::AllLocal.into());
-        }
         let notices = self
             .environment
             .warnings()
@@ -403,15 +270,6 @@ impl PeerSearchSetup {
         }
         // A worker needs three pipes instead of one socket, so count each worker twice.
         raise_file_limit_for_peers(search_context.slots, found.targets.len() + targets.len())?;
-        let immediately = !machines.peer.is_empty()
-            || !self.executors.is_empty()
-            || self.is_needed(search_context);
-        let default_delay = if immediately {
-            Seconds::new(0)
-        } else {
-            DEFAULT_NETWORK_MIN_SECONDS
-        };
-        let after = machines.network_min_seconds.unwrap_or(default_delay);
         let (env, notice) = self
             .environment
             .with_time_zone(search_context.build_matrix.uses_system_time_zone());
@@ -430,7 +288,7 @@ impl PeerSearchSetup {
             others_join: found.others_join,
             difference_policy: self.difference_policy(search_context),
             trusted: found.trusted,
-            after: after.0,
+            after: self.delay(machines),
             platforms: distribution
                 .shipments
                 .iter()
@@ -443,8 +301,12 @@ impl PeerSearchSetup {
                 .cache_directory
                 .as_ref()
                 .map(|dir| dir.join("bases")),
-            conditions: conditions::current(env.iter().chain(&distribution.suite_env)),
+            conditions: conditions::current(
+                env.iter().chain(&distribution.suite_env),
+                distribution.suite_locales.values().flatten(),
+            ),
             suite_locales: distribution.suite_locales.clone(),
+            omission_hint: distribution.omission_hint.clone(),
             env,
             warnings,
             timeout: machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).0,
@@ -461,9 +323,8 @@ pub struct AvailablePeers {
     pub(super) peers: Result<PeersOptions, NoPeers>,
     /// Why peers with daemons are not used, when the run still has workers or a gateway.
     pub(super) why_no_daemons: Option<NoPeers>,
-    /// Machines that were discovered or specified but that the run cannot use, with the reasons.
-    pub unusable: Vec<PeerRoleChange>,
-    pub(super) daemon: Option<LocalDaemonSession>,
+    /// The local daemon, and the machines that the run cannot use.
+    pub(super) search: DaemonSearch,
     /// What peers get. It is only determined if there may be any.
     pub(super) distribution: Option<DistributionPlan>,
     /// Whether the user asked for other machines, or some are usable.
@@ -471,6 +332,84 @@ pub struct AvailablePeers {
 }
 
 impl AvailablePeers {
+    /// Chooses the machines, and decides what they get.
+    async fn choose(
+        &mut self,
+        search_context: &PeerSearchContext<'_>,
+    ) -> Result<PeersOptions, NoPeers> {
+        let Self { setup, search, .. } = self;
+        let request = search_context.request;
+        let policy = setup.policy;
+        // A run with workers goes on without paired machines.
+        let mut without_daemons = |reason: NoPeersReason| {
+            let why = NoPeers::new(reason, policy.requirement);
+            if setup.executors.is_empty() {
+                return Err(why);
+            }
+            self.why_no_daemons = Some(why);
+            Ok(FoundPeers::none(request))
+        };
+        let can_start_alone = policy.capacity == LocalCapacity::AllBuilds;
+        let found = search.find(search_context, policy.requirement, can_start_alone);
+        let mut found = found.await.or_else(|error| without_daemons(error.into()))?;
+        self.is_wanted |= !found.targets.is_empty();
+        if request.outputs.updates_expected {
+            return Err(NoPeers::new(PeerOptOut::WritesExpected, policy.requirement));
+        }
+
+        let failed = |error: PeersError| NoPeers {
+            reason: Box::new(error.into()),
+            is_expected: !self.is_wanted,
+        };
+        let decided = decide_distribution(search_context, &setup.environment, policy);
+        let distribution = self.distribution.insert(decided.map_err(failed)?);
+        let opt_out = policy.opt_out(&setup.environment, distribution.needs_request);
+        match opt_out.filter(|_| !distribution.shipments.is_empty()) {
+            Some(reason) if !found.targets.is_empty() => found = without_daemons(reason.into())?,
+            // No peer is lost now, but none may join later either.
+            Some(_) if found.others_join => {
+                found = without_daemons(PeersError::NoneUsable(Vec::new()).into())?;
+            }
+            _ => {}
+        }
+        print_first_notices(distribution, request);
+        if distribution.shipments.is_empty() {
+            for target in found.targets {
+                let reason = PeerOptOut::AllLocal.to_string();
+                search.unusable.push(PeerRoleChange {
+                    peer: target.name,
+                    role: PeerRole::Idle { reason },
+                });
+            }
+            return Err(NoPeers {
+                reason: Box::new(PeerOptOut::AllLocal.into()),
+                is_expected: !policy.asks_for_machines,
+            });
+        }
+        let options = setup.options(search_context, found, search, distribution);
+        options.map_err(failed)
+    }
+
+    /// Takes the machines that were discovered or specified but that the run cannot use, with the reasons.
+    pub fn take_unusable(&mut self) -> Vec<PeerRoleChange> {
+        std::mem::take(&mut self.search.unusable)
+    }
+
+    /// Returns why a variable keeps paired machines out, and when they would have joined. A shorter run
+    /// has lost nothing.
+    pub fn delayed_notice(&self, machines: &MachineOptions) -> Option<(Duration, String)> {
+        use PeerOptOut::{LocalVariable, UnsentVariables};
+
+        let why = self.why_no_daemons.as_ref().or(self.why_no_peers())?;
+        let is_variable = matches!(
+            *why.reason,
+            NoPeersReason::Declined(LocalVariable(_) | UnsentVariables(_))
+        );
+        // Any reason that is not expected was printed before the run.
+        let text = format!("paired machines are not used: {why}");
+        (is_variable && why.is_expected).then(|| (self.setup.delay(machines), text))
+    }
+
     /// Returns why no peers can be used, if so.
     pub fn why_no_peers(&self) -> Option<&NoPeers> {
         self.peers.as_ref().err()
@@ -509,29 +448,26 @@ impl AvailablePeers {
 
     /// Returns the permits for HEAVY tests and groups, if the local daemon is reachable.
     pub fn permits(&self, max_heavy: usize) -> Option<Arc<DaemonPermits>> {
-        self.daemon
+        self.search
+            .daemon
             .as_ref()
             .map(|daemon| daemon.session.permits(max_heavy))
     }
 
     /// Adds the reporter that sends the run's progress to the local daemon, if it is reachable.
     pub(crate) fn report_progress(&self, reporters: &ReporterSet<'_>, root: &Path) {
-        if let Some(daemon) = &self.daemon {
+        if let Some(daemon) = &self.search.daemon {
             let session = daemon.session.clone();
             reporters.add(FinalEventStage::Live, ProgressReporter::new(session, root));
         }
     }
 
-    /// Adds the reporter that names the directories which peers do not get, if there are any.
-    pub(crate) fn report_omitted_trees(&self, reporters: &ReporterSet<'_>) {
-        if let Some(DistributionPlan { omitted, .. }) = &self.distribution
-            && self.peers.is_ok()
-            && !omitted.is_empty()
+    /// Adds the reporter that names the paths which peers do not get, if there are any.
+    pub(crate) fn report_omitted_paths(&self, reporters: &ReporterSet<'_>) {
+        if let Ok(peers) = &self.peers
+            && let Some(hint) = peers.omission_hint.clone()
         {
-            reporters.add(
-                FinalEventStage::Live,
-                OmittedPathsReporter::new(omitted.clone()),
-            );
+            reporters.add(FinalEventStage::Live, OmittedPathsReporter::new(hint));
         }
     }
 
@@ -541,25 +477,18 @@ impl AvailablePeers {
         if outlasted(DEFAULT_NETWORK_MIN_SECONDS) {
             self.print_local_suites(|reason| matches!(reason, LocalSuiteReason::NoConsent));
         }
-        let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers()) else {
-            return;
-        };
-        match *why.reason {
-            // The reason was printed before the run.
-            _ if !why.is_expected => {}
-            NoPeersReason::Declined(
-                PeerOptOut::LocalVariable(_) | PeerOptOut::UnsentVariables(_),
-            ) if outlasted(DEFAULT_NETWORK_MIN_SECONDS) => {
-                notice!("runner: paired machines were not used: {why}");
-            }
-            NoPeersReason::Failed(PeersError::NotRunning(_))
-                if outlasted(LONG_RUN)
-                    && io::stderr().is_terminal()
-                    && is_paired(machines.home.clone()) =>
-            {
-                notice!("runner: to use your paired machines, run `peerd start`");
-            }
-            _ => {}
+        // Any reason that is not expected was printed before the run.
+        if let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers())
+            && why.is_expected
+            && matches!(
+                *why.reason,
+                NoPeersReason::Failed(PeersError::NotRunning(_))
+            )
+            && outlasted(LONG_RUN)
+            && io::stderr().is_terminal()
+            && is_paired(machines.home.clone())
+        {
+            notice!("runner: to use your paired machines, run `peerd start`");
         }
     }
 
@@ -575,7 +504,7 @@ impl AvailablePeers {
         // Drop the last handles to the session so that it closes. The rest of the run has already
         // dropped its handles.
         drop(self.peers);
-        if let Some(daemon) = self.daemon {
+        if let Some(daemon) = self.search.daemon {
             daemon.close().await;
         }
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_distribution::DistributionError;
+use flotilla_distribution::{DistributionError, PeerOptOut, PeerRequirement};
 use flotilla_net::Endpoint;
 use flotilla_net::host::HostError;
 use flotilla_net::trust::identity::HomeError;
@@ -30,72 +30,29 @@ pub enum NoPeersReason {
     Failed(#[from] PeersError),
 }
 
-/// How much the user relies on peers with daemons.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerRequirement {
-    /// Peers are used if available.
-    Optional,
-    /// Like `Optional`, but the user specified a home directory, which must contain an identity.
-    OnHome,
-    /// `--network` is set, or some tests can run nowhere else.
-    Required,
-    /// The peers are listed with `--peer`.
-    Named,
-}
-
-impl PeerRequirement {
-    /// Whether the user asked for peers, or cannot do without them.
-    pub fn is_requested(self) -> bool {
-        matches!(self, Self::Required | Self::Named)
-    }
-
+impl NoPeers {
     /// Decides whether the user needs to hear why no peers are used.
-    pub fn no_peers(self, reason: NoPeersReason) -> NoPeers {
+    pub fn new(reason: impl Into<NoPeersReason>, requirement: PeerRequirement) -> Self {
         use NoPeersReason::{Declined, Failed};
 
+        let reason = reason.into();
         let is_expected = match reason {
             Declined(PeerOptOut::Off | PeerOptOut::OnlyWorkers | PeerOptOut::LocalVariable(_)) => {
                 true
             }
-            Declined(PeerOptOut::UnsentVariables(_)) => !self.is_requested(),
+            Declined(PeerOptOut::UnsentVariables(_)) => !requirement.is_requested(),
             // Peers are simply not set up.
-            Failed(PeersError::NoIdentity(_)) => self == Self::Optional,
+            Failed(PeersError::NoIdentity(_)) => requirement == PeerRequirement::Optional,
             Failed(PeersError::NoHome | PeersError::NoneUsable(_) | PeersError::NotRunning(_)) => {
-                !self.is_requested()
+                !requirement.is_requested()
             }
             Declined(_) | Failed(_) => false,
         };
-        NoPeers {
+        Self {
             reason: Box::new(reason),
             is_expected,
         }
     }
-}
-
-/// A normal condition under which a run leaves paired machines alone.
-#[derive(Debug, thiserror::Error)]
-pub enum PeerOptOut {
-    #[error("--no-network or `network = false` is set, or implied by another option")]
-    Off,
-    #[error("expected files are updated from the output on this machine")]
-    WritesExpected,
-    #[error("{0} refers to files on this machine; to use peers anyway, pass --network")]
-    LocalVariable(String),
-    #[error(
-        "other machines would lack {}, which the engine may read\n\
-         help: pass --env {}, or unset what the tests don't need",
-        .0.join(", "),
-        .0.join(" --env ")
-    )]
-    UnsentVariables(Vec<String>),
-    #[error("all selected suites stay on this machine")]
-    AllLocal,
-    #[error("--local-jobs=0 with workers only uses those; to add paired machines, pass --network")]
-    OnlyWorkers,
-    #[error(
-        "you only asked for workers to get the project's files; to add paired machines, pass --network"
-    )]
-    OnlyWorkersAsked,
 }
 
 /// An error that prevents a run from using peers.

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use flotilla_distribution::{
-    CandidateSuite, CheckoutQueries, DistributionPlan, ExcludedPattern, GitFailure, PeerConsent,
-    PeerEnvironment, ProjectSettings, Shipment, UserNotice,
+    CandidateSuite, CheckoutQueries, DistributionPlan, ExcludedPattern, GitFailure,
+    PeerEnvironment, PeerPolicy, ProjectSettings, Shipment, UserNotice,
 };
 use flotilla_messages::packet::EngineSpec;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
@@ -15,7 +15,7 @@ use flotilla_plan::request::RunRequest;
 use flotilla_plan::tree::environment;
 use flotilla_proxy::proxy::PlatformBuilds;
 use flotilla_store::inputs::InputSelection;
-use flotilla_suites::{SETTINGS_FILE, SuiteInputs, v8_data_dirs};
+use flotilla_suites::{SuiteInputs, v8_data_dirs};
 
 use super::executors::credential_files;
 use super::fingerprint::query_fingerprints;
@@ -43,7 +43,7 @@ pub fn peer_environment(
 pub fn decide_distribution(
     search_context: &PeerSearchContext<'_>,
     variables: &PeerEnvironment,
-    consent: PeerConsent,
+    policy: PeerPolicy,
 ) -> Result<DistributionPlan, PeersError> {
     let mut suites = Vec::new();
     for (build, tree) in (0..).zip(search_context.build_matrix.trees()) {
@@ -55,7 +55,7 @@ pub fn decide_distribution(
             });
         }
     }
-    let project = project(search_context.request, consent);
+    let project = project(search_context.request, policy);
     Ok(DistributionPlan::new(
         &project,
         suites,
@@ -96,7 +96,7 @@ pub fn probe_platform(
     (platform, shipment.selection.clone())
 }
 
-fn project(request: &RunRequest, consent: PeerConsent) -> ProjectSettings {
+fn project(request: &RunRequest, policy: PeerPolicy) -> ProjectSettings {
     let root = &request.test_target.root;
     let machines = &request.machines;
     let here = request.environment.here.as_ref().unwrap_or(root);
@@ -114,7 +114,8 @@ fn project(request: &RunRequest, consent: PeerConsent) -> ProjectSettings {
     ProjectSettings {
         root: root.clone(),
         is_root_named: request.test_target.is_root_named,
-        consent,
+        asks_for_machines: policy.asks_for_machines,
+        distribute: machines.distribute,
         included: machines.included().map(|path| root.join(path)).collect(),
         excluded: excluded.collect(),
         named_paths: request.named_paths(),
@@ -123,12 +124,6 @@ fn project(request: &RunRequest, consent: PeerConsent) -> ProjectSettings {
             .collect(),
         withheld,
         key_dir: home_with_key(machines.home.clone(), root),
-        user_settings: request
-            .environment
-            .config_directory
-            .clone()
-            .unwrap_or_default()
-            .join(SETTINGS_FILE),
         user_home: std::env::home_dir().and_then(|home| home.real_path().ok()),
         search_path: request.environment.variable("PATH").map(Into::into),
         library_path: environment::library_path(request),
@@ -136,13 +131,13 @@ fn project(request: &RunRequest, consent: PeerConsent) -> ProjectSettings {
 }
 
 impl CheckoutQueries for PeerSearchContext<'_> {
-    fn ignored(&self, dir: &Path, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure> {
-        ask_git(self.request, dir, |git| git.ignored(dir, entries))
+    fn ignored(&self, dir: &Path) -> Result<Option<Vec<PathBuf>>, GitFailure> {
+        ask_git(self.request, dir, |git| git.ignored(dir))
     }
 
     fn tracked(&self, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure> {
         let root = &self.request.test_target.root;
-        ask_git(self.request, root, |git| git.tracked(root, entries))
+        ask_git(self.request, root, |git| git.tracked(root, entries)).map(Option::unwrap_or_default)
     }
 
     fn find_test_file(
@@ -158,16 +153,16 @@ impl CheckoutQueries for PeerSearchContext<'_> {
     }
 }
 
-/// Returns git's list of files in `dir`, or an empty one if that has no repository.
+/// Returns git's list of files in `dir`, or `None` if that has no repository.
 fn ask_git(
     request: &RunRequest,
     dir: &Path,
     list: impl FnOnce(&GitClient<'_>) -> Result<Vec<PathBuf>, GitError>,
-) -> Result<Vec<PathBuf>, GitFailure> {
+) -> Result<Option<Vec<PathBuf>>, GitFailure> {
     let git = GitClient::new(request);
     let files = match git.manages(dir) {
-        Ok(true) => list(&git),
-        other => other.map(|_| Vec::new()),
+        Ok(true) => list(&git).map(Some),
+        other => other.map(|_| None),
     };
     files.map_err(|error| GitFailure(untrusted_text(error.to_string().as_bytes(), LONG)))
 }

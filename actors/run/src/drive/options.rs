@@ -83,6 +83,8 @@ pub struct RunOptions {
     pub peers: Option<Box<dyn PeerSource>>,
     /// Known peers that cannot be used, with the reasons. Only for the reports.
     pub unusable_peers: Vec<PeerRoleChange>,
+    /// A notice, and how long the run must last before it is shown.
+    pub delayed_notice: Option<(Duration, String)>,
     /// The header of the reports.
     pub header: RunHeader,
 }

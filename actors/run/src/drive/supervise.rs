@@ -248,6 +248,15 @@ fn start_actors(
     for update in options.unusable_peers.drain(..) {
         aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(update)));
     }
+    if let Some((delay, text)) = options.delayed_notice.take() {
+        let aggregator = aggregator.downgrade();
+        actix_rt::spawn(async move {
+            tokio::time::sleep(delay).await;
+            if let Some(aggregator) = aggregator.upgrade() {
+                aggregator.do_send(AggregatorMsg::Event(EventKind::Notice(text)));
+            }
+        });
+    }
     let recipient = aggregator.clone().recipient();
     let watch = DeathWatch::new("scheduler", events.clone());
     let scheduler = Scheduler::spawn(scheduling, cases, recipient, watch)

@@ -89,7 +89,7 @@ impl PreparedRun<'_> {
         let reporters = reporting.start(Arc::clone(&cases), context)?;
         let verdicts = VerdictCollector::default();
         if outputs.prints_header() {
-            executors.network.report_omitted_trees(&reporters);
+            executors.network.report_omitted_paths(&reporters);
         }
         if outputs.keeps_reports {
             reporters.add(FinalEventStage::Live, verdicts.clone());
@@ -340,7 +340,8 @@ impl PreparedRun<'_> {
                 .map_or(KeyboardMode::Untouched, keys),
             viewer,
             peers: network.peer_source(),
-            unusable_peers: std::mem::take(&mut network.unusable),
+            unusable_peers: network.take_unusable(),
+            delayed_notice: network.delayed_notice(&request.machines),
             header: RunHeader {
                 local_only: network.why_no_peers().map(ToString::to_string),
                 ..header

@@ -38,7 +38,10 @@ struct Recipe {
     included: Vec<Index>,
     /// Each suite's scope, and the paths that it names.
     suites: Vec<(InputScope, Vec<Index>)>,
-    consent: PeerConsent,
+    /// The paths that the suites mention.
+    mentioned: Vec<Index>,
+    /// Whether the run asks for other machines, besides `distribute = true`.
+    asks_for_machines: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -69,9 +72,10 @@ prop_compose! {
         excluded in vec(any::<(Index, bool)>(), 0..3),
         included in vec(any::<Index>(), 0..2),
         suites in vec((select(&[InputScope::Named, InputScope::Project][..]), vec(any::<Index>(), 0..4)), 1..3),
-        consent in select(&[PeerConsent::Project, PeerConsent::User][..]),
+        mentioned in vec(any::<Index>(), 0..2),
+        asks_for_machines in any::<bool>(),
     ) -> Recipe {
-        Recipe { files, links, engine_dir, build_dir, ignored, excluded, included, suites, consent }
+        Recipe { files, links, engine_dir, build_dir, ignored, excluded, included, suites, mentioned, asks_for_machines }
     }
 }
 
@@ -188,9 +192,16 @@ impl Sample {
                 typed_in: None,
             });
         }
+        // A hidden file would keep its suite here, which the table of layouts covers.
+        let mut mentioned = Vec::from_iter(recipe.mentioned.iter().map(|at| at.get(&paths[1..])));
+        mentioned.retain(|path| !is_hidden(path) && !path.ends_with(".h") && !path.ends_with("js"));
         let suite = |(scope, named): &(InputScope, Vec<Index>)| PeerInputs {
             scope: *scope,
             named: named.iter().map(|at| at.get(&paths).clone()).collect(),
+            mentions: mentioned
+                .iter()
+                .map(|it| it.display().to_string())
+                .collect(),
             allows_distribution: true,
             ..engine.as_ref().map_or_else(PeerInputs::default, |place| {
                 needs(&root, place.to_str().unwrap())
@@ -200,7 +211,7 @@ impl Sample {
             suites: recipe.suites.iter().map(suite).collect(),
             project: ProjectSettings {
                 root: root.clone(),
-                consent: recipe.consent,
+                asks_for_machines: recipe.asks_for_machines,
                 included: recipe
                     .included
                     .iter()
@@ -264,6 +275,22 @@ impl Sample {
             .any(|ignored| place.starts_with(ignored))
     }
 
+    /// Returns the absolute paths that a suite mentions.
+    fn mentioned_by(&self, suite: &PeerInputs) -> Vec<PathBuf> {
+        let texts = suite.mentions.iter();
+        texts.map(|text| self.project.root.join(text)).collect()
+    }
+
+    /// Whether the engine names a place, or a link among those that it names leads there.
+    fn engine_reaches(&self, place: &Path) -> bool {
+        let root = &self.project.root;
+        let mut links = paths_in(root, false, 9);
+        links.retain(|link| root.join(link).is_symlink() && self.engine_names(link));
+        let mut targets = links.iter().flat_map(|link| root.join(link).real_path());
+        self.engine_names(place)
+            || targets.any(|target| target != *root && root.join(place).starts_with(target))
+    }
+
     /// Whether the engine names a place: it is in the engine's directory, or in an ignored one around that.
     fn engine_names(&self, place: &Path) -> bool {
         let mut parts = self
@@ -282,14 +309,14 @@ impl Sample {
     /// Checks that a suite stays here for a reason that the reference gives.
     fn check_local_suite(&self, suite: &LocalSuite) {
         let secret = self.project.root.with_file_name(SECRET);
-        let named = self.named_by(&self.suites[suite.id.1 as usize]);
+        let inputs = &self.suites[suite.id.1 as usize];
+        let named = [self.named_by(inputs), self.mentioned_by(inputs)].concat();
         let is_secret =
             |path: &PathBuf| path.real_path().is_ok_and(|real| real.starts_with(&secret));
         match &suite.reason {
             LocalSuiteReason::OutsideFile(_) => assert!(named.iter().any(is_secret), "{suite:?}"),
-            LocalSuiteReason::IgnoredFiles { places, .. } => {
-                assert_ne!(self.project.consent, PeerConsent::User);
-                assert!(places.iter().all(|place| self.ignores(place)), "{suite:?}");
+            LocalSuiteReason::Excluded(place) => {
+                assert!(place.ends_with("js") && self.excludes(&self.project.root.join(place)));
             }
             _ => panic!("{suite:?}"),
         }
@@ -299,12 +326,14 @@ impl Sample {
     fn check_workspace(&self, suites: &[&PeerInputs], peer: &Path) {
         let root = &self.project.root;
         let mut named = Vec::from_iter(suites.iter().flat_map(|suite| self.named_by(suite)));
-        let needs_project = suites
-            .iter()
-            .any(|suite| suite.scope == InputScope::Project)
-            || named
-                .iter()
-                .any(|path| self.is_root(path) && !self.excludes_way_to(path));
+        let is_whole = |suite: &PeerInputs| {
+            let is_root = |path: &PathBuf| self.is_root(path) && !self.excludes_way_to(path);
+            suite.scope == InputScope::Project || self.named_by(suite).iter().any(is_root)
+        };
+        let needs_project = suites.iter().any(|suite| is_whole(suite));
+        for suite in suites.iter().filter(|suite| is_whole(suite)) {
+            named.extend(self.mentioned_by(suite));
+        }
         named.retain(|path| !self.is_root(path));
         let arrives = |file: &Path| {
             let copy = peer.join(file.strip_prefix(root).unwrap());
@@ -317,12 +346,10 @@ impl Sample {
         }
         for file in files_in(root).iter().filter(|_| needs_project) {
             let place = file.strip_prefix(root).unwrap();
-            let top = top_level(place).unwrap();
-            let is_other_build =
-                root.join(&top).join("CMakeCache.txt").exists() && self.ignores(&top);
-            let is_in_project =
-                !is_hidden(place) || self.checkout.tracked.iter().any(|it| it == place);
-            if self.is_beside_engine(place) || is_in_project && !is_other_build {
+            let is_in_project = !is_hidden(place)
+                || self.checkout.tracked.iter().any(|it| it == place)
+                || self.is_beside_engine(place);
+            if self.engine_names(place) || is_in_project && !self.ignores(place) {
                 assert!(
                     arrives(file),
                     "the project's {} is missing",
@@ -355,9 +382,7 @@ impl Sample {
                 "the hidden {shown} arrives"
             );
             assert!(
-                !self.ignores(place)
-                    || self.project.consent == PeerConsent::User
-                    || self.engine_names(place),
+                !self.ignores(place) || self.engine_reaches(place),
                 "the ignored {shown} arrives"
             );
         }
@@ -395,10 +420,6 @@ proptest! {
         });
         let variables = PeerEnvironment::default();
         let decided = DistributionPlan::new(&sample.project, suites.collect(), &variables, &sample.checkout);
-        if let Err(DistributionError::Excluded(path)) = &decided {
-            assert!(path.ends_with("js") && sample.excludes(path));
-            return Ok(());
-        }
         let distribution = decided.unwrap();
         let mut sent = Vec::from_iter(sample.suites.iter().map(Some));
         for suite in &distribution.local_suites {

@@ -60,9 +60,9 @@ const LAYOUTS: &[Layout] = &[
         ..PLAIN
     },
     Layout {
-        name: "a script may start any build",
-        script: "script build/js; files build-asan/CMakeCache.txt; ignore build-asan",
-        expected: &["sends build-asan/"],
+        name: "a script may need any part of its build",
+        script: "script build/js; files build/CMakeFiles/a build-asan/CMakeCache.txt; ignore build build-asan",
+        expected: &["sends build/CMakeFiles/a", "omits build-asan", "not sends build-asan"],
         ..PLAIN
     },
     Layout {
@@ -129,14 +129,14 @@ const LAYOUTS: &[Layout] = &[
     Layout {
         name: "an excluded test",
         adjust: |project, _| type_exclusion(project, "../test"),
-        expected: &["fails: Excluded"],
+        expected: &["keeps build/js: Excluded", "not sends"],
         ..PLAIN
     },
     Layout {
         name: "an excluded library beside the engine",
         script: "library build; linked build/js build '$ORIGIN'",
         adjust: |project, _| type_exclusion(project, "../build/*.so"),
-        expected: &["fails: Excluded"],
+        expected: &["keeps build/js: Excluded", "not sends"],
         ..PLAIN
     },
     Layout {
@@ -159,9 +159,47 @@ const LAYOUTS: &[Layout] = &[
     Layout {
         name: "distribute = true",
         adjust: |project, inputs| {
-            project.consent = PeerConsent::Nobody;
+            project.asks_for_machines = false;
+            project.distribute = Some(false);
             inputs.allows_distribution = true;
         },
+        expected: &["sends test/a.js", "not needs a request"],
+        ..PLAIN
+    },
+    Layout {
+        name: "distribute = true in runner.toml",
+        adjust: |project, _| {
+            project.asks_for_machines = false;
+            project.distribute = Some(true);
+        },
+        expected: &["sends test/a.js", "not needs a request"],
+        ..PLAIN
+    },
+    Layout {
+        name: "distribute = false in runner.toml, which only concerns the suites that need the project",
+        script: "native build/js; native other",
+        engines: &["other", "build/js"],
+        adjust: |project, inputs| {
+            project.distribute = Some(false);
+            inputs.scope = InputScope::Named;
+        },
+        expected: &["keeps build/js: Forbidden", "sends other", "not sends test"],
+    },
+    Layout {
+        name: "only the run has asked",
+        expected: &["sends test/a.js", "needs a request"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a checkout of Mercurial",
+        script: "native build/js; mkdir .hg",
+        expected: &["keeps build/js: Mercurial"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a checkout of Mercurial with --root",
+        script: "native build/js; mkdir .hg",
+        adjust: |project, _| project.is_root_named = true,
         expected: &["sends test/a.js"],
         ..PLAIN
     },
@@ -244,10 +282,10 @@ const LAYOUTS: &[Layout] = &[
     },
     Layout {
         name: "Node's own suites without git's answer",
-        script: "node_checkout; : >../broken-git",
+        script: "node_checkout; files lib/a.js lib/a.pem; echo '*.pem' >.gitignore; : >../broken-git",
         engines: &["out/Release/node"],
         adjust: |project, inputs| unasked(project, inputs, InputScope::Sources),
-        expected: &["keeps out/Release/node: GitFailed"],
+        expected: &["sends lib/a.js", "not sends lib/a.pem", "notes GitFailed"],
     },
     Layout {
         name: "a suite.toml in a checkout of Node",
@@ -332,49 +370,116 @@ const LAYOUTS: &[Layout] = &[
         ..PLAIN
     },
     Layout {
-        name: "ignored files that the repository would send",
-        script: "native build/js; files web/.env keys/a keys/b; mkdir empty; ignore web/.env keys empty",
-        adjust: share,
-        expected: &[r#"keeps build/js: IgnoredFiles { places: ["keys", "web/.env"]"#, "not sends"],
+        name: "ignored files",
+        script: "native build/js; files web/a.js web/.env keys/a a.o .idea/a; ignore build web/.env keys a.o",
+        expected: &[
+            "sends web/a.js",
+            "not sends web/.env",
+            "not sends keys",
+            "not sends a.o",
+            "hints these paths were not sent to other machines: keys, .idea, a.o, web/.env\n",
+            r#"advises ["keys"]"#,
+        ],
         ..PLAIN
     },
     Layout {
-        name: "ignored files that the user sends",
-        script: "native build/js; files web/.env; ignore web/.env",
-        expected: &["sends web/.env"],
-        ..PLAIN
-    },
-    Layout {
-        name: "ignored files that are named, excluded or not sent",
+        name: "ignored files that are named",
         script: "library libs; linked build/bin/js libs \"$PWD/libs\"
-            files build/lib/std.js test/gen.js keys/a.pem .env asan/CMakeCache.txt src/__pycache__/a
-            ignore build libs test/gen.js keys .env asan src/__pycache__",
+            files build/lib/std.js test/gen.js libs/key data/a src/__pycache__/a
+            ignore build libs test/gen.js data src/__pycache__",
         engines: &["build/bin/js"],
         adjust: |project, inputs| {
-            share(project, inputs);
             inputs.named.insert("test".into());
-            type_exclusion(project, "*.pem");
+            project.included.push(project.root.join("data"));
         },
-        expected: &["sends build/lib/std.js", "sends test/gen.js", "not keeps"],
+        expected: &[
+            "sends build/lib/std.js",
+            "sends test/gen.js",
+            "sends data/a",
+            "sends libs/libjs.so",
+            "not sends libs/key",
+            "not omits data",
+            "not omits src",
+        ],
     },
     Layout {
         name: "an engine in the root names only itself",
         script: "native js; files key; ignore js key",
         engines: &["js"],
-        adjust: share,
-        expected: &[r#"keeps js: IgnoredFiles { places: ["key"]"#],
-    },
-    Layout {
-        name: "a failure of git, if the user has not asked",
-        script: "native build/js; : >../broken-git",
-        adjust: share,
-        expected: &["keeps build/js: GitFailed"],
+        expected: &["sends js", "not sends key"],
         ..PLAIN
     },
     Layout {
-        name: "a failure of git, if the user has asked",
-        script: "native build/js; track .data/a; : >../broken-git",
-        expected: &["sends test/a.js", "notes GitFailed"],
+        name: "an engine in one package does not name the others",
+        script: "native all/js/out/js; files all/js/out/lib/a all/web/a.js all/web/key; ln -s ../../../.env all/js/out/a
+            files .env; ignore all/js/out all/web/key .env",
+        engines: &["all/js/out/js"],
+        expected: &["sends all/js/out/lib/a", "sends all/web/a.js", "not sends all/web/key", "not sends .env"],
+        ..PLAIN
+    },
+    Layout {
+        name: "an ignored script that a command starts",
+        script: "native build/js; files out/cli/index.js out/lib/index.js; ignore out",
+        adjust: |_, inputs| start_with(inputs, "out/cli/index.js"),
+        expected: &["sends out/cli/index.js", "sends out/lib/index.js"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a tracked script that a command starts",
+        script: "native build/js; files tools/cli.js tools/key; ignore tools/key",
+        adjust: |_, inputs| start_with(inputs, "tools/cli.js"),
+        expected: &["sends tools/cli.js", "not sends tools/key"],
+        ..PLAIN
+    },
+    Layout {
+        name: "other mentioned paths bring only themselves",
+        script: "native build/js; files gen/a.json gen/a.js gen/key; ignore gen",
+        adjust: |_, inputs| {
+            start_with(inputs, "gen/a.json");
+            inputs.mentions.insert("PRELUDE=gen/a.js".into());
+        },
+        expected: &["sends gen/a.json", "sends gen/a.js", "not sends gen/key", "omits gen"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a mention through a link",
+        script: "native build/js; files gen/a/b gen/key; ln -s gen/a current; ignore gen",
+        adjust: |_, inputs| inputs.mentions = ["current/b".into()].into(),
+        expected: &["sends gen/a/b", "not sends gen/key"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a mention of an ignored hidden file below the root",
+        script: "native build/js; files web/.env; ignore web/.env",
+        adjust: |_, inputs| inputs.mentions = ["--env-file=web/.env".into()].into(),
+        expected: &["keeps build/js: HiddenFile"],
+        ..PLAIN
+    },
+    Layout {
+        name: "ignored links that dangle or loop",
+        script: "native build/js; ln -s gone a; ln -s b b; ln -s c build/c; ignore a b build",
+        adjust: |_, inputs| start_with(inputs, "a b/cli.js"),
+        expected: &["sends test/a.js"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a root that has only ignored files",
+        script: "native build/js; files key; ignore ''",
+        expected: &["sends build/js", "not sends key"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a failure of git",
+        script: "native build/js; files web/a.pem web/a.key keys/a .git/info/exclude; : >../broken-git
+            echo '*.pem' >.gitignore; echo '*.key' >web/.gitignore; echo keys >.git/info/exclude",
+        expected: &["sends test/a.js", "notes GitFailed", "not sends web/a", "not sends keys"],
+        ..PLAIN
+    },
+    Layout {
+        name: "no repository",
+        script: "native build/js; files build/lib/a web/a.pem web/ok.pem; : >../no-git
+            printf '%s\\n' build '*.pem' '!ok.pem' >.gitignore",
+        expected: &["sends build/lib/a", "sends web/ok.pem", "not sends web/a.pem", "not notes"],
         ..PLAIN
     },
 ];
@@ -412,14 +517,15 @@ fn as_setup(_: &mut ProjectSettings, inputs: &mut PeerInputs) {
     }
 }
 
-/// Has a file in the repository ask for other machines, instead of the user.
-fn share(project: &mut ProjectSettings, _: &mut PeerInputs) {
-    project.consent = PeerConsent::Project;
+/// Gives the suite's command an argument before the test's file.
+fn start_with(inputs: &mut PeerInputs, argument: &str) {
+    inputs.mentions.insert(argument.into());
+    inputs.leading_args.insert(argument.into());
 }
 
 /// Makes the suite one with this scope, in a run for which nobody has asked.
 fn unasked(project: &mut ProjectSettings, inputs: &mut PeerInputs, scope: InputScope) {
-    project.consent = PeerConsent::Nobody;
+    project.asks_for_machines = false;
     inputs.scope = scope;
 }
 
@@ -433,6 +539,7 @@ fn checkout(root: &Path) -> FakeCheckout {
         root: root.into(),
         ignored: places("ignored"),
         tracked: places("tracked"),
+        has_no_repository: root.with_file_name("no-git").exists(),
         is_git_broken: root.with_file_name("broken-git").exists(),
         test: Some("test/a.js".into()),
     }
@@ -453,7 +560,7 @@ fn describe(layout: &Layout) -> Vec<String> {
 
     let mut project = ProjectSettings {
         root: root.clone(),
-        consent: PeerConsent::User,
+        asks_for_machines: true,
         ..ProjectSettings::default()
     };
     let mut suites = Vec::new();
@@ -482,8 +589,15 @@ fn describe(layout: &Layout) -> Vec<String> {
     for suite in distribution.local_suites {
         lines.push(format!("keeps {}: {:?}", suite.name, suite.reason));
     }
-    for path in distribution.omitted {
-        lines.push(format!("omits {}", path.display()));
+    if distribution.needs_request {
+        lines.push("needs a request".into());
+    }
+    if let Some(hint) = distribution.omission_hint {
+        let (_, names) = hint.lines().next().unwrap().split_once(": ").unwrap();
+        lines.extend(names.split(", ").map(|name| format!("omits {name}")));
+        let advice = hint.split_once("inputs = ");
+        lines.extend(advice.map(|(_, list)| format!("advises {list}")));
+        lines.push(format!("hints {hint}"));
     }
     for notice in distribution.notices {
         lines.push(format!("notes {notice:?}"));

@@ -18,6 +18,7 @@ struct FakeCheckout {
     /// The places of the tracked files.
     tracked: Vec<PathBuf>,
     is_git_broken: bool,
+    has_no_repository: bool,
     /// The place of the only test, if exclusions must not match it.
     test: Option<PathBuf>,
 }
@@ -36,8 +37,9 @@ impl FakeCheckout {
 }
 
 impl CheckoutQueries for FakeCheckout {
-    fn ignored(&self, _: &Path, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure> {
-        self.list(&self.ignored, entries)
+    fn ignored(&self, _: &Path) -> Result<Option<Vec<PathBuf>>, GitFailure> {
+        let paths = self.list(&self.ignored, &[])?;
+        Ok((!self.has_no_repository).then_some(paths))
     }
 
     fn tracked(&self, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure> {

@@ -142,7 +142,7 @@ impl<'a> GitClient<'a> {
         let mut nested = BTreeSet::new();
         for dir in &suites {
             match repository_of(dir) {
-                Some(repository) if repository == top => nested.extend(self.ignored(dir, &[])?),
+                Some(repository) if repository == top => nested.extend(self.ignored(dir)?),
                 repository => nested.extend(repository.map(PathBuf::from)),
             }
         }
@@ -239,13 +239,13 @@ impl<'a> GitClient<'a> {
         }
     }
 
-    /// Returns the absolute paths of what git ignores in these entries of `dir`, or without entries,
-    /// in all of it. A directory is only listed if it has no tracked files.
+    /// Returns the absolute paths of what git ignores in `dir`. A directory is only listed if it
+    /// has no tracked files.
     ///
     /// # Errors
     /// Fails if git fails.
-    pub fn ignored(&self, dir: &Path, entries: &[&str]) -> Result<Vec<PathBuf>, GitError> {
-        let args = [&UNTRACKED[..], &["--ignored", "--directory", "--"], entries].concat();
+    pub fn ignored(&self, dir: &Path) -> Result<Vec<PathBuf>, GitError> {
+        let args = [&UNTRACKED[..], &["--ignored", "--directory"]].concat();
         Ok(paths(dir, &self.run(dir, &args)?).collect())
     }
 

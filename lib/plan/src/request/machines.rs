@@ -69,6 +69,12 @@ option_group! {
         #[arg(long, alias = "nonetwork", conflicts_with = "peer")]
         pub no_network: bool [clears "network", command_line_only],
 
+        /// Whether suites that need the project may run on other machines, which then get it without
+        /// the files that git ignores. A suite.toml can override this [default: only if the run asks
+        /// for other machines].
+        #[arg(skip)]
+        pub distribute: Option<bool> [key_only],
+
         /// Use this peer instead of choosing peers automatically: a name from `runner peers`, a host
         /// name or an address. It is used from the start of the run. The two machines must trust each
         /// other. Can be repeated.
@@ -110,8 +116,8 @@ option_group! {
         #[serde(deserialize_with = "input_list")]
         pub inputs: Vec<PathBuf> [secret append],
 
-        /// Also pass this environment variable to tests on peers. Can be
-        /// repeated.
+        /// Also pass this environment variable to tests on peers. With LANG or LC_*, suites use your
+        /// locale on all machines. Can be repeated.
         #[arg(long, value_name = "NAME")]
         pub env: Vec<String> [secret append],
 
@@ -123,10 +129,6 @@ option_group! {
         /// How many of the `inputs` come from files and the environment. The rest were typed.
         #[arg(skip)] #[serde(skip)]
         pub configured_inputs: usize [none],
-
-        /// The requests for other machines that may have come with the repository.
-        #[arg(skip)] #[serde(skip)]
-        pub shared: SharedPeerSettings [none],
 
         /// The options for ssh, Slurm and Remote Execution, as they were typed.
         #[arg(skip)] #[serde(skip)]
@@ -140,18 +142,6 @@ option_group! {
         #[arg(skip)] #[serde(skip)]
         pub remote: RemoteTable [none],
     }
-}
-
-/// Which of the settings that ask for other machines have their value only from a *shared* file: a
-/// project's `runner.toml` without mode 0600. Anyone who can commit may have written it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SharedPeerSettings {
-    /// `network`.
-    pub network: bool,
-    /// `peer`.
-    pub peer: bool,
-    /// `local-jobs`.
-    pub local_jobs: bool,
 }
 
 impl MachineOptions {

@@ -42,7 +42,7 @@ pub use self::environment::{
 };
 pub use self::executors::{ActionCacheMode, LaunchTable, RemoteTable, RemoteUrl, ValidatedString};
 pub use self::invocation::InvocationOptions;
-pub use self::machines::{ExecutorOptions, MachineOptions, SharedPeerSettings};
+pub use self::machines::{ExecutorOptions, MachineOptions};
 pub use self::outputs::{ConsoleOutput, LiveOptions, OutputOptions, ReportOptions};
 pub use self::policy::{
     BaselinePolicy, CommandLinePolicy, CrossCheckSetting, CutOffPolicy, DEFAULT_MAX_FAILURES,

@@ -1,7 +1,7 @@
 //! The locale of a custom suite. It is the same on every machine, so that results don't depend on who
 //! runs the tests, and peers need no other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::config::CustomSuiteConfig;
 use crate::common::options::TreeOptions;
@@ -45,6 +45,20 @@ pub(super) fn set_default(config: &mut CustomSuiteConfig, options: &TreeOptions)
             _ => {}
         }
     }
+}
+
+/// Returns the locales that a suite's tests use, other than the default.
+pub(super) fn named(config: &CustomSuiteConfig, options: &TreeOptions) -> BTreeSet<String> {
+    let mut variables = variables(config, options);
+    if let Some(only) = variables.remove(LC_ALL) {
+        variables = [(LC_ALL, only)].into();
+    }
+    // That is a list of translations.
+    variables.remove("LANGUAGE");
+    let names = variables
+        .into_values()
+        .filter(|name| !name.starts_with("C."));
+    names.map(String::from).collect()
 }
 
 /// Returns the variables that choose the locale of a suite's tests.
@@ -102,6 +116,13 @@ mod tests {
             let mut config = CustomSuiteConfig::read(Path::new("suite.toml"), &text).unwrap();
             set_default(&mut config, &options);
             assert_eq!(variables(&config, &options), pairs(expected).collect());
+
+            // The last variable is the one that counts.
+            let last = pairs(expected)
+                .map(|(_, value)| value.to_owned())
+                .next_back();
+            let needed = BTreeSet::from_iter(last.filter(|name| name != DEFAULT_LOCALE));
+            assert_eq!(named(&config, &options), needed, "{expected}");
         }
     }
 }

@@ -14,6 +14,7 @@ use super::case::{
 };
 use super::config::{CommandOverride, CustomSuiteConfig};
 use super::discovery::CustomTest;
+use super::locale;
 use super::records::TestRecords;
 use super::template::{ArgsTemplate, Placeholder, PlaceholderValues};
 use crate::common::arg_dir::ArgDir;
@@ -117,6 +118,24 @@ impl CustomSuite {
             .iter()
             .flat_map(|setup| setup.args.clone());
         self.command_args().chain(of_setups)
+    }
+
+    /// Returns the arguments of all commands, up to a test's own file.
+    fn leading_args(&self) -> BTreeSet<String> {
+        let mut args = Vec::new();
+        for command in self.commands() {
+            let leading = command.args.before(Placeholder::File);
+            args.extend(leading.fill(&self.placeholder_values).unwrap_or_default());
+        }
+        for setup in &self.setup_and_service_commands {
+            args.extend(setup.args.clone());
+        }
+        let mut texts = BTreeSet::from_iter(args.iter().map(CommandArg::relative));
+        for record in self.listed.iter().flat_map(|test| &test.record) {
+            let command = self.records.get(record).map_or_default(|it| it.command);
+            texts.extend(command.into_iter().skip(1));
+        }
+        texts
     }
 
     fn programs(&self) -> Vec<&TestProgram> {
@@ -459,7 +478,8 @@ impl OpenSuite for Arc<CustomSuite> {
                 unset: self.config.unset_env.clone(),
             },
             has_setup: !self.setup_and_service_commands.is_empty(),
-            is_custom: true,
+            locales: locale::named(&self.config, &self.run.options),
+            leading_args: self.leading_args(),
             allows_distribution: self.config.distribute == Some(true),
         })
     }
@@ -473,11 +493,20 @@ impl OpenSuite for Arc<CustomSuite> {
             .placeholder_values
             .build
             .as_ref()
-            .map(CommandArg::relative);
-        let text = self.text.replace("{build}", &build.unwrap_or_default());
-        for line in text.lines().filter(|line| !line.starts_with('#')) {
-            let paths = line.split_whitespace().filter(|word| word.contains('/'));
-            texts.extend(paths.map(String::from));
+            .map_or_default(CommandArg::relative);
+        let mut settings: toml::Table = self.text.parse().unwrap_or_default();
+        // These choose the tests, so their paths are named already, or are not wanted.
+        settings.retain(|key, _| !["dir", "files", "exclude"].contains(&key));
+        let mut values = vec![toml::Value::Table(settings)];
+        while let Some(value) = values.pop() {
+            match value {
+                toml::Value::String(text) if text.contains('/') => {
+                    texts.push(text.replace("{build}", &build));
+                }
+                toml::Value::Array(items) => values.extend(items),
+                toml::Value::Table(table) => values.extend(table.into_iter().map(|(_, it)| it)),
+                _ => {}
+            }
         }
         for record in self.listed.iter().flat_map(|test| &test.record) {
             if let Ok(record) = self.records.get(record) {

@@ -134,6 +134,13 @@ impl ArgsTemplate {
             .any(|piece| *piece == TemplatePiece::Placeholder(placeholder))
     }
 
+    /// Returns the arguments that precede the first one with this placeholder.
+    pub fn before(&self, placeholder: Placeholder) -> Self {
+        let piece = TemplatePiece::Placeholder(placeholder);
+        let args = self.0.iter().take_while(|arg| !arg.contains(&piece));
+        Self(args.cloned().collect())
+    }
+
     /// Splits off the first argument.
     pub fn split_first(&self) -> (Self, Self) {
         let (first, rest) = self.0.split_at(self.0.len().min(1));

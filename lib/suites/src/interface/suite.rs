@@ -1,6 +1,6 @@
 //! The traits for an open suite and its tests, and the data that they exchange with `listing`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
@@ -401,8 +401,10 @@ pub struct SuiteRequirements {
     pub native: bool,
     /// Whether a setup or a service runs before the tests, and may create files for them.
     pub has_setup: bool,
-    /// Whether the project defines the suite, in a `suite.toml` or as a GoogleTest binary.
-    pub is_custom: bool,
+    /// The locales that a machine must have, because something names them for this suite.
+    pub locales: BTreeSet<String>,
+    /// The arguments among which may be a script that a command starts.
+    pub leading_args: BTreeSet<String>,
     /// Whether the suite sets `distribute = true`.
     pub allows_distribution: bool,
 }

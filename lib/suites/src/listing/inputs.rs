@@ -24,16 +24,18 @@ pub struct PeerInputs {
     pub scope: InputScope,
     /// The output directory, and the build directory if it is inside the root.
     pub outdirs: BTreeSet<PathBuf>,
-    /// Arguments and values of variables, which may mention files in build trees.
+    /// Arguments and values of variables, which may mention files.
     pub mentions: BTreeSet<String>,
+    /// The arguments among which may be a script that a command starts.
+    pub leading_args: BTreeSet<String>,
     /// The programs that tests, setups and services run, by their absolute paths.
     pub programs: BTreeMap<PathBuf, PeerProgram>,
     /// The environment variables that the suites set.
     pub env: Vec<(String, String)>,
     /// Whether a setup or a service runs before the tests, and may create files for them.
     pub has_setup: bool,
-    /// Whether the project defines the suite, in a `suite.toml` or as a GoogleTest binary.
-    pub is_custom: bool,
+    /// The locales that a machine must have.
+    pub locales: BTreeSet<String>,
     /// Whether the suite sets `distribute = true`.
     pub allows_distribution: bool,
     /// The smoke tests of the suites, which need their files.
@@ -97,7 +99,8 @@ impl TestTree {
             native: needs.native,
             env: Vec::from_iter(env.set.clone()),
             has_setup: needs.has_setup,
-            is_custom: needs.is_custom,
+            locales: needs.locales,
+            leading_args: needs.leading_args,
             allows_distribution: needs.allows_distribution,
             builds: BTreeSet::from_iter(run.build.dir.clone()),
             mentions: BTreeSet::from_iter(run.build.extra_flags.clone()),
@@ -177,10 +180,11 @@ impl PeerInputs {
             scope,
             outdirs,
             mentions,
+            leading_args,
             programs,
             env,
             has_setup,
-            is_custom,
+            locales,
             allows_distribution,
             smoke_tests,
             native,
@@ -190,12 +194,13 @@ impl PeerInputs {
         self.scope = self.scope.max(scope);
         self.outdirs.extend(outdirs);
         self.mentions.extend(mentions);
+        self.leading_args.extend(leading_args);
         for (path, program) in programs {
             self.add_program(path, program);
         }
         self.env.extend(env);
         self.has_setup |= has_setup;
-        self.is_custom |= is_custom;
+        self.locales.extend(locales);
         self.allows_distribution &= allows_distribution;
         self.smoke_tests.extend(smoke_tests);
         self.native |= native;
@@ -398,6 +403,10 @@ mod tests {
         TestTree::open(options).unwrap().inputs()?.remove(0).inputs
     }
 
+    fn probe_words(inputs: &PeerInputs, root: &Path) -> Vec<Vec<String>> {
+        Vec::from_iter(inputs.probes(root).into_iter().map(|probe| probe.argv))
+    }
+
     #[test]
     fn own_suites_need_what_they_name() {
         let root = tree();
@@ -413,10 +422,7 @@ mod tests {
             ShellChoice::Path("bin/qjs".into()),
         )
         .unwrap();
-        assert_eq!(
-            found.probes(root.path()),
-            [ProbeCommand::new(["bin/qjs", "/dev/null"])]
-        );
+        assert_eq!(probe_words(&found, root.path()), [["bin/qjs", "/dev/null"]]);
         let with = |command: &str| {
             format!("kind = 'files'\nfiles = '*.js'\ncommand = '{command} {{file}}'\n")
         };
@@ -437,10 +443,7 @@ mod tests {
             found.program_paths(),
             [root.path().join("bin/qjs"), root.path().join("lib/a.js")]
         );
-        assert_eq!(
-            found.probes(root.path()),
-            [ProbeCommand::new(["bin/qjs", "/dev/null"])]
-        );
+        assert_eq!(probe_words(&found, root.path()), [["bin/qjs", "/dev/null"]]);
         // Tests that are programs themselves.
         let itself = "kind = 'files'\nfiles = '*.js'\ncommand = '{file}'\n";
         let found = own(root.path(), "own", itself, ShellChoice::Builtin).unwrap();
@@ -520,8 +523,8 @@ mod tests {
         let toml = "kind = 'gtest'\nprogram = '{root}/bin/units'\n";
         let found = own(root.path(), "own", toml, ShellChoice::Builtin).unwrap();
         assert_eq!(
-            found.probes(root.path()),
-            [ProbeCommand::new(["bin/units", "--gtest_list_tests"])]
+            probe_words(&found, root.path()),
+            [["bin/units", "--gtest_list_tests"]]
         );
     }
 }

@@ -1,0 +1,214 @@
+//! Decides what a run's settings mean for other machines: whether they may get the project, and when
+//! discovered peers are left out.
+
+use crate::environment::PeerEnvironment;
+
+/// What the settings say about machines.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MachineSettings {
+    /// How much the user relies on peers with daemons, if this machine can run all tests.
+    pub requirement: PeerRequirement,
+    /// Whether the run has workers or a Remote Execution server.
+    pub has_workers: bool,
+    /// What this machine can run.
+    pub capacity: LocalCapacity,
+}
+
+/// Which of a run's tests this machine can run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LocalCapacity {
+    /// All of them.
+    #[default]
+    AllBuilds,
+    /// Some builds are for another architecture.
+    SomeBuilds,
+    /// All builds are.
+    NoBuild,
+    /// None, because of `--local-jobs 0`.
+    NoSlots,
+}
+
+/// How much the user relies on peers with daemons.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PeerRequirement {
+    /// Peers are used if available.
+    #[default]
+    Optional,
+    /// Like `Optional`, but the user specified a home directory, which must contain an identity.
+    OnHome,
+    /// `--network` is set, or some tests can run nowhere else.
+    Required,
+    /// The peers are listed with `--peer`.
+    Named,
+}
+
+impl PeerRequirement {
+    /// Whether the user asked for peers, or cannot do without them.
+    pub fn is_requested(self) -> bool {
+        self >= Self::Required
+    }
+}
+
+/// What follows from the [`MachineSettings`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PeerPolicy {
+    /// How much the run relies on peers with daemons.
+    pub requirement: PeerRequirement,
+    /// What this machine can run.
+    pub capacity: LocalCapacity,
+    /// Whether the run asks for other machines, rather than using those that happen to be there. That is
+    /// consent to sending them the project.
+    pub asks_for_machines: bool,
+    /// Whether other machines are contacted before the run has proved to be long.
+    pub starts_at_once: bool,
+    /// Whether a peer whose system differs gets all tests, because it is named or nothing else can run them.
+    pub accepts_differences: bool,
+}
+
+impl PeerPolicy {
+    /// Applies the rules.
+    pub fn new(settings: MachineSettings) -> Self {
+        let MachineSettings {
+            mut requirement,
+            has_workers,
+            capacity,
+        } = settings;
+        let needs_others = capacity != LocalCapacity::AllBuilds;
+        if needs_others && !has_workers {
+            requirement = requirement.max(PeerRequirement::Required);
+        }
+        let is_named = requirement == PeerRequirement::Named;
+        Self {
+            requirement,
+            capacity,
+            asks_for_machines: requirement.is_requested() || has_workers,
+            starts_at_once: is_named || has_workers || needs_others,
+            accepts_differences: is_named
+                || matches!(capacity, LocalCapacity::NoBuild | LocalCapacity::NoSlots),
+        }
+    }
+
+    /// Returns why the peers that the daemon has discovered are left out, if they are. `needs_request` is
+    /// whether a suite only leaves because the run asks for machines.
+    pub fn opt_out(self, variables: &PeerEnvironment, needs_request: bool) -> Option<PeerOptOut> {
+        if !self.requirement.is_requested() {
+            if self.capacity == LocalCapacity::NoSlots {
+                return Some(PeerOptOut::OnlyWorkers);
+            }
+            if let Some(name) = variables.local_only.first() {
+                return Some(PeerOptOut::LocalVariable(name.clone()));
+            }
+            // All machines of a run get the same files.
+            if needs_request {
+                return Some(PeerOptOut::OnlyWorkersAsked);
+            }
+        }
+        let can_do_without = self.capacity == LocalCapacity::AllBuilds && !self.accepts_differences;
+        (can_do_without && !variables.unsent.is_empty())
+            .then(|| PeerOptOut::UnsentVariables(variables.unsent.clone()))
+    }
+}
+
+/// A normal condition under which a run leaves paired machines alone.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "each message describes its variant")]
+pub enum PeerOptOut {
+    #[error("--no-network or `network = false` is set, or implied by another option")]
+    Off,
+    #[error("expected files are updated from the output on this machine")]
+    WritesExpected,
+    #[error("{0} refers to files on this machine; to use peers anyway, pass --network")]
+    LocalVariable(String),
+    #[error(
+        "other machines would lack {}, which the engine may read\n\
+         help: pass --env {}, or unset what the tests don't need",
+        .0.join(", "),
+        .0.join(" --env ")
+    )]
+    UnsentVariables(Vec<String>),
+    #[error("all selected suites stay on this machine")]
+    AllLocal,
+    #[error("--local-jobs=0 with workers only uses those; to add paired machines, pass --network")]
+    OnlyWorkers,
+    #[error(
+        "you only asked for workers to get the project's files; to add paired machines, pass --network"
+    )]
+    OnlyWorkersAsked,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the consequences of some settings, which are named by these words.
+    fn consequences(words: &str) -> String {
+        let mut settings = MachineSettings::default();
+        let mut variables = PeerEnvironment::default();
+        let mut needs_request = false;
+        for word in words.split_whitespace() {
+            match word {
+                "--home" => settings.requirement = PeerRequirement::OnHome,
+                "--network" => settings.requirement = PeerRequirement::Required,
+                "--peer" => settings.requirement = PeerRequirement::Named,
+                "--ssh" => settings.has_workers = true,
+                "--local-jobs=0" => settings.capacity = LocalCapacity::NoSlots,
+                "one-foreign-build" => settings.capacity = LocalCapacity::SomeBuilds,
+                "only-foreign-builds" => settings.capacity = LocalCapacity::NoBuild,
+                "own-suite" => needs_request = true,
+                "LD_PRELOAD" => variables.local_only.push(word.into()),
+                "MYJS_GC" => variables.unsent.push(word.into()),
+                _ => panic!("{word}"),
+            }
+        }
+        let policy = PeerPolicy::new(settings);
+        let flags = [
+            (policy.asks_for_machines, "consents"),
+            (policy.starts_at_once, "at-once"),
+            (policy.accepts_differences, "accepts"),
+        ];
+        let set = flags.iter().filter(|(is_set, _)| *is_set);
+        let mut found = Vec::from_iter(set.map(|(_, name)| name.to_string()));
+        let opt_out = policy.opt_out(&variables, needs_request);
+        found.extend(opt_out.map(|reason| format!("{reason:?}")));
+        found.join(" ")
+    }
+
+    #[test]
+    fn the_settings_decide_who_gets_the_project() {
+        for (settings, expected) in [
+            ("", ""),
+            ("--home", ""),
+            ("--network own-suite", "consents"),
+            ("--peer own-suite", "consents at-once accepts"),
+            ("--local-jobs=0 own-suite", "consents at-once accepts"),
+            ("one-foreign-build own-suite", "consents at-once"),
+            ("only-foreign-builds own-suite", "consents at-once accepts"),
+            // Naming a worker does not invite discovered peers.
+            ("--ssh", "consents at-once"),
+            ("--ssh own-suite", "consents at-once OnlyWorkersAsked"),
+            (
+                "--ssh one-foreign-build own-suite",
+                "consents at-once OnlyWorkersAsked",
+            ),
+            ("--ssh --network own-suite", "consents at-once"),
+            (
+                "--ssh --local-jobs=0",
+                "consents at-once accepts OnlyWorkers",
+            ),
+            ("--ssh --local-jobs=0 --network", "consents at-once accepts"),
+            // A request overrides a variable that only works here, but not one that could be sent.
+            ("LD_PRELOAD", r#"LocalVariable("LD_PRELOAD")"#),
+            ("LD_PRELOAD --network", "consents"),
+            ("MYJS_GC", r#"UnsentVariables(["MYJS_GC"])"#),
+            (
+                "MYJS_GC --network",
+                r#"consents UnsentVariables(["MYJS_GC"])"#,
+            ),
+            ("MYJS_GC --peer", "consents at-once accepts"),
+            ("MYJS_GC --local-jobs=0", "consents at-once accepts"),
+            ("MYJS_GC one-foreign-build", "consents at-once"),
+        ] {
+            assert_eq!(consequences(settings), expected, "{settings}");
+        }
+    }
+}
