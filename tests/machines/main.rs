@@ -13,6 +13,7 @@ mod consent;
 mod discovery;
 mod elsewhere;
 mod faults;
+mod healthy;
 mod pairing;
 mod peerd;
 mod runs;
