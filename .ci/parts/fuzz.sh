@@ -1,5 +1,7 @@
 # Runs each fuzz target for a limited time.
-cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install --profile minimal nightly || skip "nightly Rust"
+# Cargo also refuses a nightly that is too old, which rustup then updates.
+cargo +nightly check --quiet --locked -p flotilla-options || rustup toolchain install --profile minimal nightly ||
+  skip "a current nightly Rust"
 cargo fuzz --version >/dev/null 2>&1 || cargo install --locked --quiet cargo-fuzz || skip "cargo-fuzz"
 status=0
 for file in fuzz/fuzz_targets/*.rs; do
