@@ -5,11 +5,12 @@ use std::fs::{File, Metadata};
 use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
 
+use flotilla_messages::case::normalize;
 use flotilla_messages::text_file::text_reader;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_options::{OptionGroup, OptionRule, all};
-use flotilla_os::ReadRoot;
 use flotilla_os::files::{is_private, other_owner};
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::is_protected;
 use serde::Deserialize;
 use toml::{Table, Value};
@@ -228,7 +229,7 @@ impl ProjectFilePermissions<'_> {
                 continue;
             };
             let admitted = match option.rule {
-                _ if key == "inputs" && has_only_exclusions(value) => Ok(()),
+                _ if key == "inputs" && self.stays_in_project(value) => Ok(()),
                 OptionRule { secret: true, .. } if !self.private => Err(Refusal::NotPrivate),
                 OptionRule {
                     below_root: true, ..
@@ -261,14 +262,19 @@ impl ProjectFilePermissions<'_> {
         *value = Value::String(path.display().to_string());
         Ok(())
     }
-}
 
-/// Whether a value of `inputs` can only reduce what is sent.
-fn has_only_exclusions(inputs: &Value) -> bool {
-    let is_exclusion = |input: &Value| input.as_str().is_some_and(|path| path.starts_with('!'));
-    inputs
-        .as_array()
-        .is_some_and(|all| all.iter().all(is_exclusion))
+    /// Whether a value of `inputs` has only exclusions and paths in the project, which a `suite.toml`
+    /// could name too.
+    fn stays_in_project(self, inputs: &Value) -> bool {
+        let inputs = Vec::<String>::deserialize(inputs.clone());
+        inputs.is_ok_and(|inputs| {
+            inputs.iter().all(|input| {
+                let path = self.root.join(input);
+                let real = path.real_path().unwrap_or_else(|_| normalize(&path));
+                input.starts_with('!') || real.starts_with(self.root)
+            })
+        })
+    }
 }
 
 /// Returns the absolute form of a path below the root, or a description of how it could escape.
@@ -316,6 +322,28 @@ mod tests {
                 _ => (true, true),
             };
             assert_eq!((may(false), may(true)), expected, "{key}");
+        }
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn a_shared_file_only_names_inputs_in_the_project() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = &dir.path().real_path().unwrap();
+        std::os::unix::fs::symlink("/etc", root.join("link")).unwrap();
+        for (input, is_admitted) in [
+            ("generated", true),
+            ("!../*.pem", true),
+            ("../secret", false),
+            ("/etc", false),
+            ("link", false),
+            ("link/passwd", false),
+        ] {
+            let mut layer = Table::from_iter([("inputs".into(), vec!["a", input].into())]);
+            let private = false;
+            let checked =
+                ProjectFilePermissions { root, private }.check_and_resolve_paths(&mut layer);
+            assert_eq!(checked.is_ok(), is_admitted, "{input}");
         }
     }
 
