@@ -141,6 +141,7 @@ fn is_well_known(name: &str) -> bool {
         || name.ends_with("_SYMBOLIZER_PATH")
         || [
             "LANG",
+            "LANGUAGE",
             "TZ",
             "NODE_OPTIONS",
             "JS_GC_ZEAL",
