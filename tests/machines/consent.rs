@@ -99,12 +99,31 @@ fn the_advice_for_a_missing_directory_works_as_printed() {
         ],
     );
     let printed = ran.stderr();
-    let (_, advice) = printed.split_once("to suite.toml: ").unwrap();
+    let (_, advice) = printed.split_once("suite.toml: ").unwrap();
     assert_eq!(advice, "inputs = [\"gen data\"]\n");
 
     assert_output(&on_worker(&tree, &["--inputs=gen data"]), 0, &["1 passed"]);
+    write_settings(&tree, "runner.toml", advice, 0o644);
+    assert_output(&on_worker(&tree, &[]), 0, &["1 passed"]);
+    tree.file("runner.toml", "");
     tree.file("test/s/suite.toml", [SUITE, advice].concat());
     assert_output(&on_worker(&tree, &[]), 0, &["1 passed"]);
+
+    // No advice has the key.
+    tree.file("test/s/a.sh", "false");
+    let ran = on_worker(&tree, &["--inputs=cache"]);
+    assert_output(&ran, 1, &["not sent to other machines: 0.o, "]);
+    assert!(!ran.all().contains("inputs = "), "{}", ran.all());
+}
+
+#[test]
+fn the_hint_names_no_directory_that_is_sent_or_inside_another() {
+    let tree = project("inputs = ['data/table']");
+    tree.file(".gitignore", "*.o\n/data\n/cache\n");
+    tree.file("data/table", "");
+    tree.file("obj/debug/a.o", "");
+    tree.file("test/s/a.sh", "false");
+    assert_output(&on_worker(&tree, &[]), 1, &["inputs = [\"obj\"]\n"]);
 }
 
 #[test]

@@ -63,11 +63,14 @@ impl ProjectFileLister<'_> {
         for entry in entries {
             contents.listed.extend(without(root, entry, &omitted));
         }
-        report.omitted.append(&mut omitted);
-        report.omitted.retain(|place| {
-            let is_withheld = self.project.withheld.contains(&root.join(place));
-            !contents.covers(place) && !is_never_sent(place) && !is_withheld
-        });
+        omitted.append(&mut report.omitted);
+        let is_worth_naming = |place: &&PathBuf| {
+            !place.parent().is_some_and(|dir| is_within(dir, &omitted))
+                && !contents.covers(place)
+                && !without(root, place.into(), &contents.named).is_empty()
+                && !self.project.withheld.contains(&root.join(place))
+        };
+        report.omitted = omitted.iter().filter(is_worth_naming).cloned().collect();
         report
     }
 

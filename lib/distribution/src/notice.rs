@@ -67,16 +67,19 @@ pub fn omission_hint(project: &ProjectSettings, omitted: &BTreeSet<PathBuf>) -> 
         names.push(format!("and {} more", places.len() - MAX_NAMED));
     }
     let mut help = String::new();
-    if let Some(first) = places.first() {
-        // People paste this line, so it stops before the kinds of paths that are more often keys.
-        let alike = places
-            .iter()
-            .take(MAX_NAMED)
-            .filter(|it| rank(it) == rank(first));
-        help += &format!(
-            "\nhelp: to send those that tests need, pass them to --inputs, or add them to suite.toml: inputs = [{}]",
-            Vec::from_iter(alike.map(toml_string)).join(", ")
-        );
+    if !places.is_empty() {
+        help += "\nhelp: to send those that tests need, pass them to --inputs";
+    }
+    // People paste this line, so it lacks the kinds of paths that are more often keys.
+    let dirs = places.iter().take(MAX_NAMED);
+    let dirs = Vec::from_iter(
+        dirs.filter(|it| rank(it) == (false, false))
+            .map(toml_string),
+    );
+    if !dirs.is_empty() {
+        let dirs = dirs.join(", ");
+        help +=
+            &format!(", or add them at the top of runner.toml or suite.toml: inputs = [{dirs}]");
     }
     if !project.excluded.is_empty() {
         names.extend(project.excluded.iter().map(|it| format!("!{}", it.pattern)));
