@@ -21,7 +21,7 @@ use crate::scripts::is_tied_to;
 #[expect(missing_docs, reason = "each message describes its variant")]
 pub enum LocalSuiteReason {
     #[error(
-        "peers would need your whole project; to send it, pass --network, or set `distribute = true` in runner.toml"
+        "peers would need your whole project; to send it without ignored files, pass --network, or set `distribute = true` in runner.toml"
     )]
     NoConsent,
     #[error("runner.toml has `distribute = false`")]
@@ -71,11 +71,14 @@ pub enum LocalSuiteReason {
 }
 
 impl LocalSuiteReason {
-    /// Whether a `distribute` key, or its absence, is the reason.
+    /// Whether the reason is an exclusion, or a `distribute` key or its absence.
     pub fn is_configured(&self) -> bool {
         matches!(
             self,
-            Self::NoConsent | Self::Forbidden | Self::Suite(LocalOnlyReason::Forbidden)
+            Self::NoConsent
+                | Self::Forbidden
+                | Self::Excluded(_)
+                | Self::Suite(LocalOnlyReason::Forbidden)
         )
     }
 }

@@ -473,9 +473,13 @@ impl AvailablePeers {
 
     /// Says why paired machines did not help, after a run that was long enough for them.
     pub fn explain_unused_peers(&self, machines: &MachineOptions, elapsed: Duration) {
-        let outlasted = |default| elapsed >= machines.network_min_seconds.unwrap_or(default).0;
-        if outlasted(DEFAULT_NETWORK_MIN_SECONDS) {
-            self.print_local_suites(|reason| matches!(reason, LocalSuiteReason::NoConsent));
+        use LocalSuiteReason::{Excluded, NoConsent};
+
+        // A run that depends on other machines has printed all reasons already.
+        if self.setup.policy.capacity == LocalCapacity::AllBuilds
+            && elapsed >= self.setup.delay(machines)
+        {
+            self.print_local_suites(|reason| matches!(reason, NoConsent | Excluded(_)));
         }
         // Any reason that is not expected was printed before the run.
         if let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers())
@@ -484,7 +488,7 @@ impl AvailablePeers {
                 *why.reason,
                 NoPeersReason::Failed(PeersError::NotRunning(_))
             )
-            && outlasted(LONG_RUN)
+            && elapsed >= machines.network_min_seconds.unwrap_or(LONG_RUN).0
             && io::stderr().is_terminal()
             && is_paired(machines.home.clone())
         {
