@@ -12,7 +12,8 @@ const SEPARATORS: [char; 15] = [
     '=', ':', ',', ' ', '"', '\'', '<', '>', '|', ';', '&', '(', ')', '[', ']',
 ];
 
-/// Returns the existing places that these texts seem to mention, apart from those that are `named`.
+/// Returns the existing places that these texts seem to mention, apart from those that are sent as part of a
+/// `named` one.
 pub fn mentioned_places(
     texts: &BTreeSet<String>,
     named: &BTreeSet<PathBuf>,
@@ -26,9 +27,21 @@ pub fn mentioned_places(
         let words = text.split(SEPARATORS).chain([text.as_str()]);
         places.extend(words.filter_map(place_in));
     }
-    // Records may have millions of words, so the disk is asked last.
+    // Records may have millions of words, so the disk is asked last, and only once about each directory.
+    places.retain(|place| is_within(place, &entries));
+    let dirs = places.iter().flat_map(|place| place.ancestors().skip(1));
+    let mut linked_dirs = BTreeSet::new();
+    for dir in BTreeSet::from_iter(dirs) {
+        if !dir.is_empty() && root.join(dir).is_symlink() {
+            linked_dirs.insert(dir.to_owned());
+        }
+    }
     places.retain(|place| {
-        is_within(place, &entries) && !is_within(place, named) && root.join(place).exists()
+        let path = root.join(place);
+        // A named directory brings its links, but not their targets.
+        let is_sent =
+            is_within(place, named) && !is_within(place, &linked_dirs) && !path.is_symlink();
+        !is_sent && path.exists()
     });
     places
 }
@@ -54,6 +67,20 @@ fn place_in(word: &str) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mention_below_a_named_directory_counts_if_it_follows_a_link() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path();
+        for dir in ["tests/own", "generated/tables"] {
+            std::fs::create_dir_all(root.join(dir)).unwrap();
+        }
+        std::os::unix::fs::symlink("../generated", root.join("tests/link")).unwrap();
+        let texts = ["tests/own tests/link tests/link/tables".into()].into();
+        let found = mentioned_places(&texts, &["tests".into()].into(), root);
+        let expected = ["tests/link", "tests/link/tables"].map(PathBuf::from);
+        assert_eq!(found, expected.into());
+    }
 
     #[test]
     fn only_a_path_from_the_root_is_a_mention() {
