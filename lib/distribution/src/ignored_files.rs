@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_os::{is_repository, repository_of};
-use ignore::WalkBuilder;
+use ignore::{IncrementalIgnore, WalkBuilder};
 
 use crate::places::{children, is_never_sent, is_within};
 use crate::project::{CheckoutQueries, GitFailure};
@@ -18,32 +18,44 @@ pub struct IgnoredPlaces {
 }
 
 impl IgnoredPlaces {
-    /// Asks about the project at `root`, and about each repository in `dirs`, because a repository says
-    /// nothing about the files of those inside it. What is `named` needs no answer.
+    /// Asks about the project at `root`, and about each repository in `entries`, because a repository says
+    /// nothing about the files of those inside it. What is below a `named` place needs no answer.
     pub fn find(
         root: &Path,
         checkout: &dyn CheckoutQueries,
-        mut dirs: Vec<PathBuf>,
+        entries: &BTreeSet<PathBuf>,
         named: &BTreeSet<PathBuf>,
     ) -> Self {
         let mut ignored = Self::default();
-        ignored.add(root, root, checkout);
+        let mut matchers = ignored.ask(root, root, checkout);
         // Git reports a directory that has only ignored files, but the root is never handled as a whole.
         if ignored.places.remove(Path::new("")) {
             ignored.places.extend(children(root, Path::new("")));
         }
-        while let Some(dir) = dirs.pop() {
-            if is_within(&dir, &ignored.places) || named.contains(&dir) || is_never_sent(&dir) {
+        let mut pending = Vec::new();
+        for path in entries.iter().map(|place| root.join(place)) {
+            let is_dir = path.is_dir() && !path.is_symlink();
+            pending.push((path, is_dir));
+        }
+        // Local tests wait for this walk, so it reads each directory only once.
+        while let Some((path, is_dir)) = pending.pop() {
+            if is_matched(&mut matchers, &path, is_dir) {
+                ignored.places.insert(path.trim_prefix(root).into());
                 continue;
             }
-            let path = root.join(&dir);
-            if !path.is_symlink() {
-                if is_repository(&path) {
-                    ignored.add(root, &path, checkout);
-                }
-                let entries = path.read_dir().into_iter().flatten().flatten();
-                let below = entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir()));
-                dirs.extend(below.map(|entry| dir.join(entry.file_name())));
+            if !is_dir {
+                continue;
+            }
+            let dir = path.trim_prefix(root);
+            if is_within(dir, &ignored.places) || named.contains(dir) || is_never_sent(dir) {
+                continue;
+            }
+            if is_repository(&path) {
+                matchers.extend(ignored.ask(root, &path, checkout));
+            }
+            for entry in path.read_dir().into_iter().flatten().flatten() {
+                let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
+                pending.push((entry.path(), is_dir));
             }
         }
         ignored
@@ -55,39 +67,45 @@ impl IgnoredPlaces {
         parts.filter(|part| self.places.contains(*part)).last()
     }
 
-    fn add(&mut self, root: &Path, dir: &Path, checkout: &dyn CheckoutQueries) {
-        let paths = match checkout.ignored(dir) {
-            Ok(Some(paths)) => paths,
+    /// Adds git's answer about `dir`. Without one, returns the matchers that stand in for git.
+    fn ask(
+        &mut self,
+        root: &Path,
+        dir: &Path,
+        checkout: &dyn CheckoutQueries,
+    ) -> Vec<IncrementalIgnore> {
+        match checkout.ignored(dir) {
+            Ok(Some(paths)) => {
+                let places = paths.iter().map(|path| path.trim_prefix(root).into());
+                self.places.extend(places);
+                Vec::new()
+            }
             // A repository around `dir` ignores all of it, so its rules are for other files.
-            Ok(None) => by_ignore_files(dir, repository_of(dir).is_none()),
+            Ok(None) => matchers_for(dir, repository_of(dir).is_none()),
             Err(failure) => {
                 self.git_failure = Some(failure);
-                by_ignore_files(dir, true)
+                matchers_for(dir, true)
             }
-        };
-        let places = paths.iter().map(|path| path.trim_prefix(root).into());
-        self.places.extend(places);
+        }
     }
 }
 
-/// Returns the absolute paths in `dir` that match a `.gitignore`, `.git/info/exclude` or the user's global
-/// ignore file. Unlike git, this can't spare the files that are tracked.
-fn by_ignore_files(dir: &Path, reads_parents: bool) -> Vec<PathBuf> {
-    let walk = WalkBuilder::new(dir)
+/// Returns the matchers for the `.gitignore` files of `dir`, `.git/info/exclude` and the user's global ignore
+/// file. Unlike git, they can't spare the files that are tracked.
+fn matchers_for(dir: &Path, reads_parents: bool) -> Vec<IncrementalIgnore> {
+    WalkBuilder::new(dir)
         .current_dir(dir)
         .hidden(false)
         .ignore(false)
         .require_git(false)
         .parents(reads_parents)
-        .filter_entry(|entry| !is_never_sent(entry.path()))
-        .build();
-    let mut others = BTreeSet::new();
-    for entry in walk.flatten() {
-        // A directory comes before its entries.
-        others.remove(entry.path());
-        if entry.file_type().is_some_and(|kind| kind.is_dir()) {
-            others.extend(children(dir, entry.path()));
-        }
-    }
-    Vec::from_iter(others)
+        .build_matchers()
+}
+
+/// Whether the matcher of a directory around this absolute path ignores it.
+fn is_matched(matchers: &mut [IncrementalIgnore], path: &Path, is_dir: bool) -> bool {
+    matchers.iter_mut().any(|matcher| {
+        let below = path.strip_prefix(matcher.root());
+        below.is_ok_and(|below| matcher.matched(below, is_dir).is_ignore())
+    })
 }

@@ -48,8 +48,7 @@ impl ProjectFileLister<'_> {
             SendScope::NodeSources => node_sources(root, &contents.inputs),
             SendScope::Whole => self.project_entries(contents, &mut report),
         };
-        let dirs = Vec::from_iter(entries.clone());
-        let mut ignored = IgnoredPlaces::find(root, self.checkout, dirs, &contents.named);
+        let mut ignored = IgnoredPlaces::find(root, self.checkout, &entries, &contents.named);
         let failure = ignored.git_failure.take();
         report.notices.extend(failure.map(UserNotice::GitFailed));
         let mut omitted = ignored.places.clone();
