@@ -622,6 +622,10 @@ fn an_exclusion_of_the_engine_or_a_test_keeps_the_suite_here() {
     }
     let without_slots = run(project.command("").arg("--inputs=!test/s"));
     assert_output(&without_slots, 5, &["1 not run"]);
+    let broken = Project::new("false", "");
+    let mut runner = broken.command("");
+    let ran = run(runner.args(["--local-jobs=1", "--inputs=!test/s"]));
+    assert_output(&ran, 1, &["1 failed"]);
 
     let local = Project::new("", "distribute = false");
     assert_output(
