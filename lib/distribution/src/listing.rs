@@ -129,7 +129,7 @@ impl ProjectFileLister<'_> {
         omitted: &mut BTreeSet<PathBuf>,
     ) {
         let root = &self.project.root;
-        let places = Vec::from_iter(program_places(root, &contents.inputs).map(|(it, _)| it));
+        let places = Vec::from_iter(program_places(root, &contents.inputs).map(|(place, _)| place));
         let engines = Vec::from_iter(places.iter().map(|place| root.join(place)));
         let mut links = Vec::new();
         for dir in BTreeSet::from_iter(places.iter().filter_map(|place| top_level(place))) {
@@ -210,7 +210,9 @@ fn program_dirs(
     let mut programs = Vec::from_iter(program_places(root, inputs));
     for script in mentioned_places(&inputs.leading_args, &contents.named, root) {
         if looks_runnable(&root.join(&script)) {
-            programs.extend(link_chain(root, &script).into_iter().map(|it| (it, false)));
+            for place in link_chain(root, &script) {
+                programs.push((place, false));
+            }
         }
     }
     let mut dirs = BTreeSet::new();

@@ -59,7 +59,8 @@ fn place_in(word: &str) -> Option<PathBuf> {
     }
     if let Some((fixed, _)) = path.split_once('{') {
         // The placeholder varies by test, so its whole directory is needed.
-        (path, _) = fixed.rsplit_once('/')?;
+        let (dir, _) = fixed.rsplit_once('/')?;
+        path = dir;
     }
     Some(normalize(Path::new(path)))
 }

@@ -29,7 +29,7 @@ pub enum UserNotice {
         .0.display()
     )]
     HiddenDirectory(PathBuf),
-    /// It is unknown which files git tracks.
+    /// Git has failed, so tracked files may be left out with the ignored ones.
     #[error(
         "warning: cannot tell which files git tracks ({0}), so other machines lack those that are hidden or match an ignore pattern\n\
          help: if tests read those, add them with --inputs"
@@ -50,39 +50,59 @@ pub enum UserNotice {
     UnknownTimeZone,
 }
 
+/// The kinds of omitted paths, in the order in which tests are likely to need them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum OmittedKind {
+    Directory,
+    /// A hidden directory, or one of CMake's own.
+    ToolDirectory,
+    File,
+    ToolFile,
+}
+
+impl OmittedKind {
+    fn of(root: &Path, place: &Path) -> Self {
+        let is_of_tool = is_hidden(place) || place.ends_with("CMakeFiles");
+        match (root.join(place).is_dir(), is_of_tool) {
+            (true, false) => Self::Directory,
+            (true, true) => Self::ToolDirectory,
+            (false, false) => Self::File,
+            (false, true) => Self::ToolFile,
+        }
+    }
+}
+
 /// Returns the hint that names what other machines don't get, if there is anything.
 pub fn omission_hint(project: &ProjectSettings, omitted: &BTreeSet<PathBuf>) -> Option<String> {
-    let is_file = |place: &Path| !project.root.join(place).is_dir();
-    // Tests are least likely to need hidden entries, and CMake's own directories.
-    let rank = |place: &Path| {
-        (
-            is_file(place),
-            is_hidden(place) || place.ends_with("CMakeFiles"),
-        )
-    };
-    let mut places = Vec::from_iter(omitted);
-    places.sort_by_cached_key(|place| rank(place));
-    let mut names = Vec::from_iter(places.iter().take(MAX_NAMED).map(|place| shown(place)));
-    if places.len() > MAX_NAMED {
-        names.push(format!("and {} more", places.len() - MAX_NAMED));
+    let mut ranked = BTreeSet::new();
+    for place in omitted {
+        ranked.insert((OmittedKind::of(&project.root, place), place));
+    }
+    let mut names = Vec::new();
+    let mut dirs = Vec::new();
+    for (kind, place) in ranked.into_iter().take(MAX_NAMED) {
+        names.push(shown(place));
+        // People paste the `inputs` line, so it lacks the kinds of paths that are more often keys.
+        if kind == OmittedKind::Directory {
+            dirs.push(toml_string(place));
+        }
+    }
+    if omitted.len() > MAX_NAMED {
+        names.push(format!("and {} more", omitted.len() - MAX_NAMED));
     }
     let mut help = String::new();
-    if !places.is_empty() {
+    if !omitted.is_empty() {
         help += "\nhelp: to send those that tests need, pass them to --inputs";
     }
-    // People paste this line, so it lacks the kinds of paths that are more often keys.
-    let dirs = places.iter().take(MAX_NAMED);
-    let dirs = Vec::from_iter(
-        dirs.filter(|it| rank(it) == (false, false))
-            .map(toml_string),
-    );
     if !dirs.is_empty() {
         let dirs = dirs.join(", ");
         help +=
             &format!(", or add them at the top of runner.toml or suite.toml: inputs = [{dirs}]");
     }
     if !project.excluded.is_empty() {
-        names.extend(project.excluded.iter().map(|it| format!("!{}", it.pattern)));
+        for exclusion in &project.excluded {
+            names.push(format!("!{}", exclusion.pattern));
+        }
         help += "\nhelp: if tests need excluded files, remove their exclusion from `inputs`";
     }
     let names = names.join(", ");

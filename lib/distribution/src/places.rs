@@ -80,7 +80,9 @@ pub fn without(root: &Path, place: PathBuf, omitted: &BTreeSet<PathBuf>) -> Vec<
         return vec![place];
     }
     let entries = children(root, &place);
-    entries.flat_map(|it| without(root, it, omitted)).collect()
+    entries
+        .flat_map(|entry| without(root, entry, omitted))
+        .collect()
 }
 
 /// Returns the places of a directory's entries, or none if it cannot be read.

@@ -364,7 +364,9 @@ impl AvailablePeers {
         let decided = decide_distribution(search_context, &setup.environment, policy);
         let distribution = self.distribution.insert(decided.map_err(failed)?);
         let opt_out = policy.opt_out(&setup.environment, distribution.needs_request);
-        match opt_out.filter(|_| !distribution.shipments.is_empty()) {
+        match opt_out {
+            // No machine gets anything, which is reported below.
+            _ if distribution.shipments.is_empty() => {}
             Some(reason) if !found.targets.is_empty() => found = without_daemons(reason.into())?,
             // No peer is lost now, but none may join later either.
             Some(_) if found.others_join => {

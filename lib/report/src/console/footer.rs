@@ -489,9 +489,11 @@ fn where_tests_ran(end: &RunEnd, shares: &MachineShares, notices: &[String]) -> 
     };
     // Don't repeat the run's fatal error, or the notice that has left a peer out.
     let is_explained = |peer: &PeerContribution| {
-        let mut printed = notices.iter().filter(|_| !was_used(peer)).chain(&end.cause);
-        let why = peer.why_unused.as_ref();
-        why.is_some_and(|why| printed.any(|text| text.contains(why)))
+        let Some(why) = &peer.why_unused else {
+            return false;
+        };
+        let has_reason = |text: &String| text.contains(why);
+        end.cause.iter().any(has_reason) || (!was_used(peer) && notices.iter().any(has_reason))
     };
     let others = end.peers.iter().filter(|(_, peer)| !is_explained(peer));
     let statuses: Vec<_> = others

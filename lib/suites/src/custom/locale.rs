@@ -68,8 +68,11 @@ fn variables<'a>(
 ) -> BTreeMap<&'static str, &'a str> {
     let value = |name: &'static str| {
         let is_unset = config.unset_env.iter().any(|unset| unset == name);
-        let inherited = options.variables.get(name).filter(|_| !is_unset);
-        let value = config.env.get(name).or(inherited)?;
+        let value = match config.env.get(name) {
+            Some(own) => own,
+            None if is_unset => return None,
+            None => options.variables.get(name)?,
+        };
         (!value.is_empty()).then_some((name, value.as_str()))
     };
     let names = LOCALE_VARIABLES.into_iter().chain([LC_ALL]);
