@@ -433,6 +433,17 @@ fn a_broken_link_to_a_directory_is_an_error_in_every_kind_of_suite() {
 }
 
 #[test]
+fn the_lock_of_an_editor_is_no_test() {
+    let tree = own(&[("d/a", "")]);
+    symlink("ada@laptop.42", tree.path("test/own/d/.#a.sh")).unwrap();
+    assert_output(&tree.run(&["own"]), 0, &["1 test: 1 passed"]);
+    for file in ["d/a.sh", "d/.b.sh", "d/#c.sh"] {
+        tree.file(&format!("test/own/{file}"), "false");
+    }
+    assert_output(&tree.run(&["own"]), 1, &["3 tests: 3 failed"]);
+}
+
+#[test]
 fn a_hidden_directory_has_tests_only_if_a_pattern_names_it() {
     let tree = own(&[("a", ""), (".named/b", ""), (".other/c", "")]);
     tree.file(

@@ -286,7 +286,9 @@ impl CustomSuiteOpener<'_> {
         };
         let visit = |file: FoundFile<'_>| {
             let path = file.name;
-            if is_excluded(path) {
+            // While `a.js` has unsaved changes, Emacs keeps the broken link `.#a.js` beside it.
+            let file_name = path.rsplit('/').next().unwrap_or(path);
+            if is_excluded(path) || file_name.starts_with(".#") {
                 return;
             }
             if !include.is_match(path) {
