@@ -15,7 +15,7 @@ use flotilla_messages::{
 };
 use flotilla_net::link::LinkTimeouts;
 use flotilla_net::trust::identity::ListenAddresses;
-use flotilla_proxy::peers::PeersOptions;
+use flotilla_proxy::peers::{LazyInputs, PeersOptions, SelectedInputs};
 use flotilla_proxy::proxy::{DifferencePolicy, PeerTarget, PeerTransport, PlatformBuilds};
 use flotilla_run::drive::{DriveError, RunOptions, StopSource, drive};
 use flotilla_scheduler::{CrossCheckPolicy, StopRequest};
@@ -116,8 +116,17 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         probes: inputs.probes(&root),
         ..NativeEngine::here()
     });
+    let platform = PlatformBuilds {
+        engine,
+        smoke_tests: inputs.smoke_tests,
+        lacks: Vec::new(),
+    };
+    let selected = SelectedInputs {
+        platforms: vec![(platform, selection)],
+        ..SelectedInputs::default()
+    };
     PeersOptions {
-        warnings: Vec::new(),
+        notices: Vec::new(),
         identity: Arc::new(home.identity().unwrap()),
         peers: of.iter().map(target).collect(),
         launch: Default::default(),
@@ -125,17 +134,11 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         others_join: false,
         difference_policy: DifferencePolicy::Warn,
         suite_locales: Default::default(),
-        omission_hint: None,
+        omission_hint: Arc::default(),
         trusted: Vec::new(),
         after: Duration::ZERO,
-        platforms: vec![(
-            PlatformBuilds {
-                engine,
-                smoke_tests: inputs.smoke_tests,
-                lacks: Vec::new(),
-            },
-            selection,
-        )],
+        inputs: Arc::new(LazyInputs::new(Box::new(|| Ok(selected)))),
+        has_several_platforms: false,
         stat_cache_file: home.path().join("data/inputs"),
         conditions: Default::default(),
         bases_dir: Some(home.path().join("bases")),

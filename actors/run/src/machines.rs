@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use flotilla_plan::request::RunRequest;
 use flotilla_suites::BuildMatrix;
@@ -11,7 +12,7 @@ pub struct PeerSearchContext<'a> {
     /// What to run.
     pub request: &'a RunRequest,
     /// The builds under test, with their tests.
-    pub build_matrix: &'a BuildMatrix,
+    pub build_matrix: &'a Arc<BuildMatrix>,
     /// The number of tests that run concurrently on this machine.
     pub slots: usize,
     /// The path of this program.

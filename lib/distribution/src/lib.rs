@@ -1,21 +1,23 @@
 //! Decides what other machines get of a project, and which suites stay on this one.
 //!
-//! [`DistributionPlan::new`] takes a [`ProjectSettings`] and the needs of its [`CandidateSuite`]s. It reads the disk, but
-//! prints nothing and starts no process. Each module has one rule:
+//! [`DistributionPlan::new`] takes a [`ProjectSettings`] and the needs of its [`CandidateSuite`]s, and decides which suites
+//! may leave. [`DistributionPlan::shipments`] selects their files, once a run needs peers. Both read the disk, but
+//! print nothing and start no process. Each module has one rule:
 //!
 //! | Module | Decides |
 //! |---|---|
 //! | `policy` | Whether the run's settings consent to sending the project, and to which machines |
 //! | `contents`, `mentions` | What a suite names or mentions, also through links, and how much else of the project it needs |
 //! | `local_suites` | Whether a suite may be sent at all |
+//! | `platforms` | Which builds go to the same peers |
 //! | `listing`, `ignored_files` | Which files make up the project |
 //! | `engine_directory` | Which parts of an engine's build are left out |
 //! | `outside_files` | Which files outside the project may be sent |
 //! | `project_path`, `path_programs` | What the project's programs in `PATH` need |
-//! | `private_libraries` | What all other programs need. This runs during the scan, in the background |
+//! | `private_libraries` | What all other programs need. This runs during the scan |
 //! | `environment` | Which variables are sent |
 //!
-//! `decision` applies them in order, together with the user's exclusions. `tests` has a table of
+//! `decision` and `shipment` apply them in order, together with the user's exclusions. `tests` has a table of
 //! layouts, where a change to a rule needs a row, and a property test of generated ones.
 
 mod contents;
@@ -30,15 +32,17 @@ mod notice;
 mod outside_files;
 mod path_programs;
 mod places;
+mod platforms;
 mod policy;
 mod private_libraries;
 mod project;
 mod project_path;
 mod scripts;
+mod shipment;
 #[cfg(test)]
 mod tests;
 
-pub use decision::{DistributionError, DistributionPlan, Shipment};
+pub use decision::{DistributionError, DistributionPlan};
 pub use environment::PeerEnvironment;
 pub use local_suites::{LocalSuite, LocalSuiteReason, explain};
 pub use notice::UserNotice;
@@ -46,3 +50,4 @@ pub use outside_files::OutsideFileError;
 pub use policy::{LocalCapacity, MachineSettings, PeerOptOut, PeerPolicy, PeerRequirement};
 pub use project::{CandidateSuite, CheckoutQueries, ExcludedPattern, GitFailure, ProjectSettings};
 pub use scripts::is_script;
+pub use shipment::{RunShipments, Shipment};

@@ -63,11 +63,18 @@ impl ProjectFileLister<'_> {
             contents.listed.extend(without(root, entry, &omitted));
         }
         omitted.append(&mut report.omitted);
+        // A directory may only exist for the files that this run writes, such as its cache.
+        let mut unmissed = contents.named.clone();
+        unmissed.extend(
+            self.project
+                .withheld
+                .iter()
+                .flat_map(|path| path.path_in(root)),
+        );
         let is_worth_naming = |place: &&PathBuf| {
             !place.parent().is_some_and(|dir| is_within(dir, &omitted))
                 && !contents.covers(place)
-                && !without(root, place.into(), &contents.named).is_empty()
-                && !self.project.withheld.contains(&root.join(place))
+                && !without(root, place.into(), &unmissed).is_empty()
         };
         report.omitted = omitted.iter().filter(is_worth_naming).cloned().collect();
         report
@@ -170,20 +177,24 @@ impl ProjectFileLister<'_> {
         suite: &ShipmentContents,
         all: &ShipmentContents,
     ) -> Option<PathBuf> {
-        // A setup would create such a file on peers too.
-        if suite.inputs.has_setup {
-            return None;
-        }
         let root = &self.project.root;
-        let mut places = suite.hidden_mentions.iter().cloned();
+        let mut places = mentioned_hidden_files(root, suite).into_iter();
         places.find(|place| {
-            let path = root.join(place);
-            path.is_file()
-                && !all.covers(place)
+            !all.covers(place)
                 && !all.engine_files(root).any(|file| file == *place)
-                && !is_excluded(&path, self.exclusions)
+                && !is_excluded(&root.join(place), self.exclusions)
         })
     }
+}
+
+/// Returns the hidden files that a suite mentions, and that peers would need.
+pub fn mentioned_hidden_files(root: &Path, suite: &ShipmentContents) -> Vec<PathBuf> {
+    // A setup would create such a file on peers too.
+    if suite.inputs.has_setup {
+        return Vec::new();
+    }
+    let places = suite.hidden_mentions.iter().cloned();
+    places.filter(|place| root.join(place).is_file()).collect()
 }
 
 /// Returns the entries of Node's checkout, and of its `deps`, that its tests may read.

@@ -7,7 +7,7 @@ use flotilla_messages::SuiteId;
 use flotilla_suites::{LocalOnlyReason, PeerInputs};
 
 /// A project, and the user's settings for sending it. Paths are absolute.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ProjectSettings {
     /// The canonical root.
     pub root: PathBuf,
@@ -43,7 +43,7 @@ pub struct ProjectSettings {
 pub struct GitFailure(pub String);
 
 /// An exclusion as the user wrote it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ExcludedPattern {
     /// The text after `!`.
     pub pattern: String,

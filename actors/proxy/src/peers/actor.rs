@@ -107,6 +107,8 @@ struct ScanFinished(Result<Vec<JobInputs>, InputsError>);
 #[derive(Debug, thiserror::Error)]
 enum InputsError {
     #[error(transparent)]
+    Selection(Arc<dyn std::error::Error + Send + Sync>),
+    #[error(transparent)]
     Scan(#[from] ScanError),
     #[error("the run has no build")]
     NoBuild,
@@ -253,7 +255,7 @@ impl Peers {
 
     /// Scans the inputs on a detached thread, so that the run can finish without waiting for it.
     fn scan(&self, context: &mut Context<Self>) {
-        let platforms = self.options.platforms.clone();
+        let selected = Arc::clone(&self.options.inputs);
         let bases_dir = self.options.bases_dir.clone();
         let cache_file = self.options.stat_cache_file.clone();
         let address = context.address();
@@ -282,9 +284,15 @@ impl Peers {
                     changed,
                 ))
             };
-            address.do_send(ScanFinished(
-                platforms.into_iter().map(&mut inputs).collect(),
-            ));
+            address.do_send(ScanFinished(match &**selected {
+                Ok(selected) => selected
+                    .platforms
+                    .iter()
+                    .cloned()
+                    .map(&mut inputs)
+                    .collect(),
+                Err(error) => Err(InputsError::Selection(Arc::clone(error))),
+            }));
             watch.index_inputs();
             if let Err(error) = cache.save() {
                 log::warn!("the next run will read all inputs again: {error}");
@@ -317,6 +325,12 @@ impl Peers {
             counts.bytes,
             counts.read
         );
+        if let Ok(selected) = &**self.options.inputs {
+            self.options.notices.extend_from_slice(&selected.notices);
+            if let Some(hint) = &selected.omission_hint {
+                self.options.omission_hint.get_or_init(|| hint.clone());
+            }
+        }
         if let Some(notice) = inputs.first.tree.unsent.notice() {
             self.notice(notice);
         }
@@ -336,7 +350,7 @@ impl Peers {
             limits: self.limits,
             difference_policy: self.options.difference_policy.clone(),
             suite_locales: self.options.suite_locales.clone(),
-            omission_hint: self.options.omission_hint.clone(),
+            omission_hint: self.options.omission_hint.get().cloned(),
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),
             case_maker: maker,
@@ -526,8 +540,8 @@ impl Handler<ProxyEvent> for Peers {
             return;
         };
         // These may also explain why the first peer refuses the run.
-        for warning in std::mem::take(&mut self.options.warnings) {
-            self.notice(warning);
+        for notice in std::mem::take(&mut self.options.notices) {
+            self.report(notice);
         }
         let name = self.core.name(peer).unwrap_or_default();
         match kind {

@@ -8,13 +8,14 @@
 mod actor;
 mod core;
 
+use std::error::Error;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use actix::{Actor, Recipient};
 use flotilla_messages::packet::SystemConditions;
-use flotilla_messages::{ExecSettings, Fingerprint};
+use flotilla_messages::{EventKind, ExecSettings, Fingerprint};
 use flotilla_net::link::LinkTimeouts;
 use flotilla_net::trust::identity::Identity;
 use flotilla_scheduler::peers::{LocalCapability, PeerSource, RunHandles, StopPeers};
@@ -47,9 +48,10 @@ pub struct PeersOptions {
     pub trusted: Vec<Fingerprint>,
     /// The delay between the start of the run and the first use of peers.
     pub after: Duration,
-    /// The platforms of the run's builds, each with the files that its tests need. There is at
-    /// least one.
-    pub platforms: Vec<(PlatformBuilds, InputSelection)>,
+    /// What peers get.
+    pub inputs: Arc<LazyInputs>,
+    /// Whether `inputs` has more than one platform.
+    pub has_several_platforms: bool,
     /// The file that caches input digests between runs.
     pub stat_cache_file: PathBuf,
     /// The directory that stores the bases for delta transfers between runs. With `None`, files are
@@ -61,10 +63,10 @@ pub struct PeersOptions {
     pub conditions: SystemConditions,
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
-    /// The message that names what peers don't get of the project, if there is anything.
-    pub omission_hint: Option<String>,
-    /// Warnings to show once a peer is contacted.
-    pub warnings: Vec<String>,
+    /// Receives the message that names what peers don't get of the project, if there is anything.
+    pub omission_hint: Arc<OnceLock<String>>,
+    /// The warnings and notices to report once a peer is contacted, besides those of `inputs`.
+    pub notices: Vec<EventKind>,
     /// How long a peer may go without progress, on top of the time allowed for its current work.
     pub timeout: Duration,
     /// How long a run that depends on peers waits for a peer to reconnect.
@@ -77,7 +79,23 @@ pub struct PeersOptions {
     pub daemon: Option<DaemonSession>,
 }
 
-impl PeersOptions {
+/// The inputs of peers, or the reason why they can get none. Selecting them may take a walk of the whole
+/// project, so it is left to the thread that scans them, and a short run never does it.
+pub type LazyInputs = LazyLock<InputsResult, Box<dyn FnOnce() -> InputsResult + Send>>;
+type InputsResult = Result<SelectedInputs, Arc<dyn Error + Send + Sync>>;
+
+/// What peers get of a run.
+#[derive(Debug, Default)]
+pub struct SelectedInputs {
+    /// The platforms of the run's builds, each with the files that its tests need.
+    pub platforms: Vec<(PlatformBuilds, InputSelection)>,
+    /// The message that names what is left out of the project, if there is anything.
+    pub omission_hint: Option<String>,
+    /// The warnings and notices to report once a peer is contacted.
+    pub notices: Vec<EventKind>,
+}
+
+impl SelectedInputs {
     /// Whether the run has a build for machines of this architecture.
     pub fn has_build_for(&self, arch: &str) -> bool {
         self.platforms
@@ -88,7 +106,7 @@ impl PeersOptions {
 
 impl PeerSource for PeersOptions {
     fn has_several_platforms(&self) -> bool {
-        self.platforms.len() > 1
+        self.has_several_platforms
     }
 
     fn launches_workers(&self) -> bool {

@@ -6,9 +6,9 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use flotilla_distribution::{LocalCapacity, Shipment, explain};
+use flotilla_distribution::{LocalCapacity, explain};
 use flotilla_messages::wording::counted;
-use flotilla_messages::{PeerRole, PeerRoleChange};
+use flotilla_messages::{EventKind, PeerRole, PeerRoleChange};
 use flotilla_proxy::launch::{WorkerLaunchMethod, WorkerLaunchers};
 use flotilla_proxy::peers::PeersOptions;
 use flotilla_proxy::proxy::{PeerTarget, PeerTransport, check_port};
@@ -17,7 +17,7 @@ use flotilla_store::inputs::{StatCache, scan};
 use super::daemons::{FoundPeers, expiring_trust};
 use super::executors::ExecutorsError;
 use super::network::{AvailablePeers, PeerSearchSetup};
-use super::peer_inputs::{decide_distribution, print_first_notices};
+use super::peer_inputs::{decide_distribution, lazy_inputs};
 use crate::machines::{ExecutorRow, MachineReport, PeerSearchContext};
 
 impl ExecutorRow {
@@ -117,17 +117,23 @@ fn describe_inputs(
     report: &mut MachineReport,
 ) -> Result<(), Box<dyn Error>> {
     let setup = &network.setup;
-    let mut distribution = match network.distribution.take() {
+    let distribution = match network.distribution.take() {
         Some(distribution) => distribution,
         None => decide_distribution(search_context, &setup.environment, setup.policy)?,
     };
-    print_first_notices(&mut distribution, search_context.request);
     report.notes = explain(&distribution.local_suites, |_| true);
-    report
-        .notes
-        .extend(distribution.notices.iter().map(ToString::to_string));
+    let inputs = match &network.peers {
+        Ok(peers) => Arc::clone(&peers.inputs),
+        Err(_) => lazy_inputs(search_context, &distribution),
+    };
+    let selected = inputs.as_ref().as_ref().map_err(Arc::clone)?;
+    for notice in &selected.notices {
+        if let EventKind::Notice(text) | EventKind::Warning(text) = notice {
+            report.notes.push(text.clone());
+        }
+    }
     let mut cache = StatCache::load(FoundPeers::none(search_context.request).cache);
-    for Shipment { selection, .. } in &distribution.shipments {
+    for (_, selection) in &selected.platforms {
         let tree = scan(selection, &mut cache)?;
         for place in tree.programs.stubs.keys() {
             report.notes.push(format!("tests that start {} run here: it would not load the same libraries on other machines", place.display()));
@@ -185,7 +191,9 @@ async fn check_target(
         transport,
         key,
     } = target;
-    let fits = |arch: &str| peers.has_build_for(arch);
+    // If no inputs can be selected, that gets a row of its own.
+    let inputs = peers.inputs.as_ref().as_ref().ok();
+    let fits = |arch: &str| inputs.is_none_or(|inputs| inputs.has_build_for(arch));
     match transport {
         PeerTransport::Port(address) => {
             let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);

@@ -6,18 +6,19 @@ use std::path::Path;
 use flotilla_distribution::is_script;
 use flotilla_messages::case::env_with_root;
 use flotilla_messages::packet::{EngineVersionCheck, EngineVersionOutput};
-use flotilla_messages::{ListCommandRunner, ProbeCommand, ProcessExit, SuiteEnv};
+use flotilla_messages::{EventKind, ListCommandRunner, ProbeCommand, ProcessExit, SuiteEnv};
 use flotilla_os::PathExt;
 use flotilla_plan::engine_version::{VersionQueryError, query_version, version_args};
 use flotilla_plan::request::RunRequest;
 use flotilla_suites::{PeerInputs, PeerProgram, ProgramRole};
 
 /// Queries the version of each script among the main programs, of the run's engine, and of
-/// programs from the user's `PATH`. Warns if a script's output is unusable.
+/// programs from the user's `PATH`. Adds to `warnings` if a script's output is unusable.
 pub(super) fn query_fingerprints(
     request: &RunRequest,
     inputs: &PeerInputs,
     runner: &dyn ListCommandRunner,
+    warnings: &mut Vec<EventKind>,
 ) -> Vec<EngineVersionCheck> {
     let args = &version_args(request)[..];
     let mut fingerprints = Vec::new();
@@ -62,10 +63,10 @@ pub(super) fn query_fingerprints(
             Err(problem) => Some(problem),
         };
         if let Some(problem) = problem {
-            request.warn(format!("other machines may test another engine: {} is a script, and with {}, {problem}\n\
+            warnings.push(EventKind::Warning(format!("warning: other machines may test another engine: {} is a script, and with {}, {problem}\n\
                  help: set fingerprint-args in runner.toml to arguments that print its version, or to []",
                 program.display(),
-                args.join(" ")));
+                args.join(" "))));
         }
     }
     fingerprints

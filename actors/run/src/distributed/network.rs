@@ -29,9 +29,7 @@ use super::executors::{DaemonlessExecutors, ExecutorsError};
 use super::foreign::{ForeignBuild, foreign_builds};
 use super::no_peers::{NoPeers, NoPeersReason, PeersError};
 use super::omitted_paths::OmittedPathsReporter;
-use super::peer_inputs::{
-    decide_distribution, peer_environment, print_first_notices, probe_platform,
-};
+use super::peer_inputs::{decide_distribution, lazy_inputs, notice_event, peer_environment};
 use crate::machines::PeerSearchContext;
 use crate::outputs::{FinalEventStage, ReporterSet};
 
@@ -248,14 +246,11 @@ impl PeerSearchSetup {
         search_context: &PeerSearchContext<'_>,
         mut found: FoundPeers,
         search: &DaemonSearch,
-        distribution: &DistributionPlan,
+        distribution: &Arc<DistributionPlan>,
     ) -> Result<PeersOptions, PeersError> {
         let machines = &search_context.request.machines;
-        let notices = self
-            .environment
-            .warnings()
-            .chain(distribution.notices.clone());
-        let warnings = notices.map(|notice| notice.to_string()).collect();
+        let notices = self.environment.warnings();
+        let notices = notices.map(|notice| notice_event(&notice)).collect();
         let DaemonlessExecutors {
             targets,
             launch,
@@ -289,11 +284,8 @@ impl PeerSearchSetup {
             difference_policy: self.difference_policy(search_context),
             trusted: found.trusted,
             after: self.delay(machines),
-            platforms: distribution
-                .shipments
-                .iter()
-                .map(|shipment| probe_platform(search_context, shipment))
-                .collect(),
+            inputs: lazy_inputs(search_context, distribution),
+            has_several_platforms: distribution.platform_count() > 1,
             stat_cache_file: found.cache,
             bases_dir: search_context
                 .request
@@ -306,9 +298,9 @@ impl PeerSearchSetup {
                 distribution.suite_locales.values().flatten(),
             ),
             suite_locales: distribution.suite_locales.clone(),
-            omission_hint: distribution.omission_hint.clone(),
+            omission_hint: Arc::default(),
             env,
-            warnings,
+            notices,
             timeout: machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).0,
             infra_wait: machines.infra_wait.unwrap_or(infra_wait).0,
             timeouts: LinkTimeouts::default(),
@@ -325,8 +317,8 @@ pub struct AvailablePeers {
     pub(super) why_no_daemons: Option<NoPeers>,
     /// The local daemon, and the machines that the run cannot use.
     pub(super) search: DaemonSearch,
-    /// What peers get. It is only determined if there may be any.
-    pub(super) distribution: Option<DistributionPlan>,
+    /// Which suites may leave. It is only determined if there may be peers.
+    pub(super) distribution: Option<Arc<DistributionPlan>>,
     /// Whether the user asked for other machines, or some are usable.
     pub(super) is_wanted: bool,
 }
@@ -366,7 +358,7 @@ impl AvailablePeers {
         let opt_out = policy.opt_out(&setup.environment, distribution.needs_request);
         match opt_out {
             // No machine gets anything, which is reported below.
-            _ if distribution.shipments.is_empty() => {}
+            _ if distribution.platform_count() == 0 => {}
             Some(reason) if !found.targets.is_empty() => found = without_daemons(reason.into())?,
             // No peer is lost now, but none may join later either.
             Some(_) if found.others_join => {
@@ -374,8 +366,7 @@ impl AvailablePeers {
             }
             _ => {}
         }
-        print_first_notices(distribution, request);
-        if distribution.shipments.is_empty() {
+        if distribution.platform_count() == 0 {
             for target in found.targets {
                 let reason = PeerOptOut::AllLocal.to_string();
                 search.unusable.push(PeerRoleChange {
@@ -466,9 +457,8 @@ impl AvailablePeers {
 
     /// Adds the reporter that names the paths which peers do not get, if there are any.
     pub(crate) fn report_omitted_paths(&self, reporters: &ReporterSet<'_>) {
-        if let Ok(peers) = &self.peers
-            && let Some(hint) = peers.omission_hint.clone()
-        {
+        if let Ok(peers) = &self.peers {
+            let hint = Arc::clone(&peers.omission_hint);
             reporters.add(FinalEventStage::Live, OmittedPathsReporter::new(hint));
         }
     }

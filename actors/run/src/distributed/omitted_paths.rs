@@ -1,15 +1,18 @@
 //! Names the paths that peers did not get, after a result that they could explain.
 
+use std::sync::{Arc, OnceLock};
+
 use flotilla_messages::{CrossCheckFinding, Event, EventKind, Reporter};
 
 /// A reporter that names the omitted and excluded paths, if they could explain a result.
 pub struct OmittedPathsReporter {
-    hint: String,
+    /// Is set when the inputs have been scanned, if anything was left out.
+    hint: Arc<OnceLock<String>>,
     may_be_needed: bool,
 }
 
 impl OmittedPathsReporter {
-    pub fn new(hint: String) -> Self {
+    pub fn new(hint: Arc<OnceLock<String>>) -> Self {
         Self {
             hint,
             may_be_needed: false,
@@ -27,7 +30,9 @@ impl Reporter for OmittedPathsReporter {
                 self.may_be_needed |= failed_only_on_peers || report.overruled().is_some();
             }
             EventKind::RunFinished(end) if self.may_be_needed || !end.infra_errors.is_empty() => {
-                notice!("runner: {}", self.hint);
+                if let Some(hint) = self.hint.get() {
+                    notice!("runner: {hint}");
+                }
             }
             _ => {}
         }

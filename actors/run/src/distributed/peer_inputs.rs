@@ -1,11 +1,13 @@
 //! Connects a request to [`flotilla_distribution`], which decides what peers get.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use flotilla_distribution::{
     CandidateSuite, CheckoutQueries, DistributionPlan, ExcludedPattern, GitFailure,
-    PeerEnvironment, PeerPolicy, ProjectSettings, Shipment, UserNotice,
+    PeerEnvironment, PeerPolicy, ProjectSettings, RunShipments, UserNotice,
 };
+use flotilla_messages::EventKind;
 use flotilla_messages::packet::EngineSpec;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::HomeDir;
@@ -13,9 +15,9 @@ use flotilla_os::PathExt;
 use flotilla_plan::plan::{GitClient, GitError};
 use flotilla_plan::request::RunRequest;
 use flotilla_plan::tree::environment;
+use flotilla_proxy::peers::{LazyInputs, SelectedInputs};
 use flotilla_proxy::proxy::PlatformBuilds;
-use flotilla_store::inputs::InputSelection;
-use flotilla_suites::{SuiteInputs, v8_data_dirs};
+use flotilla_suites::{BuildMatrix, SuiteInputs, v8_data_dirs};
 
 use super::executors::credential_files;
 use super::fingerprint::query_fingerprints;
@@ -39,12 +41,12 @@ pub fn peer_environment(
     )
 }
 
-/// Decides what peers get.
+/// Decides which suites run on peers, and warns about `inputs` that have no effect.
 pub fn decide_distribution(
     search_context: &PeerSearchContext<'_>,
     variables: &PeerEnvironment,
     policy: PeerPolicy,
-) -> Result<DistributionPlan, PeersError> {
+) -> Result<Arc<DistributionPlan>, PeersError> {
     let mut suites = Vec::new();
     for (build, tree) in (0..).zip(search_context.build_matrix.trees()) {
         for (number, SuiteInputs { name, inputs }) in (0..).zip(tree.inputs()?) {
@@ -56,44 +58,72 @@ pub fn decide_distribution(
         }
     }
     let project = project(search_context.request, policy);
-    Ok(DistributionPlan::new(
-        &project,
-        suites,
-        variables,
-        search_context,
-    )?)
+    let checkout = RunCheckout::new(search_context);
+    let distribution = DistributionPlan::new(project, suites, variables, &checkout)?;
+    for notice in &distribution.unused_inputs {
+        search_context.request.warn(notice);
+    }
+    Ok(Arc::new(distribution))
 }
 
-/// Prints the notices that are due at once, and leaves those that only matter once a peer is contacted.
-pub fn print_first_notices(distribution: &mut DistributionPlan, request: &RunRequest) {
-    for notice in std::mem::take(&mut distribution.notices) {
-        match notice {
-            UserNotice::UnusedExclusion(..) | UserNotice::MissingInput(_) => request.warn(notice),
-            UserNotice::OutsideFiles(_) => notice!("runner: {notice}"),
-            _ => {
-                distribution.notices.insert(notice);
-            }
+/// Returns what peers get, to be selected when it is first needed.
+pub fn lazy_inputs(
+    search_context: &PeerSearchContext<'_>,
+    distribution: &Arc<DistributionPlan>,
+) -> Arc<LazyInputs> {
+    let checkout = RunCheckout::new(search_context);
+    let distribution = Arc::clone(distribution);
+    Arc::new(LazyInputs::new(Box::new(move || {
+        match distribution.shipments(&checkout) {
+            Ok(shipments) => Ok(checkout.with_fingerprints(shipments)),
+            Err(error) => Err(Arc::new(error)),
+        }
+    })))
+}
+
+/// Returns the event that reports a notice.
+pub fn notice_event(notice: &UserNotice) -> EventKind {
+    EventKind::Notice(notice.to_string())
+}
+
+/// The checkout of a run, in a form that another thread can query.
+struct RunCheckout {
+    request: RunRequest,
+    build_matrix: Arc<BuildMatrix>,
+}
+
+impl RunCheckout {
+    fn new(search_context: &PeerSearchContext<'_>) -> Self {
+        Self {
+            request: search_context.request.clone(),
+            build_matrix: Arc::clone(search_context.build_matrix),
         }
     }
-}
 
-/// Converts a shipment for the proxies. Runs its engines to get their fingerprints.
-pub fn probe_platform(
-    search_context: &PeerSearchContext<'_>,
-    shipment: &Shipment,
-) -> (PlatformBuilds, InputSelection) {
-    let mut engine = shipment.engine.clone();
-    if let EngineSpec::Native(native) = &mut engine
-        && let Some(runner) = search_context.build_matrix.command_runner()
-    {
-        native.fingerprints = query_fingerprints(search_context.request, &shipment.inputs, runner);
+    /// Converts shipments for the proxies. Runs their engines to get the fingerprints.
+    fn with_fingerprints(&self, all: RunShipments) -> SelectedInputs {
+        let mut notices = Vec::from_iter(all.notices.iter().map(notice_event));
+        let mut platforms = Vec::new();
+        for mut shipment in all.shipments {
+            if let EngineSpec::Native(native) = &mut shipment.engine
+                && let Some(runner) = self.build_matrix.command_runner()
+            {
+                native.fingerprints =
+                    query_fingerprints(&self.request, &shipment.inputs, runner, &mut notices);
+            }
+            let platform = PlatformBuilds {
+                engine: shipment.engine,
+                lacks: shipment.lacks,
+                smoke_tests: shipment.inputs.smoke_tests,
+            };
+            platforms.push((platform, shipment.selection));
+        }
+        SelectedInputs {
+            platforms,
+            omission_hint: all.omission_hint,
+            notices,
+        }
     }
-    let platform = PlatformBuilds {
-        engine,
-        lacks: shipment.lacks.clone(),
-        smoke_tests: shipment.inputs.smoke_tests.clone(),
-    };
-    (platform, shipment.selection.clone())
 }
 
 fn project(request: &RunRequest, policy: PeerPolicy) -> ProjectSettings {
@@ -130,14 +160,15 @@ fn project(request: &RunRequest, policy: PeerPolicy) -> ProjectSettings {
     }
 }
 
-impl CheckoutQueries for PeerSearchContext<'_> {
+impl CheckoutQueries for RunCheckout {
     fn ignored(&self, dir: &Path) -> Result<Option<Vec<PathBuf>>, GitFailure> {
-        ask_git(self.request, dir, |git| git.ignored(dir))
+        ask_git(&self.request, dir, |git| git.ignored(dir))
     }
 
     fn tracked(&self, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure> {
         let root = &self.request.test_target.root;
-        ask_git(self.request, root, |git| git.tracked(root, entries)).map(Option::unwrap_or_default)
+        ask_git(&self.request, root, |git| git.tracked(root, entries))
+            .map(Option::unwrap_or_default)
     }
 
     fn find_test_file(

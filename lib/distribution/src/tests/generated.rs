@@ -419,7 +419,7 @@ proptest! {
             inputs: Ok(inputs.clone()),
         });
         let variables = PeerEnvironment::default();
-        let decided = DistributionPlan::new(&sample.project, suites.collect(), &variables, &sample.checkout);
+        let decided = DistributionPlan::new(sample.project.clone(), suites.collect(), &variables, &sample.checkout);
         let distribution = decided.unwrap();
         let mut sent = Vec::from_iter(sample.suites.iter().map(Some));
         for suite in &distribution.local_suites {
@@ -427,8 +427,9 @@ proptest! {
             sent[suite.id.1 as usize] = None;
         }
         let sent = Vec::from_iter(sent.into_iter().flatten());
-        assert_eq!(distribution.shipments.is_empty(), sent.is_empty());
-        for shipment in distribution.shipments {
+        let shipments = distribution.shipments(&sample.checkout).unwrap().shipments;
+        assert_eq!(shipments.is_empty(), sent.is_empty());
+        for shipment in shipments {
             let tree = scan(&shipment.selection, &mut StatCache::load("/nowhere/cache")).unwrap();
             lay_out(&tree, tree.root, &dir.join("peer"));
             sample.check_workspace(&sent, &dir.join("peer"));

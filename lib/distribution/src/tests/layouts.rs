@@ -575,13 +575,11 @@ fn describe(layout: &Layout) -> Vec<String> {
             inputs: Ok(inputs),
         });
     }
-    let distribution = match DistributionPlan::new(
-        &project,
-        suites,
-        &PeerEnvironment::default(),
-        &checkout(&root),
-    ) {
-        Ok(distribution) => distribution,
+    let checkout = checkout(&root);
+    let decided = DistributionPlan::new(project, suites, &PeerEnvironment::default(), &checkout)
+        .and_then(|distribution| Ok((distribution.shipments(&checkout)?, distribution)));
+    let (sent, distribution) = match decided {
+        Ok(decided) => decided,
         Err(error) => return vec![format!("fails: {error:?}")],
     };
 
@@ -592,17 +590,17 @@ fn describe(layout: &Layout) -> Vec<String> {
     if distribution.needs_request {
         lines.push("needs a request".into());
     }
-    if let Some(hint) = distribution.omission_hint {
+    if let Some(hint) = sent.omission_hint {
         let (_, names) = hint.lines().next().unwrap().split_once(": ").unwrap();
         lines.extend(names.split(", ").map(|name| format!("omits {name}")));
         let advice = hint.split_once("inputs = ");
         lines.extend(advice.map(|(_, list)| format!("advises {list}")));
         lines.push(format!("hints {hint}"));
     }
-    for notice in distribution.notices {
+    for notice in distribution.unused_inputs.union(&sent.notices) {
         lines.push(format!("notes {notice:?}"));
     }
-    for shipment in distribution.shipments {
+    for shipment in sent.shipments {
         let tree = scan(&shipment.selection, &mut StatCache::load("/nowhere/cache")).unwrap();
         lines.extend(tree.unsent.notice().map(|notice| format!("lacks {notice}")));
         for place in tree.programs.stubs.keys() {

@@ -1,0 +1,227 @@
+//! Selects the files and libraries for the suites that run on peers.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_messages::packet::{COMMON_LIBRARIES, EngineSpec, NativeEngine};
+use flotilla_os::{PathExt, ReadRoot};
+use flotilla_store::engine::LibraryResolver;
+use flotilla_store::exclusion::ExclusionPattern;
+use flotilla_store::inputs::{InputSelection, MappedPath, ProgramNeedsRule};
+use flotilla_suites::PeerInputs;
+
+use crate::contents::{SendScope, ShipmentContents};
+use crate::decision::{DistributionError, DistributionPlan};
+use crate::listing::ProjectFileLister;
+use crate::notice::{UserNotice, omission_hint};
+use crate::outside_files::{outside_files, outside_notice};
+use crate::path_programs::PathPrograms;
+use crate::places::follow_links;
+use crate::platforms::PlatformContents;
+use crate::private_libraries::PrivateLibraries;
+use crate::project::{CheckoutQueries, ProjectSettings};
+use crate::project_path::project_path;
+
+/// What peers get of a run, and what they don't.
+#[derive(Default)]
+pub struct RunShipments {
+    /// For each architecture among the builds, the inputs of the builds that run on it.
+    pub shipments: Vec<Shipment>,
+    /// The message that names what is left out, for results that this could explain.
+    pub omission_hint: Option<String>,
+    /// What the user should know if the files are sent.
+    pub notices: BTreeSet<UserNotice>,
+}
+
+/// What the peers of one architecture get.
+pub struct Shipment {
+    /// What the programs require of a peer, except for their fingerprints.
+    pub engine: EngineSpec,
+    /// The builds that these peers cannot run.
+    pub lacks: Vec<u32>,
+    /// The merged needs of the suites.
+    pub inputs: PeerInputs,
+    /// The files to scan.
+    pub selection: InputSelection,
+}
+
+impl DistributionPlan {
+    /// Selects the files of the suites that run on peers. This may walk the whole project.
+    ///
+    /// # Errors
+    /// [`DistributionError`].
+    pub fn shipments(
+        &self,
+        checkout: &dyn CheckoutQueries,
+    ) -> Result<RunShipments, DistributionError> {
+        let project = &self.project;
+        let resolver = LibraryResolver::new(&project.library_path, project.included.clone());
+        let lister = ProjectFileLister {
+            project,
+            checkout,
+            exclusions: &self.exclusions,
+        };
+        let mut all = RunShipments::default();
+        let mut omitted = BTreeSet::new();
+        for PlatformContents {
+            arch,
+            lacks,
+            mut contents,
+        } in self.platforms.clone()
+        {
+            let report = lister.list(&mut contents);
+            omitted.extend(report.omitted);
+            all.notices.extend(report.notices);
+            let (engine, libraries) = engine(lister, &resolver, &mut contents, arch)?;
+            let inputs = contents.inputs.clone();
+            let excluded = self.exclusions.clone();
+            let selection = selection(project, contents, libraries, excluded, &mut all.notices)?;
+            all.shipments.push(Shipment {
+                engine,
+                lacks,
+                inputs,
+                selection,
+            });
+        }
+        all.omission_hint = omission_hint(project, &omitted);
+        Ok(all)
+    }
+}
+
+/// The libraries that peers get.
+#[derive(Default)]
+struct SentLibraries {
+    /// Those in the directory that all programs search.
+    common: Vec<MappedPath>,
+    /// How to find those of other programs. That takes a walk of the project, so it is left to the scan.
+    private: Option<Arc<dyn ProgramNeedsRule>>,
+}
+
+/// Returns what the engines require of a peer with this architecture, and the libraries to send
+/// with them. Adds what the programs in `PATH` need to `contents`.
+fn engine(
+    lister: ProjectFileLister<'_>,
+    resolver: &LibraryResolver,
+    contents: &mut ShipmentContents,
+    arch: &'static str,
+) -> Result<(EngineSpec, SentLibraries), DistributionError> {
+    let ProjectFileLister {
+        project,
+        exclusions,
+        ..
+    } = lister;
+    if !contents.inputs.native {
+        return Ok((EngineSpec::Builtin, SentLibraries::default()));
+    }
+    let mut required = resolver.requirements(&contents.inputs.program_paths())?;
+    let mut path = project_path(project);
+    let mut others = PathPrograms {
+        project,
+        arch,
+        resolver,
+        exclusions,
+        contents,
+        required: &mut required,
+    };
+    for (program, portability) in &mut path.programs {
+        *portability = others.add(program.as_ref());
+    }
+    let inputs = &contents.inputs;
+    let mut libraries = SentLibraries::default();
+    if contents.extent == SendScope::Whole {
+        libraries.private = Some(Arc::new(PrivateLibraries {
+            root: project.root.clone(),
+            exclusions: exclusions.to_vec(),
+            resolver: resolver.clone(),
+            common: required.libraries.clone(),
+            arch,
+            of_suites: inputs
+                .programs
+                .keys()
+                .flat_map(|path| path.real_path())
+                .collect(),
+        }));
+    }
+    for (name, source) in required.libraries {
+        let place = Path::new(COMMON_LIBRARIES).join(name);
+        libraries.common.push(MappedPath { source, place });
+    }
+    let native = NativeEngine {
+        arch: arch.into(),
+        versions: required.versions,
+        loaders: required.loaders,
+        system_libraries: required.system_libraries,
+        level: required.level,
+        probes: inputs.probes(&project.root),
+        libraries: if libraries.common.is_empty() {
+            Vec::new()
+        } else {
+            vec![COMMON_LIBRARIES.into()]
+        },
+        elsewhere: inputs.external_dirs(),
+        path,
+        ..NativeEngine::here()
+    };
+    Ok((EngineSpec::Native(native), libraries))
+}
+
+/// Selects the files to send to peers, and notes those that are outside the tree.
+fn selection(
+    project: &ProjectSettings,
+    contents: ShipmentContents,
+    libraries: SentLibraries,
+    excluded: Vec<ExclusionPattern>,
+    notices: &mut BTreeSet<UserNotice>,
+) -> Result<InputSelection, DistributionError> {
+    let root = &project.root;
+    let sources: Vec<PathBuf> = libraries
+        .common
+        .iter()
+        .map(|library| library.source.clone())
+        .collect();
+    let allowed = outside_files(project, &contents, &sources)?;
+    notices.extend(outside_notice(&allowed, project));
+    let ShipmentContents {
+        inputs,
+        extent,
+        named,
+        linked,
+        listed,
+        ..
+    } = contents;
+    let optional = &listed - &named;
+    let mut chosen = Vec::from_iter(&named | &listed);
+    // An engine looks for its files beside its real path, so links to it must remain links.
+    let mut programs = inputs.programs.values();
+    let keeps_links =
+        extent == SendScope::Whole || programs.any(|program| !program.companions.is_empty());
+    let mut placed = libraries.common;
+    for (path, program) in &inputs.programs {
+        let mut place_of = |file: &Path| match inputs.place_of(file, root) {
+            place if keeps_links && !program.is_external => follow_links(root, &place, &mut chosen),
+            place => place,
+        };
+        for source in program.files.iter().cloned() {
+            let place = place_of(&source);
+            placed.push(MappedPath { source, place });
+        }
+        for source in program.companions.iter().cloned() {
+            let place = place_of(path).with_file_name(source.file_name().unwrap_or_default());
+            placed.push(MappedPath { source, place });
+        }
+    }
+    // Programs in one directory share their libraries, which may be large.
+    placed.sort();
+    placed.dedup();
+    Ok(InputSelection {
+        root: ReadRoot::restricted(root, allowed).map_err(DistributionError::Tree)?,
+        chosen,
+        optional,
+        linked: linked.into_iter().collect(),
+        withheld: [&project.withheld, project.key_dir.as_slice()].concat(),
+        excluded,
+        placed,
+        program_rule: libraries.private,
+    })
+}
