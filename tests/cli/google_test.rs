@@ -178,12 +178,27 @@ fn exactly_the_tests_of_the_binary_run() {
     );
 }
 
+/// Regression: a locale that groups digits made the listing invalid JSON, and the binary was rejected.
 #[test]
-fn a_damaged_listing_is_an_error_that_names_the_binary() {
-    let tree = Fixture::empty();
-    tree.program(
-        "units",
-        "#!/bin/sh\n# gtest_list_tests gtest_filter\nprintf 'A.\\n  a\\n'; echo '{' >\"${2#*:}\"",
+#[ignore = "needs libgtest"]
+fn a_damaged_listing_falls_back_on_the_printed_one() {
+    let tree = built_from(
+        r#"
+#include <locale>
+#include <gtest/gtest.h>
+struct Grouping : std::numpunct<char> {
+  std::string do_grouping() const override { return "\3"; }
+};
+#line 1200
+TEST(Late, Passes) {}
+TEST(Late, Fails) { FAIL(); }
+int main(int argc, char **argv) {
+  std::locale::global(std::locale(std::locale::classic(), new Grouping));
+  testing::InitGoogleTest(&argc, argv);
+  RUN_ALL_TESTS();
+}
+"#,
     );
-    assert_output(&tree.subcommand(&["./units"]), 5, &["units", "is damaged"]);
+    let ran = tree.subcommand(&["./units"]);
+    assert_output(&ran, 1, &["Late.Fails", "2 tests: 1 passed, 1 failed"]);
 }

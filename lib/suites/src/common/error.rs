@@ -463,9 +463,6 @@ pub enum ListError {
     /// The temporary file for a listing cannot be created or read.
     #[error("cannot use a temporary file for its listing: {0}")]
     JsonFile(#[source] io::Error),
-    /// The listing that a GoogleTest binary has written is not valid.
-    #[error("its listing in JSON (--gtest_output) is damaged: {0}")]
-    DamagedJson(#[source] serde_json::Error),
     /// The program could not be spawned.
     #[error("{0}")]
     Start(#[source] ListCommandError),

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::path::Path;
 
 use flotilla_judge::GoogleTestJson;
 use flotilla_os::ReadRoot;
@@ -51,9 +50,10 @@ pub fn list(
         Err(ListError::Failed { .. }) if has_prefix => run(None)?,
         output => output?,
     };
-    let from_json = names_in_json(&file)?;
-    let writes_json = from_json.is_some();
-    let mut names = match from_json {
+    let files = ReadRoot::default().with_limit(MAX_JSON_MEBIBYTES);
+    let json = files.read_if_there(&file).map_err(ListError::JsonFile)?;
+    let writes_json = json.is_some();
+    let mut names = match json.as_deref().and_then(names_in_json) {
         Some(names) => names,
         None => names_in_text(&output.stdout, || {
             Ok(run(Some(format!("{FILTER}-*").into()))?.stdout)
@@ -66,14 +66,12 @@ pub fn list(
     Ok(GoogleTestListing { names, writes_json })
 }
 
-/// Returns the names in a listing, or `None` if the binary has written none.
-fn names_in_json(file: &Path) -> Result<Option<Vec<String>>, ListError> {
-    let files = ReadRoot::default().with_limit(MAX_JSON_MEBIBYTES);
-    let Some(bytes) = files.read_if_there(file).map_err(ListError::JsonFile)? else {
-        return Ok(None);
-    };
-    let listing = GoogleTestJson::parse_listing(&bytes).map_err(ListError::DamagedJson)?;
-    Ok(Some(listing.names().collect()))
+/// Returns the names in a listing, or `None` if it is damaged. GoogleTest formats numbers with the global
+/// locale, so even a healthy binary may write `"line": 1,200`.
+fn names_in_json(json: &[u8]) -> Option<Vec<String>> {
+    let listing = GoogleTestJson::parse_listing(json)
+        .inspect_err(|error| log::debug!("GoogleTest's listing is damaged: {error}"));
+    Some(listing.ok()?.names().collect())
 }
 
 /// Returns the names in a printed listing. If a line is in doubt, `list_nothing` shows what the program prints
@@ -161,8 +159,6 @@ fn find_matches<'a>(
 
 #[cfg(test)]
 mod tests {
-    use std::assert_matches;
-
     use proptest::prelude::*;
 
     use super::*;
@@ -222,14 +218,9 @@ mod tests {
     }
 
     #[test]
-    fn names_in_json_are_decoded_and_damage_is_an_error() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("tests.json");
-        assert!(names_in_json(&file).unwrap().is_none());
+    fn names_in_json_are_decoded_unless_it_is_damaged() {
         let listing = r#"{"testsuites": [{"name": "A", "testsuite": [{"name": "\u00C3\u00A9"}, {"name": "ö"}]}]}"#;
-        std::fs::write(&file, listing).unwrap();
-        assert_eq!(names_in_json(&file).unwrap().unwrap(), ["A.é", "A.ö"]);
-        std::fs::write(&file, &listing[..30]).unwrap();
-        assert_matches!(names_in_json(&file), Err(ListError::DamagedJson(_)));
+        assert_eq!(names_in_json(listing.as_bytes()).unwrap(), ["A.é", "A.ö"]);
+        assert_eq!(names_in_json(&listing.as_bytes()[..30]), None);
     }
 }
