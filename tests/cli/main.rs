@@ -68,6 +68,7 @@ mod suite_toml;
 mod summary_counts;
 mod tap;
 mod test262;
+mod test_directories;
 mod test_discovery;
 mod warm;
 mod watch;

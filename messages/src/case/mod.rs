@@ -720,6 +720,9 @@ pub enum ExecutorValue {
     SlotNumber,
     /// An empty directory outside the tree, which no other running test uses.
     Directory,
+    /// Another such directory, for temporary files. It is the only value that a client may ask for in
+    /// `TMPDIR`.
+    TempDir,
 }
 
 /// Returns all files under the root that a case references, including its program and the files of

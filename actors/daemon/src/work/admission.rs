@@ -9,7 +9,9 @@ use flotilla_messages::packet::{
     EngineSpec, NativeEngine, PacketError, VerifiedPacket, WorkPacket,
 };
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
-use flotilla_messages::{CommandArg, Fingerprint, ProbeCommand, RecipePart, TestCase, TestProgram};
+use flotilla_messages::{
+    CommandArg, ExecutorValue, Fingerprint, ProbeCommand, RecipePart, TestCase, TestProgram,
+};
 use flotilla_store::engine::{MachineCapabilities, runs_here};
 
 /// The values that a packet is checked against.
@@ -192,6 +194,7 @@ pub fn check_case(case: &TestCase) -> Result<(), AdmissionError> {
     let supplied = process
         .iter()
         .flat_map(|process| &process.supplied)
+        .filter(|(name, value)| !(name == "TMPDIR" && *value == ExecutorValue::TempDir))
         .map(|(name, _)| name);
     let mut variables = case.env.keys().chain(supplied).chain(
         case.preparing_commands()

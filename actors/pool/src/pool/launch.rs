@@ -110,6 +110,7 @@ impl<'a> TestLaunch<'a> {
                 ExecutorValue::Directory => {
                     scratch_dir.dir_for_test()?.to_string_lossy().into_owned()
                 }
+                ExecutorValue::TempDir => scratch_dir.temp_dir()?.to_string_lossy().into_owned(),
             };
             env.insert(name.clone(), value);
         }
@@ -129,7 +130,7 @@ impl<'a> TestLaunch<'a> {
         };
         let mut empty_dir = None;
         if process.fresh_dir {
-            empty_dir = Some(scratch_dir.recreate_test_dir()?.to_owned());
+            empty_dir = Some(scratch_dir.recreate_test_dir()?);
             new.dir.clone_from(&empty_dir);
         }
         if let Some(test) = &process.google_test {

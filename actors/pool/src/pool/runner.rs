@@ -148,7 +148,7 @@ impl ProcessRunner {
         // free.
         drop(serial_lock);
         if let Some(resources) = &mut self.resources {
-            resources.scratch_dir.clear_test_dir();
+            resources.scratch_dir.clear_test_dirs();
         }
         result
     }

@@ -6,7 +6,7 @@
     reason = "only files that were created here are written"
 )]
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -64,8 +64,8 @@ pub struct ScratchDir {
     shared: SharedFiles,
     links: Vec<PathBuf>,
     slot: usize,
-    /// The directory that the running test was given.
-    test_dir: Option<PathBuf>,
+    /// The directories that the running test was given.
+    test_dirs: BTreeSet<PathBuf>,
 }
 
 /// A cache of files that many recipes include, such as a harness, so that each thread reads them
@@ -99,19 +99,29 @@ impl ScratchDir {
         self.slot
     }
 
-    /// Returns a directory for the test to write to, valid until [`Self::clear_test_dir`]. Its name
-    /// is short because tests create sockets in it.
-    pub(super) fn dir_for_test(&mut self) -> Result<&Path, ScratchError> {
-        let path = self.scratch.join(self.slot.to_string());
-        match scratch::make(&self.scratch).and_then(|()| scratch::make(&path)) {
-            Ok(()) => Ok(self.test_dir.insert(path)),
-            Err(source) => Err(ScratchError::Write { path, source }),
+    /// Returns a directory for the test to write to, valid until [`Self::clear_test_dirs`].
+    pub(super) fn dir_for_test(&mut self) -> Result<PathBuf, ScratchError> {
+        self.make_test_dir("")
+    }
+
+    /// Like [`Self::dir_for_test`], for the test's temporary files.
+    pub(super) fn temp_dir(&mut self) -> Result<PathBuf, ScratchError> {
+        self.make_test_dir("t")
+    }
+
+    /// Creates one of the slot's directories. Their names are short because tests create sockets in them.
+    fn make_test_dir(&mut self, prefix: &str) -> Result<PathBuf, ScratchError> {
+        let path = self.scratch.join(format!("{prefix}{}", self.slot));
+        if let Err(source) = scratch::make(&self.scratch).and_then(|()| scratch::make(&path)) {
+            return Err(ScratchError::Write { path, source });
         }
+        self.test_dirs.insert(path.clone());
+        Ok(path)
     }
 
     /// Like [`Self::dir_for_test`], but always returns a new, empty directory, even for a rerun of
     /// the same test.
-    pub(super) fn recreate_test_dir(&mut self) -> Result<&Path, ScratchError> {
+    pub(super) fn recreate_test_dir(&mut self) -> Result<PathBuf, ScratchError> {
         let path = self.scratch.join(self.slot.to_string());
         scratch::remove(&path);
         // Leftovers from an earlier test could affect this test's verdict.
@@ -131,13 +141,12 @@ impl ScratchDir {
         }
     }
 
-    /// Removes what a test has left in the directory that it was given.
-    pub(super) fn clear_test_dir(&mut self) {
-        let is_empty = |dir| fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none());
-        if let Some(dir) = &self.test_dir.take()
-            && !is_empty(dir)
-        {
-            scratch::remove(dir);
+    /// Removes what a test has left in the directories that it was given.
+    pub(super) fn clear_test_dirs(&mut self) {
+        for dir in std::mem::take(&mut self.test_dirs) {
+            if !fs::read_dir(&dir).is_ok_and(|mut entries| entries.next().is_none()) {
+                scratch::remove(&dir);
+            }
         }
     }
 

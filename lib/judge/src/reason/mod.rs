@@ -432,7 +432,7 @@ pub fn without_scratch_paths(text: &str) -> Cow<'_, str> {
     static SCRATCH: LazyLock<regex::Regex> = LazyLock::new(|| {
         let parent = r#"(?:[A-Z]:)?(?:\$TMPDIR)?(?:[/\\][^\s'"`:/\\]+)*[/\\]"#;
         constant_regex(&format!(
-            r"{parent}flo(?:-[0-9a-f]{{8}})?[/\\](?:compiled-)?[0-9]+\b"
+            r"{parent}flo(?:-[0-9a-f]{{8}})?[/\\](?:compiled-|t)?[0-9]+\b"
         ))
     });
     SCRATCH.replace_all(text, "$$TMPDIR")

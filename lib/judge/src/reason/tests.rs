@@ -157,6 +157,7 @@ fn a_reason_does_not_name_the_temporary_directory_of_its_run() {
     for dir in [
         "/tmp/flo-0a1b2c3d/compiled-3",
         "$TMPDIR/flo/12",
+        "$TMPDIR/flo/t12",
         r"C:\T\flo-0a1b2c3d\0",
     ] {
         let printed = format!("Error: cannot open '{dir}/x'\n    at f (lib.js:2:9)\n");

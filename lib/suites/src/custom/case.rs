@@ -1,14 +1,15 @@
 //! Builds the test cases of a custom suite from its configuration and the directives in each test's
 //! source.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::judge::{GTEST_OUTPUT, strict_sanitizer_options};
 use flotilla_messages::{
-    CommandArg, CrashRule, ExitRule, InlineExpectedOutput, Judge, OperatingSystem, OutputChecks,
-    OutputReplacement, ProcessSetup, SetupCommand, TapRules, TestCase, TestExpectation,
-    TestProgram,
+    CommandArg, CrashRule, ExecutorValue, ExitRule, InlineExpectedOutput, Judge, OperatingSystem,
+    OutputChecks, OutputReplacement, ProcessSetup, SetupCommand, TapRules, TestCase,
+    TestExpectation, TestProgram,
 };
 
 use super::config::JudgeConfig;
@@ -382,6 +383,9 @@ impl PreparedCustomTest {
             start.process.google_test =
                 (suite.writes_json && !is_chosen).then(|| test.name.clone());
         }
+        if config.is_google_test() || config.fresh_dir {
+            start.process.supplied = temp_dir_variables(&start.env, &config.unset_env);
+        }
         for value in start.env.values_mut() {
             *value = values.with_directories(value);
         }
@@ -471,6 +475,25 @@ impl PreparedCustomTest {
             ..OutputChecks::default()
         })
     }
+}
+
+/// Returns the variables that give a test its slot's temporary directory, or none if its suite sets or
+/// removes one of them.
+fn temp_dir_variables(
+    env: &BTreeMap<String, String>,
+    unset_env: &[String],
+) -> Vec<(String, ExecutorValue)> {
+    let mut names = vec!["TEST_TMPDIR".to_owned(), "TMPDIR".to_owned()];
+    if OperatingSystem::HOST == OperatingSystem::Windows {
+        names.extend(["TEMP".to_owned(), "TMP".to_owned()]);
+    }
+    if names
+        .iter()
+        .any(|name| env.contains_key(name) || unset_env.contains(name))
+    {
+        return Vec::new();
+    }
+    Vec::from_iter(names.into_iter().map(|name| (name, ExecutorValue::TempDir)))
 }
 
 /// Wraps an error found in a test's source, adding the file's path if there is one.

@@ -45,7 +45,8 @@ pub struct SuiteToml {
     /// exist, the test has no input.
     #[cfg_attr(test, schemars(with = "String"))]
     pub stdin: Option<Spanned<String>>,
-    /// Whether to run each test in its own empty directory instead of the root.
+    /// Whether to run each test in its own empty directory instead of the root, and to give it its
+    /// own temporary directory.
     pub fresh_dir: bool,
     /// The directory that contains the tests, relative to the suite's directory.
     #[cfg_attr(test, schemars(with = "String"))]

@@ -159,7 +159,7 @@ impl<'a> RunningAttempt<'a> {
     /// Prepares another process for the test, first cleaning up what the previous one left behind,
     /// such as files and bound ports.
     fn prepare_again(&mut self, case: &TestCase) -> Result<TestLaunch<'a>, ScratchError> {
-        self.scratch_dir.clear_test_dir();
+        self.scratch_dir.clear_test_dirs();
         self.scratch_dir.dir_for_test()?;
         self.end_orphans();
         self.prepare(case)
