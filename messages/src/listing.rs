@@ -143,6 +143,8 @@ impl UnrunnableTest {
 pub struct ListCommand {
     /// The program and its arguments. A program without `/` is looked up in PATH.
     pub argv: Vec<OsString>,
+    /// The working directory, if it is not the root.
+    pub dir: Option<PathBuf>,
     /// Variables to set in addition to the tests' environment.
     pub env: BTreeMap<String, String>,
     /// Variables to remove from that environment.

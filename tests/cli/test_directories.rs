@@ -89,5 +89,58 @@ fn a_temporary_directory_that_cannot_be_created_is_an_infrastructure_error() {
     // The first test leaves a file in its place.
     let tree = binary("", r#"dir=${TMPDIR%/*}; rm -r "$dir"; touch "$dir""#);
     let ran = tree.run(&["-j1"]);
-    assert_output(&ran, 5, &["cannot write", "1 passed, 1 not run"]);
+    assert_output(
+        &ran,
+        5,
+        &["cannot write", "1 passed, 1 infrastructure error"],
+    );
+}
+
+#[test]
+fn tests_and_their_listing_run_in_the_suites_cwd() {
+    let listed = Fixture::empty();
+    let suite = "kind = 'list'\nlist = 'ls'\ncommand = 'test -f {name}'\ncwd = 'data'";
+    listed.file("test/s/suite.toml", suite);
+    listed.file("data/a", "");
+    listed.file("data/b", "");
+    for tree in [
+        listed,
+        binary("cwd = '{build}'", "[ -f units ] || exit 1"),
+        scripts("cwd = '{suite}'", "[ -f suite.toml ]"),
+    ] {
+        assert_output(&tree.run(&[]), 0, &["2 passed"]);
+    }
+}
+
+#[test]
+fn a_record_inherits_the_suites_cwd_unless_it_has_its_own() {
+    let tree = Fixture::empty();
+    let suite = "kind = 'list'\nrecords = true\nlist = 'cat records'\ncwd = '{suite}'";
+    tree.file("test/s/suite.toml", suite);
+    tree.file(
+        "test/s/records",
+        r#"{"name": "a", "command": ["test", "-f", "records"]}
+           {"name": "b", "command": ["test", "-d", "s"], "cwd": "test"}"#,
+    );
+    assert_output(&tree.run(&[]), 0, &["2 passed"]);
+}
+
+#[test]
+fn an_unusable_cwd_is_an_error_with_its_location() {
+    for (settings, message) in [
+        ("cwd = 'none'", "suite.toml:3:7: no such directory: none"),
+        ("cwd = '{file}'", "suite.toml:3:8: {file} is not allowed"),
+        (
+            "cwd = '.'\nfresh-dir = true",
+            "suite.toml:3:7: use only one",
+        ),
+    ] {
+        assert_output(&scripts(settings, "").run(&[]), 5, &[message]);
+    }
+    let tree = Fixture::empty();
+    let suite = "files = '*.txt'\ncommand = 'sh run.sh {file}'\ncwd = 'test'";
+    tree.file("test/s/suite.toml", suite);
+    tree.file("test/s/a.txt", "");
+    tree.file("run.sh", "");
+    assert_output(&tree.run(&[]), 5, &["suite.toml:2:15", "{root}/run.sh"]);
 }

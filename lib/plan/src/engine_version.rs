@@ -53,6 +53,7 @@ pub fn query_version(
     argv.extend(args.iter().map(Into::into));
     let command = ListCommand {
         argv,
+        dir: None,
         env: env.set.clone(),
         unset_env: env.unset.clone(),
         timeout: TIMEOUT,

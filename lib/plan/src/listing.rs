@@ -44,7 +44,7 @@ impl GuardedListRunner {
             ..ProcessLimits::new(command.timeout - term_before, command.max_output)
         };
         let marker = run.value(LeaseId(0));
-        let launch = LaunchSpec::plain(&command.argv, &command.env, &command.unset_env, &marker);
+        let launch = launch_of(command, &marker);
         let (mut slot, switch) = new_slot()?;
         // A truncated list is useless, so kill the command once it exceeds the output cap.
         slot.stops_at_cap = true;
@@ -66,7 +66,7 @@ impl GuardedListRunner {
     ) -> Result<Vec<ProcessOutput>, ListCommandError> {
         let limits = ProcessLimits::new(command.timeout, command.max_output);
         let marker = run.value(LeaseId(0));
-        let launch = LaunchSpec::plain(&command.argv, &command.env, &command.unset_env, &marker);
+        let launch = launch_of(command, &marker);
         let (mut slot, switch) = new_slot()?;
         let mut engine = PersistentProcess::start(&self.launcher, launch, &switch)
             .map_err(WarmEngineError::from)?;
@@ -125,6 +125,13 @@ impl GuardedListRunner {
             guard.dismiss();
         }
         output
+    }
+}
+
+fn launch_of<'a>(command: &'a ListCommand, marker: &'a str) -> LaunchSpec<'a> {
+    LaunchSpec {
+        dir: command.dir.as_deref(),
+        ..LaunchSpec::plain(&command.argv, &command.env, &command.unset_env, marker)
     }
 }
 

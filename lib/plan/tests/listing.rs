@@ -17,6 +17,7 @@ fn listed(script: &str, timeout: Duration) -> ListOutput {
     let processes = GuardedListRunner::new(ProcessLauncher::new("/".into(), env), Vec::new());
     let command = ListCommand {
         argv: ["sh", "-c", script].map(OsString::from).into(),
+        dir: None,
         env: BTreeMap::new(),
         unset_env: Vec::new(),
         timeout,

@@ -1008,3 +1008,10 @@ fn a_test_with_a_fresh_directory_has_its_own_temporary_one_on_a_worker_too() {
     let project = Project::new(test, "fresh-dir = true");
     assert_output(&run(&mut project.command("")), 0, &["1 passed"]);
 }
+
+#[test]
+fn a_worker_gets_the_suites_cwd_although_git_ignores_it() {
+    let project = Project::new("[ -f data/a ]", "cwd = 'build'");
+    project.tree.file("build/data/a", "");
+    assert_output(&run(&mut project.command("")), 0, &["1 passed"]);
+}

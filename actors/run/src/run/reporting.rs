@@ -260,6 +260,7 @@ impl<'a> ReporterInputs<'a> {
             let runner = runner.clone()?;
             let command = ListCommand {
                 argv: command.argv(&root, &builtin),
+                dir: None,
                 env: command.env_at(&root),
                 unset_env: command.unset_env.clone(),
                 timeout: command.timeout,

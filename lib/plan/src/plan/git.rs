@@ -369,6 +369,7 @@ impl<'a> GitClient<'a> {
             GitCommand::new(dir, self.location(dir), READ_ONLY.iter().chain(args));
         let command = ListCommand {
             argv,
+            dir: None,
             env,
             unset_env,
             timeout: self.timeout,

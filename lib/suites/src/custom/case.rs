@@ -352,6 +352,7 @@ impl PreparedCustomTest {
             process: ProcessSetup {
                 input: stdin_file(suite, test),
                 fresh_dir: config.fresh_dir,
+                dir: suite.cwd.clone(),
                 ..ProcessSetup::default()
             },
             timeout: None,

@@ -35,6 +35,8 @@ pub struct CustomSuiteConfig {
     pub stdin: Option<ArgsTemplate>,
     /// Whether each test runs in its own empty directory.
     pub fresh_dir: bool,
+    /// The working directory of the tests and of the list command, if it is not the root.
+    pub cwd: Option<Spanned<ArgsTemplate>>,
     /// The `[[override]]` tables.
     pub overrides: Vec<CommandOverride>,
     /// The directory of the tests, relative to the suite's directory.
@@ -313,7 +315,7 @@ impl CustomSuiteConfig {
         )
     }
 
-    /// Whether any test or list command uses `{build}`.
+    /// Whether any test or list command, or their directory, uses `{build}`.
     pub fn needs_build(&self) -> bool {
         self.commands()
             .any(|template| template.has(Placeholder::Build))
@@ -351,7 +353,7 @@ impl CustomSuiteConfig {
         self.has_records() || self.uses(placeholder)
     }
 
-    /// Returns the commands that run or list tests.
+    /// Returns the commands that run or list tests, and their directory.
     fn commands(&self) -> impl Iterator<Item = &ArgsTemplate> {
         let listing = match &self.kind {
             DiscoveryMethod::Files { .. } => None,
@@ -365,6 +367,7 @@ impl CustomSuiteConfig {
         std::iter::once(&self.command)
             .chain(of_overrides)
             .chain(listing)
+            .chain(self.cwd.as_ref().map(Spanned::get_ref))
     }
 }
 
@@ -428,6 +431,11 @@ fn validate(text: &str, raw: SuiteToml) -> Result<CustomSuiteConfig, SourceProbl
         check_identifies_test(written, &command, stdin.as_ref(), test_placeholder)?;
     }
     check_values(&raw)?;
+    let mut cwd = None;
+    if let Some(written) = &raw.cwd {
+        let template = parse_path(text, written, PROGRAM_PLACEHOLDERS)?;
+        cwd = Some(Spanned::new(written.span(), template));
+    }
     let judge = judge(text, raw.judge, path_placeholders)?;
     let overrides = raw
         .overrides
@@ -445,6 +453,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<CustomSuiteConfig, SourceProbl
         command,
         stdin,
         fresh_dir: raw.fresh_dir,
+        cwd,
         overrides,
         test_dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
         flags: raw.flags.into_iter().map(Spanned::into_inner).collect(),
@@ -568,6 +577,12 @@ fn check_values(raw: &SuiteToml) -> Result<(), SourceProblem> {
         return Err(SourceProblem::in_value(
             factor,
             "use only one of `timeout` and `timeout-factor`",
+        ));
+    }
+    if let Some(cwd) = raw.cwd.as_ref().filter(|_| raw.fresh_dir) {
+        return Err(SourceProblem::in_value(
+            cwd,
+            "use only one of `cwd` and `fresh-dir`",
         ));
     }
     if let Some(prefix) = raw

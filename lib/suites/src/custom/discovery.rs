@@ -241,7 +241,7 @@ impl CustomSuiteOpener<'_> {
             .collect()
     }
 
-    /// Calls `run` with a list command set up in the suite's environment, and adds the command line
+    /// Calls `run` with a list command set up in the suite's directory and environment, and adds the command line
     /// to any error.
     fn run_list_command<T>(
         &self,
@@ -249,10 +249,14 @@ impl CustomSuiteOpener<'_> {
         run: impl FnOnce(ListingCommand, &ListingContext) -> Result<T, ListError>,
     ) -> Result<T, OpenError> {
         let CustomSuiteConfig { env, unset_env, .. } = &self.config;
-        let env = env_with_root(env, self.run.root());
-        let command = shell_words::command_in(self.run.root(), &env, unset_env, &argv);
+        let root = self.run.root();
+        let env = env_with_root(env, root);
+        let dir = self.cwd()?.map(|dir| PathBuf::from(dir.resolve(root)));
+        let command =
+            shell_words::command_in(dir.as_deref().unwrap_or(root), &env, unset_env, &argv);
         let list_command = ListingCommand {
             argv,
+            dir,
             env,
             unset: unset_env.clone(),
         };

@@ -324,6 +324,29 @@ impl CustomSuiteOpener<'_> {
         self.run.relative(&self.dir.join(FILE)).into()
     }
 
+    /// Returns the suite's working directory, if it has one.
+    ///
+    /// # Errors
+    /// The directory does not exist.
+    pub fn cwd(&self) -> Result<Option<CommandArg>, OpenError> {
+        let Some(template) = &self.config.cwd else {
+            return Ok(None);
+        };
+        let root = self.run.root();
+        let words = template.get_ref().fill(&self.placeholder_values);
+        let words = words.map_err(|placeholder| self.no_value(placeholder))?;
+        let dir = normalize(&root.join(words.first().map_or_default(|word| word.resolve(root))));
+        if !dir.is_dir() {
+            let message = format!(
+                "no such directory: {} (`cwd` is relative to the project's root)",
+                self.run.relative(&dir).display()
+            );
+            let problem = SourceProblem::in_value(template, message);
+            return Err(problem.located(&self.file(), &self.text).into());
+        }
+        Ok((dir != **root).then(|| CommandArg::below(root, &dir)))
+    }
+
     /// Resolves the program of a command: the engine, a path, or a name to look up in PATH.
     ///
     /// # Errors
@@ -390,6 +413,7 @@ impl CustomSuiteOpener<'_> {
         }
         let (config, text, file) = (&self.config, &self.text, self.file());
         let no_value = |placeholder| self.no_value(placeholder);
+        let cwd = self.cwd()?;
         let command = self.command(&config.command).map_err(no_value)?;
         let mut override_commands = Vec::new();
         for table in &config.overrides {
@@ -477,6 +501,7 @@ impl CustomSuiteOpener<'_> {
             .extend(std::mem::take(&mut records.inputs));
         let suite = CustomSuite {
             links,
+            cwd,
             update,
             command,
             override_commands,

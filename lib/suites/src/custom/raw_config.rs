@@ -48,6 +48,9 @@ pub struct SuiteToml {
     /// Whether to run each test in its own empty directory instead of the root, and to give it its
     /// own temporary directory.
     pub fresh_dir: bool,
+    /// The working directory of the tests and of their listing, such as `{build}/tests` [default: the root].
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub cwd: Option<Spanned<String>>,
     /// The directory that contains the tests, relative to the suite's directory.
     #[cfg_attr(test, schemars(with = "String"))]
     pub dir: Option<Spanned<String>>,
@@ -137,7 +140,7 @@ pub struct RawTestRecord {
     /// Environment variables, in addition to those of the suite.
     #[serde(default)]
     pub env: BTreeMap<String, String>,
-    /// The working directory [default: the root].
+    /// The working directory [default: the suite's `cwd`, or the root].
     pub cwd: Option<String>,
     /// The file to use as the test's standard input.
     pub stdin: Option<String>,

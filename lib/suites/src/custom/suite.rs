@@ -40,6 +40,8 @@ pub struct CustomSuite {
     pub dir: ArgDir,
     /// The directory of the tests.
     pub test_dir: ArgDir,
+    /// The working directory of the tests, if it is not the root.
+    pub cwd: Option<CommandArg>,
     /// The tests; an [`OpaqueTestKey`] is an index into them.
     pub listed: Vec<CustomTest>,
     /// See [`SuiteInfo::links`].
@@ -244,18 +246,32 @@ impl CustomSuite {
                 "there is no `service`",
             ));
         }
-        if !config.fresh_dir {
-            return Ok(());
-        }
+        self.check_relative_files()
+    }
+
+    /// Fails if a command names a file relative to the root, but runs in another directory.
+    fn check_relative_files(&self) -> Result<(), SourceProblem> {
+        let root = self.run.root();
+        let cwd = self
+            .cwd
+            .as_ref()
+            .map(|dir| PathBuf::from(dir.resolve(root)));
+        let key = match cwd {
+            Some(_) => "cwd",
+            None if self.config.fresh_dir => "fresh-dir",
+            None => return Ok(()),
+        };
         for arg in self.command_args() {
             if let CommandArg::Text(word) = arg
                 && Path::new(&word).is_relative()
-                && self.run.root().join(&word).is_file()
+                && root.join(&word).is_file()
+                && !cwd.as_ref().is_some_and(|dir| dir.join(&word).exists())
             {
                 let message = format!(
-                    "with `fresh-dir`, the file {word} will not be found; write {{root}}/{word}"
+                    "with `{key}`, the file {word} will not be found; write {{root}}/{word}"
                 );
-                return Err(SourceProblem::new(offset_of(&word), message));
+                let offset = self.text.find(&word).unwrap_or_default();
+                return Err(SourceProblem::new(offset, message));
             }
         }
         Ok(())
@@ -276,6 +292,9 @@ impl CustomSuite {
         if let Some(path) = &self.records.outside {
             return Err(LocalOnlyReason::Argument(path.clone()));
         }
+        if let Some(CommandArg::Text(outside)) = &self.cwd {
+            return Err(LocalOnlyReason::Argument(outside.clone()));
+        }
         // The engine is sent to the other machine, but its path is rewritten only where it is the
         // program of a command.
         if let Some(shell @ CommandArg::Text(path)) = &self.placeholder_values.shell
@@ -293,7 +312,8 @@ impl CustomSuite {
         if is_shell {
             Some(EMPTY_SCRIPT)
         } else {
-            self.config.is_google_test().then_some("--gtest_list_tests")
+            // The check runs in the root, where a binary may lack the files that define its tests.
+            (self.config.is_google_test() && self.cwd.is_none()).then_some("--gtest_list_tests")
         }
     }
 }
@@ -487,6 +507,21 @@ impl OpenSuite for Arc<CustomSuite> {
     fn mentions(&self) -> Vec<String> {
         let mut texts = self.config.flags.clone();
         texts.extend(self.config.env.values().cloned());
+        // The directory around a program is sent anyway, and without the build's intermediate files.
+        let has_program = |dir: &String| {
+            let mut programs = self
+                .programs()
+                .into_iter()
+                .cloned()
+                .flat_map(TestProgram::into_path);
+            programs.any(|program| Path::new(&program.relative()).starts_with(dir))
+        };
+        texts.extend(
+            self.cwd
+                .as_ref()
+                .map(CommandArg::relative)
+                .filter(|dir| !has_program(dir)),
+        );
         texts.extend(self.shared_args().map(|arg| arg.relative()));
         // Many other settings can have a path, such as `stdin` and the flags of `[[expect]]`.
         let build = self
@@ -495,8 +530,8 @@ impl OpenSuite for Arc<CustomSuite> {
             .as_ref()
             .map_or_default(CommandArg::relative);
         let mut settings: toml::Table = self.text.parse().unwrap_or_default();
-        // These choose the tests, so their paths are named already, or are not wanted.
-        settings.retain(|key, _| !["dir", "files", "exclude"].contains(&key));
+        // The paths of these are named already, or are not wanted.
+        settings.retain(|key, _| !["cwd", "dir", "files", "exclude"].contains(&key));
         let mut values = vec![toml::Value::Table(settings)];
         while let Some(value) = values.pop() {
             match value {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use flotilla_messages::text_file::decode_text;
@@ -64,6 +64,7 @@ pub fn list(
     argv.extend(extra.iter().map(OsString::from));
     let command = ListingCommand {
         argv,
+        dir: None,
         env: env.set,
         unset: env.unset,
     };
@@ -111,6 +112,8 @@ fn marked_tests(text: &str) -> Result<Vec<String>, ListError> {
 pub struct ListingCommand {
     /// The program and its arguments.
     pub argv: Vec<OsString>,
+    /// The working directory, if it is not the root.
+    pub dir: Option<PathBuf>,
     /// Environment variables to set.
     pub env: BTreeMap<String, String>,
     /// Environment variables to remove.
@@ -149,6 +152,7 @@ impl ListingCommand {
         let (timeout, timeout_description) = listings.limit(begun);
         let mut command = ListCommand {
             argv: self.argv,
+            dir: self.dir,
             env: self.env,
             unset_env: self.unset,
             timeout,

@@ -72,6 +72,7 @@ impl PythonScript {
         let (timeout, timeout_description) = listings.limit(Instant::now());
         let command = ListCommand {
             argv,
+            dir: None,
             env,
             unset_env: Vec::new(),
             timeout,

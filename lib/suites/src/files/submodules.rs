@@ -46,6 +46,7 @@ impl Submodule {
         let git = GitCommand::new(top, None, args.into_iter().chain([self.path.as_os_str()]));
         let command = ListingCommand {
             argv: git.argv,
+            dir: None,
             env: BTreeMap::new(),
             unset: git.unset_env,
         };

@@ -329,6 +329,7 @@ impl RuntimeBuildInfo {
         let (timeout, timeout_description) = listings.limit(Instant::now());
         let command = ListCommand {
             argv: [binary.into()].into_iter().chain(words).collect(),
+            dir: None,
             env: runtime.env.clone(),
             unset_env: UNSET.map(String::from).into(),
             timeout,

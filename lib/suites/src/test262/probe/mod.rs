@@ -837,6 +837,7 @@ impl ShellProbe {
         }));
         ListCommand {
             argv,
+            dir: None,
             env: Default::default(),
             unset_env: Vec::new(),
             timeout: self.timeout(),
