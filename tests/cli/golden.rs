@@ -311,3 +311,23 @@ fn a_test_in_a_directory_with_a_space_has_a_source_excerpt() {
         &["my tests/s/a.js:2", "1 | // context"],
     );
 }
+
+#[test]
+fn any_test_root_may_be_the_only_suite() {
+    for dir in ["spec", "lang/spec"] {
+        let tree = project("");
+        let suite = text(&tree, "tests/suite.toml");
+        tree.file(&format!("{dir}/suite.toml"), &suite);
+        tree.file(&format!("{dir}/good.sh"), "");
+        tree.file(&format!("{dir}/bad.sh"), "false");
+        tree.file(&format!("{dir}/../other/suite.toml"), suite);
+        tree.file("runner.toml", format!("test-root = '{dir}'"));
+        for words in [&[][..], &["spec"], &[dir], &["."]] {
+            let parts = ["spec/bad", "2 tests: 1 passed, 1 failed"];
+            assert_output(&tree.subcommand(words), 1, &parts);
+        }
+        for word in ["spec/good", &format!("{dir}/good.sh")] {
+            assert_output(&tree.subcommand(&[word]), 0, &["1 test: 1 passed"]);
+        }
+    }
+}

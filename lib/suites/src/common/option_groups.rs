@@ -14,7 +14,7 @@ option_group! {
     /// root.
     #[command(next_help_heading = heading::TREE)]
     pub struct SuiteOptions {
-        /// Directory that contains the suites [default: test/ or tests/ in the project root].
+        /// Directory that contains the suites, or that is the only suite [default: test/ or tests/ in the project root].
         #[arg(long, value_name = "DIR")]
         pub test_root: Option<PathBuf> [path],
 

@@ -5,6 +5,7 @@
 //! and are independent of each other.
 
 use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use super::layout::{LoadedLayout, default_test_root};
 use crate::common::error::OpenError;
 use crate::common::options::TreeOptions;
 use crate::custom::{self, CustomLoader};
-use crate::interface::{PathMatch, ProjectConfig, SuiteLoader, TreeLayout};
+use crate::interface::{PathMatch, ProjectConfig, SuiteLoader, TreeLayout, any_suite};
 use crate::test262::{self, Test262Loader};
 use crate::wpt::{self, WptLoader};
 
@@ -33,6 +34,8 @@ pub struct Project {
     pub warnings: Vec<String>,
     /// Whether an option or a setting chose the test root.
     pub has_named_test_root: bool,
+    /// The only entries of the test root that may be suites, if the user's test root is a suite itself.
+    suite_dirs: Option<Vec<OsString>>,
     custom: CustomLoader,
     test262: Option<Test262Loader>,
     wpt: Option<WptLoader>,
@@ -47,17 +50,7 @@ impl Project {
     pub fn read(mut options: TreeOptions) -> Result<Self, OpenError> {
         options.root = options.root.at(normalize(&options.root));
         let has_named_test_root = options.suites.test_root.is_some();
-        options
-            .suites
-            .test_root
-            .get_or_insert_with(|| default_test_root(&options.root).into());
-        let test_root = options.test_root();
-        if custom::is_suite(&test_root, "") && test_root != *options.root {
-            return Err(OpenError::Suite {
-                file: test_root.join(custom::FILE),
-                reason: "this directory contains the suites, so it cannot be a suite itself\nhelp: move suite.toml and its tests into a subdirectory".into(),
-            });
-        }
+        let suite_dirs = resolve_test_root(&mut options)?;
         let checkout = LoadedLayout::read(options)?;
         let run = Arc::clone(checkout.facts());
         let mut project = Self {
@@ -67,6 +60,7 @@ impl Project {
             option_suites: Vec::new(),
             warnings: Vec::new(),
             has_named_test_root,
+            suite_dirs,
             checkout,
             run,
         };
@@ -82,6 +76,17 @@ impl Project {
             project.add_option_suite(&name, GTEST)?;
         }
         Ok(project)
+    }
+
+    /// Whether this entry of the test root may be a suite.
+    pub fn may_be_suite(&self, name: &OsStr) -> bool {
+        let dirs = self.suite_dirs.as_ref();
+        dirs.is_none_or(|dirs| dirs.iter().any(|dir| dir == name))
+    }
+
+    /// Whether the test root is only the parent of the project's tests.
+    pub fn has_single_suite(&self) -> bool {
+        self.suite_dirs.is_some()
     }
 
     /// Warns if a run of all suites would ignore a test262 checkout in the test root.
@@ -212,3 +217,31 @@ impl Project {
 }
 
 const GTEST: &str = "--gtest";
+
+/// Sets the test root in `options`. If it is a suite itself, its parent takes its place, so that the suite is
+/// named after its directory like any other. Returns the entries that may then be suites.
+fn resolve_test_root(options: &mut TreeOptions) -> Result<Option<Vec<OsString>>, OpenError> {
+    let default = || default_test_root(&options.root).into();
+    if options
+        .suites
+        .test_root
+        .get_or_insert_with(default)
+        .is_empty()
+    {
+        return Ok(Some(vec!["test".into(), "tests".into()]));
+    }
+    let dir = normalize(&options.test_root());
+    let (true, Some(parent), Some(name)) =
+        (custom::is_suite(&dir, ""), dir.parent(), dir.file_name())
+    else {
+        return Ok(None);
+    };
+    if any_suite(&dir, custom::is_suite) {
+        return Err(OpenError::Suite {
+            file: dir.join(custom::FILE),
+            reason: "this directory contains the suites, so it cannot be a suite itself\nhelp: move suite.toml and its tests into a subdirectory".into(),
+        });
+    }
+    options.suites.test_root = Some(parent.into());
+    Ok(Some(vec![name.into()]))
+}

@@ -382,10 +382,7 @@ impl<'a> SelectionContext<'a> {
         };
         let entries = self.run.root().list(test_root).map_err(to_error)?;
         let mut entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(to_error)?;
-        // If the test root is the tree's root, only these two directories can be suites.
-        if self.run.options.suites.test_root.as_deref() == Some(Path::new("")) {
-            entries.retain(|entry| entry.file_name() == "test" || entry.file_name() == "tests");
-        }
+        entries.retain(|entry| self.project.may_be_suite(&entry.file_name()));
         Ok(entries)
     }
 

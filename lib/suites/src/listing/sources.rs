@@ -68,7 +68,7 @@ impl BuildMatrix {
         for tree in self.trees() {
             let run = &tree.run;
             let test_root = normalize(&run.test_root);
-            if !run.root().starts_with(&test_root) {
+            if !run.root().starts_with(&test_root) && !tree.project.has_single_suite() {
                 sources.directories.insert(test_root);
             }
             for suite in &tree.suites {

@@ -58,8 +58,11 @@ impl SelectionContext<'_> {
     /// Returns the submodules that may be whole suites, with the names of those.
     pub(super) fn submodule_suites(&self) -> Vec<(String, Submodule)> {
         let root = self.run.root();
-        // Most submodules in the project's root are dependencies.
-        if self.run.rules.layout != TreeLayout::Plain || root.starts_with(self.test_root) {
+        // Most submodules in the project's root, or beside its only suite, are dependencies.
+        if self.run.rules.layout != TreeLayout::Plain
+            || root.starts_with(self.test_root)
+            || self.project.has_single_suite()
+        {
             return Vec::new();
         }
         // A suite's directory may be a link to a submodule.
