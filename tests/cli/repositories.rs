@@ -106,6 +106,74 @@ fn a_submodule_ahead_of_its_pinned_commit_is_only_a_warning() {
 }
 
 #[test]
+fn a_stale_submodule_only_fails_runs_that_could_miss_a_test() {
+    let tree = with_test262("engine/test262");
+    tree.git_in(&tree.path("engine/test262"), &["checkout", "HEAD~"]);
+    for (words, code) in [
+        ("test262/test/a/old.js", 0),
+        ("test262/a/old test/own/a.sh", 0),
+        ("test262/a/old own", 1),
+        ("test262/test/a", 1),
+        ("test262/test/a/*.js", 1),
+        ("old", 1),
+    ] {
+        let ran = run_in(&tree, "engine", words);
+        assert_output(&ran, code, &["not at its pinned commit", " passed"]);
+    }
+    let ran = run_in(&tree, "engine", "test262/a/old test262/a/new");
+    assert_output(&ran, 2, &["no test matches 'test262/a/new'"]);
+}
+
+/// Regression: in CI's shallow clones, a submodule that was updated to its newest commit failed the run.
+#[test]
+fn dates_decide_whether_a_shallow_submodule_is_behind() {
+    let commit_in = |repository: &Fixture, year: u32| {
+        let date = format!("GIT_COMMITTER_DATE={year}-01-01T00:00:00Z");
+        let git = "git -C \"$FIXTURE\" -c user.name=A -c user.email=a@example.org";
+        let script = format!("{git} add . && {date} {git} commit --allow-empty -m {year}");
+        assert!(repository.shell(&script).status.success());
+        repository.git(&["tag", &format!("y{year}")]);
+    };
+    let upstream = Fixture::empty();
+    upstream.file("suite.toml", SUITE);
+    upstream.file("a.sh", "");
+    upstream.git(&["init"]);
+    for year in [2020, 2022, 2024] {
+        commit_in(&upstream, year);
+    }
+    let url = format!("file://{}", upstream.root().display());
+    for (checked_out, has_pinned_commit, code) in [
+        ("y2024", true, 0),
+        ("y2024", false, 0),
+        ("y2020", true, 1),
+        ("y2020", false, 1),
+    ] {
+        let tree = Fixture::empty();
+        let clone = |tag| tree.git(&["clone", "--depth=1", "--branch", tag, &url, "test/s"]);
+        tree.file(
+            ".gitmodules",
+            "[submodule \"s\"]\npath = test/s\nurl = ../s\n",
+        );
+        tree.git(&["init"]);
+        clone("y2022");
+        commit_in(&tree, 2023);
+        fs::remove_dir_all(tree.path("test/s")).unwrap();
+        clone(checked_out);
+        if has_pinned_commit {
+            let fetch = ["fetch", "--depth=1", "origin", "tag", "y2022"];
+            tree.git_in(&tree.path("test/s"), &fetch);
+        }
+        assert_output(&run_in(&tree, "", ""), code, &["not at its pinned commit"]);
+        // A commit of the user's does not bring the pinned commit's tests.
+        tree.git_in(
+            &tree.path("test/s"),
+            &["commit", "--allow-empty", "-m", "mine"],
+        );
+        assert_output(&run_in(&tree, "", ""), code, &["not at its pinned commit"]);
+    }
+}
+
+#[test]
 fn a_replay_only_updates_the_list_if_its_run_tested_the_pinned_commit() {
     let tree = with_test262("shared/test262");
     let run = |words| run_in(&tree, "engine", words);

@@ -327,10 +327,45 @@ impl<'a> GitClient<'a> {
         Some(String::from_utf8_lossy(line.trim_ascii_end()).into_owned())
     }
 
-    /// Whether `commit` is known to be in the history of what is checked out in `dir`.
-    pub fn has_ancestor(&self, dir: &Path, commit: &str) -> bool {
-        self.run(dir, &["merge-base", "--is-ancestor", commit, "HEAD"])
+    /// Whether the submodule at an absolute path has moved on from its `pinned` commit.
+    pub fn is_ahead_of(&self, submodule: &Path, pinned: &str) -> bool {
+        if self
+            .run(submodule, &["merge-base", "--is-ancestor", pinned, "HEAD"])
             .is_ok()
+        {
+            return true;
+        }
+        // A shallow clone's history is cut off, so the pinned commit may come before that. Compare it with the
+        // oldest commit, since one that the user has added to an old base is new too.
+        let is_shallow = self.run(submodule, &["rev-parse", "--is-shallow-repository"]);
+        if !is_shallow.is_ok_and(|answer| answer.starts_with(b"true")) {
+            return false;
+        }
+        // If it lacks the pinned commit, that is at most as new as the project's last change of the pin.
+        let name = submodule.file_name().unwrap_or_default().to_string_lossy();
+        let pinned_at = self
+            .commit_time(submodule, &[pinned, "--"])
+            .or_else(|| self.commit_time(submodule.parent()?, &["--", &name]));
+        let times = self
+            .commit_time(
+                submodule,
+                &["--first-parent", "--max-parents=0", "HEAD", "--"],
+            )
+            .zip(pinned_at);
+        times.is_some_and(|(oldest, pinned)| oldest > pinned)
+    }
+
+    /// Returns when the first commit that `git log` shows for `args` was made, in seconds since 1970.
+    fn commit_time(&self, dir: &Path, args: &[&str]) -> Option<u64> {
+        let log = [
+            "--literal-pathspecs",
+            "log",
+            "-1",
+            "--no-show-signature",
+            "--format=%ct",
+        ];
+        let line = self.run(dir, &[&log, args].concat()).ok()?;
+        str::from_utf8(line.trim_ascii_end()).ok()?.parse().ok()
     }
 
     /// Returns the top directory of the working tree that contains `dir`.

@@ -290,13 +290,15 @@ impl TestPlan {
     }
 
     /// Warns about the stale submodules of the selected suites, or fails if a list would be updated. One that
-    /// may lack tests is also an omission.
+    /// may lack tests is also an omission, unless each test is named: a missing one is then an error anyway.
     fn check_submodules(&mut self, request: &RunRequest) -> Result<(), PlanError> {
         for stale in stale_submodules(&self.for_run.submodules, request) {
             if request.outputs.reports.write_expectations.is_some() {
                 return Err(stale.into());
             }
-            if request.selection.options.missing != Some(MissingProgramPolicy::Skip) {
+            if request.selection.options.missing != Some(MissingProgramPolicy::Skip)
+                && !self.build_matrix.trees().all(TestTree::names_each_test)
+            {
                 self.for_run.omissions.extend(stale.omission());
             }
             if request.outputs.prints_header() {

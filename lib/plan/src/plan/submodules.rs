@@ -28,7 +28,7 @@ pub enum StaleSubmodule {
         update: String,
         /// The command that pins the checked-out commit.
         add: String,
-        /// Whether the checked-out commit descends from the pinned one. Otherwise it may lack pinned tests.
+        /// Whether the checked-out commit is newer than the pinned one. Otherwise it may lack pinned tests.
         is_ahead: bool,
     },
     /// A recorded run tested another commit of the submodule with this path.
@@ -97,7 +97,7 @@ pub fn stale_submodules(tested: &TestedCommits, request: &RunRequest) -> Vec<Sta
                 name,
                 update: submodule.command(UPDATE_SUBMODULE, here),
                 add: submodule.command("add", here),
-                is_ahead: GitClient::new(request).has_ancestor(&submodule.path, &pinned),
+                is_ahead: GitClient::new(request).is_ahead_of(&submodule.path, &pinned),
             });
         } else if *tested != pinned {
             stale.push(StaleSubmodule::Recorded(name));

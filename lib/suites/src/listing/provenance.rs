@@ -12,7 +12,7 @@ use super::test::Test;
 use super::tree::TestTree;
 use crate::common::setting_source::SettingSource;
 use crate::expectations::{Outcomes, RawStatusRule};
-use crate::files::select::TestPattern;
+use crate::files::select::{SelectorOrigin, TestPattern};
 use crate::interface::{DEFAULT, SourceText};
 
 /// A test's configuration in a tree, and where each part of it comes from.
@@ -91,6 +91,20 @@ impl OmittedVariants {
 }
 
 impl TestTree {
+    /// Whether each TESTS argument is the name or the file of one test, rather than a suite, a directory or
+    /// a pattern.
+    pub fn names_each_test(&self) -> bool {
+        self.selectors.iter().all(|selector| {
+            let is_one_test = match &selector.pattern {
+                TestPattern::Exact(_) => true,
+                TestPattern::Source(path) => path.is_file(),
+                _ => false,
+            };
+            // A glob of files is expanded into their names.
+            is_one_test && selector.origin == SelectorOrigin::Named && !selector.text.contains('*')
+        })
+    }
+
     /// Returns the full name and the file of each test that is selected by exactly that name.
     pub fn files_of_named_tests(&self) -> Vec<(String, PathBuf)> {
         let exact = self
