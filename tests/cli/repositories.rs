@@ -354,12 +354,7 @@ fn an_empty_submodule_never_makes_a_run_silently_smaller() {
         5,
         &["test/whole is not checked out"],
     );
-    assert_output(
-        &run_in(&tree, "engine", "--missing=skip"),
-        0,
-        &["warning: the submodule test/whole"],
-    );
-    for words in ["--exclude whole", "--exclude test/whole"] {
+    for words in ["--missing=skip", "--exclude whole", "--exclude test/whole"] {
         passes_without_warning(&run_in(&tree, "engine", words));
     }
     tree.file("engine/runner.toml", "exclude = ['whole']");
@@ -367,6 +362,36 @@ fn an_empty_submodule_never_makes_a_run_silently_smaller() {
         let ran = run_in(&tree, "engine", words);
         assert_eq!((ran.code(), ran.stderr()), (Some(0), String::new()));
     }
+}
+
+#[test]
+fn an_empty_test262_is_like_any_empty_submodule() {
+    let tree = with_test262("engine/test262");
+    passes_without_warning(&run_in(&tree, "engine", "--write-expectations"));
+    let list = text(&tree, "engine/known-failures.txt");
+    tree.git(&["submodule", "deinit", "--all"]);
+
+    let fetch = "update --init --checkout test262";
+    for (words, code, summary) in [
+        ("", 1, "1 passed"),
+        ("--write-expectations", 1, "0 removed"),
+        ("--missing=skip own test262", 5, "no checkout of test262"),
+        ("old", 2, "no test matches"),
+    ] {
+        assert_output(&run_in(&tree, "engine", words), code, &[fetch, summary]);
+        assert_eq!(text(&tree, "engine/known-failures.txt"), list);
+    }
+    for words in [
+        "own",
+        "--exclude test262",
+        "--missing=skip",
+        "--missing=skip --write-expectations",
+    ] {
+        passes_without_warning(&run_in(&tree, "engine", words));
+        assert_eq!(text(&tree, "engine/known-failures.txt"), list);
+    }
+    tree.file("engine/test/own/a.sh", "false");
+    assert_output(&run_in(&tree, "engine", "--missing=skip"), 1, &["1 failed"]);
 }
 
 #[test]

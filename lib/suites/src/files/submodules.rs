@@ -29,8 +29,7 @@ pub struct Submodule {
 impl Submodule {
     /// Whether its directory is absent, or has only hidden files such as `.git` and `.DS_Store`.
     pub fn is_empty(&self) -> bool {
-        let mut entries = self.path.read_dir().into_iter().flatten().flatten();
-        entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
+        is_empty_dir(&self.path)
     }
 
     /// Whether the repository has this submodule, but has not checked it out. Git is asked,
@@ -72,6 +71,12 @@ impl Submodule {
             _ => format!("git {action} {}", word(&self.path, dir)),
         }
     }
+}
+
+/// Whether a directory is absent, or has only hidden files.
+pub(crate) fn is_empty_dir(dir: &Path) -> bool {
+    let mut entries = dir.read_dir().into_iter().flatten().flatten();
+    entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
 }
 
 /// Returns where an absolute path leads, even if that is missing, as in an empty or stale submodule.

@@ -14,7 +14,7 @@ use super::unused::{file_warnings, lost_flags_warning, other_suites_warning};
 use super::upstream_query::{QueryError, UpstreamQuerier};
 use crate::common::arg_dir::ArgDir;
 use crate::common::error::OpenError;
-use crate::common::option_groups::SuiteOptions;
+use crate::common::option_groups::{MissingProgramPolicy, SuiteOptions};
 use crate::common::options::TreeOptions;
 use crate::expectations::entries::ExpectationLayer;
 use crate::expectations::{
@@ -72,9 +72,10 @@ impl TestTree {
                 .as_ref()
                 .is_none_or(|name| selection_filters.keep_or_drop_suite(name))
         });
-        notes
-            .warnings
-            .extend(unreachable.iter().map(|suite| suite.reason.clone()));
+        if run.options.select.missing != Some(MissingProgramPolicy::Skip) {
+            let reasons = unreachable.iter().map(|suite| suite.reason.clone());
+            notes.warnings.extend(reasons);
+        }
         notes.gaps.unreachable = unreachable;
         let selected = selected_variants(&run)?;
         if chosen.is_empty() {

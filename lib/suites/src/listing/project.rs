@@ -209,6 +209,11 @@ impl Project {
         self.run.rules.layout == TreeLayout::Plain && self.test262.is_none() && self.wpt.is_none()
     }
 
+    /// Returns the name of the project's test262 and how to fetch it, if it is not checked out.
+    pub fn unfetched_suite(&self) -> Option<(&'static str, String)> {
+        Some((test262::SUITE, self.test262.as_ref()?.why_unfetched()?))
+    }
+
     /// Returns the top-level directories of the project's test262. Entries in expectation files
     /// may start with them.
     pub fn test262_dirs(&self) -> Vec<String> {

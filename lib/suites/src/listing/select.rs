@@ -130,7 +130,8 @@ impl<'a> SelectionContext<'a> {
         }
         let selectors = self.requested_selectors()?;
         let mut skipped = SkippedSuites::default();
-        let suites = self.suites(&selectors, &mut skipped)?;
+        let mut suites = self.suites(&selectors, &mut skipped)?;
+        unreachable.extend(self.remove_unfetched(&mut suites, &selectors));
         let SkippedSuites {
             unsupported,
             without_shell,

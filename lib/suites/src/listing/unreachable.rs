@@ -9,8 +9,9 @@ use super::layout::SUITE_FILE;
 use super::select::SelectionContext;
 use crate::common::error::OpenError;
 use crate::files::entries;
+use crate::files::select::{SelectorOrigin, TestSelector};
 use crate::files::submodules::{Submodule, UPDATE_SUBMODULE, submodules};
-use crate::interface::{TreeLayout, any_suite};
+use crate::interface::{RequestedSuite, TreeLayout, any_suite};
 
 /// The maximum number of directory entries to scan when looking for suites that are nested too
 /// deeply.
@@ -32,6 +33,27 @@ impl SelectionContext<'_> {
         found.extend(self.missing_submodules());
         found.extend(self.other_test_root());
         found
+    }
+
+    /// Removes test262 from the selected `suites` if it is not checked out, and returns it. If the user has
+    /// named it, or there is no other suite, it stays, and opening it is an error.
+    pub(super) fn remove_unfetched(
+        &self,
+        suites: &mut Vec<RequestedSuite<'_>>,
+        selectors: &[TestSelector],
+    ) -> Option<UnreachableSuite> {
+        let (name, reason) = self.project.unfetched_suite()?;
+        let is_named = selectors
+            .iter()
+            .any(|selector| selector.suite == name && selector.origin == SelectorOrigin::Named);
+        if is_named || suites.len() == 1 {
+            return None;
+        }
+        let index = suites.iter().position(|suite| suite.name == name)?;
+        Some(UnreachableSuite {
+            name: Some(suites.remove(index).name),
+            reason,
+        })
     }
 
     /// Fails if a directory is no suite only because of how its `suite.toml` was saved.
@@ -85,7 +107,7 @@ impl SelectionContext<'_> {
         let root = self.run.root();
         let mut found = Vec::new();
         for (name, submodule) in self.submodule_suites() {
-            // A suite that an option defines has its own error.
+            // A suite that an option defines has its own message.
             let mut checkouts = self.run.options.suites.checkouts();
             if !checkouts.any(|dir| root.join(dir) == submodule.path)
                 && submodule.is_missing(&self.run.options.listings)

@@ -91,6 +91,18 @@ impl Test262Loader {
             .collect()
     }
 
+    /// Returns how to fetch the checkout, if its directory is empty or absent.
+    pub fn why_unfetched(&self) -> Option<String> {
+        let dir = self.run.relative(&self.checkout);
+        submodules::is_empty_dir(&self.checkout).then(|| {
+            let command = fetch_command(self.run.root(), dir);
+            format!(
+                "test262 is not checked out in {}; run `{command}`",
+                dir.display()
+            )
+        })
+    }
+
     /// Checks that the checkout exists. If not, the error explains how to fetch it.
     fn check_fetched(&self) -> Result<(), OpenError> {
         if has_harness(&self.checkout) {
