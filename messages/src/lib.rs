@@ -91,8 +91,9 @@ pub use judge::{
     TapRules, UncaughtErrorFormat,
 };
 pub use listing::{
-    ListCommand, ListCommandError, ListCommandRunner, ListOutput, MutexGroup, SkipCause,
-    SkippedTest, StartPriority, SuiteId, TestCaseProvider, TestEntry, TestLabels, UnrunnableTest,
+    HostFileSkips, ListCommand, ListCommandError, ListCommandRunner, ListOutput, MutexGroup,
+    SkipCause, SkippedTest, StartPriority, SuiteId, TestCaseProvider, TestEntry, TestLabels,
+    UnrunnableTest,
 };
 pub use name::TestName;
 pub use outcome::{Outcome, Verdict};

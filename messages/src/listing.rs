@@ -52,10 +52,24 @@ pub trait TestCaseProvider: Send + Sync {
         0
     }
 
+    /// How many of those tests the user's host file has skipped, if any.
+    fn host_file_skips(&self) -> Option<HostFileSkips> {
+        None
+    }
+
     /// Returns the skipped tests, lazily.
     fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
         Box::new(std::iter::empty())
     }
+}
+
+/// The tests that are skipped because the user's host file says that the engine cannot run them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostFileSkips {
+    /// The file, relative to the root if it is inside it.
+    pub file: PathBuf,
+    /// The number of tests.
+    pub count: u64,
 }
 
 /// One entry in the stream of tests to run. Compact, since a run can have half a million.

@@ -273,7 +273,7 @@ fn hostile_sources_and_messages_leave_a_block_small_and_true() {
 }
 
 #[test]
-fn a_host_file_only_warns_about_its_own_limits() {
+fn the_summary_names_the_host_file_for_its_own_skips() {
     let tree = checkout(&[("a", "")]);
     for dir in ["intl402", "annexB"] {
         tree.file(
@@ -285,9 +285,12 @@ fn a_host_file_only_warns_about_its_own_limits() {
         "mine.toml",
         "extends = 'builtin'\n[[skip]]\nbelow = ['annexB']\nreason = 'not yet'",
     );
-    let ran = in_pipe(&tree, &["--host", tree.path("mine.toml").to_str().unwrap()]);
-    assert_output(&ran, 0, &["2 skipped", "skipped 1 test: not yet"]);
-    assert!(!ran.all().contains("other reasons"), "{}", ran.all());
+    let host = format!("--host={}", tree.path("mine.toml").display());
+    let ran = in_pipe(&tree, &[&host]);
+    assert_output(&ran, 0, &["2 skipped (1 by mine.toml)"]);
+    assert_eq!(ran.stderr(), "");
+    let ran = in_pipe(&tree, &[&host, "-v"]);
+    assert_output(&ran, 0, &["skipped 1 test: not yet", "delete mine.toml"]);
 }
 
 #[test]

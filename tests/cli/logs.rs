@@ -89,15 +89,11 @@ fn a_log_names_further_unexpected_passes_too() {
 
 #[test]
 fn the_warning_about_skipped_tests_reaches_the_log() {
-    let tree = support::test262::checkout();
-    tree.program("myjs", "#!/bin/sh\n! grep -q throw $1 && echo Test262:End");
-    tree.file("test/own/script.js", "/*---\nflags: [raw]\n---*/");
-    tree.file("test/own/module.js", "/*---\nflags: [module]\n---*/");
-    tree.file(
-        "host.toml",
-        "can-block = true\nerror = '(?P<type>Oops)'\nscript = { args = ['%{compiled}'], file = '%{test}' }",
-    );
-    let live = tree.subcommand(&["own", "--shell=./myjs", "--host=host.toml", "--events=log"]);
+    let tree = support::wpt::project(&[
+        ("url/a.any.js", "test(() => {}, 'good')"),
+        ("url/needs-a-server.any.js", "fetch('echo.py')"),
+    ]);
+    let live = tree.subcommand(&["--events=log"]);
     for ran in [live, tree.subcommand(&["runs", "replay", "./log"])] {
         assert_output(&ran, 0, &["1 passed, 1 skipped"]);
         let warnings = ran.stderr().matches("warning: skipped 1 test").count();

@@ -24,10 +24,7 @@ fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
     assert_output(
         &ran,
         1,
-        &[
-            "tests are skipped, and fail the run, if they need features that a probe did not find in ",
-            "modules, Intl",
-        ],
+        &["Excluded: tests that were skipped because the host does not support modules"],
     );
     let mut compared = 0;
     // This shell reports an unhandled rejection just like an exception, and in a single file the

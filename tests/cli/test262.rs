@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use insta::assert_snapshot;
 use support::runs::without_date;
-use support::test262::{LEFT_OUT, checkout, verdicts};
+use support::test262::{checkout, verdicts};
 use support::{Fixture, Ran, assert_output, json, runner_path, until};
 
 /// Runs the tree and returns whether each half passed, by name.
@@ -112,9 +112,6 @@ fn every_kind_of_test_has_its_verdict_on_the_built_in_shell() {
     ] {
         assert!(out.contains(part), "{part:?} is not in {}", ran.all());
     }
-    let (ran, _) = outcomes(&tree, &["--write-expectations"]);
-    let others = format!("; and {} for other reasons", LEFT_OUT.len() - 1);
-    assert!(ran.stderr().contains(&others), "{}", ran.stderr());
 }
 
 #[test]
@@ -724,12 +721,7 @@ fn a_host_file_is_all_that_another_shell_takes() {
         "{}",
         ran.all()
     );
-    assert!(
-        ran.stderr()
-            .contains("skipped 1 test: the host does not support modules"),
-        "{}",
-        ran.stderr()
-    );
+    assert!(ran.stdout().contains("1 skipped by "), "{}", ran.all());
     let file = fs::read_to_string(kept.join("built-ins/Array/pass.strict.js")).unwrap();
     assert!(
         file.starts_with("\"use strict\";\n// the prelude\nfunction assert("),

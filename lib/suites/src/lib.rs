@@ -63,7 +63,7 @@ pub use files::submodules::{Submodule, UPDATE_SUBMODULE, submodules};
 pub use interface::UpstreamTest;
 pub use interface::{
     Conventions, DEFAULT as DEFAULT_VARIANT, InputScope, LocalOnlyReason, MissingProgram,
-    ProgramRole, ScoringMethod, TreeLayout, UpstreamProperty,
+    ProgramRole, ScoringMethod, SkipOrigin, TreeLayout, UpstreamProperty,
 };
 pub use listing::build_matrix::{BuildMatrix, BuildMatrixError, EnvironmentRules, V8_LANG};
 pub use listing::description::TreeDescription;

@@ -244,11 +244,7 @@ fn another_runtime_gets_its_own_words_and_the_tests_of_its_list() {
         &tree.path("host.toml").display().to_string(),
         "parallel",
     ]);
-    assert_output(
-        &ran,
-        0,
-        &["skipped 1 test: it has no inspector", "1 passed"],
-    );
+    assert_output(&ran, 0, &["1 passed, 1 skipped by host.toml"]);
 }
 
 #[test]

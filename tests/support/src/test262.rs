@@ -146,7 +146,7 @@ const TESTS: &[(&str, &str, &str, bool)] = &[
 ];
 
 /// The tests that the built-in shell cannot run.
-pub const LEFT_OUT: [&str; 2] = ["language/agent", "language/blocks"];
+const LEFT_OUT: [&str; 2] = ["language/agent", "language/blocks"];
 
 /// Creates the checkout.
 pub fn checkout() -> Fixture {

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use flotilla_history::{LastResult, PastResults};
 use flotilla_messages::{
-    CaseId, SkippedTest, StartPriority, TestCase, TestCaseProvider, TestEntry, TestName,
-    UnrunnableTest, history_key,
+    CaseId, HostFileSkips, SkippedTest, StartPriority, TestCase, TestCaseProvider, TestEntry,
+    TestName, UnrunnableTest, history_key,
 };
 use flotilla_suites::BuildMatrix;
 
@@ -312,6 +312,10 @@ impl TestCaseProvider for OrderedCases {
 
     fn skipped_count(&self) -> u64 {
         self.cases.skipped_count()
+    }
+
+    fn host_file_skips(&self) -> Option<HostFileSkips> {
+        self.cases.host_file_skips()
     }
 
     fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {

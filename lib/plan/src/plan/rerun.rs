@@ -7,8 +7,8 @@ use std::sync::Arc;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::wording::counted;
 use flotilla_messages::{
-    CaseId, EventKind, ExitCode, RunOmission, SkippedTest, TestCase, TestCaseProvider, TestEntry,
-    TestName, UnrunnableTest, history_key,
+    CaseId, EventKind, ExitCode, HostFileSkips, RunOmission, SkippedTest, TestCase,
+    TestCaseProvider, TestEntry, TestName, UnrunnableTest, history_key,
 };
 use flotilla_report::Console;
 use flotilla_report::record::EventLogReader;
@@ -54,6 +54,10 @@ impl TestCaseProvider for SelectedCases {
 
     fn skipped_count(&self) -> u64 {
         self.cases.skipped_count()
+    }
+
+    fn host_file_skips(&self) -> Option<HostFileSkips> {
+        self.cases.host_file_skips()
     }
 
     fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {

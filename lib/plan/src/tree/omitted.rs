@@ -10,13 +10,13 @@ use std::sync::Arc;
 use flotilla_messages::suggestion::hint;
 use flotilla_messages::wording::counted;
 use flotilla_messages::{
-    Event, EventKind, ExitCode, Reporter, RunOmission, SkippedTest, shell_words,
+    Event, EventKind, ExitCode, Reporter, RunOmission, SkippedTest, TestCaseProvider, shell_words,
 };
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::clause;
 use flotilla_suites::{
-    BuildMatrix, MissingProgramPolicy, MissingSuiteData, TestTree, UnmatchedSelector,
+    BuildMatrix, MissingProgramPolicy, MissingSuiteData, SkipOrigin, TestTree, UnmatchedSelector,
     UnreachableSuite, default_test_root, guide_topic, missing_data,
 };
 
@@ -244,7 +244,7 @@ pub fn omissions(
 /// Returns the omission of the tests that need a feature which this run's probe did not find. Only a saved host
 /// tells a feature that the engine never had from one that has just broken.
 pub fn skipped_by_probe(build_matrix: &BuildMatrix, request: &RunRequest) -> Option<RunOmission> {
-    let reasons = BTreeSet::from_iter(build_matrix.trees().flat_map(TestTree::probed_limits));
+    let reasons = Vec::from_iter(build_matrix.skip_counts(&[SkipOrigin::Probe]).into_keys());
     if reasons.is_empty() {
         return None;
     }
@@ -255,7 +255,7 @@ pub fn skipped_by_probe(build_matrix: &BuildMatrix, request: &RunRequest) -> Opt
     Some(RunOmission {
         reason: format!(
             "tests that were skipped because {} (if that is intended, run `{}`, and add --host host.toml)",
-            Vec::from_iter(reasons).join("; "),
+            reasons.join("; "),
             request.host_init_command(Path::new(&engine)),
         ),
         exit_code: ExitCode::Failed,
@@ -268,7 +268,7 @@ pub struct OmittedTestsReporter {
     pub build_matrix: Arc<BuildMatrix>,
     /// The directory to which sanitizers write coverage.
     pub coverage_dir: Option<PathBuf>,
-    /// Whether to print every reason for skipping tests, rather than only the most common one.
+    /// Whether to also print why the host skips tests.
     pub is_verbose: bool,
     /// The run's warnings.
     pub warnings: WarningLog,
@@ -283,44 +283,34 @@ impl Reporter for OmittedTestsReporter {
 }
 
 impl OmittedTestsReporter {
+    /// Returns a line for each reason with one of these origins, the most common first.
+    fn skip_lines(&self, origins: &[SkipOrigin]) -> Vec<String> {
+        let mut reasons = Vec::from_iter(self.build_matrix.skip_counts(origins));
+        reasons.sort_by_key(|(_, count)| Reverse(*count));
+        let line = |(reason, count)| format!("skipped {}: {reason}", counted(count, "test"));
+        reasons.into_iter().map(line).collect()
+    }
+
     fn report(&self) {
         print_not_understood(self.build_matrix.gaps().not_understood_count);
-        let mut reasons = self.build_matrix.unsupported_counts();
-        reasons.sort_by_key(|(_, count)| Reverse(*count));
-        let others = reasons.split_off(if self.is_verbose {
-            reasons.len()
-        } else {
-            reasons.len().min(1)
-        });
-        let more: u64 = others.iter().map(|(_, count)| count).sum();
-        let more = clause(
-            "; and ",
-            (more > 0).then_some(more),
-            " for other reasons, which -v lists",
-        );
-        let source = if self.is_verbose {
-            String::new()
-        } else {
-            clause(
-                " (see ",
-                self.build_matrix.host_file().map(Path::display),
-                ")",
-            )
-        };
-        for (reason, count) in &reasons {
-            let tests = counted(count, "test");
-            self.warnings
-                .warn(format!("warning: skipped {tests}: {reason}{source}{more}"));
+        for line in self.skip_lines(&[SkipOrigin::MissingPrerequisite]) {
+            self.warnings.warn(format!("warning: {line}"));
         }
-        if let Some(file) = self.build_matrix.host_file()
-            && !reasons.is_empty()
-            && self.is_verbose
-        {
-            notice!(
-                "help: {} skips them; if the engine has improved, delete it and run 'runner host init'; \
-                 to silence this warning, put the tests in a --skip-list",
-                file.display()
-            );
+        if self.is_verbose {
+            let of_host = [
+                SkipOrigin::FixedLimit,
+                SkipOrigin::HostFile,
+                SkipOrigin::Probe,
+            ];
+            for line in self.skip_lines(&of_host) {
+                notice!("runner: {line}");
+            }
+            if let Some(skips) = self.build_matrix.host_file_skips() {
+                notice!(
+                    "help: if the engine has improved, delete {} and run 'runner host init'",
+                    skips.file.display()
+                );
+            }
         }
         if let Some(dir) = &self.coverage_dir {
             let option = [b"--coverage-dir=", dir.as_os_str().as_encoded_bytes()].concat();

@@ -18,7 +18,7 @@ use crate::results::context::{
 };
 use crate::results::failed_tests::{FailedTests, Ranking, joined};
 use crate::results::fixed_tests::FixedTests;
-use crate::results::summary::{SubtestCounts, summary_after_update};
+use crate::results::summary::{SubtestCounts, detailed_summary};
 use crate::text::format::{and_more, clause};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, TextStyle};
@@ -189,7 +189,8 @@ impl FooterReporter {
             self.console.line(line);
         }
         let conclusion = end.conclusion();
-        let mut last = summary_after_update(&end.summary, end.updated.len() as u64);
+        let updated = end.updated.len() as u64;
+        let mut last = detailed_summary(&end.summary, updated, self.cases.host_file_skips());
         // The counts alone would look like those of a run that passed, so append the conclusion.
         if !conclusion.is_passed()
             && counts.unexpected == 0

@@ -1,18 +1,25 @@
 //! The summary line and stop messages that the console and the reports share.
 
 use flotilla_messages::wording::counted;
-use flotilla_messages::{RunSummary, StopReason, SubtestResults, SubtestStatus, TestReport};
+use flotilla_messages::{
+    HostFileSkips, RunSummary, StopReason, SubtestResults, SubtestStatus, TestReport,
+};
 
 use crate::text::format::seconds;
 
 /// Formats `172 tests: 160 passed (40 cached), 3 known failures, 9 skipped (0.47 s)`. The numbers
 /// outside brackets add up to the first one.
 pub fn summary_line(summary: &RunSummary) -> String {
-    summary_after_update(summary, 0)
+    detailed_summary(summary, 0, None)
 }
 
-/// Like [`summary_line`], if `--update` has accepted the output of `updated` failed tests.
-pub(crate) fn summary_after_update(summary: &RunSummary, updated: u64) -> String {
+/// Like [`summary_line`], if `--update` has accepted the output of `updated` failed tests. Also names the
+/// host file that has skipped tests.
+pub(crate) fn detailed_summary(
+    summary: &RunSummary,
+    updated: u64,
+    of_host: Option<HostFileSkips>,
+) -> String {
     let counts = &summary.counts;
     let of_these = |kinds: &[(u64, &str)]| match nonzero(kinds).join(", ") {
         text if text.is_empty() => text,
@@ -20,6 +27,13 @@ pub(crate) fn summary_after_update(summary: &RunSummary, updated: u64) -> String
     };
     let passed_detail = of_these(&[(counts.cached, "cached")]);
     let failed_detail = of_these(&[(counts.crashed, "crashed"), (counts.timed_out, "timed out")]);
+    let skipped_detail = match of_host {
+        Some(HostFileSkips { file, count }) if count == summary.skipped => {
+            format!(" by {}", file.display())
+        }
+        Some(HostFileSkips { file, count }) => format!(" ({count} by {})", file.display()),
+        None => String::new(),
+    };
     let known = counts.known_failures;
     let mut parts = nonzero(&[
         (counts.passed(), &format!("passed{passed_detail}")),
@@ -31,7 +45,7 @@ pub(crate) fn summary_after_update(summary: &RunSummary, updated: u64) -> String
         (counts.passed_unexpectedly, "passed unexpectedly"),
         (counts.flaky, "flaky"),
         (known, known_failures_label(known)),
-        (summary.skipped, "skipped"),
+        (summary.skipped, &format!("skipped{skipped_detail}")),
     ]);
     parts.extend(summary.not_run_text());
 

@@ -28,9 +28,9 @@ pub use project_config::{
 };
 pub use suite::{
     CaseContext, EMPTY_SCRIPT, EngineProgram, InputScope, LocalOnlyReason, OpaqueTestKey,
-    OpenSuite, PreparedTest, ProgramRole, ScoringMethod, SourceSkipReason, SourceText, Strictness,
-    SuiteFlags, SuiteInfo, SuiteRequirements, TERM_GRACE, TestError, TestFile, TestFileError,
-    TestFlags, TestModes, TestRef, VariantChoice,
+    OpenSuite, PreparedTest, ProgramRole, ScoringMethod, SkipOrigin, SourceSkipReason, SourceText,
+    Strictness, SuiteFlags, SuiteInfo, SuiteRequirements, TERM_GRACE, TestError, TestFile,
+    TestFileError, TestFlags, TestModes, TestRef, VariantChoice,
 };
 pub use upstream_test::{UpstreamProperty, UpstreamTest, portable_arg};
 

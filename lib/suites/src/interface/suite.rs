@@ -145,8 +145,6 @@ pub struct SuiteInfo {
     pub omits_variant: bool,
     /// Whether names include the mode `sloppy`. V8's runner only names the other modes.
     pub names_sloppy_mode: bool,
-    /// The user's host file, whose rules skip tests.
-    pub host_file: Option<PathBuf>,
     /// Whether the suite's tests are excluded on a predictable build, because their allocations
     /// cannot be compared between runs.
     pub is_unpredictable: bool,
@@ -314,15 +312,25 @@ impl Strictness {
 pub struct SourceSkipReason {
     /// A human-readable reason, or the option that skips the test.
     pub reason: String,
-    /// Whether the test is skipped because the host cannot run it, rather than because of an
-    /// option.
-    pub by_host: bool,
-    /// Whether nobody can act on the reason, unlike a probed feature, which may go stale.
-    pub is_fixed_limit: bool,
-    /// Whether the test needs a feature that this run's probe did not find, which no host file records.
-    pub is_probed: bool,
+    /// What the skip is due to.
+    pub origin: SkipOrigin,
     /// The 1-based line in the host's file that causes the skip.
     pub line: Option<usize>,
+}
+
+/// What a [`SourceSkipReason`] is due to, which decides how a run reports it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SkipOrigin {
+    /// An option asks for it.
+    Option,
+    /// A limit of a shipped host, or of Flotilla, which nobody can act on.
+    FixedLimit,
+    /// The user's host file asks for it.
+    HostFile,
+    /// This run's probe did not find a feature. No host file says that the engine never had it.
+    Probe,
+    /// The checkout, the build or this machine lacks something that the user can add.
+    MissingPrerequisite,
 }
 
 /// The flags that a suite kind passes to a test, in addition to those from rules, variants and

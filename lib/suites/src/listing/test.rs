@@ -1,7 +1,7 @@
 //! A selected test and its instances: one for each variant and, in test262, for each mode and
 //! phase. Also contains the tree's cache of recently read sources and its record of skipped tests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use flotilla_messages::{CaseId, TestEntry, TestLabels};
@@ -11,8 +11,8 @@ use super::instance::{HistoryFilterMode, InstanceKey, SkipReason, TestInstance};
 use super::tree::{SelectedSuite, TestTree};
 use crate::expectations::{AppliedRule, ExpectationQuery, Outcomes};
 use crate::interface::{
-    DEFAULT, OpaqueTestKey, PreparedTest, SourceSkipReason, SourceText, Strictness, TestError,
-    TestRef,
+    DEFAULT, OpaqueTestKey, PreparedTest, SkipOrigin, SourceSkipReason, SourceText, Strictness,
+    TestError, TestRef,
 };
 
 /// The variant, besides `default`, in which tests marked FAST_VARIANTS run.
@@ -293,15 +293,11 @@ impl<'a> Test<'a> {
     /// Returns the instances to run, and records the skipped ones for the summary.
     pub fn entries_noting_skips(self) -> Vec<TestEntry> {
         // Check the status first, so that the source of a test that a rule skips is never read.
-        let mut is_probed = false;
         let unsupported = if self.is_fully_skipped() {
-            self.suite.info.skipped.map(String::from)
+            let reason = self.suite.info.skipped;
+            reason.map(|reason| (SkipOrigin::MissingPrerequisite, reason.to_owned()))
         } else if let Some(skipped) = self.source_skip() {
-            let options = &self.tree.run.options;
-            let reports_all = options.listings.is_verbose || options.updated_list.is_some();
-            let is_reported = skipped.by_host && (reports_all || !skipped.is_fixed_limit);
-            is_probed = skipped.is_probed;
-            is_reported.then_some(skipped.reason)
+            (skipped.origin != SkipOrigin::Option).then_some((skipped.origin, skipped.reason))
         } else {
             let (runnable, skipped): (Vec<_>, Vec<_>) = self
                 .instances(HistoryFilterMode::Used)
@@ -317,9 +313,9 @@ impl<'a> Test<'a> {
         // it, so it is not counted as skipped.
         if self.whole().passes_filters(HistoryFilterMode::Used)
             && self.note_skipped(&[self.whole()])
-            && let Some(reason) = unsupported
+            && let Some((origin, reason)) = unsupported
         {
-            self.tree.skipped.add_unsupported_test(reason, is_probed);
+            self.tree.skipped.add_unsupported_test(origin, reason);
         }
         Vec::new()
     }
@@ -375,9 +371,7 @@ impl Cache {
 pub struct Skipped {
     ids: Mutex<Vec<CaseId>>,
     /// The number of tests that the host or the build cannot run, by reason.
-    unsupported: Mutex<BTreeMap<String, u64>>,
-    /// The reasons among them that are [probed](SourceSkipReason::is_probed).
-    probed: Mutex<BTreeSet<String>>,
+    unsupported: Mutex<BTreeMap<(SkipOrigin, String), u64>>,
 }
 
 impl Skipped {
@@ -394,16 +388,8 @@ impl Skipped {
     }
 
     /// Counts a test that the host or the build cannot run.
-    pub fn add_unsupported_test(&self, reason: String, is_probed: bool) {
-        if is_probed {
-            lock(&self.probed).insert(reason.clone());
-        }
-        *lock(&self.unsupported).entry(reason).or_default() += 1;
-    }
-
-    /// Returns the reasons that are [probed](SourceSkipReason::is_probed).
-    pub fn probed(&self) -> BTreeSet<String> {
-        lock(&self.probed).clone()
+    pub fn add_unsupported_test(&self, origin: SkipOrigin, reason: String) {
+        *lock(&self.unsupported).entry((origin, reason)).or_default() += 1;
     }
 
     /// Returns the number of skipped instances.
@@ -417,7 +403,7 @@ impl Skipped {
     }
 
     /// Returns the number of tests that the host or the build cannot run, by reason.
-    pub fn unsupported(&self) -> BTreeMap<String, u64> {
+    pub fn unsupported(&self) -> BTreeMap<(SkipOrigin, String), u64> {
         lock(&self.unsupported).clone()
     }
 }

@@ -81,11 +81,6 @@ impl TestTree {
         &self.gaps
     }
 
-    /// Returns why tests have been skipped so far for features that this run's probe did not find.
-    pub fn probed_limits(&self) -> BTreeSet<String> {
-        self.skipped.probed()
-    }
-
     /// Returns the non-fatal warnings, including those from test discovery once it has run.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.warnings.clone();

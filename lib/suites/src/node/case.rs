@@ -25,8 +25,8 @@ use crate::common::{owned, owned_pairs};
 use crate::expectations::Outcomes;
 use crate::files::read_text;
 use crate::interface::{
-    BuildMode, CaseContext, PreparedTest, SourceSkipReason, SuiteFlags, TERM_GRACE, TestError,
-    TestFileError, UpstreamProperty, UpstreamTest, portable_arg,
+    BuildMode, CaseContext, PreparedTest, SkipOrigin, SourceSkipReason, SuiteFlags, TERM_GRACE,
+    TestError, TestFileError, UpstreamProperty, UpstreamTest, portable_arg,
 };
 
 const ERROR_REPORTER: [&str; 2] = [
@@ -72,17 +72,20 @@ impl PreparedNodeTest {
             .skipped_texts()
             .into_iter()
             .find(|part| path.to_string_lossy().contains(*part));
+        let of_host = if runtime.is_built_in {
+            SkipOrigin::FixedLimit
+        } else {
+            SkipOrigin::HostFile
+        };
         let skipped = match by_option {
-            Some(part) => Some((format!("--skip-tests={part}"), false)),
+            Some(part) => Some((format!("--skip-tests={part}"), SkipOrigin::Option)),
             None => runtime
                 .skip_reason(&suite.name, &directives.flags, &source)
-                .map(|reason| (reason.into(), true)),
+                .map(|reason| (reason.into(), of_host)),
         };
-        let skipped = skipped.map(|(reason, by_host)| SourceSkipReason {
+        let skipped = skipped.map(|(reason, origin)| SourceSkipReason {
             reason,
-            by_host,
-            is_fixed_limit: by_host && runtime.is_built_in,
-            is_probed: false,
+            origin,
             line: None,
         });
         Ok(Self {

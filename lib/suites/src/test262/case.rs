@@ -21,7 +21,9 @@ use super::warm::COLD_ONLY_WORDS;
 use super::{MEMORY_LIMIT, TIMEOUT};
 use crate::common::setting_source::SettingSource;
 use crate::files::read;
-use crate::interface::{CaseContext, PreparedTest, SourceSkipReason, Strictness, TestError};
+use crate::interface::{
+    CaseContext, PreparedTest, SkipOrigin, SourceSkipReason, Strictness, TestError,
+};
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
 
 /// The harness directory, relative to the checkout.
@@ -333,9 +335,11 @@ impl PreparedTest262 {
         };
         let by_host = |reason: String, origin| SourceSkipReason {
             reason,
-            by_host: true,
-            is_fixed_limit: origin == HostLimitOrigin::BuiltIn,
-            is_probed: origin == HostLimitOrigin::Probe,
+            origin: match origin {
+                HostLimitOrigin::BuiltIn => SkipOrigin::FixedLimit,
+                HostLimitOrigin::Probe => SkipOrigin::Probe,
+                HostLimitOrigin::Custom | HostLimitOrigin::Line(_) => SkipOrigin::HostFile,
+            },
             line: match origin {
                 HostLimitOrigin::Line(line) => Some(line),
                 HostLimitOrigin::BuiltIn | HostLimitOrigin::Probe | HostLimitOrigin::Custom => None,
@@ -344,9 +348,7 @@ impl PreparedTest262 {
         let skipped = if let Some(option) = suite.features.skip_reason(&test.matter) {
             Some(SourceSkipReason {
                 reason: option,
-                by_host: false,
-                is_fixed_limit: false,
-                is_probed: false,
+                origin: SkipOrigin::Option,
                 line: None,
             })
         } else if let Some((reason, origin)) = host.skip_reason(name, &test.matter, source) {
@@ -490,8 +492,10 @@ impl PreparedTest for PreparedTest262 {
     }
 
     fn skip_cause(&self) -> Option<SettingSource> {
-        let SourceSkipReason { reason, line, .. } =
-            self.skipped.as_ref().filter(|skipped| skipped.by_host)?;
+        let SourceSkipReason { reason, line, .. } = self
+            .skipped
+            .as_ref()
+            .filter(|skipped| skipped.origin != SkipOrigin::Option)?;
         let host = &self.suite.host;
         let cause = SettingSource::new(format!("{reason} (host {})", host.kind));
         Some(match line {

@@ -132,8 +132,8 @@ impl Test262Loader {
             opening.file_context,
         )?;
         let program = run.engine();
-        let (host, note) = host_of(run)?;
-        let mut warnings = Vec::from_iter(note);
+        let host = host_of(run)?;
+        let mut warnings = Vec::new();
         // An update would record nearly every test, and end green. If the shell cannot be probed,
         // the run itself reports why.
         if run.options.updated_list.is_some()

@@ -99,8 +99,6 @@ impl OpenSuite for Arc<Test262Suite> {
             // to what they test than their sources.
             has_similar_sources: true,
             names_sloppy_mode: true,
-            host_file: Some(PathBuf::from(&self.host.kind))
-                .filter(|path| path.extension().is_some()),
             omits_variant: self.run.variants.all.len() == 1,
             instances_depend_on_source: true,
             allows_many_failures: true,

@@ -23,7 +23,7 @@ use super::suite::WptSuite;
 use crate::common::error::ReadError;
 use crate::common::setting_source::SettingSource;
 use crate::files::read;
-use crate::interface::{CaseContext, PreparedTest, SourceSkipReason, TestError};
+use crate::interface::{CaseContext, PreparedTest, SkipOrigin, SourceSkipReason, TestError};
 use crate::test262::GlobalScope;
 
 /// The driver: a JavaScript function that takes the host's functions and a test's plan.
@@ -100,9 +100,11 @@ impl PreparedWptTest {
         }
         test.skipped = test.skip_reason().map(|reason| SourceSkipReason {
             reason,
-            by_host: true,
-            is_fixed_limit: test.meets_fixed_limit(),
-            is_probed: false,
+            origin: if test.meets_fixed_limit() {
+                SkipOrigin::FixedLimit
+            } else {
+                SkipOrigin::MissingPrerequisite
+            },
             line: None,
         });
         Ok(test)

@@ -105,7 +105,7 @@ impl WptLoader {
 
     fn suite(&self) -> Result<WptSuite, OpenError> {
         // The probe's note is only relevant to test262.
-        let (host, _) = host_of(&self.run)?;
+        let host = host_of(&self.run)?;
         Ok(WptSuite {
             run: Arc::clone(&self.run),
             checkout: self.checkout.clone(),

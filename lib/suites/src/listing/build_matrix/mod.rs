@@ -8,12 +8,12 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{
-    CaseId, CrashRule, SkippedTest, SmokeTest, TestCase, TestCaseProvider, TestEntry, TestLabels,
-    TestName, TestProgram, UnrunnableTest, history_key,
+    CaseId, CrashRule, HostFileSkips, SkippedTest, SmokeTest, TestCase, TestCaseProvider,
+    TestEntry, TestLabels, TestName, TestProgram, UnrunnableTest, history_key,
 };
 
 use super::description::TreeDescription;
@@ -24,7 +24,7 @@ use super::tree::{SelectedSuite, SelectionGaps, TestTree};
 use crate::common::error::{EngineError, OpenError, ReadError};
 use crate::common::unique;
 use crate::files::select::UnmatchedSelector;
-use crate::interface::{Conventions, ScoringMethod, SourceText, TreeLayout};
+use crate::interface::{Conventions, ScoringMethod, SkipOrigin, SourceText, TreeLayout};
 
 /// The value of LANG that V8's runner sets (V8 9.2 `base_runner.py`).
 pub const V8_LANG: &str = "en_US.UTF-8";
@@ -323,20 +323,16 @@ impl BuildMatrix {
         self.instance(id)?.test.labels()
     }
 
-    /// Returns each reason why the host or the build cannot run tests, with the number of affected
-    /// tests seen so far. A host's fixed limits are only included with `-v` or an update.
-    pub fn unsupported_counts(&self) -> Vec<(String, u64)> {
-        self.trees()
-            .flat_map(|tree| tree.skipped.unsupported())
-            .collect()
-    }
-
-    /// Returns the user's host file, relative to the root if it is inside it.
-    pub fn host_file(&self) -> Option<&Path> {
-        let file = self
-            .suites()
-            .find_map(|suite| suite.info.host_file.as_ref())?;
-        Some(self.first().run.relative(file))
+    /// Returns each reason with one of these origins for which tests have been skipped so far, and the
+    /// number of those tests.
+    pub fn skip_counts(&self, origins: &[SkipOrigin]) -> BTreeMap<String, u64> {
+        let mut counts = BTreeMap::new();
+        for ((origin, reason), count) in self.trees().flat_map(|tree| tree.skipped.unsupported()) {
+            if origins.contains(&origin) {
+                *counts.entry(reason).or_default() += count;
+            }
+        }
+        counts
     }
 
     /// Reads a test's source.
@@ -646,6 +642,16 @@ impl TestCaseProvider for BuildMatrix {
 
     fn skipped_count(&self) -> u64 {
         self.trees().map(|tree| tree.skipped.count()).sum()
+    }
+
+    fn host_file_skips(&self) -> Option<HostFileSkips> {
+        let run = &self.first().run;
+        let file = run.relative(Path::new(run.options.suites.host.as_ref()?));
+        let count = self.skip_counts(&[SkipOrigin::HostFile]).values().sum();
+        (count > 0).then(|| HostFileSkips {
+            file: file.into(),
+            count,
+        })
     }
 
     fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {

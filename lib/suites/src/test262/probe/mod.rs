@@ -122,18 +122,18 @@ const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
     try { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 1, 0); } catch (error) { return true; } })()";
 
 /// Returns the host for a run: the one specified by the user, the one that matches the shell's
-/// name, or else the result of a probe. A probed host may come with a note for the user.
+/// name, or else the result of a probe.
 ///
 /// # Errors
 /// A host that cannot be read, or a shell on which tests cannot run.
-pub fn host_of(run: &ProjectConfig) -> Result<(HostConfig, Option<String>), HostError> {
+pub fn host_of(run: &ProjectConfig) -> Result<HostConfig, HostError> {
     let shell = match (&run.options.suites.host, run.engine()) {
-        (Some(name), _) => return Ok((HostConfig::load(name)?, None)),
-        (None, TestProgram::Builtin) => return Ok((HostConfig::builtin()?, None)),
+        (Some(name), _) => return HostConfig::load(name),
+        (None, TestProgram::Builtin) => return HostConfig::builtin(),
         (None, TestProgram::Shell(shell)) => shell.relative(),
     };
     if let Some(kind) = HostConfig::kind_of_shell(Path::new(&shell)) {
-        return Ok((HostConfig::named(kind)?, None));
+        return HostConfig::named(kind);
     }
     match ShellProbe::for_run(run)?.find()? {
         // A broken engine also aborts after errors, so only the user can declare that aborts are
@@ -143,14 +143,8 @@ pub fn host_of(run: &ProjectConfig) -> Result<(HostConfig, Option<String>), Host
             shell,
             source: ProbeError::Aborts,
         }),
-        ProbeResult::Shipped { kind, .. } => Ok((HostConfig::named(kind)?, None)),
-        ProbeResult::Drafted(draft) => {
-            let missing_capabilities = draft.missing_capabilities();
-            let note = (!missing_capabilities.is_empty()).then(|| {
-                format!("tests are skipped, and fail the run, if they need features that a probe did not find in {shell}: {}\nhelp: run 'runner host init' to save the result in a file that you can edit", missing_capabilities.join(", "))
-            });
-            Ok((draft.host()?, note))
-        }
+        ProbeResult::Shipped { kind, .. } => HostConfig::named(kind),
+        ProbeResult::Drafted(draft) => draft.host(),
     }
 }
 
@@ -194,26 +188,6 @@ struct CandidateHost {
 impl CandidateHost {
     fn has(&self, fact: &str) -> bool {
         self.facts.iter().any(|detected| detected == fact)
-    }
-
-    /// Returns the missing capabilities that cause tests to be skipped.
-    fn missing_capabilities(&self) -> Vec<String> {
-        let mut missing_capabilities = Vec::new();
-        if self.module.is_none() {
-            missing_capabilities.push("modules".into());
-        }
-        if !self.has("Intl") {
-            missing_capabilities.push("Intl".into());
-        }
-        if self.error_type.is_none() || !self.names_syntax_errors {
-            missing_capabilities.push("error names".into());
-        }
-        for HostMember { name, .. } in MEMBERS {
-            if !self.has(name) {
-                missing_capabilities.push(format!("$262.{name}"));
-            }
-        }
-        missing_capabilities
     }
 
     fn host(&self) -> Result<HostConfig, HostError> {
@@ -343,7 +317,7 @@ impl ShellProbe {
     fn with_host(options: TreeOptions) -> Result<(Self, HostConfig), OpenError> {
         let run = plain::facts(options, None)?;
         let probe = Self::for_run(&run)?;
-        let (host, _) = host_of(&run)?;
+        let host = host_of(&run)?;
         Ok((probe, host))
     }
 
