@@ -96,6 +96,7 @@ fn a_local_test_waits_for_a_clients_test_of_its_group_but_not_for_a_daemon_that_
         let mut local = own.command(&["--variants=default", "--network", "-j1"]);
         local
             .env("FLOTILLA_HOME", guest.peer.path(""))
+            .env("FLOTILLA_LOG", "info")
             .stdout(Stdio::null())
             .stderr(Stdio::piped());
         let mut local = local.spawn().unwrap();

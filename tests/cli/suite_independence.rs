@@ -151,12 +151,18 @@ fn a_project_defines_variants_for_its_suites() {
 }
 
 #[test]
-fn an_option_replaces_a_checkouts_own_suite_and_says_so() {
+fn an_option_replaces_a_checkouts_own_suite() {
     let tree = Fixture::new();
     add_suites(&tree);
     tree.file("test/test262/test262.status", "[]");
     tree.file("test/test262/data/test/of-v8.js", "/*---\n---*/");
-    let ran = tree.subcommand(&["list", "--shell=builtin", "--test262=262", "test262"]);
+    let ran = tree.subcommand(&[
+        "--list",
+        "-v",
+        "--shell=builtin",
+        "--test262=262",
+        "test262",
+    ]);
     let note = "--test262 replaces the suite in test/test262";
     assert_output(&ran, 0, &[note, "test262/language/a"]);
     assert!(!ran.all().contains("of-v8"));

@@ -109,7 +109,7 @@ impl HashFunction {
                 cached_hashes.insert(local_digest.to_string(), digest.hash.clone());
             }
             if let Err(error) = save(&path, &cached_hashes) {
-                log::warn!(
+                log::info!(
                     "the next run will read all inputs again: cannot write {}: {error}",
                     path.display()
                 );

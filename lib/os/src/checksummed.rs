@@ -21,10 +21,10 @@ pub type Magic = [u8; 8];
 const MAX_BYTES: u64 = 512 << 20;
 
 /// Returns the file's body, or `None` if the file is missing or unusable. An unusable file is
-/// logged as a warning, unless it only has another version, as is normal after an upgrade.
+/// logged, unless it only has another version, as is normal after an upgrade.
 pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
     let unusable = |why: &str| {
-        log::warn!(
+        log::info!(
             "ignoring {}, which will be rewritten: {why}",
             path.display()
         );

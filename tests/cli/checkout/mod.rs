@@ -82,11 +82,7 @@ fn without_a_build_no_other_engine_runs_the_trees_tests() {
 #[test]
 fn a_suite_whose_program_is_not_built_is_named_with_its_target_and_makes_exit_code_1() {
     let tree = checkout();
-    assert_output(
-        &tree.run(&[]),
-        1,
-        &["cctest: out/x64.release/cctest is not built (ninja -C out/x64.release cctest)"],
-    );
+    assert_output(&tree.run(&[]), 1, &["ninja -C out/x64.release cctest"]);
     assert_eq!(ran_tests(&tree), ["a", "b"], "the suites that can run do");
     assert_output(
         &tree.run(&["--missing=skip"]),

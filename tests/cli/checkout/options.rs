@@ -42,14 +42,12 @@ fn the_variables_that_a_tree_names_make_a_run_quiet() {
             &[&["mjsunit/*a*"], more].concat(),
         );
         assert_output(&ran, 0, &["1 passed"]);
-        assert_eq!(
-            ran.stderr()
-                .contains("OTHER_AGENT is set, so --quiet is on"),
-            !ran.all().contains(HEADER)
-        );
+        assert_eq!(ran.stderr(), "");
         !ran.all().contains(HEADER)
     };
     assert!(is_quiet(&tree, "1", &[]));
+    let verbose = run_with(&tree, "OTHER_AGENT", "1", &["mjsunit/*a*", "-v"]);
+    assert_output(&verbose, 0, &["OTHER_AGENT is set, so --quiet is on"]);
     assert!(!is_quiet(&tree, "1", &["--no-quiet"]));
     for off in ["", "0", "False"] {
         assert!(!is_quiet(&tree, off, &[]), "{off}");

@@ -79,15 +79,12 @@ fn a_test_that_could_not_run_is_not_listed() {
 }
 
 #[test]
-fn one_line_names_the_suites_of_a_list_that_are_not_in_the_run() {
+fn a_list_may_mention_suites_that_are_not_in_the_run() {
     let tree = suite("", &[("a", "")]);
     support::copy(&tree.path("test/s"), &tree.path("test/other"));
     tree.file("known.txt", "other/a PASS\nabsent/a FAIL\n");
-    let line = "known.txt also lists tests from suites that are not in this run: other\n";
-    for (tests, is_named) in [(&["s"][..], true), (&["s/a"], false), (&[], false)] {
-        let ran = tree.subcommand(&[tests, &["--expectations", "known.txt"]].concat());
-        assert_eq!(ran.stderr().contains(line), is_named, "{}", ran.all());
-    }
+    let ran = tree.subcommand(&["s", "--expectations", "known.txt"]);
+    assert_eq!((ran.code(), ran.stderr()), (Some(0), String::new()));
 }
 
 #[test]

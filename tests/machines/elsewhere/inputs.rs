@@ -160,7 +160,7 @@ fn without_peers_a_foreign_build_gets_verdicts_only_in_an_emulator() {
     let baseline = format!("--baseline={}", tree.path("builds/own").display());
     let compared = run(&["--outdir=builds/foreign", &baseline]);
     assert_output(&compared, 2, &[foreign, "--baseline cannot be used"]);
-    let emulated = run(&[BOTH_BUILDS, "--command-prefix=true"]);
+    let emulated = run(&[BOTH_BUILDS, "--command-prefix=true", "-v"]);
     assert_output(&emulated, 0, &[foreign, "4 passed"]);
 }
 

@@ -92,7 +92,7 @@ impl PermitSource {
         };
         if granted.len() < requested && !self.reported {
             self.reported = true;
-            log::warn!(
+            log::info!(
                 "HEAVY tests and groups take turns with those of another run on this machine"
             );
         }

@@ -295,7 +295,7 @@ impl Peers {
             }));
             watch.index_inputs();
             if let Err(error) = cache.save() {
-                log::warn!("the next run will read all inputs again: {error}");
+                log::info!("the next run will read all inputs again: {error}");
             }
         };
         if let Err(error) = std::thread::Builder::new()

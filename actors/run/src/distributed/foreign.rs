@@ -47,7 +47,9 @@ pub(super) fn foreign_builds(
     let prefix = request.invocation.command_prefix.as_deref();
     if prefix.is_some_and(|prefix| !prefix.is_empty()) {
         for build in found.drain(..) {
-            notice!("runner: {build}, so --command-prefix is assumed to be an emulator");
+            if request.outputs.is_verbose() {
+                notice!("runner: {build}, so --command-prefix is assumed to be an emulator");
+            }
         }
     }
     found

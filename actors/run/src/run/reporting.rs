@@ -39,7 +39,7 @@ pub(super) fn outputs_for_tree(request: &RunRequest, build_matrix: &BuildMatrix)
         && let Some(name) = variables.find(|name| is_on(name, request))
     {
         console.quiet = true;
-        if !console.is_continued {
+        if console.verbose && !console.is_continued {
             notice!(
                 "runner: {name} is set, so --quiet is on, as in V8's runner; --no-quiet turns it off"
             );

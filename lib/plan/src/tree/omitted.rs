@@ -16,8 +16,8 @@ use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::clause;
 use flotilla_suites::{
-    BuildMatrix, MissingProgramPolicy, MissingSuiteData, SkipOrigin, TestTree, UnmatchedSelector,
-    UnreachableSuite, default_test_root, guide_topic, missing_data,
+    BuildMatrix, MissingProgram, MissingProgramPolicy, MissingSuiteData, SkipOrigin, TestTree,
+    UnmatchedSelector, UnreachableSuite, default_test_root, guide_topic, missing_data,
 };
 
 use crate::request::{RunRequest, TestSelection, TestTarget, WarningLog};
@@ -133,8 +133,8 @@ pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
     }
 }
 
-/// Prints the tree's warnings, and the programs that are not built. If the selectors apply across
-/// suites, lists the unbuilt suites on a single line.
+/// Prints the tree's warnings, and one line about the programs that are not built. That has the
+/// command that builds them, unless the selectors apply across suites.
 pub fn print_tree_notices(build_matrix: &BuildMatrix, selectors: &[String], request: &RunRequest) {
     for warning in build_matrix.warnings() {
         request.warn(warning);
@@ -143,23 +143,15 @@ pub fn print_tree_notices(build_matrix: &BuildMatrix, selectors: &[String], requ
         request.environment.warnings.warn(reason.clone());
     }
     let missing = &build_matrix.gaps().missing;
-    if selects_across_suites(build_matrix, selectors) && !missing.is_empty() {
-        let suites: BTreeSet<&str> = missing
-            .iter()
-            .map(|missing| missing.suite.as_str())
-            .collect();
-        let suites = Vec::from_iter(suites).join(", ");
-        request.environment.warnings.warn(format!(
-            "skipped, because their programs are not built: {suites}"
-        ));
+    if missing.is_empty() {
         return;
     }
-    for missing in missing {
-        request
-            .environment
-            .warnings
-            .warn(format!("skipped: {missing}"));
+    let suites = MissingProgram::suite_list(missing);
+    let mut line = format!("skipped, because their programs are not built: {suites}");
+    if !selects_across_suites(build_matrix, selectors) {
+        line += &format!("; run `{}`", MissingProgram::build_command(missing));
     }
+    request.environment.warnings.warn(line);
 }
 
 /// The maximum number of skipped tests to list.

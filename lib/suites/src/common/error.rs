@@ -228,10 +228,14 @@ pub enum OpenError {
         source: BuildConfigError,
     },
     /// A build exists, but contains none of the programs that the tests need.
-    #[error("none of the programs that the tests need has been built{}", lines(.missing))]
+    #[error(
+        "none of the programs that the tests need has been built, such as {program}\nhelp: run `{command}`"
+    )]
     NothingBuilt {
-        /// The missing programs, one line each.
-        missing: Vec<String>,
+        /// The path of the first one.
+        program: String,
+        /// The command that builds them.
+        command: String,
     },
     /// The GoogleTest binary at this path is not built.
     #[error("the GoogleTest binary {} does not exist\nhelp: build it first", .0.display())]

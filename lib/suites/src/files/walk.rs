@@ -205,10 +205,7 @@ pub fn walk(
                         link_parents
                     }
                     Ok(None) => {
-                        let path = path.display();
-                        warnings.push(format!(
-                            "not following {path}: it links to an ancestor directory"
-                        ));
+                        log::info!("not following {}: it links to an ancestor", path.display());
                         continue;
                     }
                     Err(source) => return Err(ReadError { path, source }),
@@ -427,7 +424,7 @@ mod tests {
             names,
             ["broken", "x/a", "x/to_y/b", "y/b", "y/to_x/a", "z/c"]
         );
-        assert_eq!(warnings.len(), 3, "{warnings:?}");
+        assert_eq!(warnings, [""; 0]);
     }
 
     #[cfg(unix)]

@@ -8,9 +8,12 @@
 //! To add a kind, implement these traits in a new folder and add its loader in `plan::project`.
 //! Many suites need no new kind: a `suite.toml` can describe them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
+
+use flotilla_messages::shell_words;
 
 use crate::common::arg_dir::ArgDir;
 use crate::common::error::OpenError;
@@ -207,18 +210,52 @@ pub struct MissingProgram {
     pub dir: String,
 }
 
-/// Formats as `cctest: out/x64.release/cctest is not built (ninja -C out/x64.release cctest)`.
-impl fmt::Display for MissingProgram {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            suite,
-            program,
-            target,
-            dir,
-        } = self;
-        write!(
-            f,
-            "{suite}: {program} is not built (ninja -C {dir} {target})"
-        )
+impl MissingProgram {
+    /// Formats the suites that need these programs: `cctest, fuzzer`.
+    pub fn suite_list(missing: &[Self]) -> String {
+        let suites = BTreeSet::from_iter(missing.iter().map(|program| program.suite.as_str()));
+        Vec::from_iter(suites).join(", ")
+    }
+
+    /// Returns the command that builds these programs: `ninja -C out/x64.release cctest d8`.
+    pub fn build_command(missing: &[Self]) -> String {
+        let mut targets = BTreeMap::<&str, BTreeSet<&str>>::new();
+        for program in missing {
+            targets
+                .entry(&program.dir)
+                .or_default()
+                .insert(&program.target);
+        }
+        let mut commands = Vec::new();
+        for (dir, targets) in targets {
+            let argv = Vec::from_iter(["ninja", "-C", dir].into_iter().chain(targets));
+            commands.push(String::from_utf8_lossy_owned(shell_words::words(&argv)));
+        }
+        commands.join(" && ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_programs_share_one_command() {
+        let missing = [
+            ("fuzzer", "out/a b", "json_fuzzer"),
+            ("fuzzer", "out/a b", "wasm_fuzzer"),
+            ("cctest", "out/c", "cctest"),
+        ]
+        .map(|(suite, dir, target)| MissingProgram {
+            suite: suite.into(),
+            program: format!("{dir}/{target}"),
+            target: target.into(),
+            dir: dir.into(),
+        });
+        assert_eq!(MissingProgram::suite_list(&missing), "cctest, fuzzer");
+        assert_eq!(
+            MissingProgram::build_command(&missing),
+            "ninja -C 'out/a b' json_fuzzer wasm_fuzzer && ninja -C out/c cctest"
+        );
     }
 }

@@ -10,7 +10,7 @@ use super::project::Project;
 use super::select::{ResolvedSelection, SelectionContext};
 use super::test::{Cache, Skipped};
 use super::tree::{SelectedSuite, SelectionGaps, TestTree};
-use super::unused::{file_warnings, lost_flags_warning, other_suites_warning};
+use super::unused::{file_warnings, lost_flags_warning};
 use super::upstream_query::{QueryError, UpstreamQuerier};
 use crate::common::arg_dir::ArgDir;
 use crate::common::error::OpenError;
@@ -94,11 +94,7 @@ impl TestTree {
             keywords: run.keywords.as_deref(),
         };
         let expectation_files = expectations(&context, file_context)?;
-        let SelectionContext {
-            directories,
-            known_suites,
-            ..
-        } = context;
+        let directories = context.directories;
         let opener = Opener {
             run: &run,
             file_context,
@@ -127,16 +123,8 @@ impl TestTree {
             mut not_understood,
             mut gaps,
         } = notes;
-        // Warn about other suites only if whole suites are selected: a user who selects individual
-        // tests already knows that the rest do not run.
-        let are_suites_whole = selectors
-            .iter()
-            .all(|selector| selector.pattern == TestPattern::All);
         for file in &expectation_files {
             warnings.extend(file_warnings(file, &suites, &directories, &all_variants));
-            if are_suites_whole && !file.is_imported {
-                warnings.extend(other_suites_warning(file, &suites, &known_suites));
-            }
         }
         for suite in &suites {
             let name = &suite.name;
@@ -379,7 +367,11 @@ fn resolve_unknown_code(
 fn nothing_opened(gaps: SelectionGaps) -> OpenError {
     if gaps.refused.is_empty() {
         OpenError::NothingBuilt {
-            missing: gaps.missing.iter().map(MissingProgram::to_string).collect(),
+            program: gaps
+                .missing
+                .first()
+                .map_or_default(|first| first.program.clone()),
+            command: MissingProgram::build_command(&gaps.missing),
         }
     } else {
         OpenError::Refused(gaps.refused)

@@ -29,8 +29,8 @@ pub struct Project {
     pub checkout: LoadedLayout,
     /// The suites that are defined by options. They need no directory in the test root.
     pub option_suites: Vec<String>,
-    /// A warning for each of the checkout's suites that a suite in `option_suites` replaces, and
-    /// for a test262 checkout that no option selects.
+    /// A warning for a test262 checkout that no option selects, and with `--verbose` for each of the
+    /// checkout's suites that one in `option_suites` replaces.
     pub warnings: Vec<String>,
     /// Whether an option or a setting chose the test root.
     pub has_named_test_root: bool,
@@ -127,7 +127,7 @@ impl Project {
         if is_checkout_suite && option == GTEST && !may_hide {
             return Err(clash(shown.display().to_string()));
         }
-        if is_checkout_suite && option != GTEST {
+        if is_checkout_suite && option != GTEST && self.run.options.listings.is_verbose {
             let line = format!("{option} replaces the suite in {}", shown.display());
             self.warnings.push(line);
         }

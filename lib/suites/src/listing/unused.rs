@@ -9,9 +9,7 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::tree::{SelectedSuite, TestTree};
 use crate::expectations::entries::{ExpectationLayer, no_match_message};
-use crate::expectations::{
-    ExpectationEntry, ExpectationsFile, Outcomes, StatusFile, TestNamingStyle,
-};
+use crate::expectations::{ExpectationEntry, ExpectationsFile, StatusFile, TestNamingStyle};
 
 /// The minimum number of entries for the selected suites that a file needs before a warning is
 /// shown that most of them match no test.
@@ -206,35 +204,6 @@ pub fn lost_flags_warning(suite: &SelectedSuite) -> Option<String> {
         }
     }
     None
-}
-
-/// Returns a warning that lists the `known` suites that have expectations in `file` but are not in
-/// this run. Without it, all tests in the file would appear to be checked.
-pub fn other_suites_warning(
-    file: &ExpectationsFile,
-    suites: &[SelectedSuite],
-    known: &[String],
-) -> Option<String> {
-    let is_in_run = |name: &str| suites.iter().any(|suite| suite.name == name);
-    let mut names = BTreeSet::new();
-    for entry in &file.entries {
-        let is_about = |suite: &str| file.within(suite, entry).is_some();
-        if entry.outcomes.has(Outcomes::SKIP) || suites.iter().any(|suite| is_about(&suite.name)) {
-            continue;
-        }
-        let others = known
-            .iter()
-            .filter(|name| !is_in_run(name) && is_about(name));
-        names.extend(others.map(String::as_str));
-    }
-    if names.is_empty() {
-        return None;
-    }
-    Some(format!(
-        "{} also lists tests from suites that are not in this run: {}",
-        file.path.display(),
-        Vec::from_iter(names).join(" ")
-    ))
 }
 
 /// Returns, for each entry, whether it refers to a suite that exists but is not selected or not
