@@ -171,7 +171,8 @@ fn tests_on_a_peer_of_root_run_as_nobody() {
 fn less_than_full_confinement_is_reported_or_refused() {
     for (extent, least) in [("partial", ""), ("off", "confine = \"off\"")] {
         let guest = Guest::confined_to(extent, least);
-        let ran = guest.run("exit 0");
+        guest.tree.test("attack", "exit 0");
+        let ran = Ran(guest.runner().arg("-v").output().unwrap());
         let words = format!("confinement is {extent}: ");
         assert!(
             ran.code() == Some(0) && ran.all().contains(&words),

@@ -161,7 +161,7 @@ fn a_link_in_the_middle_of_a_path_sends_nothing_unless_the_user_names_its_target
         &allowed,
         0,
         &[&format!(
-            "tests use files outside the checkout: {secrets}\n"
+            "other machines get files from outside the checkout: {secrets}\n"
         )],
     );
     assert!(user.has_sent_canary());

@@ -174,14 +174,6 @@ async fn a_link_out_of_the_tree_or_a_pipe_bars_only_the_tests_that_name_it() {
         [true; 2],
         "{notices:?}"
     );
-    assert_eq!(
-        notices
-            .iter()
-            .filter(|notice| notice.ends_with("to 5 more of the inputs"))
-            .count(),
-        1,
-        "{notices:?}"
-    );
     let both = run(1).await;
     assert_eq!(
         (both.exit_code(), both.reports().count()),

@@ -126,7 +126,8 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         ..SelectedInputs::default()
     };
     PeersOptions {
-        notices: Vec::new(),
+        warnings: Vec::new(),
+        is_verbose: false,
         identity: Arc::new(home.identity().unwrap()),
         peers: of.iter().map(target).collect(),
         launch: Default::default(),

@@ -273,3 +273,15 @@ fn a_checkout_of_node_leaves_out_the_ignored_files_that_it_does_not_name() {
     }
     assert!(!listing.contains("deploy.pem"), "{listing}");
 }
+
+#[test]
+fn a_link_that_is_not_sent_is_only_named_if_it_could_explain_a_failure() {
+    let tree = project("");
+    let outside = Fixture::empty();
+    std::os::unix::fs::symlink(outside.root(), tree.path("test/s/tools")).unwrap();
+    let ran = on_worker(&tree, &[]);
+    assert_output(&ran, 0, &[]);
+    assert!(!ran.all().contains("test/s/tools"), "{}", ran.all());
+    tree.file("test/s/a.sh", "test -e test/s/tools");
+    assert_output(&on_worker(&tree, &[]), 1, &["test/s/tools"]);
+}

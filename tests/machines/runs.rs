@@ -388,6 +388,26 @@ fn a_peer_is_selected_by_its_listed_name() {
 }
 
 #[test]
+fn a_run_that_ends_before_peers_would_join_says_nothing_about_them() {
+    let (own, _peers) = with_discovered(&["spare"]);
+    let tree = Fixture::empty();
+    let suite = "files = '*.sh'\ncommand = 'sh {file}'\n";
+    tree.file("test/unasked/suite.toml", suite);
+    let reserved = format!("{suite}distribute = true\nenv.LD_DEBUG = ''");
+    tree.file("test/reserved/suite.toml", reserved);
+    for name in ["unasked", "reserved"] {
+        tree.file(&format!("test/{name}/a.sh"), "");
+        let with_delay = |seconds| {
+            let args = [name, "--network-min-seconds", seconds];
+            Ran(runner(&own, &tree.root(), &args).output().unwrap())
+        };
+        assert_output(&with_delay("0"), 0, &["stay on this machine"]);
+        let short = with_delay("600");
+        assert!(!short.all().contains("machine"), "{}", short.all());
+    }
+}
+
+#[test]
 fn test262_uses_a_discovered_peer_beside_an_own_suite_that_stays_here() {
     let (own, peers) = with_discovered(&["spare"]);
     let tree = Fixture::empty();
@@ -416,6 +436,7 @@ fn test262_uses_a_discovered_peer_beside_an_own_suite_that_stays_here() {
         "-j1",
         "--events=events",
         "--order=listed",
+        "--network-min-seconds=0",
         "own",
         "test262",
     ];
@@ -430,6 +451,7 @@ fn test262_uses_a_discovered_peer_beside_an_own_suite_that_stays_here() {
             "on spare",
             "the tests of own stay on this machine",
             "`distribute = true`",
+            "`distribute = false`",
         ],
     );
 

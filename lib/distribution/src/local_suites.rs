@@ -21,7 +21,8 @@ use crate::scripts::is_tied_to;
 #[expect(missing_docs, reason = "each message describes its variant")]
 pub enum LocalSuiteReason {
     #[error(
-        "peers would need your whole project; to send it without ignored files, pass --network, or set `distribute = true` in runner.toml"
+        "peers would need your whole project\n\
+         help: to send it without ignored files, set `distribute = true` in runner.toml, or pass --network; to keep it here, set `distribute = false`"
     )]
     NoConsent,
     #[error("runner.toml has `distribute = false`")]

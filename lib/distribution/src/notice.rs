@@ -19,8 +19,8 @@ pub enum UserNotice {
     /// An input outside the root does not exist.
     #[error("the input '{}' adds nothing: it does not exist", .0.display())]
     MissingInput(PathBuf),
-    /// These files are neither the project's nor the system's. The paths are safe to print.
-    #[error("tests use files outside the checkout: {}", .0.join(", "))]
+    /// Files are sent that are neither the project's nor the system's. The descriptions are safe to print.
+    #[error("other machines get files from outside the checkout: {}", .0.join(", "))]
     OutsideFiles(Vec<String>),
     /// A hidden directory is sent without being in `inputs`.
     #[error(

@@ -11,7 +11,7 @@
 //!
 //! Nothing in `peerd`'s home directory is ever sent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
@@ -56,10 +56,23 @@ pub fn outside_files(
     Ok(files)
 }
 
-/// Returns the notice about those of the [`outside_files`] that are not part of the installed system.
+/// Returns the notice about those of the [`outside_files`] that are not part of the installed system. It
+/// names a directory with several of them only once, since a build may have dozens of libraries.
 pub fn outside_notice(files: &BTreeSet<PathBuf>, project: &ProjectSettings) -> Option<UserNotice> {
-    let notable = files.iter().filter(|path| !is_system_path(path, project));
-    let notable: Vec<String> = notable.map(|path| shown(path)).collect();
+    let mut by_dir = BTreeMap::<&Path, Vec<&Path>>::new();
+    for path in files.iter().filter(|path| !is_system_path(path, project)) {
+        by_dir
+            .entry(path.parent().unwrap_or(path))
+            .or_default()
+            .push(path);
+    }
+    let mut notable = Vec::new();
+    for (dir, paths) in by_dir {
+        notable.push(match paths[..] {
+            [only] => shown(only),
+            _ => format!("{} in {}", paths.len(), shown(dir)),
+        });
+    }
     (!notable.is_empty()).then_some(UserNotice::OutsideFiles(notable))
 }
 

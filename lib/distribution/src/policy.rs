@@ -36,7 +36,9 @@ pub enum PeerRequirement {
     Optional,
     /// Like `Optional`, but the user specified a home directory, which must contain an identity.
     OnHome,
-    /// `--network` is set, or some tests can run nowhere else.
+    /// The settings have `network = true`. They are shared with machines that have no daemon, such as CI.
+    Configured,
+    /// `--network` is typed, or some tests can run nowhere else.
     Required,
     /// The peers are listed with `--peer`.
     Named,
@@ -45,6 +47,11 @@ pub enum PeerRequirement {
 impl PeerRequirement {
     /// Whether the user asked for peers, or cannot do without them.
     pub fn is_requested(self) -> bool {
+        self >= Self::Configured
+    }
+
+    /// Whether this run expects peers, so that their absence needs an explanation.
+    pub fn is_relied_on(self) -> bool {
         self >= Self::Required
     }
 }
@@ -148,6 +155,7 @@ mod tests {
         for word in words.split_whitespace() {
             match word {
                 "--home" => settings.requirement = PeerRequirement::OnHome,
+                "network=true" => settings.requirement = PeerRequirement::Configured,
                 "--network" => settings.requirement = PeerRequirement::Required,
                 "--peer" => settings.requirement = PeerRequirement::Named,
                 "--ssh" => settings.has_workers = true,
@@ -179,6 +187,7 @@ mod tests {
             ("", ""),
             ("--home", ""),
             ("--network own-suite", "consents"),
+            ("network=true own-suite", "consents"),
             ("--peer own-suite", "consents at-once accepts"),
             ("--local-jobs=0 own-suite", "consents at-once accepts"),
             ("one-foreign-build own-suite", "consents at-once"),

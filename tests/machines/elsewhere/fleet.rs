@@ -173,7 +173,7 @@ fn a_worker_in_a_container_runs_tests_unconfined_but_keeps_its_secret() {
     ]);
     let home = Fixture::new();
     fs::set_permissions(home.root(), Permissions::from_mode(0o755)).unwrap();
-    let (run, address) = listening(&tree.root(), &home, &[LISTEN, "--local-jobs=0"]);
+    let (run, address) = listening(&tree.root(), &home, &[LISTEN, "--local-jobs=0", "-v"]);
     let contained = |args: &[&str]| {
         let worker = worker(&home, &address, args);
         let mut python = Command::new("python3");

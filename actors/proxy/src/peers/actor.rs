@@ -76,6 +76,8 @@ pub struct Peers {
     refused_hosts: Vec<String>,
     /// Caveats that have already been reported.
     caveats: BTreeSet<String>,
+    /// The notices that are due when a peer is first sent files.
+    transfer_notices: Vec<String>,
     over: bool,
 }
 
@@ -187,6 +189,7 @@ impl Peers {
             early_workers: Vec::new(),
             refused_hosts: Vec::new(),
             caveats: BTreeSet::new(),
+            transfer_notices: Vec::new(),
             over: false,
         }
     }
@@ -325,14 +328,14 @@ impl Peers {
             counts.bytes,
             counts.read
         );
+        let mut hints = Vec::from_iter(inputs.first.tree.unsent.notice());
         if let Ok(selected) = &**self.options.inputs {
-            self.options.notices.extend_from_slice(&selected.notices);
-            if let Some(hint) = &selected.omission_hint {
-                self.options.omission_hint.get_or_init(|| hint.clone());
-            }
+            self.options.warnings.extend_from_slice(&selected.warnings);
+            self.transfer_notices.clone_from(&selected.transfer_notices);
+            hints.extend(selected.omission_hint.clone());
         }
-        if let Some(notice) = inputs.first.tree.unsent.notice() {
-            self.notice(notice);
+        if !hints.is_empty() {
+            self.options.omission_hint.get_or_init(|| hints.join("\n"));
         }
         let root = inputs.first.tree.on_disk.clone();
         let maker = match CaseBuilder::start(Arc::clone(&self.cases), Arc::clone(&self.watch), root)
@@ -540,8 +543,8 @@ impl Handler<ProxyEvent> for Peers {
             return;
         };
         // These may also explain why the first peer refuses the run.
-        for notice in std::mem::take(&mut self.options.notices) {
-            self.report(notice);
+        for warning in std::mem::take(&mut self.options.warnings) {
+            self.report(EventKind::Warning(warning));
         }
         let name = self.core.name(peer).unwrap_or_default();
         match kind {
@@ -555,7 +558,13 @@ impl Handler<ProxyEvent> for Peers {
                 let peer = name.to_owned();
                 self.report(EventKind::Sending { peer, sent, total });
             }
-            ProxyEventKind::Caveat(caveat) => {
+            ProxyEventKind::PackSent => {
+                for notice in std::mem::take(&mut self.transfer_notices) {
+                    self.notice(notice);
+                }
+            }
+            ProxyEventKind::WeakConfinement(_) if !self.options.is_verbose => {}
+            ProxyEventKind::Caveat(caveat) | ProxyEventKind::WeakConfinement(caveat) => {
                 let text = format!("{name}: {caveat}");
                 // Machines in a pool tend to be identical, so report each caveat only once.
                 if self.caveats.insert(caveat) {

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use actix::{Actor, Recipient};
 use flotilla_messages::packet::SystemConditions;
-use flotilla_messages::{EventKind, ExecSettings, Fingerprint};
+use flotilla_messages::{ExecSettings, Fingerprint};
 use flotilla_net::link::LinkTimeouts;
 use flotilla_net::trust::identity::Identity;
 use flotilla_scheduler::peers::{LocalCapability, PeerSource, RunHandles, StopPeers};
@@ -65,8 +65,10 @@ pub struct PeersOptions {
     pub suite_locales: SuiteLocales,
     /// Receives the message that names what peers don't get of the project, if there is anything.
     pub omission_hint: Arc<OnceLock<String>>,
-    /// The warnings and notices to report once a peer is contacted, besides those of `inputs`.
-    pub notices: Vec<EventKind>,
+    /// The warnings to report once a peer is contacted, besides those of `inputs`.
+    pub warnings: Vec<String>,
+    /// Whether to report the peers that confine tests less than fully.
+    pub is_verbose: bool,
     /// How long a peer may go without progress, on top of the time allowed for its current work.
     pub timeout: Duration,
     /// How long a run that depends on peers waits for a peer to reconnect.
@@ -91,8 +93,10 @@ pub struct SelectedInputs {
     pub platforms: Vec<(PlatformBuilds, InputSelection)>,
     /// The message that names what is left out of the project, if there is anything.
     pub omission_hint: Option<String>,
-    /// The warnings and notices to report once a peer is contacted.
-    pub notices: Vec<EventKind>,
+    /// The warnings to report once a peer is contacted.
+    pub warnings: Vec<String>,
+    /// The notices about files that the user may not expect to leave. They are only reported if a peer is sent anything.
+    pub transfer_notices: Vec<String>,
 }
 
 impl SelectedInputs {

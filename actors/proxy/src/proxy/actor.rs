@@ -317,6 +317,9 @@ impl PeerProxy {
     }
 
     fn transfer(&mut self, input: transfer::Input, context: &mut Context<Self>) {
+        if matches!(input, transfer::Input::PackSent { .. }) {
+            self.report(ProxyEventKind::PackSent);
+        }
         let mut effects = Vec::new();
         self.transfer.handle(reactor_now(), input, &mut effects);
         for effect in effects {
@@ -482,9 +485,7 @@ impl Handler<LinkEventEnvelope<WorkMessage>> for PeerProxy {
                 }
                 self.slots = up.hello.jobs as usize;
                 self.inputs = Rc::clone(self.scan.for_arch(&up.hello.arch));
-                for caveat in caveats(&up.hello) {
-                    self.report(ProxyEventKind::Caveat(caveat));
-                }
+                self.report_caveats(&up.hello);
                 Input::Up
             }
             LinkEvent::Message(WorkMessage::Refused { mut reason }) if !self.core.is_over() => {
@@ -503,20 +504,6 @@ impl Handler<LinkEventEnvelope<WorkMessage>> for PeerProxy {
         };
         self.input(input, context);
     }
-}
-
-/// Returns the differences between a peer and this machine that may affect results.
-fn caveats(hello: &Hello) -> Vec<String> {
-    let confinement = hello.confinement.and_then(ConfinementLevel::caveat);
-    let mut caveats = Vec::from_iter(confinement.map(str::to_owned));
-    let own = Hello::for_this_build(0).software;
-    if hello.software != own {
-        caveats.push(format!(
-            "it has version {} of Flotilla, and this machine has {own}: tests may be judged differently",
-            untrusted_text(&hello.software, NAME)
-        ));
-    }
-    caveats
 }
 
 impl Handler<ExecutorOrder> for PeerProxy {
@@ -599,6 +586,20 @@ impl PeerProxy {
             PeerTransport::Port(address) => self.dial(address, context),
             PeerTransport::Worker(start) => self.start_worker(start, context),
             PeerTransport::Gateway => self.start_gateway(context),
+        }
+    }
+
+    /// Reports how the peer differs from this machine, as far as its greeting shows.
+    fn report_caveats(&self, hello: &Hello) {
+        if let Some(caveat) = hello.confinement.and_then(ConfinementLevel::caveat) {
+            self.report(ProxyEventKind::WeakConfinement(caveat.into()));
+        }
+        let own = Hello::for_this_build(0).software;
+        if hello.software != own {
+            self.report(ProxyEventKind::Caveat(format!(
+                "it has version {} of Flotilla, and this machine has {own}: tests may be judged differently",
+                untrusted_text(&hello.software, NAME)
+            )));
         }
     }
 

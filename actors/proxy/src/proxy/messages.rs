@@ -34,6 +34,10 @@ pub enum ProxyEventKind {
     /// The peer differs from this machine in a way that may change results. The text is for
     /// display.
     Caveat(String),
+    /// The peer confines tests less than fully, as its owner allows. The text is for display.
+    WeakConfinement(String),
+    /// Some of the inputs have left this machine.
+    PackSent,
     /// The peer has stopped starting tests for now.
     Draining,
     /// The peer rejected the run (`refusal` is the reason), or ran a test (`None`).

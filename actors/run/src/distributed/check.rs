@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flotilla_distribution::{LocalCapacity, explain};
 use flotilla_messages::wording::counted;
-use flotilla_messages::{EventKind, PeerRole, PeerRoleChange};
+use flotilla_messages::{PeerRole, PeerRoleChange};
 use flotilla_proxy::launch::{WorkerLaunchMethod, WorkerLaunchers};
 use flotilla_proxy::peers::PeersOptions;
 use flotilla_proxy::proxy::{PeerTarget, PeerTransport, check_port};
@@ -127,14 +127,12 @@ fn describe_inputs(
         Err(_) => lazy_inputs(search_context, &distribution),
     };
     let selected = inputs.as_ref().as_ref().map_err(Arc::clone)?;
-    for notice in &selected.notices {
-        if let EventKind::Notice(text) | EventKind::Warning(text) = notice {
-            report.notes.push(text.clone());
-        }
-    }
+    report.notes.extend_from_slice(&selected.warnings);
+    report.notes.extend_from_slice(&selected.transfer_notices);
     let mut cache = StatCache::load(FoundPeers::none(search_context.request).cache);
     for (_, selection) in &selected.platforms {
         let tree = scan(selection, &mut cache)?;
+        report.notes.extend(tree.unsent.notice());
         for place in tree.programs.stubs.keys() {
             report.notes.push(format!("tests that start {} run here: it would not load the same libraries on other machines", place.display()));
         }

@@ -80,6 +80,8 @@ pub struct DaemonSearch {
     pub daemon: Option<LocalDaemonSession>,
     /// Machines that were discovered or specified but that the run cannot use, with the reasons.
     pub unusable: Vec<PeerRoleChange>,
+    /// Why the run starts without peers, if some may join later and the user would miss them.
+    pub waiting_notice: Option<String>,
 }
 
 impl DaemonSearch {
@@ -96,10 +98,12 @@ impl DaemonSearch {
             return Err(PeersError::NoIdentity(home.path().into()));
         }
         let identity = Arc::new(home.identity()?);
-        let timeout = match requirement {
-            PeerRequirement::Named | PeerRequirement::Required => NEEDED_DAEMON_TIMEOUT,
-            _ if machines.network_min_seconds == Some(Seconds::new(0)) => NEEDED_DAEMON_TIMEOUT,
-            PeerRequirement::Optional | PeerRequirement::OnHome => DAEMON_TIMEOUT,
+        let is_needed =
+            requirement.is_requested() || machines.network_min_seconds == Some(Seconds::new(0));
+        let timeout = if is_needed {
+            NEEDED_DAEMON_TIMEOUT
+        } else {
+            DAEMON_TIMEOUT
         };
         let response = self
             .claim_slots_and_get_peers(home, &identity, search_context.slots, timeout)
@@ -147,11 +151,11 @@ impl DaemonSearch {
         }
         // Peers that are simply switched off are not worth a message, unless the user asked for
         // peers.
-        if targets.is_empty() && (requirement.is_requested() || !unusable.is_empty()) {
+        if targets.is_empty() && (requirement.is_relied_on() || !unusable.is_empty()) {
             let reasons = list_obstacles(&unusable);
-            notice!(
-                "runner: no usable peers yet{reasons}; peers join the run as soon as they are usable"
-            );
+            self.waiting_notice = Some(format!(
+                "no usable peers yet{reasons}; peers join the run as soon as they are usable"
+            ));
         }
         Ok(FoundPeers {
             targets,

@@ -6,7 +6,7 @@ use std::path::Path;
 use flotilla_distribution::is_script;
 use flotilla_messages::case::env_with_root;
 use flotilla_messages::packet::{EngineVersionCheck, EngineVersionOutput};
-use flotilla_messages::{EventKind, ListCommandRunner, ProbeCommand, ProcessExit, SuiteEnv};
+use flotilla_messages::{ListCommandRunner, ProbeCommand, ProcessExit, SuiteEnv};
 use flotilla_os::PathExt;
 use flotilla_plan::engine_version::{VersionQueryError, query_version, version_args};
 use flotilla_plan::request::RunRequest;
@@ -18,7 +18,7 @@ pub(super) fn query_fingerprints(
     request: &RunRequest,
     inputs: &PeerInputs,
     runner: &dyn ListCommandRunner,
-    warnings: &mut Vec<EventKind>,
+    warnings: &mut Vec<String>,
 ) -> Vec<EngineVersionCheck> {
     let args = &version_args(request)[..];
     let mut fingerprints = Vec::new();
@@ -63,10 +63,10 @@ pub(super) fn query_fingerprints(
             Err(problem) => Some(problem),
         };
         if let Some(problem) = problem {
-            warnings.push(EventKind::Warning(format!("warning: other machines may test another engine: {} is a script, and with {}, {problem}\n\
+            warnings.push(format!("warning: other machines may test another engine: {} is a script, and with {}, {problem}\n\
                  help: set fingerprint-args in runner.toml to arguments that print its version, or to []",
                 program.display(),
-                args.join(" "))));
+                args.join(" ")));
         }
     }
     fingerprints

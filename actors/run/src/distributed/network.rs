@@ -29,13 +29,13 @@ use super::executors::{DaemonlessExecutors, ExecutorsError};
 use super::foreign::{ForeignBuild, foreign_builds};
 use super::no_peers::{NoPeers, NoPeersReason, PeersError};
 use super::omitted_paths::OmittedPathsReporter;
-use super::peer_inputs::{decide_distribution, lazy_inputs, notice_event, peer_environment};
+use super::peer_inputs::{decide_distribution, lazy_inputs, peer_environment};
 use crate::machines::PeerSearchContext;
 use crate::outputs::{FinalEventStage, ReporterSet};
 
 /// The default for `--network-min-seconds`. A shorter run would end before its inputs were sent.
 const DEFAULT_NETWORK_MIN_SECONDS: Seconds = Seconds::new(1);
-/// A run that takes this long suggests starting the daemon.
+/// A run that takes this long suggests how to use peers.
 const LONG_RUN: Seconds = Seconds::new(5);
 /// The default for `peer-timeout`, in seconds.
 const DEFAULT_PEER_TIMEOUT: Seconds = Seconds::new(120);
@@ -90,10 +90,17 @@ impl PeerSearchSetup {
             _ => foreign_builds(search_context.build_matrix, search_context.request),
         };
         let machines = &search_context.request.machines;
+        let is_network_typed = search_context
+            .request
+            .typed
+            .iter()
+            .any(|key| key == "network");
         let requirement = if !machines.peer.is_empty() {
             PeerRequirement::Named
-        } else if machines.network {
+        } else if machines.network && (is_network_typed || machines.home.is_some()) {
             PeerRequirement::Required
+        } else if machines.network {
+            PeerRequirement::Configured
         } else if machines.home.is_some() {
             PeerRequirement::OnHome
         } else {
@@ -158,10 +165,10 @@ impl PeerSearchSetup {
                 .warn(format!("peers are not used: {why}"));
         }
         let setup = &network.setup;
-        if setup.policy.capacity != LocalCapacity::AllBuilds {
-            network.print_local_suites(|_| true);
-        } else if network.is_wanted {
-            network.print_local_suites(|reason| !reason.is_configured());
+        if setup.explains_at_once(&search_context.request.machines) {
+            for notice in network.obstacle_notices() {
+                notice!("runner: {notice}");
+            }
         }
         match network.peers {
             // Without local slots, the scheduler reports their tests as not run.
@@ -240,6 +247,14 @@ impl PeerSearchSetup {
         }
     }
 
+    /// Whether to say before the run what keeps tests from peers. Otherwise that waits until peers would have
+    /// joined, since a shorter run has lost nothing.
+    fn explains_at_once(&self, machines: &MachineOptions) -> bool {
+        self.policy.starts_at_once
+            || self.policy.requirement.is_relied_on()
+            || self.delay(machines).is_zero()
+    }
+
     /// Builds the options for a run on these peers, and raises the open file limit for them.
     fn options(
         &self,
@@ -249,8 +264,6 @@ impl PeerSearchSetup {
         distribution: &Arc<DistributionPlan>,
     ) -> Result<PeersOptions, PeersError> {
         let machines = &search_context.request.machines;
-        let notices = self.environment.warnings();
-        let notices = notices.map(|notice| notice_event(&notice)).collect();
         let DaemonlessExecutors {
             targets,
             launch,
@@ -268,13 +281,8 @@ impl PeerSearchSetup {
         let (env, notice) = self
             .environment
             .with_time_zone(search_context.build_matrix.uses_system_time_zone());
-        if let Some(notice) = notice {
-            search_context
-                .request
-                .environment
-                .warnings
-                .warn(notice.to_string());
-        }
+        let warnings = self.environment.warnings().chain(notice);
+        let warnings = warnings.map(|warning| warning.to_string()).collect();
         Ok(PeersOptions {
             identity: found.identity,
             peers: found.targets,
@@ -300,7 +308,8 @@ impl PeerSearchSetup {
             suite_locales: distribution.suite_locales.clone(),
             omission_hint: Arc::default(),
             env,
-            notices,
+            warnings,
+            is_verbose: search_context.request.outputs.is_verbose(),
             timeout: machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).0,
             infra_wait: machines.infra_wait.unwrap_or(infra_wait).0,
             timeouts: LinkTimeouts::default(),
@@ -388,19 +397,31 @@ impl AvailablePeers {
         std::mem::take(&mut self.search.unusable)
     }
 
-    /// Returns why a variable keeps paired machines out, and when they would have joined. A shorter run
-    /// has lost nothing.
+    /// Returns what keeps trusted peers out for now, and why suites stay here.
+    fn obstacle_notices(&self) -> Vec<String> {
+        let needs_others = self.setup.policy.capacity != LocalCapacity::AllBuilds;
+        let mut notices = Vec::from_iter(self.search.waiting_notice.clone());
+        notices.extend(explain(self.local_suites(), |reason| {
+            needs_others || self.is_wanted && !reason.is_configured()
+        }));
+        notices
+    }
+
+    /// Returns when peers would have joined, and what keeps tests from them, unless that was printed before the run.
     pub fn delayed_notice(&self, machines: &MachineOptions) -> Option<(Duration, String)> {
         use PeerOptOut::{LocalVariable, UnsentVariables};
 
-        let why = self.why_no_daemons.as_ref().or(self.why_no_peers())?;
-        let is_variable = matches!(
-            *why.reason,
-            NoPeersReason::Declined(LocalVariable(_) | UnsentVariables(_))
-        );
-        // Any reason that is not expected was printed before the run.
-        let text = format!("paired machines are not used: {why}");
-        (is_variable && why.is_expected).then(|| (self.setup.delay(machines), text))
+        let mut notices = Vec::new();
+        if !self.setup.explains_at_once(machines) {
+            notices = self.obstacle_notices();
+        }
+        if let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers())
+            && why.is_expected
+            && let NoPeersReason::Declined(LocalVariable(_) | UnsentVariables(_)) = *why.reason
+        {
+            notices.push(format!("paired machines are not used: {why}"));
+        }
+        (!notices.is_empty()).then(|| (self.setup.delay(machines), notices.join("\n")))
     }
 
     /// Returns why no peers can be used, if so.
@@ -426,12 +447,6 @@ impl AvailablePeers {
     /// Returns the suites that must not run on peers.
     pub fn local_suite_ids(&self) -> BTreeSet<SuiteId> {
         self.local_suites().iter().map(|suite| suite.id).collect()
-    }
-
-    fn print_local_suites(&self, is_shown: impl Fn(&LocalSuiteReason) -> bool) {
-        for message in explain(self.local_suites(), is_shown) {
-            notice!("runner: {message}");
-        }
     }
 
     /// Returns the scheduler's source of peers, if any may be used.
@@ -463,15 +478,20 @@ impl AvailablePeers {
         }
     }
 
-    /// Says why paired machines did not help, after a run that was long enough for them.
+    /// Says why paired machines did not help, after a run that was long enough to gain from them.
     pub fn explain_unused_peers(&self, machines: &MachineOptions, elapsed: Duration) {
         use LocalSuiteReason::{Excluded, NoConsent};
 
+        let is_long = elapsed >= machines.network_min_seconds.unwrap_or(LONG_RUN).0;
         // A run that depends on other machines has printed all reasons already.
         if self.setup.policy.capacity == LocalCapacity::AllBuilds
-            && elapsed >= self.setup.delay(machines)
+            && self.is_wanted
+            && (is_long || self.setup.explains_at_once(machines))
         {
-            self.print_local_suites(|reason| matches!(reason, NoConsent | Excluded(_)));
+            let needs_answer = |reason: &_| matches!(reason, NoConsent | Excluded(_));
+            for message in explain(self.local_suites(), needs_answer) {
+                notice!("runner: {message}");
+            }
         }
         // Any reason that is not expected was printed before the run.
         if let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers())
@@ -480,7 +500,7 @@ impl AvailablePeers {
                 *why.reason,
                 NoPeersReason::Failed(PeersError::NotRunning(_))
             )
-            && elapsed >= machines.network_min_seconds.unwrap_or(LONG_RUN).0
+            && is_long
             && io::stderr().is_terminal()
             && is_paired(machines.home.clone())
         {

@@ -40,11 +40,18 @@ impl NoPeers {
             Declined(PeerOptOut::Off | PeerOptOut::OnlyWorkers | PeerOptOut::LocalVariable(_)) => {
                 true
             }
-            Declined(PeerOptOut::UnsentVariables(_)) => !requirement.is_requested(),
+            Declined(PeerOptOut::UnsentVariables(_) | PeerOptOut::WritesExpected) => {
+                !requirement.is_relied_on()
+            }
             // Peers are simply not set up.
-            Failed(PeersError::NoIdentity(_)) => requirement == PeerRequirement::Optional,
+            Failed(PeersError::NoIdentity(_)) => {
+                matches!(
+                    requirement,
+                    PeerRequirement::Optional | PeerRequirement::Configured
+                )
+            }
             Failed(PeersError::NoHome | PeersError::NoneUsable(_) | PeersError::NotRunning(_)) => {
-                !requirement.is_requested()
+                !requirement.is_relied_on()
             }
             Declined(_) | Failed(_) => false,
         };

@@ -7,7 +7,6 @@ use flotilla_distribution::{
     CandidateSuite, CheckoutQueries, DistributionPlan, ExcludedPattern, GitFailure,
     PeerEnvironment, PeerPolicy, ProjectSettings, RunShipments, UserNotice,
 };
-use flotilla_messages::EventKind;
 use flotilla_messages::packet::EngineSpec;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::HomeDir;
@@ -81,11 +80,6 @@ pub fn lazy_inputs(
     })))
 }
 
-/// Returns the event that reports a notice.
-pub fn notice_event(notice: &UserNotice) -> EventKind {
-    EventKind::Notice(notice.to_string())
-}
-
 /// The checkout of a run, in a form that another thread can query.
 struct RunCheckout {
     request: RunRequest,
@@ -102,27 +96,38 @@ impl RunCheckout {
 
     /// Converts shipments for the proxies. Runs their engines to get the fingerprints.
     fn with_fingerprints(&self, all: RunShipments) -> SelectedInputs {
-        let mut notices = Vec::from_iter(all.notices.iter().map(notice_event));
-        let mut platforms = Vec::new();
+        let mut selected = SelectedInputs {
+            omission_hint: all.omission_hint,
+            ..SelectedInputs::default()
+        };
+        for notice in all.notices {
+            let messages = match notice {
+                UserNotice::OutsideFiles(_) | UserNotice::HiddenDirectory(_) => {
+                    &mut selected.transfer_notices
+                }
+                _ => &mut selected.warnings,
+            };
+            messages.push(notice.to_string());
+        }
         for mut shipment in all.shipments {
             if let EngineSpec::Native(native) = &mut shipment.engine
                 && let Some(runner) = self.build_matrix.command_runner()
             {
-                native.fingerprints =
-                    query_fingerprints(&self.request, &shipment.inputs, runner, &mut notices);
+                native.fingerprints = query_fingerprints(
+                    &self.request,
+                    &shipment.inputs,
+                    runner,
+                    &mut selected.warnings,
+                );
             }
             let platform = PlatformBuilds {
                 engine: shipment.engine,
                 lacks: shipment.lacks,
                 smoke_tests: shipment.inputs.smoke_tests,
             };
-            platforms.push((platform, shipment.selection));
+            selected.platforms.push((platform, shipment.selection));
         }
-        SelectedInputs {
-            platforms,
-            omission_hint: all.omission_hint,
-            notices,
-        }
+        selected
     }
 }
 

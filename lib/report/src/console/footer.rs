@@ -28,7 +28,8 @@ const MAX_NAMED: usize = 10;
 
 /// The number of blocks assumed to still be on screen when a short run finishes.
 const BLOCKS_IN_SIGHT: usize = 2;
-/// In a run longer than this, progress lines may have scrolled the blocks off screen.
+/// In a run longer than this, progress lines may have scrolled the blocks off screen, and peers have had
+/// time to get ready.
 const SHORT_RUN: Duration = Duration::from_mins(1);
 
 /// A reporter that prints the last lines of a run.
@@ -156,7 +157,13 @@ impl FooterReporter {
             ));
         }
         lines.extend(self.without_verdict(end));
-        lines.extend(where_tests_ran(end, &self.shares, &self.notices));
+        let names_late_peers = !self.is_brief || end.summary.elapsed >= SHORT_RUN;
+        lines.extend(where_tests_ran(
+            end,
+            &self.shares,
+            &self.notices,
+            names_late_peers,
+        ));
         lines.extend(
             end.omissions
                 .iter()
@@ -458,10 +465,21 @@ impl MachineShares {
 }
 
 /// Formats `0 tests ran on this machine, 30 on bob (100% of test time).`, plus a line for each peer
-/// that was unused or dropped out. Returns `None` if no peer was contacted.
-fn where_tests_ran(end: &RunEnd, shares: &MachineShares, notices: &[String]) -> Option<String> {
+/// that was unused or dropped out. Peers that were merely not ready in time only count with `names_late_peers`.
+/// Returns `None` if no peer counts.
+fn where_tests_ran(
+    end: &RunEnd,
+    shares: &MachineShares,
+    notices: &[String],
+    names_late_peers: bool,
+) -> Option<String> {
     let was_used = |peer: &PeerContribution| peer.tests > 0 || peer.sent.is_some();
-    if !end.peers.values().any(|peer| peer.asked || was_used(peer)) {
+    let is_missed = |peer: &PeerContribution| names_late_peers || peer.why_unused.is_some();
+    if !end
+        .peers
+        .values()
+        .any(|peer| was_used(peer) || peer.asked && is_missed(peer))
+    {
         return None;
     }
     let there = end.peers.values().map(|peer| peer.tests).sum();
@@ -496,7 +514,10 @@ fn where_tests_ran(end: &RunEnd, shares: &MachineShares, notices: &[String]) -> 
         let has_reason = |text: &String| text.contains(why);
         end.cause.iter().any(has_reason) || (!was_used(peer) && notices.iter().any(has_reason))
     };
-    let others = end.peers.iter().filter(|(_, peer)| !is_explained(peer));
+    let others = end
+        .peers
+        .iter()
+        .filter(|(_, peer)| is_missed(peer) && !is_explained(peer));
     let statuses: Vec<_> = others
         .filter_map(|(name, peer)| Some((name, status(peer)?)))
         .collect();
@@ -755,9 +776,33 @@ mod tests {
     }
 
     #[test]
+    fn a_short_run_does_not_mention_peers_that_were_not_ready() {
+        let mut end = end();
+        let asked = PeerContribution {
+            asked: true,
+            ..PeerContribution::default()
+        };
+        end.peers.insert("anna".into(), asked.clone());
+        let shares = MachineShares::default();
+        assert_eq!(where_tests_ran(&end, &shares, &[], false), None);
+        let lost = PeerContribution {
+            why_unused: Some("it is full".into()),
+            ..asked
+        };
+        end.peers.insert("bob".into(), lost);
+        assert_eq!(
+            where_tests_ran(&end, &shares, &[], false).unwrap(),
+            "0 tests ran on this machine.\nbob was not used: it is full."
+        );
+    }
+
+    #[test]
     fn peers_are_summed_up_with_their_shares_or_why_they_were_not_used() {
         let mut end = end();
-        assert_eq!(where_tests_ran(&end, &MachineShares::default(), &[]), None);
+        assert_eq!(
+            where_tests_ran(&end, &MachineShares::default(), &[], true),
+            None
+        );
         let out = |reason: &str| Some(reason.to_owned());
         for (peer, asked, sent, out) in [
             ("anna", true, Some(4_000_000), None),
@@ -782,7 +827,7 @@ mod tests {
             differences: [(anna, 2)].into(),
         };
         assert_eq!(
-            where_tests_ran(&end, &shares, &[]).unwrap(),
+            where_tests_ran(&end, &shares, &[], true).unwrap(),
             "0 tests ran on this machine (25% of test time), \
              0 on anna (75% of test time, 2 differences), 0 on bob.\n\
              bob was used for only part of the run: its link is cut.\n\
@@ -791,7 +836,7 @@ mod tests {
              emil was not used: the run ended before it was ready."
         );
         let notices = ["carl is not used: it is full\nhelp: empty it".to_owned()];
-        let text = where_tests_ran(&end, &shares, &notices).unwrap();
+        let text = where_tests_ran(&end, &shares, &notices, true).unwrap();
         assert!(text.contains("dora") && !text.contains("carl"), "{text}");
     }
 
@@ -806,7 +851,7 @@ mod tests {
         end.peers
             .extend((1..=8).map(|number| (format!("slurm-{number}"), share.clone())));
         assert_eq!(
-            where_tests_ran(&end, &MachineShares::default(), &[]).unwrap(),
+            where_tests_ran(&end, &MachineShares::default(), &[], true).unwrap(),
             "0 tests ran on this machine.\nslurm-1 and 7 others were not used: no queue."
         );
     }
@@ -821,6 +866,9 @@ mod tests {
                 ..PeerContribution::default()
             },
         );
-        assert_eq!(where_tests_ran(&end, &MachineShares::default(), &[]), None);
+        assert_eq!(
+            where_tests_ran(&end, &MachineShares::default(), &[], true),
+            None
+        );
     }
 }

@@ -330,8 +330,6 @@ pub struct PeersCore {
     reasons: Vec<String>,
     /// Failure reasons of awaited workers that have already been reported.
     shown: BTreeSet<String>,
-    /// Whether the notice about unneeded peers has been shown.
-    reserve_reported: bool,
     /// As last reported by [`Effect::Candidates`].
     candidates: CandidatePeers,
     none_left: bool,
@@ -546,14 +544,6 @@ impl PeersCore {
     fn wanted(&mut self, count: usize, effects: &mut Vec<Effect>) {
         self.dial_reserve(count, effects);
         self.report_remaining_peers(effects);
-        if count == 0 && self.has_reserve() && !self.reserve_reported {
-            self.reserve_reported = true;
-            let unused = self.in_state(PeerState::Reserve).count();
-            let all = self.peers.len();
-            effects.push(Effect::Notice(format!(
-                "not using {unused} of {all} peers for now: there is too little work for them"
-            )));
-        }
     }
 
     /// Dials reserve peers until `wanted` peers are about to join.

@@ -206,11 +206,6 @@ fn crowd() -> World {
 #[test]
 fn only_the_peers_that_are_wanted_are_dialed() {
     let mut world = crowd();
-    let told = world.handle(Input::Wanted(0));
-    assert_eq!(
-        notices(&told),
-        ["not using 96 of 100 peers for now: there is too little work for them"]
-    );
     assert_eq!(world.handle(Input::Wanted(0)), []);
     assert_eq!(
         [10, 10].map(|peers| dials(&world.handle(Input::Wanted(peers)))),
