@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use flotilla_messages::untrusted_text;
 use flotilla_os::lock;
-use log::{LevelFilter, Record};
+use log::{Level, LevelFilter, Record};
 use rolling_file::{BasicRollingFileAppender, RollingConditionBasic};
 
 use crate::peerd::config;
@@ -42,7 +42,7 @@ pub enum LogError {
 pub enum StderrFilter {
     /// The same lines as the file, or those at the level in FLOTILLA_LOG.
     All,
-    /// Warnings and errors, for `peerd start`, until [`LoggerHandle::detach`].
+    /// Warnings and errors, as plain messages for `peerd start`, until [`LoggerHandle::detach`].
     Warnings,
 }
 
@@ -93,8 +93,15 @@ impl LoggerHandle {
                 }
             })
         });
-        serialized(fern::Dispatch::new().chain(to_file).chain(to_terminal))
-            .format(|out, _, record| out.finish(format_args!("{}", line(record))))
+        let mut lines = fern::Dispatch::new().chain(to_file);
+        let mut messages = fern::Dispatch::new();
+        match stderr_filter {
+            StderrFilter::All => lines = lines.chain(to_terminal),
+            StderrFilter::Warnings => messages = messages.chain(to_terminal),
+        }
+        fern::Dispatch::new()
+            .chain(formatted(serialized(lines), line))
+            .chain(formatted(messages, message))
             .apply()?;
         std::panic::set_hook(Box::new(|panic| log::error!("panic: {panic}")));
         Ok(Self {
@@ -166,6 +173,10 @@ fn serialized(outputs: fern::Dispatch) -> fern::Dispatch {
         }))
 }
 
+fn formatted(outputs: fern::Dispatch, format: fn(&Record<'_>) -> String) -> fern::Dispatch {
+    outputs.format(move |out, _, record| out.finish(format_args!("{}", format(record))))
+}
+
 /// A dispatch that filters by the configured levels.
 fn dispatch(settings: &config::Log) -> fern::Dispatch {
     let mut all = fern::Dispatch::new().level(settings.level.filter());
@@ -189,6 +200,17 @@ fn line(record: &Record<'_>) -> String {
     format!("{} {level:5} {}: {text}\n", now(), record.target())
 }
 
+/// Formats a warning or an error for someone at a terminal. Unlike a [`line()`], it keeps its line breaks.
+fn message(record: &Record<'_>) -> String {
+    let level = match record.level() {
+        Level::Error => "error",
+        _ => "warning",
+    };
+    let text = record.args().to_string();
+    let lines = Vec::from_iter(text.lines().map(|line| untrusted_text(line, usize::MAX)));
+    format!("peerd: {level}: {}\n", lines.join("\n"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -196,7 +218,7 @@ mod tests {
     fn line_of(target: &str, text: &str) -> String {
         line(
             &Record::builder()
-                .level(log::Level::Warn)
+                .level(Level::Warn)
                 .target(target)
                 .args(format_args!("{text}"))
                 .build(),
@@ -212,6 +234,14 @@ mod tests {
             "{time}"
         );
         assert_eq!(rest, "warn  flotilla_net::link::gate: a\\nb\\x1b[31mc é\n");
+    }
+
+    /// Regression: `peerd start` printed its advice as one log line, with `\n` before each `help:`.
+    #[test]
+    fn a_message_keeps_its_lines_but_no_other_control_character() {
+        let args = format_args!("no slots\nhelp: \u{1b}");
+        let record = Record::builder().level(Level::Warn).args(args).build();
+        assert_eq!(message(&record), "peerd: warning: no slots\nhelp: \\x1b\n");
     }
 
     #[test]
