@@ -377,6 +377,13 @@ impl RunEnd {
         RunConclusion::new(&summary, self.cause.as_deref(), &self.omissions)
     }
 
+    /// Returns why a conformance score lacks selected tests, if it does.
+    pub fn why_score_is_partial(&self) -> Option<String> {
+        let mut omissions = self.omissions.clone();
+        omissions.retain(|omission| !omission.keeps_score_whole);
+        RunConclusion::new(&self.summary, self.cause.as_deref(), &omissions).incomplete_because()
+    }
+
     /// Whether some of the run's verdicts may be wrong, so that they must not become expectations.
     pub fn is_invalid(&self) -> bool {
         self.summary.stopped == Some(StopReason::WrongResults)
@@ -552,6 +559,29 @@ pub struct RunOmission {
     pub reason: String,
     /// The minimum exit code of a run with this omission.
     pub exit_code: ExitCode,
+    /// Whether the conformance score is still that of all tests, because it counts what is missing as
+    /// failed, or is about another suite.
+    pub keeps_score_whole: bool,
+}
+
+impl RunOmission {
+    /// Returns an omission that makes a conformance score partial.
+    pub fn new(reason: impl Into<String>, exit_code: ExitCode) -> Self {
+        Self {
+            reason: reason.into(),
+            exit_code,
+            keeps_score_whole: false,
+        }
+    }
+
+    /// Marks this as an omission that [keeps the score whole](Self::keeps_score_whole).
+    #[must_use]
+    pub fn with_whole_score(self) -> Self {
+        Self {
+            keeps_score_whole: true,
+            ..self
+        }
+    }
 }
 
 /// The overall result of a run. Every report shows this, rather than deciding for itself whether
@@ -790,10 +820,7 @@ mod tests {
             not_run: 5,
             ..summary(3, 1, Some(StopReason::Broken))
         };
-        let refused = RunOmission {
-            reason: "odd is refused".into(),
-            exit_code: ExitCode::Broken,
-        };
+        let refused = RunOmission::new("odd is refused", ExitCode::Broken);
         assert_eq!(
             RunConclusion::new(&summary, Some("no disk"), &[refused]).to_string(),
             "The run is incomplete: 1 test failed; 5 not run (the run was aborted): no disk; odd is refused"
@@ -827,7 +854,7 @@ mod tests {
             summary.counts.flaky = flaky.min(expected);
             summary.counts.flaky_failures = if flaky_fails { summary.counts.flaky } else { 0 };
             summary.not_run = if stopped.is_some() { not_run } else { 0 };
-            let omission = |code: u8| RunOmission { reason: "a suite".into(), exit_code: code.into() };
+            let omission = |code: u8| RunOmission::new("a suite", code.into());
             let conclusion = RunConclusion::new(&summary, None, &Vec::from_iter(omitted.into_iter().map(omission)));
 
             let has_reasons = !conclusion.failures.is_empty() || !conclusion.gaps.is_empty();

@@ -17,6 +17,20 @@ fn with_shell(tree: Fixture, script: &str) -> Fixture {
     tree
 }
 
+/// Regression: a probe's skips made the score partial, although it counts them as failed.
+#[test]
+fn a_score_of_all_tests_is_whole_although_a_probe_skips_some() {
+    let tree = with_shell(checkout(), "exec $JS \"$1\"");
+    let is_partial = |words: &str| {
+        let args = Vec::from_iter(words.split(' ').chain(["--conformance=badge.svg"]));
+        tree.subcommand(&args);
+        support::runs::text(&tree, "badge.svg").contains("partial")
+    };
+    assert!(!is_partial("--shell=./myjs --events=log"));
+    assert!(is_partial("--shell=./myjs --max-fail=1 -j1"));
+    assert!(!is_partial("runs replay ./log"));
+}
+
 #[test]
 fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
     let tree = with_shell(checkout(), "exec $JS \"$1\"");

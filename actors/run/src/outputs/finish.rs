@@ -136,10 +136,7 @@ impl ClosingOutputs {
         for panic in self.relay.take_panics() {
             let reason = format!("internal error: a reporter failed: {panic}");
             notice!("runner: {reason}");
-            losses.push(RunOmission {
-                reason,
-                exit_code: ExitCode::Broken,
-            });
+            losses.push(RunOmission::new(reason, ExitCode::Broken));
         }
         losses.retain(|loss| !self.end.omissions.contains(loss));
         let has_new = !losses.is_empty();

@@ -121,12 +121,10 @@ impl AggregatorCore {
             }
             AggregatorMsg::WarmEngineUnreliable(details) => {
                 let summary = details.lines().next().unwrap_or_default();
-                self.policy.omissions.push(RunOmission {
-                    reason: format!(
-                        "confirmation of the warm results; run with --no-warm ({summary})"
-                    ),
-                    exit_code: ExitCode::Broken,
-                });
+                self.policy.omissions.push(RunOmission::new(
+                    format!("confirmation of the warm results; run with --no-warm ({summary})"),
+                    ExitCode::Broken,
+                ));
                 events.push(self.progress.event(now, EventKind::Notice(details)));
             }
             AggregatorMsg::ShowRunning(outputs) => {

@@ -111,10 +111,7 @@ pub fn print_other_configurations(last: &RerunSelection) {
 
 /// Returns the omission of the tests that a record does not list, although they did not run.
 pub fn unlisted_rest(last: &RerunSelection) -> Option<RunOmission> {
-    last.is_incomplete.then(|| RunOmission {
-        reason: "the tests that the earlier run never reached, which its log does not list (to run them, leave out --rerun-failed)".into(),
-        exit_code: ExitCode::Failed,
-    })
+    last.is_incomplete.then(|| RunOmission::new("the tests that the earlier run never reached, which its log does not list (to run them, leave out --rerun-failed)", ExitCode::Failed))
 }
 
 /// Warns about the failed tests that are skipped or no longer exist, and returns the omission of those whose variant
@@ -190,9 +187,11 @@ pub fn check_missing(
     if request.outputs.console.is_some() {
         notice!("help: add --variants {all}");
     }
-    (!request.typed.iter().any(|key| key == "variants")).then(|| RunOmission {
-        reason: format!("tests that failed in other variants (to run them: --variants {all})"),
-        exit_code: ExitCode::Failed,
+    (!request.typed.iter().any(|key| key == "variants")).then(|| {
+        RunOmission::new(
+            format!("tests that failed in other variants (to run them: --variants {all})"),
+            ExitCode::Failed,
+        )
     })
 }
 

@@ -47,12 +47,12 @@ impl StaleSubmodule {
         else {
             return None;
         };
-        Some(RunOmission {
-            reason: format!(
+        Some(RunOmission::new(
+            format!(
                 "the tests that only the pinned commit of {name} has (to ignore this: --missing=skip)"
             ),
-            exit_code: ExitCode::Failed,
-        })
+            ExitCode::Failed,
+        ))
     }
 }
 

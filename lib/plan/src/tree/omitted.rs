@@ -185,10 +185,8 @@ pub fn omissions(
     selectors: &[String],
 ) -> Vec<RunOmission> {
     // Keep only the first line. The rest, such as a traceback, was printed before the run.
-    let refused = |reason: &String| RunOmission {
-        reason: reason.lines().next().unwrap_or_default().into(),
-        exit_code: REFUSED,
-    };
+    let refused =
+        |reason: &String| RunOmission::new(reason.lines().next().unwrap_or_default(), REFUSED);
     let mut omissions = Vec::from_iter(build_matrix.gaps().refused.iter().map(refused));
     let skips_by_default = selects_across_suites(build_matrix, selectors);
     let missing = selection.options.missing;
@@ -211,10 +209,7 @@ pub fn omissions(
         if !suites.is_empty() {
             let suites = Vec::from_iter(suites).join(", ");
             let reason = format!("{what}: {suites} (to ignore this: --missing=skip)");
-            omissions.push(RunOmission {
-                reason,
-                exit_code: ExitCode::Failed,
-            });
+            omissions.push(RunOmission::new(reason, ExitCode::Failed));
         }
     }
     for UnreachableSuite { name, reason } in &build_matrix.gaps().unreachable {
@@ -222,13 +217,16 @@ pub fn omissions(
             let word = String::from_utf8_lossy_owned(shell_words::word(name));
             format!("--exclude {word}, or `exclude = [{name:?}]` in runner.toml")
         });
-        omissions.push(RunOmission {
-            reason: format!(
-                "{reason} (to ignore this: --missing=skip{})",
-                clause(", ", exclusion, "")
-            ),
-            exit_code: ExitCode::Failed,
-        });
+        omissions.push(
+            RunOmission::new(
+                format!(
+                    "{reason} (to ignore this: --missing=skip{})",
+                    clause(", ", exclusion, "")
+                ),
+                ExitCode::Failed,
+            )
+            .with_whole_score(),
+        );
     }
     omissions
 }
@@ -244,14 +242,11 @@ pub fn skipped_by_probe(build_matrix: &BuildMatrix, request: &RunRequest) -> Opt
         .main_engine()
         .into_path()?
         .resolve(&request.test_target.root);
-    Some(RunOmission {
-        reason: format!(
+    Some(RunOmission::new(format!(
             "tests that were skipped because {} (if that is intended, run `{}`, and add --host host.toml)",
             reasons.join("; "),
             request.host_init_command(Path::new(&engine)),
-        ),
-        exit_code: ExitCode::Failed,
-    })
+        ), ExitCode::Failed).with_whole_score())
 }
 
 /// A reporter that prints notices about tests that did not run, where that does not fail the run.

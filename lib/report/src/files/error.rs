@@ -86,9 +86,6 @@ impl ReportError {
             Self::List(path, _) => format!("{} could not be updated", path.display()),
             other => other.to_string(),
         };
-        RunOmission {
-            reason,
-            exit_code: self.exit_code(),
-        }
+        RunOmission::new(reason, self.exit_code()).with_whole_score()
     }
 }

@@ -86,9 +86,7 @@ impl ConformanceReporter {
             engine: &self.engine,
             started: self.started,
             versions: &self.versions,
-            partial_because: conclusion
-                .incomplete_because()
-                .or(self.partial_because.clone()),
+            partial_because: end.why_score_is_partial().or(self.partial_because.clone()),
             conclusion,
         };
         let count = scores.total().tests;

@@ -22,7 +22,7 @@ pub const MAJOR_VERSION: u32 = 1;
 
 /// The minor version that this program writes. It can read any minor version. Raise it with each new
 /// field, event or value, so that an older `runner` warns that it ignores them.
-pub const MINOR_VERSION: u32 = 4;
+pub const MINOR_VERSION: u32 = 5;
 
 /// Options and their values: `true`, a number, a string, or a list of strings.
 pub type OptionValues = BTreeMap<String, serde_json::Value>;
@@ -407,6 +407,9 @@ forms! {
         reason: String,
         /// The minimum exit code of a run with this omission.
         exit_code: u8,
+    } optional {
+        /// Whether the conformance score is still that of all tests.
+        keeps_score_whole: bool,
     }
 
     /// A test that no machine could finish.
@@ -524,7 +527,7 @@ impl EndForm {
 }
 
 convert! {
-    RunOmission, OmissionForm { reason } converted {
+    RunOmission, OmissionForm { reason, keeps_score_whole } converted {
         exit_code => exit_code: Into::into, Into::into;
     }
 }
