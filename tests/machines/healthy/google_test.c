@@ -13,6 +13,7 @@ int main(int count, char **argv) {
   }
   if (getenv("BEFORE_LOCAL_TEST") && system(getenv("BEFORE_LOCAL_TEST"))) return 1;
   if (!name || access("testdata/input.txt", R_OK)) return 1;
+  if (!strcmp(name, "Data.A") && !system("grep -q throw testdata/input.txt")) return 1;
   printf("[ RUN      ] %s\n[       OK ] %s (0 ms)\n", name, name);
   return 0;
 }

@@ -1,14 +1,18 @@
-//! Healthy projects use their peers. Any rule that keeps tests or files on this machine must pass here.
+//! Healthy projects are green and quiet, and use their peers. Any new warning, and any rule that keeps tests or
+//! files on this machine, must pass here.
 //!
 //! Each of the [`projects`] has the droppings and variables of a working day. It must get its local
-//! verdicts from a discovered peer, leave its checkout clean, and keep its private files at home.
+//! verdicts from a discovered peer, leave its checkout clean, and keep its private files at home. Each action
+//! of that day must have the right exit code, and print only [the usual lines](USUAL_LINES).
 
 mod projects;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
+use regex::Regex;
 use serde_json::Value;
 use support::machine::{Lan, Machine, befriend, until};
 use support::{BUILD_CONFIG, Fixture, Ran, add_runner_to_path, assert_output, runner_path};
@@ -27,6 +31,31 @@ const VARIABLES: [(&str, &str); 6] = [
     ("GITHUB_TOKEN", PRIVATE),
 ];
 
+/// The patterns of all that a green run may print: its header, progress, machines and summary.
+const USUAL_LINES: [&str; 8] = [
+    r"Rerunning 1 test that failed .*",
+    r"Running tests (for \S+ )?with [^ ]+(; variants: .*)?",
+    r"\d+ of \d+( or more)? tests, \d+ failed.*",
+    r"SLOW .*",
+    r"sending inputs .*",
+    r"spare joined \(.*\)",
+    r"\d+ tests? ran on this machine.* on spare.*",
+    r"\d+ tests?: \d+ passed.* s\)",
+];
+
+/// The patterns of what a failing test adds: its block, whose details are indented, and how to rerun it.
+const FAILURE_LINES: [&str; 6] = [
+    "FAIL .*",
+    r"(\S+: )?error: .*",
+    "( .*)?",
+    "Command: .*",
+    "Rerun .*",
+    r"\d+ tests?: .*1 failed.*",
+];
+
+/// What is said once, when a build outside the checkout is sent.
+const LINKED_BUILD: &str = "other machines get files from outside the checkout: [^,]*";
+
 struct HealthyProject {
     /// Creates the project in an empty repository, with the functions of `prelude.sh`.
     script: &'static str,
@@ -34,6 +63,12 @@ struct HealthyProject {
     dir: &'static str,
     /// The names of its suites, each of which must use the peer.
     suites: &'static [&'static str],
+    /// The name of one test of the first suite.
+    test: &'static str,
+    /// A file of that test, which fails if it ends with a `throw`.
+    file: &'static str,
+    /// The ignored paths that CI creates in its clone before it runs the tests.
+    built: &'static str,
 }
 
 /// A developer's directory with a project, and their machine.
@@ -62,20 +97,31 @@ impl<'a> Workplace<'a> {
             project.script,
             &format!("); cd ./{}; droppings", project.dir),
         ];
-        let mut shell = workplace.command("sh");
+        workplace.shell(&script.join("\n"));
+        workplace
+    }
+
+    /// Runs a script where the developer works, if that exists yet.
+    fn shell(&self, script: &str) {
+        let mut shell = self.command("sh");
+        if !self.dir().exists() {
+            shell.current_dir(self.files.root());
+        }
         shell
-            .args(["-ec", &script.join("\n")])
-            .current_dir(workplace.files.root())
+            .args(["-ec", script])
             .envs([("PRIVATE", PRIVATE), ("BUILD_CONFIG", BUILD_CONFIG)]);
         assert_output(&Ran(shell.output().unwrap()), 0, &[]);
-        workplace
+    }
+
+    fn dir(&self) -> PathBuf {
+        self.files.path("project").join(self.project.dir)
     }
 
     /// Returns a command as the developer would start it.
     fn command(&self, program: &str) -> Command {
         let mut command = self.files.in_environment(program);
         command
-            .current_dir(self.files.path("project").join(self.project.dir))
+            .current_dir(self.dir())
             .env("HOME", self.files.path("home"))
             .env("FLOTILLA_HOME", self.machine.path(""))
             .env_remove("LC_ALL")
@@ -100,11 +146,43 @@ impl<'a> Workplace<'a> {
         (ran, finished.collect())
     }
 
+    /// Runs `runner` with nothing but these arguments.
+    fn runner(&self, args: &[&str]) -> Ran {
+        Ran(self.command(runner_path()).args(args).output().unwrap())
+    }
+
+    /// Runs all tests in a fresh clone, on a machine that has never had a daemon.
+    fn run_in_ci(&self) -> Ran {
+        self.shell(&format!(
+            r#"git -c protocol.file.allow=always clone --recurse-submodules "$(git rev-parse --show-toplevel)" "$FIXTURE/clone"
+               ln -s "clone/$(git rev-parse --show-prefix)" "$FIXTURE/ci"
+               cp -RL --parents {} "$FIXTURE/ci/""#,
+            self.project.built
+        ));
+        let mut runner = self.files.in_environment(runner_path());
+        runner
+            .current_dir(self.files.path("ci"))
+            .env("HOME", self.files.path("ci-home"))
+            .env("CI", "true");
+        Ran(runner.output().unwrap())
+    }
+
     /// Returns what git considers changed or untracked.
     fn changes(&self) -> String {
         let mut git = self.command("git");
         Ran(git.args(["status", "--porcelain"]).output().unwrap()).stdout()
     }
+}
+
+/// Asserts that an action has this exit code and summary, and prints only usual lines and `more_lines`.
+#[track_caller]
+fn assert_quiet(ran: &Ran, code: i32, summary: &str, more_lines: &[&str]) {
+    assert_output(ran, code, &[summary]);
+    let allowed = [&USUAL_LINES, more_lines].concat().join("|");
+    let allowed = Regex::new(&format!("^(?:{allowed})$")).unwrap();
+    let is_quiet =
+        ran.stderr().is_empty() && ran.stdout().lines().all(|line| allowed.is_match(line));
+    assert!(is_quiet, "a healthy project gets a message:\n{}", ran.all());
 }
 
 /// Returns the outcome of each test, by its name.
@@ -141,6 +219,34 @@ fn paired_machines() -> (Machine, Machine) {
 fn check(project: &HealthyProject) {
     let (own, peer) = paired_machines();
     let workplace = Workplace::new(project, own);
+    check_run_with_peer(&workplace, &peer);
+    check_working_day(&workplace);
+}
+
+fn check_working_day(workplace: &Workplace<'_>) {
+    let HealthyProject {
+        suites, test, file, ..
+    } = workplace.project;
+    // On a busy machine, any of these runs may last long enough to use the peer.
+    let on_peer = [LINKED_BUILD];
+    assert_quiet(&workplace.runner(&[]), 0, " passed", &on_peer);
+    assert_quiet(&workplace.runner(&[test]), 0, "1 test: 1 passed", &on_peer);
+    for suite in *suites {
+        assert_quiet(&workplace.runner(&[suite]), 0, " passed", &on_peer);
+    }
+
+    workplace.shell(&format!("echo 'throw new Error();' >>{file}"));
+    let allowed = [&FAILURE_LINES[..], &on_peer].concat();
+    assert_quiet(&workplace.runner(&[]), 1, " 1 failed", &allowed);
+    workplace.shell(&format!("git checkout {file}"));
+    let rerun = workplace.runner(&["--rerun-failed"]);
+    assert_quiet(&rerun, 0, "1 test: 1 passed", &on_peer);
+
+    assert_quiet(&workplace.run_in_ci(), 0, " passed", &[]);
+}
+
+fn check_run_with_peer(workplace: &Workplace<'_>, peer: &Machine) {
+    let project = workplace.project;
     let (_, here) = workplace.run(|runner| runner.arg("--no-network"));
     assert!(here.len() >= 4 * project.suites.len(), "{here:?}");
 
@@ -152,7 +258,7 @@ fn check(project: &HealthyProject) {
             .env("BEFORE_LOCAL_TEST", wait)
     });
     assert_eq!(verdicts(&shared), verdicts(&here), "{}", ran.all());
-    assert_output(&ran, 0, &["on spare"]);
+    assert_quiet(&ran, 0, "on spare", &[LINKED_BUILD]);
     let is_checked = |event: &Value| event.get("cross_check").is_some();
     assert!(!shared.iter().any(is_checked), "{}", ran.all());
     assert_eq!(workplace.changes(), "");

@@ -21,7 +21,7 @@ tests() { for name in a b c d; do text "$1/$name.js" "$2"; done; }
 
 commit() { git add --all && git commit --quiet --message work; }
 
-# test262 DIR: a repository.
+# test262 DIR: a repository, with a test that the engine fails and one that it can't run.
 test262() {
   git init --quiet "$1"
   text "$1/features.txt" class
@@ -32,7 +32,25 @@ test262() {
 description: abs
 ---*/
 assert(Math.abs(-1) === 1);'
+  text "$1/test/built-ins/Math/newer.js" '/*---' 'description: newer' '---*/' 'assert(Math.newer);'
+  text "$1/test/intl402/collator.js" '/*---' 'description: Intl' '---*/' 'assert(Intl.Collator);'
   (cd "$1" && ignore '*.token' && commit)
+}
+
+# A checkout of V8 with a build, and one of gclient's dependencies.
+v8() {
+  text include/v8-version.h '#define V8_MAJOR_VERSION 9' '#define V8_MINOR_VERSION 2'
+  engine out/x64.release/d8
+  text out/x64.release/v8_build_config.json "$BUILD_CONFIG"
+  text out/x64.release/snapshot_blob.bin
+  private out/x64.release/obj/api.o src/api.cc
+  ignore /out /tools/clang
+  text tools/clang/update.py
+  text tools/testrunner/README
+  text tools/splay.js 'var splay;'
+  text test/mjsunit/mjsunit.status '[]'
+  text test/mjsunit/mjsunit.js
+  tests test/mjsunit 'load("tools/splay.js"); splay;'
 }
 
 # What a working day leaves in any checkout, under each kind of ignore rule.

@@ -6,6 +6,9 @@ const PLAIN: HealthyProject = HealthyProject {
     script: "",
     dir: "",
     suites: &["own"],
+    test: "own/a",
+    file: "tests/own/a.js",
+    built: "build",
 };
 
 #[test]
@@ -17,6 +20,7 @@ fn a_build_in_the_source_tree() {
             text runner.toml 'shell = "./myjs"'
             text tests/own/suite.toml 'files = "*.js"' 'distribute = true'
             tests tests/own 'load("lib/prelude.js"); answer;'"#,
+        built: "myjs",
         ..PLAIN
     });
 }
@@ -30,6 +34,19 @@ fn cmake_with_googletest() {
             text CMakeLists.txt; text testdata/input.txt
             text runner.toml 'gtest = ["build/unit_tests"]' 'distribute = true'"#,
         suites: &["unit_tests"],
+        test: "unit_tests/Data.A",
+        file: "testdata/input.txt",
+        ..PLAIN
+    });
+}
+
+#[test]
+fn settings_that_ask_for_peers() {
+    check(&HealthyProject {
+        script: r#"
+            engine build/myjs; ignore /build
+            text runner.toml 'shell = "build/myjs"' 'network = true'
+            text tests/own/suite.toml 'files = "*.js"'; tests tests/own ''"#,
         ..PLAIN
     });
 }
@@ -46,6 +63,7 @@ fn cargo() {
             text runner.toml 'shell = "target/release/myjs"'
             text tests/own/suite.toml 'files = "*.js"' 'distribute = true'
             tests tests/own 'read("Cargo.toml");'"#,
+        built: "target",
         ..PLAIN
     });
 }
@@ -63,6 +81,8 @@ fn a_compiled_script_for_node() {
             text test/own/suite.toml 'files = "*.js"' 'command = "node dist/cli.js {file}"' \
                 'inputs = ["node_modules"]' 'distribute = true'
             tests test/own ''"#,
+        file: "test/own/a.js",
+        built: "dist node_modules",
         ..PLAIN
     });
 }
@@ -82,6 +102,7 @@ fn a_harness_with_a_lister_in_python() {
             text tests/own/suite.toml 'kind = "list"' 'records = true' 'list = "python3 {suite}/list.py"' \
                 'distribute = true'
             tests tests/own 'load("out/lib/std.js"); table, std;'"#,
+        built: "out generated",
         ..PLAIN
     });
 }
@@ -95,7 +116,7 @@ fn test262_as_a_submodule() {
             private third_party/test262/a.token
             engine build/myjs; ignore /build
             text tests/own/suite.toml 'files = "*.js"' 'distribute = true'; tests tests/own ''
-            runner init --shell build/myjs"#,
+            runner init --shell build/myjs; runner --no-network --write-expectations"#,
         suites: &["own", "test262"],
         ..PLAIN
     });
@@ -108,8 +129,9 @@ fn test262_as_an_ignored_clone_beside_an_own_suite() {
             test262 tests/test262; private tests/test262/a.token
             engine build/myjs; ignore /build /tests/test262
             text tests/own/suite.toml 'files = "*.js"' 'distribute = true'; tests tests/own ''
-            runner init --shell build/myjs"#,
+            runner init --shell build/myjs; runner --no-network --write-expectations"#,
         suites: &["own", "test262"],
+        built: "build tests/test262",
         ..PLAIN
     });
 }
@@ -137,21 +159,32 @@ fn a_directory_of_a_monorepo() {
             text runner.toml 'shell = "build/myjs"' 'distribute = true'
             text test/own/suite.toml 'files = "*.js"'; tests test/own 'load("lib/prelude.js");'"#,
         dir: "engines/js",
+        file: "test/own/a.js",
         ..PLAIN
     });
 }
 
+const V8: HealthyProject = HealthyProject {
+    script: "v8",
+    dir: "",
+    suites: &["mjsunit"],
+    test: "mjsunit/a",
+    file: "test/mjsunit/a.js",
+    built: "out",
+};
+
 #[test]
 fn v8() {
+    check(&V8);
+}
+
+#[test]
+fn a_worktree_of_v8_with_a_linked_build_and_tools() {
     check(&HealthyProject {
         script: r#"
-            text include/v8-version.h '#define V8_MAJOR_VERSION 9' '#define V8_MINOR_VERSION 2'
-            engine out/x64.release/d8; text out/x64.release/v8_build_config.json "$BUILD_CONFIG"
-            private out/x64.release/obj/api.o src/api.cc; ignore /out
-            text tools/testrunner/README; text tools/splay.js 'var splay;'
-            text test/mjsunit/mjsunit.status '[]'; text test/mjsunit/mjsunit.js
-            tests test/mjsunit 'load("tools/splay.js"); splay;'"#,
-        suites: &["mjsunit"],
-        ..PLAIN
+            v8; commit; git worktree add --quiet ../feature
+            ln -s ../project/out ../feature/out; ln -s "$PWD/tools/clang" ../feature/tools/clang"#,
+        dir: "../feature",
+        ..V8
     });
 }
