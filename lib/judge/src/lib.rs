@@ -61,6 +61,8 @@ pub use reason::{
     without_scratch_paths,
 };
 pub use regexes::RegexCache;
-pub use subtests::{UnexpectedSubtest, WptDriverError, check_driver, unexpected_subtests};
+pub use subtests::{
+    UnexpectedSubtest, WptDriverError, check_driver, first_reason, unexpected_subtests,
+};
 pub use template::TemplateError;
 pub use test262::{HostPatternError, check_error_patterns, shows_cause};

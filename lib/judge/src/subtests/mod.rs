@@ -11,7 +11,7 @@ use flotilla_messages::{
 
 pub use self::driver::{WptDriverError, check_driver};
 pub(super) use self::records::{SubtestRecords, remove as remove_records};
-pub use self::unexpected::{UnexpectedSubtest, unexpected_subtests};
+pub use self::unexpected::{UnexpectedSubtest, first_reason, unexpected_subtests};
 use crate::outcome::{PASS, because};
 
 mod driver;

@@ -5,7 +5,9 @@ use std::fmt;
 use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
 use flotilla_messages::untrusted::plain_message;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::{SourceLine, SubtestResults, SubtestStatus, TestCase};
+use flotilla_messages::{
+    FailureReason, Outcome, SourceLine, SubtestResults, SubtestStatus, TestCase,
+};
 
 /// An unexpected result, or a listed subtest that is missing. Formats as one line:
 /// `"a name" is FAIL: a message`.
@@ -59,6 +61,21 @@ impl fmt::Display for UnexpectedSubtest<'_> {
             Some(status) if message.is_empty() => write!(f, "{label} is {status}"),
             Some(status) => write!(f, "{label} is {status}: {message}"),
         }
+    }
+}
+
+/// Returns why a test had this outcome: the message of its first unexpected subtest, or else the judge's reason `why`.
+/// The subtest's name is left out, so that subtests with the same cause have the same message.
+pub fn first_reason(
+    outcome: Outcome,
+    why: Option<&FailureReason>,
+    subtests: Option<&SubtestResults>,
+) -> Option<FailureReason> {
+    match subtests.map(unexpected_subtests).as_deref() {
+        Some([first, ..]) if outcome == Outcome::Fail => {
+            Some(FailureReason::from_printed(&first.summary()))
+        }
+        _ => why.cloned(),
     }
 }
 

@@ -403,13 +403,7 @@ pub fn message(report: &TestReport) -> String {
 }
 
 fn first_reason(report: &TestReport) -> Option<FailureReason> {
-    // Omit the subtest's name, so that subtests with the same cause have the same message.
-    match unexpected_subtests(report).first() {
-        Some(first) if report.outcome == Outcome::Fail => {
-            Some(FailureReason::from_printed(&first.summary()))
-        }
-        _ => report.why.clone(),
-    }
+    flotilla_judge::first_reason(report.outcome, report.why.as_ref(), report.subtests())
 }
 
 /// Returns the last line of a failure, as in V8.
