@@ -14,7 +14,7 @@ use flotilla_messages::port::work::{JudgedRun, RemoteLeaseResult};
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{
     BaselineComparison, CapturedStream, CaseId, ChangedInputs, Judgement, Outcome, ProcessExit,
-    ProcessOutput, TestCase, TestCaseProvider, TestName, UnrunnableTest,
+    ProcessOutput, TestCase, TestCaseProvider, TestName, UnrunnableTest, history_key,
 };
 
 /// Identifies an executor within a run.
@@ -125,6 +125,8 @@ pub enum ExecutorEventKind {
         timeout: Duration,
         /// Whether a timeout is among its expected outcomes.
         expects_timeout: bool,
+        /// See [`TestEntry::history_key`](flotilla_messages::TestEntry::history_key).
+        history_key: u64,
     },
     /// How long a lease was queued at a peer, from its arrival until its process started, as
     /// reported by the peer. If sent, it precedes [`ExecutorEventKind::Finished`]. For other
@@ -178,6 +180,7 @@ impl ExecutorEventKind {
             name: case.name.clone(),
             timeout: case.timeout,
             expects_timeout: case.expectation.allows(Outcome::Timeout),
+            history_key: history_key(&case.id),
         }
     }
 }

@@ -64,6 +64,7 @@ pub fn started(lease: LeaseId, name: TestName) -> ExecutorEventKind {
         name,
         timeout: Duration::from_mins(1),
         expects_timeout: false,
+        history_key: 0,
     }
 }
 

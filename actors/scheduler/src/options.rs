@@ -31,8 +31,8 @@ pub struct SchedulerOptions {
     /// Tells this machine's daemon how many slots the run is using.
     pub permits: Option<Arc<DaemonPermits>>,
     /// Returns how long the test with this [`history_key`](flotilla_messages::TestEntry::history_key)
-    /// took in previous runs. The scheduler calls this once for every listed test, so it must not
-    /// block on disk I/O.
+    /// took in previous runs. The scheduler calls this for every listed test, and when a peer
+    /// starts one, so it must not block on disk I/O.
     pub expected_duration: Box<dyn Fn(u64) -> Option<Duration>>,
 }
 

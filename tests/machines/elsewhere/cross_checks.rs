@@ -5,8 +5,19 @@ use std::process::{Child, Command};
 
 use support::{Fixture, Ran, assert_output, until};
 
-use super::join::{LISTEN, ended, listening, worker};
-use super::{Running, command};
+use super::join::{LISTEN, ended, listening, listening_with, worker};
+use super::{Running, command, command_with_history};
+
+const THERE: &str = "--set=work.env.THERE=1";
+
+/// Returns a test that blocks a local slot until `home` has the file `open`.
+fn gate(home: &Fixture) -> String {
+    let open = home.path("open");
+    format!(
+        r#"until [ "$THERE" ] || [ -e {} ]; do sleep 0.02; done"#,
+        open.display()
+    )
+}
 
 /// A run with one local slot, and a worker that has `THERE` in its environment.
 struct Pair {
@@ -31,23 +42,16 @@ impl Pair {
     /// Like [`Self::start`], without waiting, in the tree that `create` makes of the tests' names and scripts.
     fn launch(create: impl Fn(&[(&str, &str)]) -> Fixture, script: &str, args: &[&str]) -> Self {
         let home = Fixture::new();
-        let gate = format!(
-            r#"until [ "$THERE" ] || [ -e {} ]; do sleep 0.02; done"#,
-            home.path("open").display()
-        );
+        let gate = gate(&home);
         // The worker takes the newest test first, and has one slot, so it runs `script` before
         // `last`.
         let tree = create(&[("a-gate", &gate), ("b-last", "true"), ("c-script", script)]);
         let junit = format!("--junit={}", home.path("junit.xml").display());
         let args = [&[LISTEN, "--local-jobs=1", "--order=listed", &junit], args].concat();
         let (run, address) = listening(&tree.root(), &home, &args);
-        let worker = worker(
-            &home,
-            &address,
-            &["-j1", "--join-wait=0", "--set=work.env.THERE=1"],
-        )
-        .spawn()
-        .unwrap();
+        let worker = worker(&home, &address, &["-j1", "--join-wait=0", THERE])
+            .spawn()
+            .unwrap();
         Self {
             run,
             worker,
@@ -228,25 +232,45 @@ fn a_list_gains_no_failure_that_only_a_worker_saw() {
 
 #[test]
 fn a_hang_on_a_worker_is_checked_before_its_timeout_and_counted_once() {
-    let script = r#"[ -z "$THERE" ] || exec sleep 1000; echo check >>checks; exit 1"#;
-    let files = Fixture::empty();
-    let log = files.path("log").display().to_string();
-    let mut pair = Pair::launch(Fixture::with, script, &["--timeout=20", "--events", &log]);
-    until("the worker has started the test", || {
-        let text = fs::read_to_string(&log).unwrap();
-        text.lines()
-            .any(|line| line.contains("test_started") && line.contains("c-script"))
-    });
-    pair.home.file("open", "");
-    let checks = pair.tree.path("checks");
-    until("the check has run", || checks.exists());
-    pair.worker.kill().unwrap();
-    pair.worker.wait().unwrap();
-    let ran = pair.run.end();
+    let home = Fixture::new();
+    let script = r#"[ -e broken ] || exit 0; [ -z "$THERE" ] || exec sleep 1000; echo check >>checks; exit 1"#;
+    let tree = Fixture::with(&[("a-gate", &gate(&home)), ("b-script", script)]);
+    let runner = |args: &[&str]| command_with_history(&tree.root(), &home.root(), args);
+    // Only a test with a recorded duration is checked early.
     assert_output(
-        &ran,
+        &Ran(runner(&["mjsunit/b-script"]).output().unwrap()),
+        0,
+        &[],
+    );
+    tree.file("broken", "");
+    let log = home.path("log").display().to_string();
+    let args = [
+        LISTEN,
+        "--local-jobs=1",
+        "--order=listed",
+        "--timeout=20",
+        "--events",
+        &log,
+    ];
+    let (run, address) = listening_with(runner(&args));
+    let mut worker = worker(&home, &address, &["-j1", THERE]).spawn().unwrap();
+    wait_for_events(&log, "test_started", 2);
+    home.file("open", "");
+    let checks = tree.path("checks");
+    until("the check has run", || checks.exists());
+    worker.kill().unwrap();
+    worker.wait().unwrap();
+    assert_output(
+        &run.end(),
         1,
-        &["its test will run elsewhere", "2 passed, 1 failed"],
+        &["its test will run elsewhere", "1 passed, 1 failed"],
     );
     assert_eq!(fs::read_to_string(checks).unwrap(), "check\n");
+}
+
+/// Waits until the event log at `log` has `count` events of this type.
+fn wait_for_events(log: &str, kind: &str, count: usize) {
+    until(kind, || {
+        fs::read_to_string(log).unwrap().matches(kind).count() >= count
+    });
 }

@@ -17,7 +17,11 @@ pub(super) const LISTEN: &str = "--listen=127.0.0.1:0";
 
 /// Starts a run that listens, and returns it with its address.
 pub(super) fn listening(root: &Path, home: &Fixture, args: &[&str]) -> (Running, String) {
-    let mut runner = command(root, &home.root(), args);
+    listening_with(command(root, &home.root(), args))
+}
+
+/// Like [`listening`], for a prepared command.
+pub(super) fn listening_with(mut runner: Command) -> (Running, String) {
     runner.env(VARIABLE, SECRET);
     let run = Running::until(runner, "listening for workers at ");
     let address = run.seen.split_whitespace().last().unwrap().to_owned();

@@ -32,12 +32,18 @@ use support::{self, Fixture, Ran, assert_output, runner_path};
 
 /// Returns the command of a runner whose configuration and caches are in `home`.
 fn command(root: &Path, home: &Path, args: &[&str]) -> Command {
+    let mut command = command_with_history(root, home, args);
+    command.arg("--no-history");
+    command
+}
+
+/// Like [`command`], but the run keeps a history in `home`.
+fn command_with_history(root: &Path, home: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(runner_path());
     support::add_words(&mut command, args)
         .arg("--root")
         .arg(root);
     command.args([
-        "--no-history",
         "--stacks=0",
         "--variants=default",
         "--random-seed=7",
@@ -47,6 +53,7 @@ fn command(root: &Path, home: &Path, args: &[&str]) -> Command {
         ("FLOTILLA_HOME", "no-home"),
         ("XDG_CACHE_HOME", "cache"),
         ("XDG_CONFIG_HOME", "config"),
+        ("XDG_DATA_HOME", "data"),
     ] {
         command.env(name, home.join(dir));
     }

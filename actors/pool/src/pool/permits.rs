@@ -24,10 +24,6 @@ struct PermitsState {
     last_number: u64,
     /// The number of slots to reserve, once the scheduler knows it.
     slots: Option<u16>,
-    /// Whether the run would use slots that it has not reserved, if guests leave any.
-    watches_guests: bool,
-    /// See [`DaemonPermits::spare_slots`].
-    spare_slots: Option<usize>,
     claimed: BTreeMap<u64, ConcurrencyLimits>,
     granted: Vec<u64>,
     /// Whether permits are waived because no daemon is available, in which case every test may run.
@@ -50,9 +46,6 @@ pub struct PermitClaim {
 impl DaemonPermits {
     /// The polling interval for a permit that has not been granted yet.
     pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-    /// The polling interval for the slots that guests use.
-    const GUESTS_INTERVAL: Duration = Duration::from_millis(200);
 
     /// Creates the permits of a run that allows this many HEAVY tests at a time.
     pub fn new(max_heavy: usize) -> Self {
@@ -90,29 +83,6 @@ impl DaemonPermits {
         self.state().slots
     }
 
-    /// Sets whether [`Self::spare_slots`] is kept up to date.
-    pub fn watch_guests(&self, is_wanted: bool) {
-        if !std::mem::replace(&mut self.state().watches_guests, is_wanted) && is_wanted {
-            self.changed.notify_one();
-        }
-    }
-
-    /// Returns the value that was last passed to [`Self::watch_guests`].
-    pub fn watches_guests(&self) -> bool {
-        self.state().watches_guests
-    }
-
-    /// Returns the number of slots that neither local runs nor guests use, or `None` if no guest's test is
-    /// running.
-    pub fn spare_slots(&self) -> Option<usize> {
-        self.state().spare_slots
-    }
-
-    /// Records what the daemon has reported for [`Self::spare_slots`].
-    pub fn set_spare_slots(&self, slots: Option<usize>) {
-        self.state().spare_slots = slots;
-    }
-
     /// Whether any test is waiting for a permit.
     pub fn is_awaited(&self) -> bool {
         let state = self.state();
@@ -124,7 +94,6 @@ impl DaemonPermits {
         tokio::select! {
             () = self.changed.notified() => {}
             () = tokio::time::sleep(Self::POLL_INTERVAL), if self.is_awaited() => {}
-            () = tokio::time::sleep(Self::GUESTS_INTERVAL), if self.watches_guests() => {}
         }
         self.state().claimed.clone().into_iter().collect()
     }
@@ -137,7 +106,6 @@ impl DaemonPermits {
 
     /// Lets all tests run from now on.
     pub fn waive(&self) {
-        self.set_spare_slots(None);
         self.state().waived = true;
         self.granted.notify_all();
     }

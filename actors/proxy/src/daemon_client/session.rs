@@ -8,7 +8,7 @@ use std::time::Duration;
 use actix::{Message, Recipient};
 use flotilla_messages::port::activity::{RunDescription, RunProgress};
 use flotilla_messages::port::local::{
-    ConcurrencyLimits, DaemonOverview, DaemonRequest, DaemonResponse, MAX_TEXT_LENGTH, PeerView,
+    ConcurrencyLimits, DaemonRequest, DaemonResponse, MAX_TEXT_LENGTH, PeerView,
 };
 use flotilla_messages::untrusted::untrusted_text;
 use flotilla_messages::{
@@ -77,12 +77,6 @@ impl PermitSource {
         {
             self.slots = Some(slots);
             client.ask(DaemonRequest::ClaimSlots { slots }).await?;
-        }
-        if self.permits.watches_guests() {
-            let DaemonOverview { jobs, load, .. } = client.overview().await?;
-            let spare = jobs.saturating_sub(load.claimed.saturating_add(load.running));
-            self.permits
-                .set_spare_slots((load.running > 0).then_some(spare.into()));
         }
         let requested = tests.len();
         let DaemonResponse::Permits(granted) =

@@ -235,9 +235,7 @@ fn start_actors(
         scheduling.local_suites = options.local_suites.clone();
         scheduling.by_build |= peers.has_several_platforms();
     }
-    if let Some(history) = options.history.clone()
-        && !options.unsorted
-    {
+    if let Some(history) = options.history.clone() {
         scheduling.expected_duration = Box::new(move |key| history.expected_duration(key));
     }
     let watch = DeathWatch::new("aggregator", events.clone());

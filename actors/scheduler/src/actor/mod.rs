@@ -188,7 +188,6 @@ impl CoreActor for Scheduler {
             && let Some(slots) = self.core.local_slots_wanted()
         {
             permits.reserve_slots(slots);
-            permits.watch_guests(self.core.may_check_early());
         }
         if self.core.is_ending() {
             self.demand.stop.store(true, Ordering::Relaxed);
@@ -201,11 +200,6 @@ impl Actor for Scheduler {
 
     fn started(&mut self, context: &mut Self::Context) {
         context.run_interval(TICK, |this, context| {
-            if this.core.may_check_early()
-                && let Some(permits) = &this.permits
-            {
-                this.input(Input::SpareSlots(permits.spare_slots()), context);
-            }
             if this.core.wants_ticks() {
                 this.input(Input::Tick, context);
             }

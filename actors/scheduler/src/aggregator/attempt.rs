@@ -106,6 +106,12 @@ impl AttemptResult {
         }
     }
 
+    /// Whether the test took so long that it [could time out](flotilla_messages::TestCase::is_near_timeout) on a
+    /// busy peer.
+    pub fn is_long(&self) -> bool {
+        (self.ending.case()).is_some_and(|case| case.is_near_timeout(self.duration()))
+    }
+
     /// Whether the baseline comparison is [`BaselineComparison::AlreadyFailing`]. False once it has been
     /// changed to [`BaselineComparison::Tolerated`].
     pub fn is_untolerated_baseline_failure(&self) -> bool {

@@ -113,17 +113,16 @@ impl SchedulerCore {
                 // The cached total may predate this executor becoming usable, so raise it to at
                 // least this executor's rate.
                 let share = (left * rate / total_rate.max(rate)).ceil() as usize;
-                // However small its share, an executor fills its slots. Withdrawn leases and early
-                // checks take up credit, but no time.
-                let wanted =
-                    share.max(executor.slots()) + executor.withdrawn + executor.early_checks;
+                // However small its share, an executor fills its slots. Withdrawn leases take up
+                // credit, but no time.
+                let wanted = share.max(executor.slots()) + executor.withdrawn;
                 (rate, wanted.min(executor.credit))
             }
         };
         if executor.is_local()
             && let Some(local_limit) = self.failures.max_local_leases()
         {
-            limit = limit.min(local_limit.saturating_add(executor.early_checks));
+            limit = limit.min(local_limit);
         }
         Some(LeaseAllowance { id, rate, limit })
     }

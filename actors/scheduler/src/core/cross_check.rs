@@ -84,7 +84,7 @@ impl SchedulerCore {
             return;
         };
         if stage == CrossCheckStage::Check
-            && !self.early_checks.contains(index)
+            && !self.early_checks.contains_key(&index)
             && self.stands_unchecked(index, &attempt, &attempt_history)
         {
             self.accept_unchecked(index, attempt, attempt_history, effects);
@@ -129,7 +129,7 @@ impl SchedulerCore {
             let is_needed_here = runs_locally
                 && (attempt.is_skipped()
                     || is_failure_in_doubt
-                    || self.early_checks.has_unexpected_result(index)
+                    || self.early_checks.contains_key(&index)
                     || self.baseline_ok.try_reserve_check(attempt));
             return is_needed_here.then_some(CrossCheckStage::Local);
         }
@@ -581,10 +581,7 @@ fn is_slow_peer(original: &AttemptResult, check: &AttemptResult) -> bool {
         && !original.as_expected()
         && check.place == ExecutionPlace::Local
         && check.as_expected()
-        && check
-            .ending
-            .case()
-            .is_some_and(|case| case.is_near_timeout(check.duration()))
+        && check.is_long()
 }
 
 /// Compares a peer's result with the local one that replaces it.

@@ -31,9 +31,6 @@ pub enum Input {
     },
     /// The number of peers that may run tests has changed.
     Candidates(CandidatePeers),
-    /// The number of this machine's slots that neither local runs nor guests use, or `None` if it has no
-    /// guests.
-    SpareSlots(Option<usize>),
     /// An event from an executor.
     Executor(ExecutorEvent),
     /// A timer tick. Expected about ten times a second while there is more than one executor.

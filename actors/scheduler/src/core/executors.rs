@@ -61,10 +61,6 @@ impl ExecutorTable {
         self.get(self.local?)
     }
 
-    pub(super) fn local_mut(&mut self) -> Option<&mut ExecutorState> {
-        self.get_mut(self.local?)
-    }
-
     /// Returns the id of this machine's executor.
     pub(super) fn local_id(&self) -> Option<ExecutorId> {
         self.local
@@ -174,8 +170,6 @@ pub(super) struct ExecutorState {
     pub(super) leased: usize,
     /// Number of outstanding leases for checks and repeats.
     pub(super) cross_checks: usize,
-    /// Number of live leases for early checks. They give way to any other test.
-    pub(super) early_checks: usize,
     /// Number of outstanding leases for heavy tests.
     pub(super) heavy: usize,
     /// Number of outstanding leases for serial tests.
@@ -216,7 +210,6 @@ impl ExecutorState {
             isolated: false,
             leased: 0,
             cross_checks: 0,
-            early_checks: 0,
             heavy: 0,
             serial: 0,
             isolates_serial: false,
@@ -295,10 +288,9 @@ impl ExecutorState {
         self.live() / self.slots()
     }
 
-    /// Returns the number of live leases, without early checks.
+    /// Returns the number of live leases.
     pub(super) fn live(&self) -> usize {
-        self.leased
-            .saturating_sub(self.withdrawn + self.early_checks)
+        self.leased.saturating_sub(self.withdrawn)
     }
 
     /// Returns the maximum number of tests that the executor runs concurrently. Even a full machine

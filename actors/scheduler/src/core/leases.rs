@@ -30,8 +30,7 @@ pub(super) struct ActiveLease {
     pub(super) live: bool,
     /// Whether this is a check or a repeat.
     pub(super) is_cross_check: bool,
-    /// Whether this is an [early check](super::early_check), running or cancelled, that has not become one of
-    /// the test's attempts.
+    /// Whether this is an [early check](super::early_check) that has not become one of the test's attempts.
     pub(super) is_early_check: bool,
     /// When an early check of this lease's test may start.
     pub(super) check_due: Option<Instant>,

@@ -48,7 +48,7 @@ use flotilla_pool::executor::{
 use self::assign::{AssignmentSweeps, OrderOutbox};
 use self::baseline_ok::{BaselineGate, PendingVerdict};
 pub use self::demand::ASSUMED_SLOTS;
-use self::early_check::EarlyChecks;
+use self::early_check::EarlyCheck;
 pub use self::effect::{Effect, Input};
 use self::executor_errors::AbsentPeerTracker;
 pub use self::executor_errors::CandidatePeers;
@@ -74,7 +74,7 @@ pub struct SchedulerCore {
     leases: LeaseTable,
     requeued: RequeuedTests,
     check_policy: CrossCheckPolicy,
-    early_checks: EarlyChecks,
+    early_checks: BTreeMap<TestIndex, EarlyCheck>,
     /// How many failures in a row this machine has checked without finding a difference, since it
     /// fell behind with its checks.
     genuine_streak: u32,
@@ -113,7 +113,7 @@ impl SchedulerCore {
             leases: LeaseTable::default(),
             requeued: RequeuedTests::default(),
             check_policy: options.check_policy,
-            early_checks: EarlyChecks::default(),
+            early_checks: BTreeMap::new(),
             genuine_streak: 0,
             health: MachineHealth::default(),
             warm_engines: BTreeMap::new(),
@@ -146,7 +146,7 @@ impl SchedulerCore {
             }
             Input::Found(entries) => (None, entries.len()),
             Input::Tick | Input::AllFound => (None, usize::MAX),
-            Input::Candidates(_) | Input::SpareSlots(_) | Input::Stop { .. } => (None, 1),
+            Input::Candidates(_) | Input::Stop { .. } => (None, 1),
         };
         let is_local_result = matches!(
             &input,
@@ -229,7 +229,9 @@ impl SchedulerCore {
         }
         self.give_up_refused(now, effects);
         self.abort_if_unfit(now, effects);
-        self.balance_early_checks(now, is_tick);
+        if is_tick {
+            self.start_early_checks(now);
+        }
     }
 
     fn apply(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
@@ -282,7 +284,6 @@ impl SchedulerCore {
                 self.handle_event(now, executor, kind, effects);
             }
             Input::Candidates(candidates) => self.absences.set(now, candidates),
-            Input::SpareSlots(slots) => self.early_checks.spare_slots = slots,
             Input::Tick => {}
             Input::Stop { reason, kill } => {
                 let mode = if kill {
@@ -331,12 +332,16 @@ impl SchedulerCore {
                 name,
                 timeout,
                 expects_timeout,
+                history_key,
             } => {
-                if let Some(leased) = self.leases.held_by_mut(id, lease)
+                // Without a recorded duration, a slow test cannot be told from one that hangs.
+                if !expects_timeout
+                    && !self.executors.is_local(id)
+                    && let Some(recorded) = (self.expected_duration)(history_key)
+                    && let Some(leased) = self.leases.held_by_mut(id, lease)
                     && leased.started.is_none()
-                    && !expects_timeout
                 {
-                    leased.check_due = now.checked_add(early_check::delay_for(timeout));
+                    leased.check_due = now.checked_add(early_check::delay_for(recorded, timeout));
                 }
                 self.started(now, id, lease, name, timeout, effects);
             }
@@ -400,10 +405,10 @@ impl SchedulerCore {
             place: executor.place.clone(),
             timeout,
         };
-        if leased.is_early_check {
-            self.early_checks.defer_event(leased.index, event);
-        } else {
+        if !leased.is_early_check {
             effects.push(Effect::event(event));
+        } else if let Some(check) = self.early_checks.get_mut(&leased.index) {
+            check.events.push(event);
         }
     }
 
@@ -432,7 +437,7 @@ impl SchedulerCore {
             number: leased.attempt,
         };
         if leased.is_early_check {
-            self.on_early_check_answer(&leased, attempt);
+            self.on_early_check_answer(index, attempt, effects);
             return;
         }
         match attempt.ending {

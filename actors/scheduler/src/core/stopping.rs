@@ -51,6 +51,7 @@ impl SchedulerCore {
 
     /// Gives a verdict to every test that has a result.
     fn cancel_checks_and_reruns(&mut self, effects: &mut Vec<Effect>) {
+        self.count_failed_early_checks(effects);
         // Cross-checks come first, since a held failure may get a retry once it counts.
         self.cancel_section(QueueSection::CrossChecks, effects);
         self.cancel_section(QueueSection::Reruns, effects);
@@ -103,7 +104,7 @@ impl SchedulerCore {
             !has_local_leases && (self.leases.live() == 0 || !in_grace_period)
         } else {
             self.retire_warm_engines(effects);
-            self.is_complete() && self.warm_engines.is_empty() && !self.is_stopping_early_check()
+            self.is_complete() && self.warm_engines.is_empty()
         };
         if ended {
             self.over = true;

@@ -7,7 +7,7 @@ use std::num::NonZeroUsize;
 use std::ops::Range;
 
 use fastrand::Rng;
-use flotilla_messages::{PeerRole, PeerRoleChange};
+use flotilla_messages::{PeerRole, PeerRoleChange, history_key};
 use flotilla_pool::pool::LocalPool;
 
 use super::*;
@@ -114,6 +114,16 @@ impl History {
         local_slots: usize,
         tests: Vec<(Nature, u64)>,
     ) -> Self {
+        let mut recorded = BTreeMap::new();
+        for (test, &(_, millis)) in (0..).zip(&tests) {
+            let key = history_key(&fake::case(CaseId(test), &["true"]).id);
+            recorded.insert(key, Duration::from_millis(millis));
+        }
+        // Entries have other keys, so these durations only time early checks, and don't change the order.
+        let options = SchedulerOptions {
+            expected_duration: Box::new(move |key| recorded.get(&key).copied()),
+            ..options
+        };
         let mut history = Self {
             core: SchedulerCore::new(options),
             begun: Instant::now(),
@@ -314,6 +324,8 @@ impl History {
                 }
                 Effect::Withdraw { executor, leases } => {
                     let machine = &mut self.machines[executor.0 as usize];
+                    let kills = leases.iter().any(|lease| machine.running.contains(lease));
+                    assert!(executor != HERE || !kills, "a local attempt is killed");
                     machine.waiting.retain(|lease| !leases.contains(&lease.id));
                     machine.running.retain(|lease| !leases.contains(lease));
                     returned.extend(leases.into_iter().map(|lease| (executor, lease)));
@@ -531,10 +543,7 @@ fn the_properties_hold_for_ten_thousand_seeds() {
 #[test]
 fn a_green_run_executes_each_test_once() {
     for seed in 0..10 {
-        let mut run = History::random(seed, &[Nature::FailsAsExpected]);
-        // No test is slow enough for an early check.
-        run.timeout_millis = 10_000;
-        let run = run.play();
+        let run = History::random(seed, &[Nature::FailsAsExpected]).play();
         assert_eq!(run.executions, run.tests.len(), "seed {seed}");
     }
 }

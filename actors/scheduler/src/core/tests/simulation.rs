@@ -164,6 +164,11 @@ impl World {
             by_build,
             ..
         } = options;
+        // Early checks need a recorded duration.
+        let options = SchedulerOptions {
+            expected_duration: Box::new(|_| Some(Duration::from_millis(100))),
+            ..options
+        };
         let mut world = Self {
             core: SchedulerCore::new(options),
             now: Instant::now(),
