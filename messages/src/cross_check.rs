@@ -24,18 +24,22 @@ pub enum CrossCheckFinding {
     /// The run stopped, or a machine was lost. The original result is reported, but must not be
     /// written to expectations.
     Unconfirmed,
+    /// This machine had no room for the check, and its latest checks had reproduced the same cause. The
+    /// original result counts, but must not be written to expectations.
+    NotChecked,
     /// The test's files changed between the attempts, so the results cannot be compared.
     InputsChanged,
 }
 
 impl CrossCheckFinding {
     /// All findings.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Reproduced,
         Self::Flaky,
         Self::Overruled,
         Self::Disputed,
         Self::Unconfirmed,
+        Self::NotChecked,
         Self::InputsChanged,
     ];
 
@@ -47,6 +51,7 @@ impl CrossCheckFinding {
             Self::Overruled => "overruled",
             Self::Disputed => "disputed",
             Self::Unconfirmed => "unconfirmed",
+            Self::NotChecked => "not_checked",
             Self::InputsChanged => "inputs_changed",
         }
     }

@@ -310,6 +310,11 @@ impl TestReport {
         self.finding() == Some(CrossCheckFinding::Unconfirmed)
     }
 
+    /// Whether a peer's failure was [not checked](CrossCheckFinding::NotChecked).
+    pub fn is_not_checked(&self) -> bool {
+        self.finding() == Some(CrossCheckFinding::NotChecked)
+    }
+
     /// The attempts of the cross-check that do not count towards the verdict, in order.
     pub fn uncounted(&self) -> &[Self] {
         self.cross_check

@@ -247,6 +247,7 @@ impl ProgressTracker {
         }
         counts.unexpected += 1;
         counts.unconfirmed += u64::from(report.is_unconfirmed());
+        counts.not_checked += u64::from(report.is_not_checked());
         counts.doubtful += u64::from(report.doubt().is_some());
         match report.verdict().outcome {
             Outcome::Crash => counts.crashed += 1,

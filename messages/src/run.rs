@@ -194,6 +194,8 @@ pub struct VerdictCounts {
     pub doubtful: u64,
     /// The subset of `unexpected` that is [unconfirmed](crate::CrossCheckFinding::Unconfirmed).
     pub unconfirmed: u64,
+    /// The subset of `unexpected` that was [not checked](crate::CrossCheckFinding::NotChecked).
+    pub not_checked: u64,
     /// Tests without a verdict that no executor could finish. Counted at the end of the run.
     pub infra_errors: u64,
 }

@@ -13,8 +13,8 @@ pub use flotilla_messages::LeaseId;
 use flotilla_messages::port::work::{JudgedRun, RemoteLeaseResult};
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{
-    BaselineComparison, CapturedStream, CaseId, ChangedInputs, Judgement, Outcome, ProcessExit,
-    ProcessOutput, TestCase, TestCaseProvider, TestName, UnrunnableTest, history_key,
+    BaselineComparison, CapturedStream, CaseId, ChangedInputs, FailureReason, Judgement, Outcome,
+    ProcessExit, ProcessOutput, TestCase, TestCaseProvider, TestName, UnrunnableTest, history_key,
 };
 
 /// Identifies an executor within a run.
@@ -293,6 +293,22 @@ impl LeaseResult {
             Self::Withdrawn => RemoteLeaseResult::Withdrawn,
             Self::Unsent { reason } => RemoteLeaseResult::Unsent { reason },
             Self::ExecutorError { reason } => RemoteLeaseResult::ExecutorError { reason },
+        }
+    }
+
+    /// Returns the outcome and its [first reason](flotilla_judge::first_reason), if the result has a verdict.
+    pub fn outcome_and_reason(&self) -> Option<(Outcome, Option<FailureReason>)> {
+        match self {
+            Self::Judged(judged) => {
+                let Judgement { outcome, why } = &judged.run.judgement;
+                let subtests = judged.run.output.subtests.as_deref();
+                Some((
+                    *outcome,
+                    flotilla_judge::first_reason(*outcome, why.as_ref(), subtests),
+                ))
+            }
+            Self::Failed(failed) => Some((failed.outcome, Some(failed.reason.as_str().into()))),
+            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => None,
         }
     }
 

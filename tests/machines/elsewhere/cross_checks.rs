@@ -274,3 +274,46 @@ fn wait_for_events(log: &str, kind: &str, count: usize) {
         fs::read_to_string(log).unwrap().matches(kind).count() >= count
     });
 }
+
+#[test]
+fn failures_that_were_not_checked_are_marked_and_enter_no_list() {
+    let home = Fixture::new();
+    let tree = Fixture::with(&[("a-gate", &gate(&home)), ("b-passes", "true")]);
+    for number in 10..40 {
+        tree.file(
+            &format!("test/mjsunit/c{number}.js"),
+            "echo 'Error: not implemented'; exit 1",
+        );
+    }
+    let [log, junit, list] =
+        ["log", "junit.xml", "list.txt"].map(|name| home.path(name).display().to_string());
+    let args = [
+        LISTEN,
+        "--local-jobs=1",
+        "--order=listed",
+        "--events",
+        &log,
+        "--junit",
+        &junit,
+    ];
+    let (mut run, address) = listening(&tree.root(), &home, &args);
+    let worker = worker(&home, &address, &["-j40", THERE]).spawn().unwrap();
+    run.wait_for("b-passes");
+    wait_for_events(&log, "test_held", 25);
+    home.file("open", "");
+    let ran = run.end();
+    ended(worker);
+
+    let not_checked = fs::read_to_string(junit)
+        .unwrap()
+        .matches("not_checked")
+        .count();
+    assert!(not_checked >= 15, "{}", ran.all());
+    let note = format!("{not_checked} of the unexpected outcomes were not checked");
+    assert_output(&ran, 1, &[&note, "2 passed, 30 failed"]);
+    assert_eq!(ran.all().matches("not checked").count(), 1, "{}", ran.all());
+    let replay = tree.subcommand(&["runs", "replay", &log, "--write-expectations", &list]);
+    assert_output(&replay, 1, &[&note, "only other machines saw them fail"]);
+    let listed = fs::read_to_string(list).unwrap().matches(" FAIL").count();
+    assert_eq!(listed + not_checked, 30);
+}

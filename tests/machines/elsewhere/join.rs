@@ -33,7 +33,7 @@ pub(super) fn worker(home: &Fixture, address: &str, args: &[&str]) -> Command {
     worker
         .args(["worker", "--join", address])
         .env(VARIABLE, SECRET);
-    if !args.contains(&"-j1") {
+    if !args.iter().any(|arg| arg.starts_with("-j")) {
         worker.arg("-j2");
     }
     support::add_words(&mut worker, args)

@@ -26,7 +26,10 @@ impl Reporter for OmittedPathsReporter {
             EventKind::Finished(report) => {
                 let failed_only_on_peers = !report.as_expected
                     && report.place.peer().is_some()
-                    && report.finding() != Some(CrossCheckFinding::Flaky);
+                    && !matches!(
+                        report.finding(),
+                        Some(CrossCheckFinding::Flaky | CrossCheckFinding::NotChecked)
+                    );
                 self.may_be_needed |= failed_only_on_peers || report.overruled().is_some();
             }
             EventKind::RunFinished(end) if self.may_be_needed || !end.infra_errors.is_empty() => {

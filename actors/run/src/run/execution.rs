@@ -377,8 +377,8 @@ fn check_policy(policy: &RunPolicy, writes_expectations: bool) -> CrossCheckPoli
     } else if policy.command.repeats.is_several() || is_repeated {
         // Tests are repeated to find rare failures, so every failure counts.
         CrossCheckPolicy::EnvironmentOnly
-    } else if writes_expectations {
-        // A peer's defect would otherwise end up in a list that gets committed.
+    } else if writes_expectations || policy.command.expects_passes {
+        // A peer's defect would otherwise end up in a list that gets committed, or mislead a bisection.
         CrossCheckPolicy::Local
     } else {
         CrossCheckPolicy::On

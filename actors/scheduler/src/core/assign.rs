@@ -186,7 +186,7 @@ impl SchedulerCore {
             .table
             .has_constrained(|constraint| constraint.group.is_some())
         {
-            for index in self.requeued.queued(QueueSection::CrossChecks) {
+            for index in self.requeued.queued_checks(None) {
                 reserved.extend(self.table.constraint(index).group);
             }
         }

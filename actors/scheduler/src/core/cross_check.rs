@@ -1,13 +1,14 @@
 //! Cross-checks unexpected results from peers, so that a run has the same verdicts as a local one.
 //!
-//! 1. Another machine, usually this one, *checks* the result by running the test. If that is
-//!    unexpected too, the check counts.
+//! 1. This machine *checks* the result by running the test, or another peer if this machine cannot. If
+//!    that is unexpected too, the check counts.
 //! 2. Otherwise the reporting peer *repeats* the test, up to twice. If a repeat is as expected, the
 //!    test is flaky, and the original result counts as a local failure would.
 //! 3. Otherwise the machines *differ*, and this machine's result counts.
 //!
 //! A long test that only times out on the peer is a difference at once: the peer was probably busy.
 //!
+//! [`backlog`](super::backlog) decides which failures go unchecked when there are too many.
 //! docs/design/cross-checks.md explains the rule and its limits.
 
 use std::time::Instant;
@@ -16,17 +17,16 @@ use flotilla_messages::{CrossCheck, CrossCheckFinding, ExecutionPlace, Outcome};
 use flotilla_pool::executor::ExecutorId;
 
 use super::SchedulerCore;
+use super::backlog::CauseKey;
 use super::effect::Effect;
 use super::executors::ExecutorState;
-use super::requeue::{AttemptHistory, QueueSection, RequeueReason, RequeuedTest};
+use super::requeue::{AttemptHistory, QueueSection, RequeueReason};
 use super::table::TestIndex;
 use crate::aggregator::{AggregatorMsg, AttemptResult};
 use crate::options::CrossCheckPolicy;
 
 /// How many unexpected repeats make a difference between machines.
 const REPEATS: usize = 2;
-/// How many failures in a row this machine must find genuine before it leaves checks to peers.
-const STREAK_TO_DELEGATE: u32 = 3;
 
 /// The attempt that a cross-check is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(super) enum CrossCheckStage {
 
 /// What follows a result during a cross-check.
 enum CrossCheckStep {
-    Run(CrossCheckStage),
+    Repeat,
     /// The cross-check is over. There is no finding if nothing is worth reporting.
     Count(CountedResult, Option<CrossCheckFinding>),
 }
@@ -63,6 +63,9 @@ pub(super) struct PendingCrossCheck {
     pub(super) reporter: ExecutorId,
     /// The result that is being checked.
     pub(super) original: AttemptResult,
+    pub(super) cause: CauseKey,
+    /// Whether it is queued for a [routine](super::backlog) check.
+    pub(super) is_routine: bool,
     /// The first result from another machine.
     check: Option<AttemptResult>,
     /// The later results from the reporting peer.
@@ -84,7 +87,6 @@ impl SchedulerCore {
             return;
         };
         if stage == CrossCheckStage::Check
-            && !self.early_checks.contains_key(&index)
             && self.stands_unchecked(index, &attempt, &attempt_history)
         {
             self.accept_unchecked(index, attempt, attempt_history, effects);
@@ -95,15 +97,14 @@ impl SchedulerCore {
         let pending = PendingCrossCheck {
             stage,
             reporter,
+            cause: CauseKey::new(&attempt),
+            is_routine: false,
             original: attempt,
             check: None,
             repeats: Vec::new(),
         };
-        self.requeued.push(
-            index,
-            RequeueReason::CrossCheck(Box::new(pending)),
-            attempt_history,
-        );
+        let priority = self.check_priority(index, &pending);
+        self.queue_check(index, pending, priority, attempt_history, effects);
         self.resolve_early_check(index, effects);
         if self.stop_state.has_begun() {
             self.cancel_attempt(index, effects);
@@ -150,11 +151,15 @@ impl SchedulerCore {
         attempt_history: AttemptHistory,
         effects: &mut Vec<Effect>,
     ) {
-        match self.next_step(index, &pending, &attempt) {
-            CrossCheckStep::Run(stage) => {
-                log::debug!("the cross-check of test {index} continues with {stage:?}");
+        if attempt.place == ExecutionPlace::Local && !pending.original.as_expected() {
+            self.count_check(pending.cause, &attempt, effects);
+        }
+        match self.next_step(&pending, &attempt) {
+            CrossCheckStep::Repeat => {
+                log::debug!("the cross-check of test {index} continues with a repeat");
                 self.hold(index, &mut pending, attempt, effects);
-                pending.stage = stage;
+                pending.stage = CrossCheckStage::Repeat;
+                pending.is_routine = false;
                 self.requeued.push(
                     index,
                     RequeueReason::CrossCheck(Box::new(pending)),
@@ -163,7 +168,15 @@ impl SchedulerCore {
             }
             CrossCheckStep::Count(counted, finding) => {
                 let place = pending.original.place.clone();
-                self.learn_from(&pending, &attempt, finding, effects);
+                if finding == Some(CrossCheckFinding::Overruled) {
+                    // Skips and confinement errors are normal on a healthy peer, and say nothing about its
+                    // other results.
+                    if pending.stage == CrossCheckStage::Local {
+                        effects.extend(self.health.confinement_notice(&pending.original));
+                    } else {
+                        self.health.count_difference(&pending.original);
+                    }
+                }
                 let replacement = match counted {
                     CountedResult::Latest => Some(attempt),
                     CountedResult::Check => {
@@ -205,12 +218,7 @@ impl SchedulerCore {
     }
 
     /// Applies the rule to the held results and the one that has just arrived.
-    fn next_step(
-        &self,
-        index: TestIndex,
-        pending: &PendingCrossCheck,
-        latest: &AttemptResult,
-    ) -> CrossCheckStep {
+    fn next_step(&self, pending: &PendingCrossCheck, latest: &AttemptResult) -> CrossCheckStep {
         let original = &pending.original;
         let check = pending.check.as_ref().unwrap_or(latest);
         if original.ending.changed().is_some() || check.ending.changed().is_some() {
@@ -230,9 +238,7 @@ impl SchedulerCore {
             );
         }
         match pending.stage {
-            CrossCheckStage::Check if latest.as_expected() => {
-                CrossCheckStep::Run(CrossCheckStage::Repeat)
-            }
+            CrossCheckStage::Check if latest.as_expected() => CrossCheckStep::Repeat,
             CrossCheckStage::Check => {
                 CrossCheckStep::Count(CountedResult::Latest, Some(CrossCheckFinding::Reproduced))
             }
@@ -240,25 +246,21 @@ impl SchedulerCore {
                 CrossCheckStep::Count(CountedResult::Original, Some(CrossCheckFinding::Flaky))
             }
             CrossCheckStage::Repeat if pending.repeats.len() + 1 < REPEATS => {
-                CrossCheckStep::Run(CrossCheckStage::Repeat)
+                CrossCheckStep::Repeat
             }
             CrossCheckStage::Repeat if self.overrules(check, original) => {
                 CrossCheckStep::Count(CountedResult::Check, Some(CrossCheckFinding::Overruled))
-            }
-            CrossCheckStage::Repeat if self.runs_locally(index) => {
-                CrossCheckStep::Run(CrossCheckStage::Local)
             }
             CrossCheckStage::Repeat => {
                 CrossCheckStep::Count(CountedResult::Original, Some(CrossCheckFinding::Disputed))
             }
             // An error that the test also prints when it passes here is not caused by confinement.
             CrossCheckStage::Local
-                if pending.check.is_none()
-                    && !original.as_expected()
+                if !original.as_expected()
                     && check.as_expected()
                     && check.denial() == original.denial() =>
             {
-                CrossCheckStep::Run(CrossCheckStage::Repeat)
+                CrossCheckStep::Repeat
             }
             CrossCheckStage::Local => {
                 CrossCheckStep::Count(CountedResult::Latest, compare_with_local(original, latest))
@@ -271,38 +273,6 @@ impl SchedulerCore {
     fn overrules(&self, check: &AttemptResult, original: &AttemptResult) -> bool {
         check.place == ExecutionPlace::Local
             || (!check.is_skipped() && !self.health.has_passed(&original.place))
-    }
-
-    /// Updates what is known about the machines after a cross-check has ended with `latest`.
-    fn learn_from(
-        &mut self,
-        pending: &PendingCrossCheck,
-        latest: &AttemptResult,
-        finding: Option<CrossCheckFinding>,
-        effects: &mut Vec<Effect>,
-    ) {
-        let original = &pending.original;
-        let check = pending.check.as_ref().unwrap_or(latest);
-        // Skips and confinement errors go straight to this machine. They are normal on a healthy
-        // peer, and say nothing about its other results.
-        if pending.stage == CrossCheckStage::Local && pending.check.is_none() {
-            if finding == Some(CrossCheckFinding::Overruled) {
-                effects.extend(self.health.confinement_notice(original));
-            }
-            return;
-        }
-        match finding {
-            Some(CrossCheckFinding::Overruled) => {
-                self.health.count_difference(original);
-                self.genuine_streak = 0;
-            }
-            Some(CrossCheckFinding::Reproduced | CrossCheckFinding::Flaky)
-                if check.place == ExecutionPlace::Local =>
-            {
-                self.genuine_streak += 1;
-            }
-            _ => {}
-        }
     }
 
     /// Ends a cross-check. The original result counts as the test's first attempt, unless it has a
@@ -326,7 +296,7 @@ impl SchedulerCore {
         self.accept_attempt(index, attempt, attempt_history, effects);
     }
 
-    /// Lets an unexpected result stand without a check.
+    /// Lets an unexpected result stand that neither this machine nor another peer can check.
     fn accept_unchecked(
         &mut self,
         index: TestIndex,
@@ -334,15 +304,8 @@ impl SchedulerCore {
         attempt_history: AttemptHistory,
         effects: &mut Vec<Effect>,
     ) {
-        // A user with local slots expects every failure to be checked.
-        if self.runs_locally(index) {
-            effects.extend(
-                self.health
-                    .unchecked_notice(&attempt.place, "this machine cannot keep up"),
-            );
-        } else if self.would_wait_for_owners(index, &attempt.place, &attempt_history) {
-            let why = "the other peers are busy with their owners' runs";
-            effects.extend(self.health.unchecked_notice(&attempt.place, why));
+        if self.would_wait_for_owners(index, &attempt.place, &attempt_history) {
+            effects.extend(self.health.unchecked_notice(&attempt.place));
         }
         self.accept_attempt(index, attempt, attempt_history, effects);
     }
@@ -361,8 +324,7 @@ impl SchedulerCore {
             return;
         };
         for index in self.requeued.open(QueueSection::CrossChecks) {
-            if let Some(test) = self.requeued.get(index)
-                && let RequeueReason::CrossCheck(held) = &test.reason
+            if let Some(held) = self.requeued.cross_check(index)
                 && held.original.place == *place
             {
                 // A check that is already leased goes on as an ordinary first attempt.
@@ -386,38 +348,12 @@ impl SchedulerCore {
         match pending.stage {
             CrossCheckStage::Local => executor.is_local(),
             CrossCheckStage::Repeat => *place == pending.original.place,
-            CrossCheckStage::Check if executor.is_local() => true,
-            CrossCheckStage::Check if *place == pending.original.place => false,
-            CrossCheckStage::Check if self.runs_locally(index) => {
-                self.delegates_check(index) && self.health.seems_to_work(place)
+            CrossCheckStage::Check if pending.is_routine || self.runs_locally(index) => {
+                executor.is_local()
             }
-            CrossCheckStage::Check => self.health.has_passed(place),
-        }
-    }
-
-    /// Whether this machine leaves a check to the peers: it has no room for it, and its latest
-    /// checks suggest that the engine is at fault rather than a peer.
-    fn delegates_check(&self, index: TestIndex) -> bool {
-        if self.genuine_streak < STREAK_TO_DELEGATE || self.check_policy == CrossCheckPolicy::Local
-        {
-            return false;
-        }
-        let constraint = self.table.constraint(index);
-        !self.executors.local().is_some_and(|here| {
-            here.has_room_for_cross_check() && here.may_have(constraint, &self.leases)
-        })
-    }
-
-    /// Ends the streak once this machine has a slot to spare for checks, because the next wave of
-    /// failures may have another cause.
-    pub(super) fn end_streak_if_caught_up(&mut self) {
-        if self.requeued.queued(QueueSection::CrossChecks).len() == 0
-            && self
-                .executors
-                .local()
-                .is_some_and(|here| here.cross_checks < here.slots())
-        {
-            self.genuine_streak = 0;
+            CrossCheckStage::Check => {
+                *place != pending.original.place && self.health.has_passed(place)
+            }
         }
     }
 
@@ -430,9 +366,7 @@ impl SchedulerCore {
         attempt_history: &AttemptHistory,
     ) -> bool {
         let reporter = &original.place;
-        let is_up_to_peers = !self.runs_locally(index)
-            || (self.delegates_check(index) && self.health.seems_to_work(reporter));
-        is_up_to_peers
+        !self.runs_locally(index)
             && (!self.has_other_peer(index, reporter, attempt_history)
                 || self.would_wait_for_owners(index, reporter, attempt_history))
     }
@@ -446,8 +380,7 @@ impl SchedulerCore {
         attempt_history: &AttemptHistory,
     ) -> bool {
         let others = || self.other_peers(index, reporter, attempt_history);
-        !self.runs_locally(index)
-            && self.health.has_passed(reporter)
+        self.health.has_passed(reporter)
             && others().any(ExecutorState::is_full)
             && others().all(|peer| peer.is_full() || !self.health.has_passed(&peer.place))
     }
@@ -485,7 +418,13 @@ impl SchedulerCore {
         is_stalled: bool,
         effects: &mut Vec<Effect>,
     ) {
-        for index in Vec::from_iter(self.requeued.queued(QueueSection::CrossChecks)) {
+        // Routine checks can be many, and only lack a machine if this one is lost.
+        let tests = if self.executors.local().is_some() {
+            Vec::from_iter(self.requeued.queued_checks(None))
+        } else {
+            Vec::from_iter(self.requeued.queued(QueueSection::CrossChecks))
+        };
+        for index in tests {
             let Some(test) = self.requeued.get(index) else {
                 continue;
             };
@@ -506,8 +445,10 @@ impl SchedulerCore {
             } else if needs_check && self.health.has_broken_machine() {
                 // The result was waiting for a peer that never worked, so no check was prevented.
                 true
-            } else if held.stage == CrossCheckStage::Repeat
-                && self.runs_locally(index)
+            } else if held
+                .check
+                .as_ref()
+                .is_some_and(|check| check.place == ExecutionPlace::Local)
                 && !self.has_refused(reporter, &test.attempt_history)
             {
                 self.skip_repeats(index, effects);
@@ -516,11 +457,9 @@ impl SchedulerCore {
                 self.cancel_attempt(index, effects);
                 continue;
             };
-            if stands
-                && let Some(test) = self.requeued.remove(index)
-                && let RequeueReason::CrossCheck(held) = test.reason
+            if stands && let Some((held, attempt_history)) = self.requeued.remove_cross_check(index)
             {
-                self.accept_unchecked(index, held.original, test.attempt_history, effects);
+                self.accept_unchecked(index, held.original, attempt_history, effects);
             }
         }
         self.stop_at_limit(now, effects);
@@ -538,34 +477,14 @@ impl SchedulerCore {
     /// Goes on as if the remaining repeats had failed, because their peer has left. Its departure must
     /// not change the verdict of a deterministic test.
     fn skip_repeats(&mut self, index: TestIndex, effects: &mut Vec<Effect>) {
-        let Some(RequeuedTest {
-            reason: RequeueReason::CrossCheck(mut held),
-            attempt_history,
-            ..
-        }) = self.requeued.remove(index)
-        else {
-            return;
-        };
-        let local_check = held
-            .check
-            .take_if(|check| check.place == ExecutionPlace::Local);
-        if local_check.is_some() {
-            self.accept_held(
-                index,
-                *held,
-                local_check,
-                Some(CrossCheckFinding::Overruled),
-                attempt_history,
-                effects,
-            );
-        } else {
-            held.stage = CrossCheckStage::Local;
-            self.requeued
-                .push(index, RequeueReason::CrossCheck(held), attempt_history);
+        if let Some((mut held, attempt_history)) = self.requeued.remove_cross_check(index) {
+            let check = held.check.take();
+            let finding = Some(CrossCheckFinding::Overruled);
+            self.accept_held(index, held, check, finding, attempt_history, effects);
         }
     }
 
-    /// Whether an executor gets no new tests until more of its results are checked. A machine that
+    /// Whether an executor gets no new tests until more of its doubtful results are checked. A machine that
     /// fails everything is fast, and would otherwise consume the whole queue.
     pub(super) fn is_throttled(&self, id: ExecutorId, executor: &ExecutorState) -> bool {
         self.requeued.unchecked(id) >= executor.slots()

@@ -252,9 +252,9 @@ impl ExecutorState {
     /// Whether the executor can accept a check or a repeat now. The rest stay queued for whichever
     /// machine has room first.
     pub(super) fn has_room_for_cross_check(&self) -> bool {
-        // This machine queues a second round, so that its slots go from one check to the next
-        // instead of starting other tests in between.
-        let rounds = if self.is_local() { 2 } else { 1 };
+        // While it has other tests, this machine queues a second round, so that its slots go from one check to
+        // the next instead of starting those in between.
+        let rounds = 1 + usize::from(self.is_local() && self.live() > self.cross_checks);
         self.has_room() && self.cross_checks < rounds * self.slots()
     }
 

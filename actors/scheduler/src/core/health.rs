@@ -79,11 +79,6 @@ impl MachineHealth {
             .is_some_and(|record| record.has_pass)
     }
 
-    /// Whether the machine has passed a test, or no machine has.
-    pub(super) fn seems_to_work(&self, place: &ExecutionPlace) -> bool {
-        self.has_passed(place) || !self.records.values().any(|record| record.has_pass)
-    }
-
     /// Whether the machine has had a difference since it last passed a test, or has needed a check
     /// before its first pass.
     pub(super) fn is_failing(&self, place: &ExecutionPlace) -> bool {
@@ -119,13 +114,13 @@ impl MachineHealth {
         ))
     }
 
-    /// Returns the notice for a peer's first failure that counts without a check.
-    pub(super) fn unchecked_notice(&mut self, place: &ExecutionPlace, why: &str) -> Option<Effect> {
+    /// Returns the notice for a peer's first failure that counts without a check, because the other peers are full.
+    pub(super) fn unchecked_notice(&mut self, place: &ExecutionPlace) -> Option<Effect> {
         if std::mem::replace(&mut self.record_mut(place).has_unchecked_notice, true) {
             return None;
         }
         Some(Effect::notice(format!(
-            "some failures on {place} count without a check, because {why}"
+            "some failures on {place} count without a check, because the other peers are busy with their owners' runs"
         )))
     }
 

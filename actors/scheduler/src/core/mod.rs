@@ -18,6 +18,7 @@
 //! [`SchedulerCore`], along with the state that it needs.
 
 mod assign;
+mod backlog;
 mod baseline_ok;
 mod cross_check;
 mod demand;
@@ -46,6 +47,7 @@ use flotilla_pool::executor::{
 };
 
 use self::assign::{AssignmentSweeps, OrderOutbox};
+use self::backlog::{CauseKey, CauseRecord};
 use self::baseline_ok::{BaselineGate, PendingVerdict};
 pub use self::demand::ASSUMED_SLOTS;
 use self::early_check::EarlyCheck;
@@ -75,9 +77,7 @@ pub struct SchedulerCore {
     requeued: RequeuedTests,
     check_policy: CrossCheckPolicy,
     early_checks: BTreeMap<TestIndex, EarlyCheck>,
-    /// How many failures in a row this machine has checked without finding a difference, since it
-    /// fell behind with its checks.
-    genuine_streak: u32,
+    causes: BTreeMap<CauseKey, CauseRecord>,
     health: MachineHealth,
     /// The executors whose warm engines have yet to exit.
     warm_engines: BTreeMap<ExecutorId, WarmEngines>,
@@ -114,7 +114,7 @@ impl SchedulerCore {
             requeued: RequeuedTests::default(),
             check_policy: options.check_policy,
             early_checks: BTreeMap::new(),
-            genuine_streak: 0,
+            causes: BTreeMap::new(),
             health: MachineHealth::default(),
             warm_engines: BTreeMap::new(),
             reruns: RerunState::new(options.reruns),
@@ -168,7 +168,6 @@ impl SchedulerCore {
             } else if let Some(executor) = sender {
                 self.assign_to(now, executor);
             }
-            self.end_streak_if_caught_up();
             self.abort_if_stuck(now, effects);
         }
         self.settle_baseline_check(now, effects);
@@ -467,7 +466,11 @@ impl SchedulerCore {
         attempt: AttemptResult,
         effects: &mut Vec<Effect>,
     ) {
+        let clears_doubt = attempt.is_pass() && self.health.is_failing(&attempt.place);
         self.health.count_result(&attempt);
+        if clears_doubt {
+            self.review_checks(Vec::new(), effects);
+        }
         let Some(test) = self.requeued.remove(index) else {
             self.on_first_result(index, executor, attempt, AttemptHistory::default(), effects);
             return;

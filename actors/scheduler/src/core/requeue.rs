@@ -11,6 +11,7 @@ use flotilla_messages::{CrossCheck, CrossCheckFinding, InfraError};
 use flotilla_pool::executor::{ExecutorId, LeaseId};
 
 use super::SchedulerCore;
+use super::backlog::CauseKey;
 use super::cross_check::{CrossCheckStage, PendingCrossCheck};
 use super::effect::Effect;
 use super::executors::ExecutorState;
@@ -50,10 +51,12 @@ impl RequeueReason {
         }
     }
 
-    /// Returns the executor whose result needs a check on another machine, if that is the reason.
+    /// Returns the executor whose result needs a doubtful check, if that is the reason.
     fn checked_executor(&self) -> Option<ExecutorId> {
         match self {
-            Self::CrossCheck(held) if held.stage != CrossCheckStage::Repeat => Some(held.reporter),
+            Self::CrossCheck(held) if held.stage != CrossCheckStage::Repeat && !held.is_routine => {
+                Some(held.reporter)
+            }
             _ => None,
         }
     }
@@ -81,9 +84,11 @@ pub(super) struct RequeuedTest {
     position: Position,
 }
 
-/// The sort key within a section. Reruns start longest first, and the rest in order of arrival.
+/// The sort key within a section. Routine checks go last, by their cause. Reruns start longest first, and the
+/// rest in order of arrival.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
+    routine_cause: Option<CauseKey>,
     last_failure_took: Reverse<Duration>,
     arrival: u64,
 }
@@ -96,7 +101,7 @@ pub(super) struct RequeuedTests {
     queue: [BTreeMap<Position, TestIndex>; 3],
     /// The number of reruns, both queued and leased.
     rerun_count: usize,
-    /// How many results of each executor are queued for a check.
+    /// How many results of each executor are queued for a doubtful check.
     unchecked: BTreeMap<ExecutorId, usize>,
     arrivals: u64,
     /// For each executor, a position up to which it has refused all reassigned tests.
@@ -116,6 +121,10 @@ impl RequeuedTests {
         self.arrivals += 1;
         let took = attempt_history.failures.last().map(AttemptResult::duration);
         let position = Position {
+            routine_cause: match &reason {
+                RequeueReason::CrossCheck(held) if held.is_routine => Some(held.cause),
+                _ => None,
+            },
             last_failure_took: Reverse(took.unwrap_or_default()),
             arrival: self.arrivals,
         };
@@ -176,6 +185,26 @@ impl RequeuedTests {
         Some(&mut self.open.get_mut(&index)?.attempt_history)
     }
 
+    /// Returns the cross-check of an open test, if that is its reason.
+    pub(super) fn cross_check(&self, index: TestIndex) -> Option<&PendingCrossCheck> {
+        match &self.get(index)?.reason {
+            RequeueReason::CrossCheck(held) => Some(held),
+            _ => None,
+        }
+    }
+
+    /// Removes a test that is being cross-checked.
+    pub(super) fn remove_cross_check(
+        &mut self,
+        index: TestIndex,
+    ) -> Option<(PendingCrossCheck, AttemptHistory)> {
+        let test = self.remove(index)?;
+        match test.reason {
+            RequeueReason::CrossCheck(held) => Some((*held, test.attempt_history)),
+            _ => None,
+        }
+    }
+
     /// Returns the section of an open test.
     pub(super) fn section_of(&self, index: TestIndex) -> Option<QueueSection> {
         Some(self.get(index)?.reason.section())
@@ -192,6 +221,22 @@ impl RequeuedTests {
     /// Returns the queued tests of a section, in order.
     pub(super) fn queued(&self, section: QueueSection) -> impl ExactSizeIterator<Item = TestIndex> {
         self.queue[section as usize].values().copied()
+    }
+
+    /// Returns the queued routine checks of a cause. Without one, returns the doubtful checks and the repeats.
+    pub(super) fn queued_checks(
+        &self,
+        routine_cause: Option<CauseKey>,
+    ) -> impl Iterator<Item = TestIndex> {
+        let first = Position {
+            routine_cause,
+            last_failure_took: Reverse(Duration::MAX),
+            arrival: 0,
+        };
+        self.queue[QueueSection::CrossChecks as usize]
+            .range(first..)
+            .take_while(move |(position, _)| position.routine_cause == routine_cause)
+            .map(|(_, index)| *index)
     }
 
     /// Returns where an executor starts to look for a test in a section. It may have refused
@@ -233,7 +278,7 @@ impl RequeuedTests {
         self.queue.iter().map(BTreeMap::len).sum()
     }
 
-    /// Returns how many of an executor's results are queued for a check.
+    /// Returns how many of an executor's results are queued for a doubtful check.
     pub(super) fn unchecked(&self, reporter: ExecutorId) -> usize {
         self.unchecked.get(&reporter).copied().unwrap_or_default()
     }
@@ -250,7 +295,10 @@ impl SchedulerCore {
     ) -> bool {
         let start = self.requeued.skip_refused(id, section);
         let queued = self.requeued.queue[section as usize].range((start, Unbounded));
+        // Routine checks can be many, and none is for a peer.
+        let is_local = self.executors.is_local(id);
         let next = queued
+            .take_while(|(position, _)| is_local || position.routine_cause.is_none())
             .map(|(_, index)| *index)
             .find(|&index| self.may_take(id, index));
         if let Some(index) = next {

@@ -91,9 +91,12 @@ impl SchedulerCore {
         if *reason == RequeueReason::Solo {
             effects.extend(solo_notice(&attempt));
         }
-        // A failed rerun makes up for a cross-check that was cut short.
+        // A failed rerun makes up for a cross-check that was cut short or left out.
         if let Some(check) = &mut attempt_history.cross_check
-            && check.finding == CrossCheckFinding::Unconfirmed
+            && matches!(
+                check.finding,
+                CrossCheckFinding::Unconfirmed | CrossCheckFinding::NotChecked
+            )
             && !attempt.as_expected()
         {
             check.finding = CrossCheckFinding::Reproduced;
@@ -180,8 +183,14 @@ impl SchedulerCore {
             return true;
         }
         let has_failed_there = self.has_failed_on(&executor.place, attempt_history);
+        let finding = attempt_history
+            .cross_check
+            .as_ref()
+            .map(|check| check.finding);
         if self.runs_locally(index) {
-            return has_failed_there && self.check_policy != CrossCheckPolicy::Local;
+            return has_failed_there
+                && self.check_policy != CrossCheckPolicy::Local
+                && finding != Some(CrossCheckFinding::NotChecked);
         }
         // Any peer will do once those on which the test failed have left.
         has_failed_there

@@ -408,6 +408,14 @@ fn notes(summary: &RunSummary, has_flaky_crash: bool) -> Vec<String> {
         let are = if unconfirmed == 1 { "is" } else { "are" };
         notes.push(format!("{unconfirmed} of the unexpected outcomes {are} unconfirmed: the cross-check was cut short."));
     }
+    if counts.not_checked > 0 {
+        let not_checked = counts.not_checked;
+        let were = if not_checked == 1 { "was" } else { "were" };
+        notes.push(format!(
+            "{not_checked} of the unexpected outcomes {were} not checked on this machine, which had reproduced \
+             the same causes. To check them, run them with --no-network."
+        ));
+    }
     if counts.doubtful > 0 {
         let doubtful = counts.doubtful;
         let are = if counts.doubtful == 1 { "is" } else { "are" };

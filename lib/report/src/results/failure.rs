@@ -238,7 +238,12 @@ pub fn expectation_with(report: &TestReport, why: &str) -> String {
         .and_then(|case| case.expectation.reason.as_ref());
     let rule = clause("\n", rule, "");
     let doubt = clause("\nDoubtful: ", report.doubt(), "");
-    let checked = clause("\n", cross_check_note(report), "");
+    // The console's footer counts those that were not checked, and JUnit has a property.
+    let checked = clause(
+        "\n",
+        cross_check_note(report).filter(|_| !report.is_not_checked()),
+        "",
+    );
     let changed = clause("\nIt ", report.changed.note(), ".");
     let result = format_result(report, PlainPass::Named);
     format!("{result}{compared}{why}{rule}{doubt}{checked}{changed}")
@@ -289,6 +294,9 @@ pub fn cross_check_note(report: &TestReport) -> Option<String> {
         CrossCheckFinding::Disputed => "The machines differ, or the test is very flaky",
         CrossCheckFinding::Unconfirmed => {
             "The result is unconfirmed, because the run stopped or lost a machine"
+        }
+        CrossCheckFinding::NotChecked => {
+            "The result was not checked, because the run's own machine had reproduced its cause in other tests"
         }
         CrossCheckFinding::Reproduced
         | CrossCheckFinding::Overruled

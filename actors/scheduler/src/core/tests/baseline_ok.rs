@@ -126,7 +126,7 @@ fn a_run_that_is_stopped_during_the_baseline_check_tolerates_nothing() {
 #[test]
 fn five_tests_that_passed_on_a_peer_run_here_for_the_baseline_check() {
     let mut run = run_at(BOB, 8);
-    run.join(HERE, 10);
+    run.join(HERE, 15);
     for _ in 0..8 {
         run.pass(BOB);
     }

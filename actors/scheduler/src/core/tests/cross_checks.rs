@@ -197,15 +197,6 @@ fn a_known_failure_runs_here_before_it_is_recorded() {
     }
 }
 
-#[test]
-fn the_check_of_a_failure_that_will_be_recorded_is_never_delegated() {
-    let mut run = behind_with_checks(CrossCheckPolicy::Local, || recorded(Fail, Pass));
-    run.fail(HERE);
-    assert_eq!(run.tick().verdicts(), []);
-    add_working_peer(&mut run);
-    assert_eq!(run.tests_at(ADA), [0; 0]);
-}
-
 /// Gives bob another test, although this machine is idle too.
 fn give_to_bob(run: &mut Run, test: u64) {
     run.set_credit(HERE, 0);
@@ -382,52 +373,6 @@ fn a_peer_only_overrules_a_machine_that_has_never_passed_a_test() {
     );
 }
 
-/// Returns a run in which bob has failed ten tests, and this machine has reproduced two of them.
-fn behind_with_checks(policy: CrossCheckPolicy, failure: fn() -> Box<JudgedResult>) -> Run {
-    let mut run = Run::with(with_policy(policy));
-    run.join(BOB, 30);
-    run.find(plain(0..11));
-    for lease in run.live_leases(BOB) {
-        run.start(BOB, lease);
-    }
-    run.join(HERE, 3);
-    run.pass(BOB);
-    for _ in 0..10 {
-        run.end_oldest(BOB, failure());
-    }
-    play(&mut run, &[(HERE, Fail); 2]);
-    assert_eq!(run.tick().verdicts(), []);
-    run
-}
-
-#[test]
-fn the_failures_of_a_single_peer_stand_once_three_were_genuine_unless_there_is_a_baseline() {
-    for (policy, standing) in [(CrossCheckPolicy::On, 5), (CrossCheckPolicy::Local, 0)] {
-        let mut run = behind_with_checks(policy, || judged(Fail, 10));
-        run.fail(HERE);
-        assert_eq!(run.tick().verdicts().len(), standing);
-        assert_eq!(run.tests_at(HERE).len(), 2);
-        assert_eq!(run.all.notices().len(), standing.min(1));
-    }
-}
-
-#[test]
-fn a_difference_between_two_working_peers_goes_to_this_machine() {
-    let mut run = behind_with_checks(CrossCheckPolicy::On, || judged(Fail, 10));
-    add_working_peer(&mut run);
-    assert_eq!(run.tests_at(ADA), [0; 0]);
-    run.fail(HERE);
-    let test = run.tests_at(ADA)[0];
-    assert_eq!(play(&mut run, &[(ADA, Pass), (BOB, Fail), (BOB, Fail)]), []);
-    while !run.tests_at(HERE).contains(&test) {
-        run.fail(HERE);
-    }
-    assert_eq!(
-        run.end_test(test, Pass).verdicts(),
-        [passed(test).found(CrossCheckFinding::Overruled)]
-    );
-}
-
 #[test]
 fn a_peer_gets_no_new_tests_while_a_result_for_each_slot_waits_for_a_check() {
     let mut run = Run::new();
@@ -551,37 +496,6 @@ fn between_two_peers_a_failure_is_unconfirmed_if_the_next_machine_leaves() {
             [failed(1).on(BOB).found(CrossCheckFinding::Unconfirmed)]
         );
     }
-}
-
-#[test]
-fn the_next_wave_of_failures_is_checked_again_once_this_machine_has_caught_up() {
-    for (checks_left, standing) in [(2, 3), (1, 2), (0, 0)] {
-        let mut run = Run::new();
-        run.starts_at_once = true;
-        run.join(BOB, 30);
-        run.find(plain(0..9));
-        run.starts_at_once = false;
-        run.join(HERE, 3);
-        run.pass(BOB);
-        play(&mut run, &[(BOB, Fail); 5]);
-        play(&mut run, &[(HERE, Fail); 3]);
-        while run.tests_at(HERE).len() > checks_left {
-            run.fail(HERE);
-        }
-        assert_eq!(
-            play(&mut run, &[(BOB, Fail); 3]).len(),
-            standing,
-            "{checks_left}"
-        );
-    }
-}
-
-#[test]
-fn a_failure_that_only_peers_reproduce_is_not_known_to_be_genuine() {
-    let mut run = behind_with_checks(CrossCheckPolicy::On, || judged(Fail, 10));
-    add_working_peer(&mut run);
-    play(&mut run, &[(HERE, Fail), (ADA, Fail)]);
-    assert_eq!(run.core.genuine_streak, 3);
 }
 
 #[test]

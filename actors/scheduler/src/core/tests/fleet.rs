@@ -94,6 +94,8 @@ struct History {
     machines: Vec<Machine>,
     dice: Rng,
     verdicts: BTreeMap<u64, AttemptResult>,
+    /// The tests whose failures were not checked.
+    not_checked: BTreeSet<u64>,
     /// How many unexpected results the scheduler received, and how many are in verdicts. Those that
     /// were waiting for a check when their peer was dropped don't count.
     failures_seen: usize,
@@ -134,6 +136,7 @@ impl History {
             machines: Vec::new(),
             dice: Rng::with_seed(seed),
             verdicts: BTreeMap::new(),
+            not_checked: BTreeSet::new(),
             failures_seen: 0,
             failures_reported: 0,
             held_failures: BTreeMap::new(),
@@ -363,6 +366,9 @@ impl History {
                         CrossCheckFinding::Unconfirmed,
                         "no machine was lost"
                     );
+                    if check.finding == CrossCheckFinding::NotChecked {
+                        self.not_checked.insert(test.0);
+                    }
                     earlier.extend(check.uncounted);
                 }
                 let attempts = earlier.iter().chain([&attempt]);
@@ -399,12 +405,15 @@ impl History {
         }
     }
 
-    /// Returns the deterministic tests that pass where a local run would not, or the reverse.
+    /// Returns the deterministic tests that pass where a local run would not, or the reverse. Failures
+    /// that are marked as not checked are left out.
     fn wrong_verdicts(&self) -> BTreeSet<u64> {
         let mut wrong = BTreeSet::new();
         for (&test, attempt) in &self.verdicts {
             let local = self.tests[test as usize].0.local_outcome();
-            if local.is_some_and(|local| (local == Outcome::Pass) != attempt.is_pass()) {
+            if local.is_some_and(|local| (local == Outcome::Pass) != attempt.is_pass())
+                && !self.not_checked.contains(&test)
+            {
                 wrong.insert(test);
             }
         }
@@ -458,7 +467,7 @@ fn check_healthy_machines(seed: u64) {
 
 /// Returns the number of timeouts that the load caused.
 fn check_busy_machines(seed: u64) -> usize {
-    // Two real failures are too few for this machine to leave checks to the peers.
+    // Two real failures are too few for any to go unchecked.
     const FAILURES: usize = 2;
     let mut run = History::random(seed, &[Nature::FailsAsExpected]);
     for (_, millis) in run.tests.iter_mut().step_by(10) {
@@ -530,6 +539,59 @@ fn a_broken_machine_causes_no_false_failure() {
     (0..25).for_each(check_broken_machines);
 }
 
+/// The healthy tests fail on peers with the same cause as the real failures, which is the worst case.
+fn check_shared_defect(seed: u64) {
+    for check_policy in [CrossCheckPolicy::On, CrossCheckPolicy::Local] {
+        let dice = &mut Rng::with_seed(seed);
+        let mut pool = [Nature::Passes, Nature::Fails].repeat(10);
+        pool.push(Nature::NeedsClient);
+        let tests = (0..600).map(|_| (pool[dice.usize(..pool.len())], dice.u64(20..200)));
+        let options = SchedulerOptions {
+            check_policy,
+            ..SchedulerOptions::default()
+        };
+        let mut run = History::new(seed, options, 2, tests.collect());
+        for _ in 0..7 {
+            run.add_machine(0, 4, None);
+        }
+        let run = run.play();
+        assert_eq!(run.wrong_verdicts(), [].into(), "seed {seed}");
+        assert_eq!(
+            run.not_checked.is_empty(),
+            check_policy == CrossCheckPolicy::Local,
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn a_defect_of_all_peers_causes_no_checked_failure() {
+    (0..25).for_each(check_shared_defect);
+}
+
+#[test]
+fn flaky_failures_are_reported_as_often_as_in_a_local_run() {
+    let [alone, shared] = [0, 7].map(|peers| {
+        let mut tests = vec![(Nature::Flaky(5), 50); 20_000];
+        tests
+            .iter_mut()
+            .step_by(2)
+            .for_each(|test| test.0 = Nature::Fails);
+        let mut run = History::new(0, SchedulerOptions::default(), 4, tests);
+        for _ in 0..peers {
+            run.add_machine(0, 4, None);
+        }
+        let run = run.play();
+        let flaky = run.verdicts.iter().filter(|(test, _)| *test % 2 == 1);
+        flaky.filter(|(_, attempt)| !attempt.is_pass()).count()
+    });
+    // The expected number is 500, with a standard deviation of 22.
+    assert!(
+        alone.abs_diff(shared) < 90,
+        "{alone} alone, and {shared} with peers"
+    );
+}
+
 #[test]
 #[ignore = "slow: .ci/full histories"]
 fn the_properties_hold_for_ten_thousand_seeds() {
@@ -538,6 +600,7 @@ fn the_properties_hold_for_ten_thousand_seeds() {
         check_busy_machines(seed);
         check_broken_machines(seed);
     }
+    (0..500).for_each(check_shared_defect);
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! `efficiency` measures simulated runs.
 
 mod assignment;
+mod backlog;
 mod baseline_ok;
 mod cross_checks;
 mod early_checks;

@@ -107,6 +107,8 @@ impl FailureBlock {
             ));
         } else if let Some(note) = failure::cross_check_note(report)
             && !report.flaky()
+            // These can be thousands, so the footer counts them instead.
+            && !report.is_not_checked()
         {
             notes.push(note);
         } else if !report.earlier.is_empty() && !report.flaky() {

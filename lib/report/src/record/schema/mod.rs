@@ -474,6 +474,8 @@ forms! {
         doubtful: u64,
         /// Tests in `unexpected` whose cross-check was cut short.
         unconfirmed: u64,
+        /// Tests in `unexpected` that failed on a peer, and were not checked.
+        not_checked: u64,
         /// Tests that leaked processes.
         leaked: u64,
         /// Tests whose result came from an action cache.
@@ -601,6 +603,7 @@ impl From<RunStats> for CountsForm {
             passed_unexpectedly,
             doubtful,
             unconfirmed,
+            not_checked,
             infra_errors: _,
         } = counts;
         Self {
@@ -618,6 +621,7 @@ impl From<RunStats> for CountsForm {
             passed_unexpectedly,
             doubtful,
             unconfirmed,
+            not_checked,
             leaked,
             cached,
             warm,
@@ -648,6 +652,7 @@ impl CountsForm {
                 passed_unexpectedly: sum(|part| part.passed_unexpectedly),
                 doubtful: sum(|part| part.doubtful),
                 unconfirmed: sum(|part| part.unconfirmed),
+                not_checked: sum(|part| part.not_checked),
                 infra_errors: 0,
             },
         }

@@ -210,7 +210,7 @@ forms! {
         /// The peer on which the outcome was unexpected, if it was as expected locally.
         differs_on: Option<String>,
         /// What the cross-check of a peer's result showed: `reproduced`, `flaky`, `overruled`,
-        /// `disputed`, `unconfirmed` or `inputs_changed`.
+        /// `disputed`, `unconfirmed`, `not_checked` or `inputs_changed`.
         cross_check: Option<OpenEnumValue>,
         /// The attempts of the cross-check that do not affect the result.
         uncounted: Vec<ResultForm>,

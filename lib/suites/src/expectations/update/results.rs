@@ -43,7 +43,7 @@ impl UnreliableReason {
         if !report.counts_as_failure() {
             return None;
         }
-        if report.is_checkable && has_failure_only_on_peers(report) {
+        if report.is_not_checked() || (report.is_checkable && has_failure_only_on_peers(report)) {
             return Some(Self::OnlyOnPeers);
         }
         let mut unexpected = report.attempts().filter(|attempt| !attempt.as_expected);

@@ -536,3 +536,26 @@ fn a_list_only_gains_the_failures_that_the_own_machine_saw() {
         assert_eq!(is_left_out, !is_recorded, "{report:?}");
     }
 }
+
+#[test]
+fn a_result_that_was_not_checked_changes_no_list() {
+    let report = TestReport {
+        outcome: Pass,
+        as_expected: false,
+        place: ExecutionPlace::Peer("bob".into()),
+        cross_check: Some(flotilla_messages::CrossCheck {
+            finding: flotilla_messages::CrossCheckFinding::NotChecked,
+            uncounted: Vec::new(),
+        }),
+        case: Some(TestCase::for_tests("a")),
+        output: Some(ProcessOutput::default()),
+        ..TestReport::for_tests("a")
+    };
+    let mut results = RunResults::default();
+    results.add(&report);
+    assert!(
+        results
+            .unreliable
+            .contains_key(&UnreliableReason::OnlyOnPeers)
+    );
+}

@@ -1,0 +1,149 @@
+//! Decides which results of peers this machine checks first, and which failures it leaves unchecked when it is
+//! behind.
+//!
+//! Once *n* checks in a row, at least four, have reproduced a cause, up to *n* failures with that cause may go
+//! unchecked. A result that nothing vouches for is *doubtful*: it goes first, and throttles its peer. Any other
+//! check is *routine*, and no peer waits for it.
+
+use flotilla_messages::{CrossCheckFinding, Outcome, history_key};
+
+use super::SchedulerCore;
+use super::cross_check::{CrossCheckStage, PendingCrossCheck};
+use super::effect::Effect;
+use super::requeue::{AttemptHistory, QueueSection, RequeueReason};
+use super::table::TestIndex;
+use crate::aggregator::AttemptResult;
+use crate::options::CrossCheckPolicy;
+
+/// How many checks in a row must reproduce a cause before failures with it may go unchecked.
+const MIN_STREAK: usize = 4;
+
+/// The hash of a result's outcome and [cause](flotilla_messages::FailureReason::cause).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct CauseKey(u64);
+
+impl CauseKey {
+    pub(super) fn new(attempt: &AttemptResult) -> Self {
+        let (outcome, reason) = attempt.ending.outcome_and_reason().unzip();
+        // Where a test was at its timeout is a matter of chance.
+        let reason = reason
+            .flatten()
+            .filter(|_| outcome != Some(Outcome::Timeout));
+        let cause = reason.map(|reason| reason.cause());
+        Self(history_key(&format!("{outcome:?} {cause:?}")))
+    }
+}
+
+/// What this machine's checks have shown about a cause that the last of them reproduced.
+#[derive(Default)]
+pub(super) struct CauseRecord {
+    /// How many checks in a row have reproduced it.
+    streak: usize,
+    /// How many failures with it may still go unchecked.
+    allowance: usize,
+}
+
+/// What becomes of a result that needs a check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CheckPriority {
+    Doubtful,
+    Routine,
+    Unchecked,
+}
+
+impl SchedulerCore {
+    /// Decides what becomes of a result whose cross-check has yet to begin.
+    pub(super) fn check_priority(
+        &self,
+        index: TestIndex,
+        held: &PendingCrossCheck,
+    ) -> CheckPriority {
+        let original = &held.original;
+        let record = self.causes.get(&held.cause);
+        if held.stage == CrossCheckStage::Repeat
+            || !self.runs_locally(index)
+            || self.health.is_failing(&original.place)
+            || (record.is_none() && !original.as_expected())
+        {
+            return CheckPriority::Doubtful;
+        }
+        let waiting = self.requeued.queued(QueueSection::CrossChecks).len();
+        let is_behind = (self.executors.local())
+            .is_some_and(|here| waiting + here.cross_checks >= here.slots());
+        if is_behind
+            && held.stage == CrossCheckStage::Check
+            && original.ending.changed().is_none()
+            && !self.early_checks.contains_key(&index)
+            && record.is_some_and(|record| record.allowance > 0)
+        {
+            CheckPriority::Unchecked
+        } else if self.table.constraint(index).group.is_some() {
+            // Its group's next turn is only kept for a doubtful check.
+            CheckPriority::Doubtful
+        } else {
+            CheckPriority::Routine
+        }
+    }
+
+    /// Queues the check of a result, or lets it count without one.
+    pub(super) fn queue_check(
+        &mut self,
+        index: TestIndex,
+        mut held: PendingCrossCheck,
+        priority: CheckPriority,
+        attempt_history: AttemptHistory,
+        effects: &mut Vec<Effect>,
+    ) {
+        if priority == CheckPriority::Unchecked {
+            self.causes.entry(held.cause).or_default().allowance -= 1;
+            let finding = Some(CrossCheckFinding::NotChecked);
+            self.accept_held(index, held, None, finding, attempt_history, effects);
+        } else {
+            held.is_routine = priority == CheckPriority::Routine;
+            let reason = RequeueReason::CrossCheck(Box::new(held));
+            self.requeued.push(index, reason, attempt_history);
+        }
+    }
+
+    /// Renews or ends the allowance of a cause, after this machine has checked a failure with it.
+    pub(super) fn count_check(
+        &mut self,
+        cause: CauseKey,
+        check: &AttemptResult,
+        effects: &mut Vec<Effect>,
+    ) {
+        if check.as_expected() || CauseKey::new(check) != cause {
+            self.causes.remove(&cause);
+            return;
+        }
+        let record = self.causes.entry(cause).or_default();
+        record.streak += 1;
+        if record.streak >= MIN_STREAK && self.check_policy == CrossCheckPolicy::On {
+            record.allowance = record.streak;
+        }
+        let routine = Vec::from_iter(
+            self.requeued
+                .queued_checks(Some(cause))
+                .take(record.allowance),
+        );
+        self.review_checks(routine, effects);
+    }
+
+    /// Decides again about these routine checks, and about all doubtful ones, which the throttle keeps few.
+    pub(super) fn review_checks(&mut self, mut tests: Vec<TestIndex>, effects: &mut Vec<Effect>) {
+        tests.extend(self.requeued.queued_checks(None));
+        for index in tests {
+            let Some(held) = self.requeued.cross_check(index) else {
+                continue;
+            };
+            let priority = self.check_priority(index, held);
+            let is_lower = priority == CheckPriority::Unchecked
+                || (priority == CheckPriority::Routine && !held.is_routine);
+            if is_lower
+                && let Some((held, attempt_history)) = self.requeued.remove_cross_check(index)
+            {
+                self.queue_check(index, held, priority, attempt_history, effects);
+            }
+        }
+    }
+}
