@@ -47,7 +47,7 @@ def cross_checks(options, work):
 
 
 def must_fail(options: argparse.Namespace, work: Path) -> Iterator[Row]:
-    """the gain from workers if a tenth of the tests only have to fail, so that this machine runs them again"""
+    """the gain from workers if a tenth of the tests only have to fail, so that this machine runs them itself"""
     count = 20 if options.quick else 200
     make_tree(work, ["exec sleep 0.25"] * (count - count // 10))
     suite = work / "tree/test/t"

@@ -39,6 +39,8 @@ pub struct Lease {
     pub uses_extra_slot: bool,
     /// See [`TestCase::retires_engines`].
     pub retires_engines: bool,
+    /// Whether a peer's proxy may answer with [`LeaseResult::LocalOnly`].
+    pub may_stay_local: bool,
 }
 
 impl Lease {
@@ -216,6 +218,8 @@ pub enum LeaseResult {
         /// The reason, for display.
         reason: String,
     },
+    /// No verdict: the test was not sent to the peer, because only a result from the client would count.
+    LocalOnly,
 }
 
 impl LeaseResult {
@@ -290,7 +294,7 @@ impl LeaseResult {
                 outcome: failed.outcome,
                 reason: failed.reason,
             },
-            Self::Withdrawn => RemoteLeaseResult::Withdrawn,
+            Self::Withdrawn | Self::LocalOnly => RemoteLeaseResult::Withdrawn,
             Self::Unsent { reason } => RemoteLeaseResult::Unsent { reason },
             Self::ExecutorError { reason } => RemoteLeaseResult::ExecutorError { reason },
         }
@@ -308,7 +312,10 @@ impl LeaseResult {
                 ))
             }
             Self::Failed(failed) => Some((failed.outcome, Some(failed.reason.as_str().into()))),
-            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => None,
+            Self::Withdrawn
+            | Self::ExecutorError { .. }
+            | Self::Unsent { .. }
+            | Self::LocalOnly => None,
         }
     }
 
@@ -317,7 +324,10 @@ impl LeaseResult {
         match self {
             Self::Judged(judged) => Some(&judged.case),
             Self::Failed(failed) => failed.case.as_ref(),
-            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => None,
+            Self::Withdrawn
+            | Self::ExecutorError { .. }
+            | Self::Unsent { .. }
+            | Self::LocalOnly => None,
         }
     }
 
@@ -326,7 +336,10 @@ impl LeaseResult {
         let changed = match self {
             Self::Judged(judged) => &judged.changed,
             Self::Failed(failed) => &failed.changed,
-            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => return None,
+            Self::Withdrawn
+            | Self::ExecutorError { .. }
+            | Self::Unsent { .. }
+            | Self::LocalOnly => return None,
         };
         (!changed.is_empty()).then_some(changed)
     }
@@ -336,7 +349,10 @@ impl LeaseResult {
         match self {
             Self::Judged(judged) => judged.changed = changed,
             Self::Failed(failed) => failed.changed = changed,
-            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => {}
+            Self::Withdrawn
+            | Self::ExecutorError { .. }
+            | Self::Unsent { .. }
+            | Self::LocalOnly => {}
         }
     }
 
@@ -345,7 +361,10 @@ impl LeaseResult {
         match self {
             Self::Judged(judged) => Some(judged.run.meets(&judged.case)),
             Self::Failed(_) => Some(false),
-            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => None,
+            Self::Withdrawn
+            | Self::ExecutorError { .. }
+            | Self::Unsent { .. }
+            | Self::LocalOnly => None,
         }
     }
 }

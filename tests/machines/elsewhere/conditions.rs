@@ -727,9 +727,17 @@ fn a_list_records_this_machines_failures_if_the_worker_lacks_a_file() {
     project.tree.file("known-failures.txt", "s/fixed FAIL\n");
     let mut command = project.command("");
     command.args(["--local-jobs=1", "--order=listed", "--write-expectations"]);
+    let log = project.home.path("log");
+    command.arg("--events").arg(&log);
     let running = Running::until(command, "s/last");
     project.tree.file(".go", "");
     assert_output(&running.end(), 0, &["only on"]);
+    let log = std::fs::read_to_string(log).unwrap();
+    let mut starts = log.lines().filter(|line| line.contains("test_started"));
+    assert!(
+        !starts.any(|line| line.contains("\"fixed\"") && line.contains("\"peer\"")),
+        "{log}"
+    );
     let list = std::fs::read_to_string(project.tree.path("known-failures.txt")).unwrap();
     assert!(!list.contains("s/"), "{list}");
 }

@@ -31,7 +31,7 @@ use flotilla_net::link::{
 };
 use flotilla_net::trust::identity::Identity;
 use flotilla_pool::executor::{
-    ExecutorEvent, ExecutorEventKind, ExecutorId, ExecutorOrder, LeaseId,
+    ExecutorEvent, ExecutorEventKind, ExecutorId, ExecutorOrder, LeaseId, LeaseResult,
 };
 use flotilla_runtime::{CoreActor, reactor_now, run_later};
 use flotilla_scheduler::AddExecutor;
@@ -531,15 +531,21 @@ impl Handler<BuiltCases> for PeerProxy {
             lease,
             case,
             changed,
+            stays_local,
         } in cases
         {
             if !changed.is_empty() {
                 self.changed.insert(lease, changed);
             }
-            if let Ok(case) = &case
+            if stays_local {
+                self.input(Input::Unsent(lease, LeaseResult::LocalOnly), context);
+            } else if let Ok(case) = &case
                 && let Some(reason) = self.why_unsent(case)
             {
-                self.input(Input::Unsent(lease, reason), context);
+                self.input(
+                    Input::Unsent(lease, LeaseResult::Unsent { reason }),
+                    context,
+                );
             }
             made.push((lease, case));
         }

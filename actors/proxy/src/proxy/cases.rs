@@ -9,8 +9,8 @@ use flotilla_judge::{RegexCache, passes_on_any_error};
 use flotilla_messages::case::ROOT;
 use flotilla_messages::packet::ExternalDir;
 use flotilla_messages::{
-    ChangedInputs, CommandArg, Judge, OutputChecks, RecipePart, SetupCommand, SubtestRule,
-    TestCase, TestCaseProvider, TestName, TestProgram,
+    ChangedInputs, CommandArg, ExitRule, Judge, Outcome, OutputChecks, RecipePart, SetupCommand,
+    SubtestRule, TestCase, TestCaseProvider, TestName, TestProgram,
 };
 use flotilla_os::{ReadRoot, starting_threads};
 use flotilla_pool::executor::{Lease, LeaseId};
@@ -57,6 +57,8 @@ pub struct BuiltCase {
     pub case: CaseResult,
     /// The changed files that the test's result will depend on.
     pub changed: ChangedInputs,
+    /// Whether the test is left to this machine, because no result from the peer would count.
+    pub stays_local: bool,
 }
 
 impl CaseBuilder {
@@ -114,6 +116,7 @@ impl Handler<BuildCases> for CaseBuilder {
                     .changes_affecting_peer(lease.test, case.as_deref().ok(), &sent);
             made.push(BuiltCase {
                 lease: lease.id,
+                stays_local: lease.may_stay_local && case.as_deref().is_ok_and(only_counts_locally),
                 case,
                 changed,
             });
@@ -126,6 +129,21 @@ impl Handler<BuildCases> for CaseBuilder {
             to.do_send(BuiltCases(made));
         }
     }
+}
+
+/// Whether the test would run again on this machine after any result from a peer: it has a known failure that is
+/// being recorded, or only has to fail.
+fn only_counts_locally(case: &TestCase) -> bool {
+    if !case.expectation.allows(Outcome::Pass) {
+        return case.records_local_failures;
+    }
+    let lists_failure = |rule: &SubtestRule| rule.statuses.iter().all(|status| status.is_failure());
+    let needs_error =
+        |checks: &OutputChecks| !matches!(checks.exit, ExitRule::Code(0) | ExitRule::Any);
+    let has_known_failure =
+        (case.judge.subtests()).is_some_and(|subtests| subtests.rules.iter().any(lists_failure));
+    let must_fail = matches!(&case.judge, Judge::Checks(checks) if needs_error(checks) && checks.alternatives.iter().all(needs_error));
+    (has_known_failure && case.records_local_failures) || (must_fail && case.passes_on_any_error)
 }
 
 /// Converts a case to its wire form: the path of an engine outside the root is replaced by its path

@@ -62,28 +62,23 @@ impl AttemptResult {
         self.has_outcome(Outcome::Pass)
     }
 
-    /// Whether the test or one of its subtests did not pass, even if that was expected.
-    pub fn has_failure(&self) -> bool {
-        let LeaseResult::Judged(judged) = &self.ending else {
-            return true;
-        };
-        let subtests = judged.run.output.subtests.as_deref();
-        !self.is_pass() || subtests.is_some_and(SubtestResults::has_failure)
-    }
-
-    /// See [`TestCase::records_local_failures`](flotilla_messages::TestCase::records_local_failures).
-    pub fn records_local_failures(&self) -> bool {
-        self.ending
-            .case()
-            .is_some_and(|case| case.records_local_failures)
-    }
-
-    /// Whether the test passed only by failing, which a missing file would have caused too.
-    pub fn passed_on_error(&self) -> bool {
+    /// Whether this is an expected result that a peer would also have if it lacked a file: a skip, a pass that
+    /// any error gives, or a known failure that [is being
+    /// recorded](flotilla_messages::TestCase::records_local_failures).
+    pub fn only_counts_locally(&self) -> bool {
         let LeaseResult::Judged(judged) = &self.ending else {
             return false;
         };
-        self.is_pass() && judged.case.passes_on_any_error && !judged.run.output.exit.success()
+        let output = &judged.run.output;
+        let has_failure = !self.is_pass()
+            || output
+                .subtests
+                .as_deref()
+                .is_some_and(SubtestResults::has_failure);
+        self.as_expected()
+            && (self.is_skipped()
+                || (self.is_pass() && judged.case.passes_on_any_error && !output.exit.success())
+                || (has_failure && judged.case.records_local_failures))
     }
 
     /// Whether the test skipped itself.

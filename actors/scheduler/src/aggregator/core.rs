@@ -303,9 +303,10 @@ pub fn report(
             cross_check: None,
             earlier,
         }),
-        LeaseResult::Withdrawn | LeaseResult::ExecutorError { .. } | LeaseResult::Unsent { .. } => {
-            None
-        }
+        LeaseResult::Withdrawn
+        | LeaseResult::ExecutorError { .. }
+        | LeaseResult::Unsent { .. }
+        | LeaseResult::LocalOnly => None,
     }
 }
 

@@ -181,7 +181,8 @@ impl InputWatcher {
             LeaseResult::Failed(_) => Duration::ZERO,
             LeaseResult::Withdrawn
             | LeaseResult::ExecutorError { .. }
-            | LeaseResult::Unsent { .. } => {
+            | LeaseResult::Unsent { .. }
+            | LeaseResult::LocalOnly => {
                 return;
             }
         };

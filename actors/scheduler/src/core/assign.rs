@@ -245,6 +245,9 @@ impl SchedulerCore {
             alone,
             uses_extra_slot,
             retires_engines: false,
+            may_stay_local: self.check_policy.checks_failures()
+                && self.runs_locally(index)
+                && !self.requeued.has_result(index),
         };
         self.outbox.assign(id, order);
         let place = self.executors.place(id);

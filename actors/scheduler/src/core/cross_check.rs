@@ -122,14 +122,9 @@ impl SchedulerCore {
         }
         let runs_locally = self.runs_locally(index);
         if attempt.as_expected() {
-            // A test may skip itself, or its program may fail, just because the peer lacks something that
-            // it needs.
-            let is_failure_in_doubt = self.check_policy.checks_failures()
-                && (attempt.passed_on_error()
-                    || attempt.records_local_failures() && attempt.has_failure());
             let is_needed_here = runs_locally
                 && (attempt.is_skipped()
-                    || is_failure_in_doubt
+                    || (self.check_policy.checks_failures() && attempt.only_counts_locally())
                     || self.early_checks.contains_key(&index)
                     || self.baseline_ok.try_reserve_check(attempt));
             return is_needed_here.then_some(CrossCheckStage::Local);

@@ -90,6 +90,7 @@ impl SchedulerCore {
             alone: false,
             uses_extra_slot: false,
             retires_engines: false,
+            may_stay_local: false,
         };
         self.outbox.assign(id, order);
         let placement = TestPlacement {

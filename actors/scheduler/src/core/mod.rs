@@ -447,6 +447,11 @@ impl SchedulerCore {
             // In the remaining cases, the test did not run.
             _ if self.stop_state.has_begun() => {}
             LeaseResult::Withdrawn => self.requeued.put_back(index),
+            LeaseResult::LocalOnly => {
+                self.requeued.remove(index);
+                self.table.keep_local(index);
+                return;
+            }
             LeaseResult::ExecutorError { reason } => {
                 self.on_executor_error(&leased, &reason, effects);
             }

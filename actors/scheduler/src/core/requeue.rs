@@ -398,6 +398,10 @@ impl SchedulerCore {
             self.withdraw(lease);
         }
         if let RequeueReason::CrossCheck(held) = reason {
+            if self.stop_state.has_begun() && held.original.only_counts_locally() {
+                // The test is reported as not run.
+                return;
+            }
             let finding = (!held.original.as_expected()).then_some(CrossCheckFinding::Unconfirmed);
             self.accept_held(index, *held, None, finding, attempt_history, effects);
         } else if let Some(last) = attempt_history.failures.pop() {

@@ -31,7 +31,7 @@ pub(super) struct TestStateTable {
     pub(super) unrunnable_suites: BTreeSet<SuiteId>,
     /// Whether a test of those suites was found.
     pub(super) has_unrunnable: bool,
-    /// The tests of the local suites.
+    /// The tests that only this machine runs.
     local: BTreeSet<TestIndex>,
     /// Tests that have a [`ConcurrencyConstraint`], by constraint. They start as early as possible.
     constrained: BTreeMap<ConcurrencyConstraint, VecDeque<TestIndex>>,
@@ -115,11 +115,22 @@ impl TestStateTable {
         if self.local_suites.contains(&suite) {
             self.local.insert(index);
         }
+        self.enqueue(index);
+    }
+
+    /// Queues a test again that has left its queue, now for this machine only.
+    pub(super) fn keep_local(&mut self, index: TestIndex) {
+        self.local.insert(index);
+        self.enqueue(index);
+    }
+
+    fn enqueue(&mut self, index: TestIndex) {
         self.waiting += 1;
+        let length = self.expected_duration(index);
         let constraint = self.constraint(index);
         let needs_sorting =
             constraint.serial || (!constraint.is_unconstrained() && !constraint.excludes_others());
-        if needs_sorting && entry.priority.is_none() {
+        if needs_sorting && !self.has_priority(index) {
             // Many of these tests can run concurrently, so keep them sorted longest first, after
             // those with a priority.
             let flags = &self.flags;
@@ -137,7 +148,7 @@ impl TestStateTable {
                 .entry(constraint)
                 .or_default()
                 .push_back(index);
-        } else if entry.priority.is_some() {
+        } else if self.has_priority(index) {
             self.early.push_back(index);
         } else if let Some(queue) = self.plain.get_mut(usize::from(length.0)) {
             queue.push_back(index);

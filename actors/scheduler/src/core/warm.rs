@@ -44,6 +44,7 @@ impl SchedulerCore {
                     alone: false,
                     uses_extra_slot: false,
                     retires_engines: true,
+                    may_stay_local: false,
                 }];
                 effects.push(Effect::Assign { executor, leases });
             }

@@ -101,8 +101,8 @@ pub enum Input {
     Assign(Vec<Lease>),
     /// The cases for some leases have been built, in lease order.
     Made(Vec<(LeaseId, CaseResult)>),
-    /// The case for this lease must not be sent, for this reason. Precedes [`Input::Made`].
-    Unsent(LeaseId, String),
+    /// The case for this lease must not be sent, and gets this answer. Precedes [`Input::Made`].
+    Unsent(LeaseId, LeaseResult),
     /// Whether all of a gateway's work is waiting in its service's queue.
     Queued(bool),
     /// The scheduler withdraws these leases.
@@ -339,10 +339,10 @@ impl ProxyCore {
             Input::Tick => self.tick(effects),
             Input::Transferred(bytes) => self.stall.credit_transfer(bytes),
             Input::Made(made) => self.made(made, effects),
-            Input::Unsent(lease, reason) => {
+            Input::Unsent(lease, ending) => {
                 if self.leases.remove(&lease).is_some() {
-                    log::debug!("{lease:?} is not sent: {reason}");
-                    effects.push(answer(lease, LeaseResult::Unsent { reason }));
+                    log::debug!("{lease:?} is not sent: {ending:?}");
+                    effects.push(answer(lease, ending));
                 }
             }
             Input::Withdraw(leases) => self.withdraw(leases, effects),

@@ -34,6 +34,7 @@ fn lease(id: u64) -> Lease {
         alone: false,
         uses_extra_slot: false,
         retires_engines: false,
+        may_stay_local: false,
     }
 }
 

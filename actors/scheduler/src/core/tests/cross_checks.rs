@@ -161,6 +161,30 @@ fn recorded(outcome: Outcome, listed: Outcome) -> Box<JudgedResult> {
 }
 
 #[test]
+fn a_test_that_was_not_sent_has_its_first_attempt_here() {
+    let mut run = Run::new();
+    run.join(HERE, 1);
+    run.find(plain([1]));
+    run.join(BOB, 3);
+    let assigned = run.find_last(plain([2])).assigned();
+    assert_matches!(&assigned[..], [(BOB, lease)] if lease.may_stay_local);
+    assert_eq!(run.answer(BOB, 2, LeaseResult::LocalOnly).given(), []);
+    assert_eq!(run.pass(HERE).given(), [(HERE, 2, 1)]);
+    assert_eq!(run.pass(HERE).verdicts(), [passed(2)]);
+}
+
+#[test]
+fn a_result_that_only_counts_here_is_not_run_if_the_run_stops_first() {
+    for result in [recorded(Fail, Fail), judged(Skip, 10)] {
+        let mut run = checked_here();
+        run.end_oldest(BOB, result);
+        run.interrupt(false);
+        run.answer(HERE, 2, LeaseResult::Withdrawn);
+        assert_eq!(run.all.last(), Some(&over(&[1], false)));
+    }
+}
+
+#[test]
 fn a_known_failure_runs_here_before_it_is_recorded() {
     let mut in_subtest = recorded(Pass, Pass);
     in_subtest.run.output.subtests = Some(Box::new(SubtestResults {
