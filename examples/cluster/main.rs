@@ -70,7 +70,7 @@ fn demo() -> Result {
 
     println!("==> Running the demo suite from anna");
     let mut runner = runner_on(&anna, DEMO)?;
-    // By default, a run uses peers only once it has lasted for a second.
+    // By default, a run uses peers only once it has lasted for a second, or is known to be long.
     runner.args(["--network", "--network-min-seconds=0"]);
     let report = run_demo_suite(runner)?;
 

@@ -138,6 +138,7 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         omission_hint: Arc::default(),
         trusted: Vec::new(),
         after: Duration::ZERO,
+        skips_delay_if_long: false,
         inputs: Arc::new(LazyInputs::new(Box::new(|| Ok(selected)))),
         has_several_platforms: false,
         stat_cache_file: home.path().join("data/inputs"),

@@ -31,7 +31,9 @@ pub mod peers;
 use flotilla_messages::{RunEnd, StopReason};
 use flotilla_runtime::ActorDied;
 
-pub use self::actor::{AddExecutor, CountTests, GetPeersWanted, Scheduler, StopRun};
+pub use self::actor::{
+    AddExecutor, CountTests, GetPeersWanted, RunIsLong, Scheduler, StopRun, WatchForLongRun,
+};
 pub use self::core::{ASSUMED_SLOTS, CandidatePeers, Effect, Input, SchedulerCore};
 pub use self::options::{CrossCheckPolicy, FailureLimit, RerunPolicy, SchedulerOptions};
 

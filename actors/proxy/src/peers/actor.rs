@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use actix::{
     Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, ResponseFuture,
-    WrapFuture,
+    SpawnHandle, WrapFuture,
 };
 use flotilla_messages::packet::{EngineSpec, WorkPacket};
 use flotilla_messages::wire::Hello;
@@ -22,7 +22,9 @@ use flotilla_runtime::{reactor_now, run_later};
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::InputWatcher;
 use flotilla_scheduler::peers::{LocalCapability, RunHandles, StopPeers};
-use flotilla_scheduler::{CandidatePeers, CountTests, GetPeersWanted, Scheduler};
+use flotilla_scheduler::{
+    CandidatePeers, CountTests, GetPeersWanted, RunIsLong, Scheduler, WatchForLongRun,
+};
 use flotilla_store::inputs::{DeltaBaseCache, InputSelection, ScanError, StatCache, scan};
 
 use super::PeersOptions;
@@ -58,6 +60,8 @@ pub struct Peers {
     scheduler: Addr<Scheduler>,
     aggregator: Addr<ResultAggregator>,
     local_capability: LocalCapability,
+    /// The timer for [`PeersOptions::after`], until it has fired.
+    delay: Option<SpawnHandle>,
     stage: InputStage,
     rescans: Rescans,
     core: PeersCore,
@@ -181,6 +185,7 @@ impl Peers {
             scheduler: run.scheduler,
             aggregator: run.aggregator,
             local_capability,
+            delay: None,
             stage: InputStage::Unscanned,
             rescans: Rescans::default(),
             proxies: BTreeMap::new(),
@@ -196,6 +201,7 @@ impl Peers {
 
     /// Starts bringing peers into the run.
     fn begin(&mut self, context: &mut Context<Self>) {
+        self.delay = None;
         if !self.over
             && let Some(daemon) = &self.options.daemon
         {
@@ -517,7 +523,22 @@ impl Actor for Peers {
             "the run was too short: peers are used after {} s (--network-min-seconds)",
             after.as_secs()
         ));
-        context.run_later(after, Self::begin);
+        self.delay = Some(context.run_later(after, Self::begin));
+        if self.options.skips_delay_if_long {
+            self.scheduler
+                .do_send(WatchForLongRun(context.address().recipient()));
+        }
+    }
+}
+
+impl Handler<RunIsLong> for Peers {
+    type Result = ();
+
+    fn handle(&mut self, _: RunIsLong, context: &mut Self::Context) {
+        if let Some(delay) = self.delay {
+            context.cancel_future(delay);
+            self.begin(context);
+        }
     }
 }
 

@@ -48,6 +48,8 @@ pub struct PeersOptions {
     pub trusted: Vec<Fingerprint>,
     /// The delay between the start of the run and the first use of peers.
     pub after: Duration,
+    /// Whether that delay ends once the history shows that the run is long.
+    pub skips_delay_if_long: bool,
     /// What peers get.
     pub inputs: Arc<LazyInputs>,
     /// Whether `inputs` has more than one platform.

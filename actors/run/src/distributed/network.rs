@@ -292,6 +292,7 @@ impl PeerSearchSetup {
             difference_policy: self.difference_policy(search_context),
             trusted: found.trusted,
             after: self.delay(machines),
+            skips_delay_if_long: machines.network_min_seconds.is_none(),
             inputs: lazy_inputs(search_context, distribution),
             has_several_platforms: distribution.platform_count() > 1,
             stat_cache_file: found.cache,

@@ -52,6 +52,16 @@ pub struct CountTests;
 #[rtype(result = "Option<usize>")]
 pub struct GetPeersWanted;
 
+/// Asks the scheduler to send [`RunIsLong`] once [that is known](SchedulerCore::is_known_to_be_long).
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct WatchForLongRun(pub Recipient<RunIsLong>);
+
+/// The answer to [`WatchForLongRun`].
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct RunIsLong;
+
 /// Stops the run early.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
@@ -69,6 +79,7 @@ pub struct Scheduler {
     aggregator: Recipient<AggregatorMsg>,
     demand: Arc<ListerControl>,
     permits: Option<Arc<DaemonPermits>>,
+    long_run_watcher: Option<Recipient<RunIsLong>>,
     /// Empty between inputs; kept to reuse its memory.
     effects: Vec<Effect>,
     watch: DeathWatch<RunEndEvent>,
@@ -98,6 +109,7 @@ impl Scheduler {
             executors: BTreeMap::new(),
             aggregator,
             demand,
+            long_run_watcher: None,
             effects: Vec::new(),
             watch,
             span: None,
@@ -188,6 +200,12 @@ impl CoreActor for Scheduler {
             && let Some(slots) = self.core.local_slots_wanted()
         {
             permits.reserve_slots(slots);
+        }
+        if let Some(watcher) = self
+            .long_run_watcher
+            .take_if(|_| self.core.is_known_to_be_long())
+        {
+            watcher.do_send(RunIsLong);
         }
         if self.core.is_ending() {
             self.demand.stop.store(true, Ordering::Relaxed);
@@ -285,6 +303,15 @@ impl Handler<GetPeersWanted> for Scheduler {
 
     fn handle(&mut self, _: GetPeersWanted, _: &mut Self::Context) -> Self::Result {
         self.core.peers_wanted()
+    }
+}
+
+impl Handler<WatchForLongRun> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, WatchForLongRun(watcher): WatchForLongRun, context: &mut Self::Context) {
+        self.long_run_watcher = Some(watcher);
+        self.after_input(context);
     }
 }
 

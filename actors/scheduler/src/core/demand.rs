@@ -1,5 +1,7 @@
 //! Decides how many local slots and how many more peers the remaining tests can use.
 
+use std::time::Duration;
+
 use super::SchedulerCore;
 use super::requeue::QueueSection;
 
@@ -7,8 +9,18 @@ use super::requeue::QueueSection;
 const PEERS_AT_A_TIME: usize = 4;
 /// The number of slots assumed for a peer that has not joined.
 pub const ASSUMED_SLOTS: usize = 16;
+/// A run that keeps the local slots busy for this long gains from peers.
+const LONG_RUN: Duration = Duration::from_secs(3);
 
 impl SchedulerCore {
+    /// Whether the recorded durations of the tests found so far show that peers would shorten the run.
+    pub fn is_known_to_be_long(&self) -> bool {
+        self.executors.local().is_some_and(|here| {
+            let slots = here.slots();
+            self.table.len() > slots as u64 && self.recorded_work.div_f64(slots as f64) >= LONG_RUN
+        })
+    }
+
     /// Returns how many of this machine's slots the run can use now, or `None` if it is too early to
     /// tell. Guests may use the others.
     pub fn local_slots_wanted(&self) -> Option<usize> {

@@ -69,6 +69,8 @@ use crate::options::{CrossCheckPolicy, SchedulerOptions};
 /// The scheduler's state machine, without the actor that drives it.
 pub struct SchedulerCore {
     expected_duration: Box<dyn Fn(u64) -> Option<Duration>>,
+    /// The sum of the known durations of the tests found so far.
+    recorded_work: Duration,
     table: TestStateTable,
     all_found: bool,
     executors: ExecutorTable,
@@ -106,6 +108,7 @@ impl SchedulerCore {
         }
         Self {
             expected_duration: options.expected_duration,
+            recorded_work: Duration::ZERO,
             table,
             all_found: false,
             executors: ExecutorTable::default(),
@@ -238,6 +241,9 @@ impl SchedulerCore {
             Input::Found(entries) => {
                 for entry in entries {
                     let expected = (self.expected_duration)(entry.history_key);
+                    self.recorded_work = self
+                        .recorded_work
+                        .saturating_add(expected.unwrap_or_default());
                     self.table.add(entry, expected);
                 }
                 let tests = self.table.len();

@@ -87,7 +87,7 @@ option_group! {
         pub local_jobs: Option<usize>,
 
         /// Use peers only in runs that last longer than this [default: 1, or 0 if
-        /// the command line specifies other machines].
+        /// the command line specifies other machines or the history shows that the run is long].
         #[arg(long, value_name = "TIME")]
         pub network_min_seconds: Option<Seconds>,
 

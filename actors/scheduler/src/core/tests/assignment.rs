@@ -201,3 +201,21 @@ fn one_slot_keeps_the_listed_order_however_late_tests_are_found() {
         assert_eq!(run.all.verdicts(), [1, 2, 3].map(passed));
     }
 }
+
+#[test]
+fn a_run_is_known_to_be_long_if_its_recorded_tests_would_queue_for_seconds() {
+    for (count, recorded_millis, is_long) in [
+        (12, Some(500), true),
+        (11, Some(500), false),
+        (2, Some(60_000), false),
+        (1000, None, false),
+    ] {
+        let mut run = Run::with(SchedulerOptions {
+            expected_duration: Box::new(move |_| recorded_millis.map(Duration::from_millis)),
+            ..SchedulerOptions::default()
+        });
+        run.join(HERE, 6);
+        run.find(plain(0..count));
+        assert_eq!(run.core.is_known_to_be_long(), is_long, "{count} tests");
+    }
+}
