@@ -139,8 +139,9 @@ impl SchedulerCore {
             .count
             .or(attempt.retries())
             .unwrap_or_default();
+        let was_within_limit = self.reruns.first_failures <= self.reruns.policy.max_tests;
         if !attempt_history.failures.is_empty() {
-            return (attempt_history.failures.len() < retries as usize)
+            return (was_within_limit && attempt_history.failures.len() < retries as usize)
                 .then_some(RequeueReason::Retry);
         }
         // The solo attempt is granted whatever the limits on retries are.
@@ -158,10 +159,21 @@ impl SchedulerCore {
         if unexpected <= self.reruns.policy.max_tests {
             return Some(RequeueReason::Retry);
         }
-        if self.requeued.rerun_count() > 0 {
+        if was_within_limit && self.requeued.rerun_count() > 0 {
             let text = format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
             effects.push(Effect::notice(text));
-            self.cancel_section(QueueSection::Reruns, effects);
+            for index in self.requeued.open(QueueSection::Reruns) {
+                // A test that is killed here may leave files in the checkout.
+                let lease = self
+                    .requeued
+                    .get(index)
+                    .and_then(|test| self.leases.get(test.lease?));
+                if lease.is_none_or(|leased| {
+                    leased.is_unstarted() || !self.executors.is_local(leased.executor)
+                }) {
+                    self.cancel_attempt(index, effects);
+                }
+            }
         }
         None
     }

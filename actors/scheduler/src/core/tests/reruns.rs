@@ -132,6 +132,23 @@ fn too_many_failures_are_not_run_again_not_even_those_that_waited() {
     assert!(run.all.ends_run());
 }
 
+#[test]
+fn a_retry_that_is_running_here_finishes_after_too_many_failures() {
+    let mut run = Run::with(SchedulerOptions {
+        reruns: RerunPolicy {
+            max_tests: 1,
+            ..times(3)
+        },
+        ..SchedulerOptions::default()
+    });
+    run.starts_at_once = true;
+    run.join(HERE, 2);
+    run.find_last(plain([1, 2]));
+    assert_eq!(run.fail(HERE).given(), [(HERE, 1, 2)]);
+    assert_eq!(run.fail(HERE).verdicts(), [failed(2)]);
+    assert_eq!(run.fail(HERE).verdicts(), [failed(1).after_retries(1)]);
+}
+
 /// Otherwise, with --max-fail=1 nothing would run again, or the run would go on with hundreds of
 /// failures.
 #[test]
