@@ -44,6 +44,20 @@ pub struct Lease {
 }
 
 impl Lease {
+    /// Creates an ordinary lease, with all flags off.
+    pub fn new(id: LeaseId, test: CaseId, attempt: u32) -> Self {
+        Self {
+            id,
+            test,
+            attempt,
+            urgent: false,
+            alone: false,
+            uses_extra_slot: false,
+            retires_engines: false,
+            may_stay_local: false,
+        }
+    }
+
     /// Builds the lease's test case. Reads files.
     ///
     /// # Errors

@@ -82,17 +82,7 @@ impl SchedulerCore {
 
         let test = self.table.id(index);
         log::debug!("{lease:?} checks {test:?} early");
-        let order = Lease {
-            id: lease,
-            test,
-            attempt,
-            urgent: false,
-            alone: false,
-            uses_extra_slot: false,
-            retires_engines: false,
-            may_stay_local: false,
-        };
-        self.outbox.assign(id, order);
+        self.outbox.assign(id, Lease::new(lease, test, attempt));
         let placement = TestPlacement {
             test,
             place: ExecutionPlace::Local,

@@ -37,14 +37,9 @@ impl SchedulerCore {
                 holder.isolated = true;
                 *engines = WarmEngines::Retiring;
                 let leases = vec![Lease {
-                    id: RETIREMENT,
-                    test: self.table.id(index),
-                    attempt: 1,
                     urgent: true,
-                    alone: false,
-                    uses_extra_slot: false,
                     retires_engines: true,
-                    may_stay_local: false,
+                    ..Lease::new(RETIREMENT, self.table.id(index), 1)
                 }];
                 effects.push(Effect::Assign { executor, leases });
             }

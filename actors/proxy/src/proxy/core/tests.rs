@@ -26,16 +26,7 @@ const LIMITS: PeerLimits = PeerLimits {
 };
 
 fn lease(id: u64) -> Lease {
-    Lease {
-        id: LeaseId(id),
-        test: CaseId(id),
-        attempt: 1,
-        urgent: false,
-        alone: false,
-        uses_extra_slot: false,
-        retires_engines: false,
-        may_stay_local: false,
-    }
+    Lease::new(LeaseId(id), CaseId(id), 1)
 }
 
 fn made(id: u64) -> (LeaseId, super::CaseResult) {
