@@ -144,3 +144,12 @@ fn an_unusable_cwd_is_an_error_with_its_location() {
     tree.file("run.sh", "");
     assert_output(&tree.run(&[]), 5, &["suite.toml:2:15", "{root}/run.sh"]);
 }
+
+#[test]
+fn a_long_tmpdir_leaves_room_for_a_socket() {
+    let tree = scripts("fresh-dir = true", "[ ${#TMPDIR} -lt 80 ]");
+    let long = tree.path(&"x".repeat(90));
+    std::fs::create_dir(&long).unwrap();
+    let output = tree.command(&[]).env("TMPDIR", long).output();
+    assert_output(&Ran(output.unwrap()), 0, &["2 passed"]);
+}

@@ -88,8 +88,12 @@ pub fn coverage_dir(named: &Path) -> Result<PathBuf, PreparationError> {
     Ok(found)
 }
 
+/// The longest system temporary directory that still leaves room for a socket in a test's own. A socket's
+/// path has at most 107 bytes.
+const MAX_TEMP_DIR_LENGTH: usize = 64;
+
 /// Creates the directory for temporary files if one was specified, and checks that it is writable
-/// (except for V8's tests, which need none). Returns its path if it must be passed to tests. The
+/// (except for V8's tests, which need none). Returns its path unless it is the system's. The
 /// path is canonical, because tests compare paths with the result of `realpath`.
 ///
 /// # Errors
@@ -107,8 +111,11 @@ pub fn prepare_temp_dir(
             // Check the default directory too, or a test that needs it would fail as if its engine
             // were broken.
             let path = std::env::temp_dir();
+            let is_too_long = cfg!(unix) && path.as_os_str().len() > MAX_TEMP_DIR_LENGTH;
             try_writing(&path, root).map_err(|source| PreparationError::TempDir(path, source))?;
-            return Ok(None);
+            return Ok(is_too_long
+                .then(|| try_writing(Path::new("/tmp"), root).ok())
+                .flatten());
         }
     };
     let dir = root.directory_destination(&path);
