@@ -153,3 +153,12 @@ fn a_long_tmpdir_leaves_room_for_a_socket() {
     let output = tree.command(&[]).env("TMPDIR", long).output();
     assert_output(&Ran(output.unwrap()), 0, &["2 passed"]);
 }
+
+#[test]
+fn pwd_names_the_directory_that_a_test_starts_in() {
+    let tree = Fixture::empty();
+    let suite = "kind = 'list'\nlist = 'echo PWD'\ncommand = 'printenv {name}'\ncwd = '{suite}'\njudge.stdout = 'test/s'";
+    tree.file("test/s/suite.toml", suite);
+    let output = tree.command(&[]).env("PWD", tree.root()).output();
+    assert_output(&Ran(output.unwrap()), 0, &["1 passed"]);
+}
