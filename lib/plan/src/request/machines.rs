@@ -60,8 +60,8 @@ option_group! {
         #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
         pub max_heavy_tests: Option<NonZeroUsize>,
 
-        /// Distribute tests to peers (machines that run peerd and trust this one). If peers cannot
-        /// be used, report the reason. Enabled by default on Linux when peerd is running.
+        /// Distribute tests to peers (machines that run peerd and trust this one), even if that sends
+        /// them the project. Without this, peers only get the suites that need no consent.
         #[arg(long, overrides_with = "no_network")]
         pub network: bool [clears "no-network"],
 
