@@ -97,7 +97,7 @@ impl SchedulerCore {
         if priority == CheckPriority::Unchecked {
             self.causes.entry(held.cause).or_default().allowance -= 1;
             let finding = Some(CrossCheckFinding::NotChecked);
-            self.accept_held(index, held, None, finding, attempt_history, effects);
+            self.end_cross_check(index, held, finding, attempt_history, effects);
         } else {
             held.is_routine = priority == CheckPriority::Routine;
             let reason = RequeueReason::CrossCheck(Box::new(held));

@@ -13,14 +13,17 @@
 
 use std::time::Instant;
 
-use flotilla_messages::{CrossCheck, CrossCheckFinding, ExecutionPlace, Outcome};
+use flotilla_messages::CrossCheckFinding::{
+    self, Disputed, Flaky, InputsChanged, NotChecked, Overruled, Reproduced, Unconfirmed,
+};
+use flotilla_messages::{CrossCheck, ExecutionPlace, Outcome};
 use flotilla_pool::executor::ExecutorId;
 
 use super::SchedulerCore;
-use super::backlog::CauseKey;
+use super::backlog::{CauseKey, CheckPriority};
 use super::effect::Effect;
 use super::executors::ExecutorState;
-use super::requeue::{AttemptHistory, QueueSection, RequeueReason};
+use super::requeue::{AttemptHistory, QueueSection};
 use super::table::TestIndex;
 use crate::aggregator::{AggregatorMsg, AttemptResult};
 use crate::options::CrossCheckPolicy;
@@ -40,19 +43,11 @@ pub(super) enum CrossCheckStage {
 }
 
 /// What follows a result during a cross-check.
+#[derive(Clone, Copy)]
 enum CrossCheckStep {
     Repeat,
     /// The cross-check is over. There is no finding if nothing is worth reporting.
-    Count(CountedResult, Option<CrossCheckFinding>),
-}
-
-/// Which result of a cross-check counts.
-enum CountedResult {
-    Original,
-    /// The check, after repeats have followed it.
-    Check,
-    /// The result that has just arrived.
-    Latest,
+    End(Option<CrossCheckFinding>),
 }
 
 /// A cross-check in progress, with the results that do not count for now.
@@ -66,10 +61,20 @@ pub(super) struct PendingCrossCheck {
     pub(super) cause: CauseKey,
     /// Whether it is queued for a [routine](super::backlog) check.
     pub(super) is_routine: bool,
-    /// The first result from another machine.
-    check: Option<AttemptResult>,
-    /// The later results from the reporting peer.
-    repeats: Vec<AttemptResult>,
+    /// The check, followed by the repeats.
+    later: Vec<AttemptResult>,
+}
+
+impl PendingCrossCheck {
+    /// Whether the check counts instead of the original result, if the cross-check ends with this finding.
+    fn does_check_count(&self, finding: Option<CrossCheckFinding>) -> bool {
+        self.later.first().is_some_and(|check| match finding {
+            None | Some(Reproduced | Overruled) => true,
+            // Prefer the peer's result if only the peer had the original files.
+            Some(InputsChanged) => self.original.ran_with_changes() || !check.ran_with_changes(),
+            Some(Flaky | Disputed | Unconfirmed | NotChecked) => false,
+        })
+    }
 }
 
 impl SchedulerCore {
@@ -100,8 +105,7 @@ impl SchedulerCore {
             cause: CauseKey::new(&attempt),
             is_routine: false,
             original: attempt,
-            check: None,
-            repeats: Vec::new(),
+            later: Vec::new(),
         };
         let priority = self.check_priority(index, &pending);
         self.queue_check(index, pending, priority, attempt_history, effects);
@@ -149,117 +153,64 @@ impl SchedulerCore {
         if attempt.place == ExecutionPlace::Local && !pending.original.as_expected() {
             self.count_check(pending.cause, &attempt, effects);
         }
-        match self.next_step(&pending, &attempt) {
-            CrossCheckStep::Repeat => {
-                log::debug!("the cross-check of test {index} continues with a repeat");
-                self.hold(index, &mut pending, attempt, effects);
-                pending.stage = CrossCheckStage::Repeat;
-                pending.is_routine = false;
-                self.requeued.push(
-                    index,
-                    RequeueReason::CrossCheck(Box::new(pending)),
-                    attempt_history,
-                );
-            }
-            CrossCheckStep::Count(counted, finding) => {
-                let place = pending.original.place.clone();
-                if finding == Some(CrossCheckFinding::Overruled) {
-                    // Skips and confinement errors are normal on a healthy peer, and say nothing about its
-                    // other results.
-                    if pending.stage == CrossCheckStage::Local {
-                        effects.extend(self.health.confinement_notice(&pending.original));
-                    } else {
-                        self.health.count_difference(&pending.original);
-                    }
-                }
-                let replacement = match counted {
-                    CountedResult::Latest => Some(attempt),
-                    CountedResult::Check => {
-                        self.hold(index, &mut pending, attempt, effects);
-                        pending.check.take()
-                    }
-                    CountedResult::Original => {
-                        self.hold(index, &mut pending, attempt, effects);
-                        None
-                    }
-                };
-                self.accept_held(
-                    index,
-                    pending,
-                    replacement,
-                    finding,
-                    attempt_history,
-                    effects,
-                );
-                self.drop_if_broken(&place, effects);
-            }
+        let step = self.next_step(&pending, &attempt);
+        let held_effect = self.held_effect(index, &attempt);
+        pending.later.push(attempt);
+        let CrossCheckStep::End(finding) = step else {
+            log::debug!("the cross-check of test {index} continues with a repeat");
+            effects.push(held_effect);
+            pending.stage = CrossCheckStage::Repeat;
+            self.queue_check(
+                index,
+                pending,
+                CheckPriority::Doubtful,
+                attempt_history,
+                effects,
+            );
+            return;
+        };
+        if pending.later.len() > 1 || !pending.does_check_count(finding) {
+            effects.push(held_effect);
         }
-    }
-
-    /// Reports a check or a repeat that does not count for now, and adds it to the held results.
-    fn hold(
-        &self,
-        index: TestIndex,
-        pending: &mut PendingCrossCheck,
-        attempt: AttemptResult,
-        effects: &mut Vec<Effect>,
-    ) {
-        effects.push(self.held_effect(index, &attempt));
-        if pending.check.is_none() {
-            pending.check = Some(attempt);
-        } else {
-            pending.repeats.push(attempt);
+        // Skips and confinement errors are normal on a healthy peer, and say nothing about its other results.
+        if finding == Some(Overruled) && pending.stage == CrossCheckStage::Local {
+            effects.extend(self.health.confinement_notice(&pending.original));
+        } else if finding == Some(Overruled) {
+            self.health.count_difference(&pending.original);
         }
+        let place = pending.original.place.clone();
+        self.end_cross_check(index, pending, finding, attempt_history, effects);
+        self.drop_if_broken(&place, effects);
     }
 
     /// Applies the rule to the held results and the one that has just arrived.
     fn next_step(&self, pending: &PendingCrossCheck, latest: &AttemptResult) -> CrossCheckStep {
+        use CrossCheckStep::{End, Repeat};
+
         let original = &pending.original;
-        let check = pending.check.as_ref().unwrap_or(latest);
+        let check = pending.later.first().unwrap_or(latest);
         if original.ending.changed().is_some() || check.ending.changed().is_some() {
-            // Prefer the peer's result if only the peer had the original files.
-            let is_original_better = check.ran_with_changes() && !original.ran_with_changes();
-            let counted = if is_original_better {
-                CountedResult::Original
-            } else {
-                CountedResult::Latest
-            };
-            return CrossCheckStep::Count(counted, Some(CrossCheckFinding::InputsChanged));
+            return End(Some(InputsChanged));
         }
         if is_slow_peer(original, check) {
-            return CrossCheckStep::Count(
-                CountedResult::Latest,
-                Some(CrossCheckFinding::Overruled),
-            );
+            return End(Some(Overruled));
         }
         match pending.stage {
-            CrossCheckStage::Check if latest.as_expected() => CrossCheckStep::Repeat,
-            CrossCheckStage::Check => {
-                CrossCheckStep::Count(CountedResult::Latest, Some(CrossCheckFinding::Reproduced))
-            }
-            CrossCheckStage::Repeat if latest.as_expected() => {
-                CrossCheckStep::Count(CountedResult::Original, Some(CrossCheckFinding::Flaky))
-            }
-            CrossCheckStage::Repeat if pending.repeats.len() + 1 < REPEATS => {
-                CrossCheckStep::Repeat
-            }
-            CrossCheckStage::Repeat if self.overrules(check, original) => {
-                CrossCheckStep::Count(CountedResult::Check, Some(CrossCheckFinding::Overruled))
-            }
-            CrossCheckStage::Repeat => {
-                CrossCheckStep::Count(CountedResult::Original, Some(CrossCheckFinding::Disputed))
-            }
+            CrossCheckStage::Check if latest.as_expected() => Repeat,
+            CrossCheckStage::Check => End(Some(Reproduced)),
+            CrossCheckStage::Repeat if latest.as_expected() => End(Some(Flaky)),
+            CrossCheckStage::Repeat if pending.later.len() < REPEATS => Repeat,
+            CrossCheckStage::Repeat if self.overrules(check, original) => End(Some(Overruled)),
+            CrossCheckStage::Repeat => End(Some(Disputed)),
             // An error that the test also prints when it passes here is not caused by confinement.
             CrossCheckStage::Local
                 if !original.as_expected()
                     && check.as_expected()
                     && check.denial() == original.denial() =>
             {
-                CrossCheckStep::Repeat
+                Repeat
             }
-            CrossCheckStage::Local => {
-                CrossCheckStep::Count(CountedResult::Latest, compare_with_local(original, latest))
-            }
+            CrossCheckStage::Local => End(compare_with_local(original, latest)),
         }
     }
 
@@ -270,23 +221,19 @@ impl SchedulerCore {
             || (!check.is_skipped() && !self.health.has_passed(&original.place))
     }
 
-    /// Ends a cross-check. The original result counts as the test's first attempt, unless it has a
-    /// `replacement`.
-    pub(super) fn accept_held(
+    /// Ends a cross-check. The original result or the check becomes the test's first attempt.
+    pub(super) fn end_cross_check(
         &mut self,
         index: TestIndex,
         pending: PendingCrossCheck,
-        replacement: Option<AttemptResult>,
         finding: Option<CrossCheckFinding>,
         mut attempt_history: AttemptHistory,
         effects: &mut Vec<Effect>,
     ) {
-        let (attempt, mut uncounted) = match replacement {
-            Some(attempt) => (attempt, vec![pending.original]),
-            None => (pending.original, Vec::new()),
-        };
-        uncounted.extend(pending.check);
-        uncounted.extend(pending.repeats);
+        let counted = usize::from(pending.does_check_count(finding));
+        let mut uncounted = pending.later;
+        uncounted.insert(0, pending.original);
+        let attempt = uncounted.remove(counted);
         attempt_history.cross_check = finding.map(|finding| CrossCheck { finding, uncounted });
         self.accept_attempt(index, attempt, attempt_history, effects);
     }
@@ -361,8 +308,9 @@ impl SchedulerCore {
         attempt_history: &AttemptHistory,
     ) -> bool {
         let reporter = &original.place;
+        let mut others = self.other_peers(index, reporter, attempt_history);
         !self.runs_locally(index)
-            && (!self.has_other_peer(index, reporter, attempt_history)
+            && (others.next().is_none()
                 || self.would_wait_for_owners(index, reporter, attempt_history))
     }
 
@@ -380,18 +328,7 @@ impl SchedulerCore {
             && others().all(|peer| peer.is_full() || !self.health.has_passed(&peer.place))
     }
 
-    /// Whether a peer other than `reporter` can run the test.
-    fn has_other_peer(
-        &self,
-        index: TestIndex,
-        reporter: &ExecutionPlace,
-        attempt_history: &AttemptHistory,
-    ) -> bool {
-        self.other_peers(index, reporter, attempt_history)
-            .next()
-            .is_some()
-    }
-
+    /// Returns the peers other than `reporter` that can run the test.
     fn other_peers(
         &self,
         index: TestIndex,
@@ -420,33 +357,38 @@ impl SchedulerCore {
             Vec::from_iter(self.requeued.queued(QueueSection::CrossChecks))
         };
         for index in tests {
-            let Some(test) = self.requeued.get(index) else {
-                continue;
-            };
-            let RequeueReason::CrossCheck(held) = &test.reason else {
+            let Some((test, held)) = self
+                .requeued
+                .get(index)
+                .zip(self.requeued.cross_check(index))
+            else {
                 continue;
             };
             let reporter = &held.original.place;
             let needs_check = held.stage == CrossCheckStage::Check;
+            let is_checked_here =
+                (held.later.first()).is_some_and(|check| check.place == ExecutionPlace::Local);
             let has_taker = self
                 .executors
                 .iter()
                 .any(|(id, executor)| self.is_eligible(id, executor, index));
+            let has_other_peer = self
+                .other_peers(index, reporter, &test.attempt_history)
+                .next()
+                .is_some();
             let stands = if has_taker {
                 needs_check && self.stands_unchecked(index, &held.original, &test.attempt_history)
-            } else if needs_check && self.has_other_peer(index, reporter, &test.attempt_history) {
+            } else if needs_check && has_other_peer {
                 // That peer may check as soon as it has passed a test.
                 is_stalled
             } else if needs_check && self.health.has_broken_machine() {
                 // The result was waiting for a peer that never worked, so no check was prevented.
                 true
-            } else if held
-                .check
-                .as_ref()
-                .is_some_and(|check| check.place == ExecutionPlace::Local)
-                && !self.has_refused(reporter, &test.attempt_history)
-            {
-                self.skip_repeats(index, effects);
+            } else if is_checked_here && !self.has_refused(reporter, &test.attempt_history) {
+                // The peer has left before its repeats, which must not change the verdict of a deterministic test.
+                if let Some((held, attempt_history)) = self.requeued.remove_cross_check(index) {
+                    self.end_cross_check(index, held, Some(Overruled), attempt_history, effects);
+                }
                 continue;
             } else {
                 self.cancel_attempt(index, effects);
@@ -467,16 +409,6 @@ impl SchedulerCore {
             .keys()
             .filter_map(|id| self.executors.get(*id));
         refusers.any(|executor| executor.place == *peer && executor.credit > 0)
-    }
-
-    /// Goes on as if the remaining repeats had failed, because their peer has left. Its departure must
-    /// not change the verdict of a deterministic test.
-    fn skip_repeats(&mut self, index: TestIndex, effects: &mut Vec<Effect>) {
-        if let Some((mut held, attempt_history)) = self.requeued.remove_cross_check(index) {
-            let check = held.check.take();
-            let finding = Some(CrossCheckFinding::Overruled);
-            self.accept_held(index, held, check, finding, attempt_history, effects);
-        }
     }
 
     /// Whether an executor gets no new tests until more of its doubtful results are checked. A machine that
@@ -504,11 +436,9 @@ fn compare_with_local(
     local: &AttemptResult,
 ) -> Option<CrossCheckFinding> {
     match (original.as_expected(), local.as_expected()) {
-        (false, false) => Some(CrossCheckFinding::Reproduced),
-        (false, true) => Some(CrossCheckFinding::Overruled),
-        (true, true) if original.is_skipped() && !local.is_skipped() => {
-            Some(CrossCheckFinding::Overruled)
-        }
+        (false, false) => Some(Reproduced),
+        (false, true) => Some(Overruled),
+        (true, true) if original.is_skipped() && !local.is_skipped() => Some(Overruled),
         (true, _) => None,
     }
 }

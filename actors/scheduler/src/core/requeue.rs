@@ -403,7 +403,7 @@ impl SchedulerCore {
                 return;
             }
             let finding = (!held.original.as_expected()).then_some(CrossCheckFinding::Unconfirmed);
-            self.accept_held(index, *held, None, finding, attempt_history, effects);
+            self.end_cross_check(index, *held, finding, attempt_history, effects);
         } else if let Some(last) = attempt_history.failures.pop() {
             self.give_verdict(index, last, attempt_history, effects);
         }
