@@ -30,7 +30,7 @@ def real_cores(options: argparse.Namespace, work: Path) -> Iterator[Row]:
         for core, home in zip(cores, (client, peer)):
             pid = json.loads(cluster.peerd(home, "status", "--json"))["pid"]
             run(["taskset", "--all-tasks", "--pid", "--cpu-list", core, str(pid)])
-        runner = [options.runner, "--home", client, "--root", tree, "--no-config", "--no-history", "--shell", duk,
+        runner = [options.runner, "--home", client, "--root", tree, "--no-config", "--shell", duk,
                   "--host", work / "host.toml", "--events", log]
         alone = ["taskset", "--cpu-list", cores[0], *runner, "-j1", "--no-network"]
         with_peer = ["taskset", "--cpu-list", cores[0], *runner, "-j1"]
@@ -53,7 +53,8 @@ def real_cores(options: argparse.Namespace, work: Path) -> Iterator[Row]:
         what = f"Duktape, {len(expected):,} test262 runs with a list, on two machines"
         yield ratio(f"{what}, whose peer starts empty, against one", 1, with_list(with_peer), with_list(alone))
         yield ratio(f"{what}, against one", options.runs(3), with_list(with_peer), with_list(alone), target=0.6)
-        yield ratio(f"{what}, against both cores in one machine", options.runs(3), with_list(with_peer), with_list(both_cores))
+        yield ratio(f"{what}, against both cores in one machine", options.runs(7), with_list(with_peer), with_list(both_cores),
+                    target=1.07)
 
         row = ratio("", 1, without_list(with_peer), without_list(alone))
         outcomes = list(verdicts(log).values())

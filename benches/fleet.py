@@ -21,14 +21,14 @@ def make_tree(directory, scripts):
         (suite / f"{number:05}.sh").write_text(script + "\n")
 
 
-def command(options, directory, workers, remote_slots):
+def command(options, directory, workers, remote_slots, local_slots=LOCAL_SLOTS):
     """Returns the command that runs the tree. Its time includes starting the workers."""
     words = [options.runner, "--root", directory / "tree", "--no-config", "--no-history", "--order=listed", "--max-fail=0"]
     latency = Latency(options.latency, directory)
     for number in range(workers):
         worker = [options.runner, "worker", f"-j{remote_slots // workers}", "--store", directory / f"store{number}"]
         words += ["--launch", latency.launch(worker)]
-    return [*words, f"--local-jobs={LOCAL_SLOTS}"]
+    return [*words, f"--local-jobs={local_slots}"]
 
 
 def cross_checks(options, work):
@@ -44,6 +44,23 @@ def cross_checks(options, work):
 
     what = f"{count:,} tests of 1 s, 30 % failing, on six workers, against `--confirm-failures off`"
     yield ratio(what, 1, lambda: measure("on"), lambda: measure("off"), target=1.5)
+
+
+def many_failures(options: argparse.Namespace, work: Path) -> Iterator[Row]:
+    """the gain from three workers if most tests fail, and no list has them"""
+    count, slots = (40, 2) if options.quick else (1280, 8)
+    dice = random.Random(1)
+    failing = set(dice.sample(range(count), count * 6 // 10))
+    for causes, what in (3, "three causes"), (count, "a cause each"):
+        # Numbers are no part of a cause, so the messages have letters instead.
+        names = [str(number % causes).translate(str.maketrans("0123456789", "abcdefghij")) for number in range(count)]
+        directory = work / str(causes)
+        make_tree(directory, ("sleep 0.25" + f"; echo 'Error: no_{name} is missing' >&2; exit 1" * (number in failing)
+                              for number, name in enumerate(names)))
+        alone = count * 0.25 / slots
+        took = seconds(command(options, directory, 3, 3 * slots, slots), good=(1,))
+        yield Row(f"{count:,} tests of 0.25 s, 60 % failing with {what}: four machines, against the sleep of one", took / alone,
+                  detail=f"{took:.1f} s against {alone:.1f} s")
 
 
 def must_fail(options: argparse.Namespace, work: Path) -> Iterator[Row]:
@@ -86,4 +103,4 @@ def scaling(options, work):
     yield Row(what, took / ideal, target=1.11, detail=f"{took:.1f} s against {ideal:.1f} s; {first:.1f} s with empty caches")
 
 
-BENCHMARKS = [cross_checks, must_fail, scaling]
+BENCHMARKS = [cross_checks, many_failures, must_fail, scaling]
