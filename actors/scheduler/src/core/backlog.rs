@@ -71,6 +71,7 @@ impl SchedulerCore {
         let is_behind = (self.executors.local())
             .is_some_and(|here| waiting + here.cross_checks >= here.slots());
         if is_behind
+            && !self.failures.too_many()
             && held.stage == CrossCheckStage::Check
             && original.ending.changed().is_none()
             && !self.early_checks.contains_key(&index)
@@ -106,12 +107,7 @@ impl SchedulerCore {
     }
 
     /// Renews or ends the allowance of a cause, after this machine has checked a failure with it.
-    pub(super) fn count_check(
-        &mut self,
-        cause: CauseKey,
-        check: &AttemptResult,
-        effects: &mut Vec<Effect>,
-    ) {
+    pub(super) fn count_check(&mut self, cause: CauseKey, check: &AttemptResult) {
         if check.as_expected() || CauseKey::new(check) != cause {
             self.causes.remove(&cause);
             return;
@@ -121,18 +117,15 @@ impl SchedulerCore {
         if record.streak >= MIN_STREAK && self.check_policy == CrossCheckPolicy::On {
             record.allowance = record.streak;
         }
-        let routine = Vec::from_iter(
-            self.requeued
-                .queued_checks(Some(cause))
-                .take(record.allowance),
-        );
-        self.review_checks(routine, effects);
     }
 
-    /// Decides again about these routine checks, and about all doubtful ones, which the throttle keeps few.
-    pub(super) fn review_checks(&mut self, mut tests: Vec<TestIndex>, effects: &mut Vec<Effect>) {
-        tests.extend(self.requeued.queued_checks(None));
-        for index in tests {
+    /// Decides again about the doubtful checks, which the throttle keeps few, and about the routine checks that
+    /// the allowance of `cause` may cover.
+    pub(super) fn review_checks(&mut self, cause: Option<CauseKey>, effects: &mut Vec<Effect>) {
+        let record = cause.and_then(|cause| self.causes.get(&cause));
+        let allowance = record.map_or(0, |record| record.allowance);
+        let routine = self.requeued.queued_checks(cause).take(allowance);
+        for index in Vec::from_iter(routine.chain(self.requeued.queued_checks(None))) {
             let Some(held) = self.requeued.cross_check(index) else {
                 continue;
             };

@@ -151,7 +151,7 @@ impl SchedulerCore {
         effects: &mut Vec<Effect>,
     ) {
         if attempt.place == ExecutionPlace::Local && !pending.original.as_expected() {
-            self.count_check(pending.cause, &attempt, effects);
+            self.count_check(pending.cause, &attempt);
         }
         let step = self.next_step(&pending, &attempt);
         let held_effect = self.held_effect(index, &attempt);
@@ -178,8 +178,11 @@ impl SchedulerCore {
         } else if finding == Some(Overruled) {
             self.health.count_difference(&pending.original);
         }
-        let place = pending.original.place.clone();
+        let (place, cause) = (pending.original.place.clone(), pending.cause);
         self.end_cross_check(index, pending, finding, attempt_history, effects);
+        if finding == Some(Reproduced) {
+            self.review_checks(Some(cause), effects);
+        }
         self.drop_if_broken(&place, effects);
     }
 

@@ -480,7 +480,7 @@ impl SchedulerCore {
         let clears_doubt = attempt.is_pass() && self.health.is_failing(&attempt.place);
         self.health.count_result(&attempt);
         if clears_doubt {
-            self.review_checks(Vec::new(), effects);
+            self.review_checks(None, effects);
         }
         let Some(test) = self.requeued.remove(index) else {
             self.on_first_result(index, executor, attempt, AttemptHistory::default(), effects);

@@ -413,7 +413,7 @@ fn notes(summary: &RunSummary, has_flaky_crash: bool) -> Vec<String> {
         let were = if not_checked == 1 { "was" } else { "were" };
         notes.push(format!(
             "{not_checked} of the unexpected outcomes {were} not checked on this machine, which had reproduced \
-             the same causes. To check them, run them with --no-network."
+             the same causes. To rule out a defect of the peers, rerun the failures without other machines."
         ));
     }
     if counts.doubtful > 0 {

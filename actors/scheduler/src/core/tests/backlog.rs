@@ -138,6 +138,16 @@ fn unchecked_failures_count_towards_the_limit() {
     });
     assert_eq!(fail(&mut run, BOB, COMMON, 3), 2);
     assert_eq!(run.all.stops_after_failures(), Some(6));
+
+    // An allowance that is larger than the rest of the limit does not exceed it.
+    let mut run = bob_is_busy(SchedulerOptions {
+        failure_limit: failure_limit(6),
+        ..SchedulerOptions::default()
+    });
+    run.pass(BOB);
+    fail(&mut run, BOB, COMMON, 30);
+    assert_eq!(fail(&mut run, HERE, COMMON, 4), 2);
+    assert_eq!(run.all.stops_after_failures(), Some(6));
 }
 
 #[test]
