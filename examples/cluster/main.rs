@@ -129,7 +129,9 @@ fn has_result_from_peer(events: &Path) -> Result<bool> {
 
 fn local_demo() -> Result {
     println!("==> Running the demo suite on this machine alone, because peerd needs Linux");
-    print_next_steps(&run_demo_suite(runner(DEMO)?)?);
+    let mut runner = runner(DEMO)?;
+    runner.arg("--no-history");
+    print_next_steps(&run_demo_suite(runner)?);
     Ok(())
 }
 
@@ -151,18 +153,19 @@ fn wait_for_peers(machine: &Machine, count: usize) -> Result {
     Ok(())
 }
 
-/// Returns a `runner` command for the project at `root` that ignores the user's settings and history.
+/// Returns a `runner` command for the project at `root` that ignores the user's settings.
 fn runner(root: &str) -> Result<Command> {
     let mut runner = Role::Runner.command()?;
     runner.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")));
-    runner.args(["--root", root, "--no-config", "--no-history", "--no-github"]);
+    runner.args(["--root", root, "--no-config", "--no-github"]);
     Ok(runner)
 }
 
-/// Returns a [`runner`] command on `machine`, which has one job slot like its peers.
+/// Returns a [`runner`] command on `machine`, which has one job slot like its peers, and its own history.
 fn runner_on(machine: &Machine, root: &str) -> Result<Command> {
     let mut runner = runner(root)?;
     runner.arg("--home").arg(machine.home()).arg("--jobs=1");
+    runner.env("XDG_CACHE_HOME", machine.home().join("cache"));
     Ok(runner)
 }
 
