@@ -318,7 +318,7 @@ pub struct SourceSkipReason {
     pub line: Option<usize>,
 }
 
-/// What a [`SourceSkipReason`] is due to, which decides how a run reports it.
+/// What the skip of a test is due to, which decides how a run reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SkipOrigin {
     /// An option asks for it.
