@@ -154,11 +154,14 @@ impl SchedulerCore {
             self.count_check(pending.cause, &attempt);
         }
         let step = self.next_step(&pending, &attempt);
-        let held_effect = self.held_effect(index, &attempt);
         pending.later.push(attempt);
+        let is_counted = pending.later.len() == 1
+            && matches!(step, CrossCheckStep::End(finding) if pending.does_check_count(finding));
+        if !is_counted && let Some(attempt) = pending.later.last() {
+            effects.push(self.held_effect(index, attempt));
+        }
         let CrossCheckStep::End(finding) = step else {
             log::debug!("the cross-check of test {index} continues with a repeat");
-            effects.push(held_effect);
             pending.stage = CrossCheckStage::Repeat;
             self.queue_check(
                 index,
@@ -169,9 +172,6 @@ impl SchedulerCore {
             );
             return;
         };
-        if pending.later.len() > 1 || !pending.does_check_count(finding) {
-            effects.push(held_effect);
-        }
         // Skips and confinement errors are normal on a healthy peer, and say nothing about its other results.
         if finding == Some(Overruled) && pending.stage == CrossCheckStage::Local {
             effects.extend(self.health.confinement_notice(&pending.original));
@@ -311,9 +311,8 @@ impl SchedulerCore {
         attempt_history: &AttemptHistory,
     ) -> bool {
         let reporter = &original.place;
-        let mut others = self.other_peers(index, reporter, attempt_history);
         !self.runs_locally(index)
-            && (others.next().is_none()
+            && (!self.has_other_peer(index, reporter, attempt_history)
                 || self.would_wait_for_owners(index, reporter, attempt_history))
     }
 
@@ -331,7 +330,18 @@ impl SchedulerCore {
             && others().all(|peer| peer.is_full() || !self.health.has_passed(&peer.place))
     }
 
-    /// Returns the peers other than `reporter` that can run the test.
+    /// Whether a peer other than `reporter` can run the test.
+    fn has_other_peer(
+        &self,
+        index: TestIndex,
+        reporter: &ExecutionPlace,
+        attempt_history: &AttemptHistory,
+    ) -> bool {
+        self.other_peers(index, reporter, attempt_history)
+            .next()
+            .is_some()
+    }
+
     fn other_peers(
         &self,
         index: TestIndex,
@@ -375,13 +385,9 @@ impl SchedulerCore {
                 .executors
                 .iter()
                 .any(|(id, executor)| self.is_eligible(id, executor, index));
-            let has_other_peer = self
-                .other_peers(index, reporter, &test.attempt_history)
-                .next()
-                .is_some();
             let stands = if has_taker {
                 needs_check && self.stands_unchecked(index, &held.original, &test.attempt_history)
-            } else if needs_check && has_other_peer {
+            } else if needs_check && self.has_other_peer(index, reporter, &test.attempt_history) {
                 // That peer may check as soon as it has passed a test.
                 is_stalled
             } else if needs_check && self.health.has_broken_machine() {

@@ -12,6 +12,7 @@ use flotilla_pool::executor::{Lease, LeaseId};
 
 use super::SchedulerCore;
 use super::effect::Effect;
+use super::executors::ExecutorState;
 use super::leases::ActiveLease;
 use super::requeue::QueueSection;
 use super::table::TestIndex;
@@ -36,7 +37,11 @@ pub(super) struct EarlyCheck {
 impl SchedulerCore {
     /// Fills this machine's idle slots with the early checks that are due, oldest first.
     pub(super) fn start_early_checks(&mut self, now: Instant) {
-        if !self.all_found || !self.check_policy.checks_failures() {
+        let has_free_slot = self
+            .executors
+            .local()
+            .is_some_and(ExecutorState::has_free_slot);
+        if !has_free_slot || !self.all_found || !self.check_policy.checks_failures() {
             return;
         }
         let mut due = Vec::new();
