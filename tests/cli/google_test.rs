@@ -186,14 +186,14 @@ fn a_damaged_listing_falls_back_on_the_printed_one() {
         r#"
 #include <locale>
 #include <gtest/gtest.h>
-struct Grouping : std::numpunct<char> {
+struct DigitGroups : std::numpunct<char> {
   std::string do_grouping() const override { return "\3"; }
 };
 #line 1200
 TEST(Late, Passes) {}
 TEST(Late, Fails) { FAIL(); }
 int main(int argc, char **argv) {
-  std::locale::global(std::locale(std::locale::classic(), new Grouping));
+  std::locale::global(std::locale(std::locale::classic(), new DigitGroups));
   testing::InitGoogleTest(&argc, argv);
   RUN_ALL_TESTS();
 }

@@ -25,11 +25,11 @@ pub(super) struct CauseKey(u64);
 impl CauseKey {
     pub(super) fn new(attempt: &AttemptResult) -> Self {
         let (outcome, reason) = attempt.ending.outcome_and_reason().unzip();
-        // Where a test was at its timeout is a matter of chance.
-        let reason = reason
-            .flatten()
-            .filter(|_| outcome != Some(Outcome::Timeout));
-        let cause = reason.map(|reason| reason.cause());
+        let cause = match outcome {
+            // Where a test was at its timeout is a matter of chance.
+            Some(Outcome::Timeout) => None,
+            _ => reason.flatten().map(|reason| reason.cause()),
+        };
         Self(history_key(&format!("{outcome:?} {cause:?}")))
     }
 }
@@ -79,7 +79,7 @@ impl SchedulerCore {
         {
             CheckPriority::Unchecked
         } else if self.table.constraint(index).group.is_some() {
-            // Its group's next turn is only kept for a doubtful check.
+            // A group's next turn is only reserved for doubtful checks, so a routine one would wait for the whole group.
             CheckPriority::Doubtful
         } else {
             CheckPriority::Routine

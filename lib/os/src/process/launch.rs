@@ -256,9 +256,11 @@ impl ProcessLauncher {
         for (name, value) in &self.env {
             let is_unset = |unset: &String| OperatingSystem::HOST.is_same_variable(name, unset);
             if !launch.unset.iter().any(is_unset) {
-                // Some programs trust PWD, and would write to the wrong directory.
-                let dir = launch.dir.filter(|_| name == "PWD");
-                command.env(name, dir.map_or(value.as_os_str(), Path::as_os_str));
+                match launch.dir {
+                    // Some programs trust PWD, and would write to the wrong directory.
+                    Some(dir) if name == "PWD" => command.env(name, dir),
+                    _ => command.env(name, value),
+                };
             }
         }
         command

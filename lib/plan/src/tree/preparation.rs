@@ -113,9 +113,10 @@ pub fn prepare_temp_dir(
             let path = std::env::temp_dir();
             let is_too_long = cfg!(unix) && path.as_os_str().len() > MAX_TEMP_DIR_LENGTH;
             try_writing(&path, root).map_err(|source| PreparationError::TempDir(path, source))?;
-            return Ok(is_too_long
-                .then(|| try_writing(Path::new("/tmp"), root).ok())
-                .flatten());
+            if is_too_long {
+                return Ok(try_writing(Path::new("/tmp"), root).ok());
+            }
+            return Ok(None);
         }
     };
     let dir = root.directory_destination(&path);

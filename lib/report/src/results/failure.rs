@@ -239,11 +239,11 @@ pub fn expectation_with(report: &TestReport, why: &str) -> String {
     let rule = clause("\n", rule, "");
     let doubt = clause("\nDoubtful: ", report.doubt(), "");
     // The console's footer counts those that were not checked, and JUnit has a property.
-    let checked = clause(
-        "\n",
-        cross_check_note(report).filter(|_| !report.is_not_checked()),
-        "",
-    );
+    let checked = if report.is_not_checked() {
+        String::new()
+    } else {
+        clause("\n", cross_check_note(report), "")
+    };
     let changed = clause("\nIt ", report.changed.note(), ".");
     let result = format_result(report, PlainPass::Named);
     format!("{result}{compared}{why}{rule}{doubt}{checked}{changed}")

@@ -579,7 +579,9 @@ fn check_values(raw: &SuiteToml) -> Result<(), SourceProblem> {
             "use only one of `timeout` and `timeout-factor`",
         ));
     }
-    if let Some(cwd) = raw.cwd.as_ref().filter(|_| raw.fresh_dir) {
+    if raw.fresh_dir
+        && let Some(cwd) = &raw.cwd
+    {
         return Err(SourceProblem::in_value(
             cwd,
             "use only one of `cwd` and `fresh-dir`",

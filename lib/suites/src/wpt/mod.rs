@@ -104,7 +104,6 @@ impl WptLoader {
     }
 
     fn suite(&self) -> Result<WptSuite, OpenError> {
-        // The probe's note is only relevant to test262.
         let host = host_of(&self.run)?;
         Ok(WptSuite {
             run: Arc::clone(&self.run),

@@ -44,12 +44,12 @@ fn fail(run: &mut Run, executor: ExecutorId, message: &str, count: usize) -> usi
 }
 
 #[test]
-fn each_check_from_the_fourth_on_excuses_as_many_failures_as_the_streak_is_long() {
+fn each_check_from_the_fourth_on_covers_as_many_failures_as_the_streak_is_long() {
     let mut run = bob_is_busy(SchedulerOptions::default());
     run.pass(BOB);
     assert_eq!(fail(&mut run, BOB, COMMON, 30), 0);
-    let excused = [(); 6].map(|()| fail(&mut run, HERE, COMMON, 1));
-    assert_eq!(excused, [0, 0, 0, 4, 5, 6]);
+    let unchecked = [(); 6].map(|()| fail(&mut run, HERE, COMMON, 1));
+    assert_eq!(unchecked, [0, 0, 0, 4, 5, 6]);
 }
 
 #[test]
