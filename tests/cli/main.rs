@@ -13,6 +13,7 @@ mod architecture;
 mod arguments;
 mod baseline;
 mod bisect;
+mod builds;
 mod cache_cleaning;
 mod checkout;
 mod ci_jobs;

@@ -1,0 +1,258 @@
+//! Which build a run tests, and under which name the history stores its results, for each layout and each
+//! origin of the settings.
+//!
+//! Users' histories have the names in the snapshots. If one changes, they lose their results.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::fs;
+
+use support::{BUILD_CONFIG, Fixture, Ran, runs};
+
+/// A program that logs its path, and passes as an engine or as a GoogleTest binary with one test.
+const PROGRAM: &str = r#"#!/bin/sh
+case $1 in
+  --gtest_list_tests) printf 'A.\n  a\n'; exit ;;
+  --gtest_filter=*) echo "[       OK ] A.a" ;;
+  *cli) exec "$@" ;;
+esac
+case $* in *a.js*|*A.a*) echo "$0" >> "$FIXTURE/ran" ;; esac
+"#;
+
+/// Runs each row in a new project, and returns what it tested. A row is a command line. A word
+/// `ORIGIN:KEY=VALUE` is a setting of the `user`, the `project`, a `profile` or the `env`, and
+/// `$OUTSIDE` is a directory outside the project with the programs `e` and `interpreter`.
+fn table(project: impl Fn() -> Fixture, rows: &[&str]) -> String {
+    let outside = Fixture::empty();
+    outside.program("e", PROGRAM);
+    outside.program("interpreter", PROGRAM);
+    let outside = outside.root().display().to_string();
+
+    let mut text = String::new();
+    for row in rows {
+        let tree = project();
+        let ran = run(&tree, &row.replace("$OUTSIDE", &outside));
+        writeln!(text, "$ {row}").unwrap();
+        for line in tree.redact(&outcome(&tree, &ran)).lines() {
+            writeln!(text, "    {}", line.replace(&outside, "$OUTSIDE")).unwrap();
+        }
+    }
+    text
+}
+
+fn run(tree: &Fixture, row: &str) -> Ran {
+    let mut command = runs::command(tree, "--events events.ndjson");
+    let mut files = BTreeMap::from([("runner.toml", String::new())]);
+    for word in row.split_whitespace() {
+        let Some((origin, setting)) = word.split_once(':') else {
+            command.arg(word);
+            continue;
+        };
+        let (key, value) = setting.split_once('=').unwrap();
+        let (file, table) = match origin {
+            "user" => ("no-config/flotilla/runner.toml", ""),
+            "project" => ("runner.toml", ""),
+            "profile" => {
+                command.arg("--profile=p");
+                ("runner.toml", "profile.p.")
+            }
+            _ => {
+                let key = key.to_uppercase().replace('-', "_");
+                command.env(format!("FLOTILLA_RUNNER__{key}"), value);
+                continue;
+            }
+        };
+        writeln!(files.entry(file).or_default(), "{table}{key} = '{value}'").unwrap();
+    }
+    for (file, text) in files {
+        tree.file(file, text);
+    }
+    Ran(command.output().unwrap())
+}
+
+/// Returns the run's messages, the programs that ran its tests, and its configurations.
+fn outcome(tree: &Fixture, ran: &Ran) -> String {
+    let mut text = ran.stderr();
+    if ran.code() != Some(0) {
+        return format!("{text}{}", ran.0.status);
+    }
+    let log = fs::read_to_string(tree.path("ran")).unwrap_or_default();
+    let log = log.replace(&format!("{}/", tree.root().display()), "");
+    let programs = Vec::from_iter(BTreeSet::from_iter(log.lines()));
+    writeln!(text, "ran: {}", programs.join(" ")).unwrap();
+    let info = &runs::lines(&runs::text(tree, "events.ndjson"))[0]["run"];
+    write!(text, "stored as: {}", info["configuration"]).unwrap();
+    if let Some(by_suite) = info.get("suite_configurations") {
+        write!(text, " {by_suite}").unwrap();
+    }
+    text
+}
+
+/// Returns a project with the builds `build` and `asan`, and a suite with this command.
+fn plain(command: &str) -> Fixture {
+    let tree = Fixture::empty();
+    for build in ["build", "asan"] {
+        for program in ["e", "cli", "units", "slow"] {
+            tree.program(&format!("{build}/{program}"), PROGRAM);
+        }
+    }
+    let suite = format!("files = '*.js'\ncommand = '{command}'");
+    tree.file("test/s/suite.toml", suite);
+    tree.file("test/s/a.js", "");
+    tree
+}
+
+#[test]
+fn an_engine() {
+    let rows = [
+        "project:shell=build/e",
+        "project:shell=build/e --shell asan/e",
+        "project:shell=build/e --outdir build",
+        "project:shell=build/e --outdir asan",
+        "project:shell=build/e --outdir asan --shell asan/e",
+        "project:shell=build/e --shell-dir asan",
+        "project:shell=build/e --shell-dir .",
+        "project:shell=build/e profile:outdir=asan",
+        "project:shell=build/e profile:outdir=asan s",
+        "project:shell=build/e profile:outdir=asan --outdir build",
+        "project:shell=build/e profile:outdir=asan --shell asan/e",
+        "project:shell=build/e profile:outdir=asan profile:shell=asan/e",
+        "project:shell=build/e project:outdir=asan",
+        "project:shell=build/e --mode debug",
+        "project:shell=build/e --mode debug,release",
+        "profile:shell=build/e env:outdir=asan",
+        "profile:shell=build/e env:outdir=asan env:shell=asan/e",
+        "profile:shell=build/e env:outdir=build",
+        "user:shell=build/e project:outdir=asan",
+        "project:shell=$OUTSIDE/interpreter --outdir asan",
+        "project:shell=builtin --outdir asan",
+    ];
+    insta::assert_snapshot!(table(|| plain("{shell} {file}"), &rows));
+}
+
+#[test]
+fn an_engine_that_gets_the_build() {
+    let rows = [
+        "project:shell=$OUTSIDE/interpreter",
+        "project:shell=$OUTSIDE/interpreter --outdir asan",
+        "project:shell=$OUTSIDE/interpreter profile:outdir=asan",
+        "project:shell=$OUTSIDE/interpreter env:shell-dir=asan",
+        "project:shell=$OUTSIDE/interpreter --outdir asan --shell $OUTSIDE/interpreter",
+        // An engine that was built outside the project is no interpreter.
+        "project:shell=$OUTSIDE/e --outdir asan",
+        "project:shell=build/e --outdir asan",
+    ];
+    insta::assert_snapshot!(table(|| plain("{shell} {build}/cli {file}"), &rows));
+}
+
+#[test]
+fn a_program_in_the_build() {
+    let rows = [
+        "",
+        "--outdir build",
+        "--outdir ./asan/",
+        "--outdir out",
+        "--outdir asan,build",
+        "user:outdir=build project:outdir=asan",
+        "project:shell=build/e --outdir asan",
+        "project:shell-dir=build --outdir asan",
+        "project:shell-dir=build --shell-dir asan",
+        "project:outdir=build --shell-dir asan",
+    ];
+    insta::assert_snapshot!(table(|| plain("{build}/e {file}"), &rows));
+}
+
+#[test]
+fn google_test_binaries() {
+    let rows = [
+        "project:gtest=build/units",
+        "user:gtest=build/units",
+        "profile:gtest=asan/units",
+        "env:gtest=asan/units",
+        "./asan/units",
+        "./asan/units ./build/units",
+        "project:gtest=build/units ./build/units",
+        "project:gtest=build/units ./asan/units",
+        "project:gtest=build/units --gtest asan/units",
+        "project:gtest=build/units profile:gtest=build/slow",
+        "project:gtest=build/units profile:gtest=build/units",
+        "project:gtest=build/units --outdir build",
+        "project:gtest=build/units --outdir asan",
+        "project:gtest=build/units profile:outdir=asan",
+        "project:gtest=build/units profile:outdir=asan s",
+        "project:gtest=build/units profile:outdir=asan ./asan/units",
+        "project:gtest=build/units profile:outdir=asan ./build/units",
+        "project:gtest=build/units profile:outdir=asan profile:gtest=asan/units",
+        "profile:gtest=build/units --outdir asan",
+    ];
+    insta::assert_snapshot!(table(|| plain("{build}/e {file}"), &rows));
+}
+
+/// Returns a checkout of V8 with these builds.
+fn v8(builds: &[&str]) -> Fixture {
+    let tree = Fixture::with(&[("a", "")]);
+    fs::remove_dir_all(tree.path("out")).unwrap();
+    for build in builds {
+        let is_debug = format!(r#""is_debug": {}"#, build.ends_with("debug"));
+        let config = BUILD_CONFIG.replace(r#""is_debug": false"#, &is_debug);
+        tree.file(&format!("{build}/v8_build_config.json"), config);
+        tree.program(&format!("{build}/d8"), PROGRAM);
+    }
+    tree
+}
+
+#[test]
+fn v8_builds() {
+    let rows = [
+        "",
+        "--outdir out/x64.debug",
+        "--outdir out --arch x64 --mode debug",
+        "--mode debug,release --arch x64",
+        "--outdir out/x64.release --mode debug",
+        "env:outdir=out/x64.release",
+        "env:outdir=out/x64.release --arch x64 --mode debug",
+        "env:outdir=out/x64.release --mode debug,release",
+        "env:outdir=out/x64.release --arch arm64",
+        "env:outdir=out.gn/asan --arch x64 --mode release",
+        "env:outdir=out/x64.release --gn",
+        "project:outdir=out/x64.release project:mode=debug",
+        "project:outdir=out/x64.release project:shell=out/x64.release/d8 --mode debug",
+        "project:shell=out/x64.release/d8 --outdir out/x64.debug",
+        "project:shell=out/x64.release/d8 --gn",
+        "project:shell=$OUTSIDE/interpreter --outdir out/x64.debug",
+        "project:outdir=out/x64.debug --shell $OUTSIDE/e",
+        "project:outdir=out/x64.debug --gc-stress --extra-flags=--jitless",
+    ];
+    let builds = ["out/x64.release", "out/x64.debug", "out.gn/asan"];
+    insta::assert_snapshot!(table(|| v8(&builds), &rows));
+}
+
+#[test]
+fn the_only_v8_build() {
+    let rows = ["", "--outdir out", "--outdir ./out"];
+    let tables = ["out/x64.release", "out.gn/asan"].map(|build| table(|| v8(&[build]), &rows));
+    insta::assert_snapshot!(tables.join("\n"));
+}
+
+#[test]
+fn node_builds() {
+    let node = || {
+        let tree = Fixture::node(&[("parallel/test-a.js", "")]);
+        let answers = runs::text(&tree, "out/Release/node");
+        let program = format!("{PROGRAM}{answers}");
+        for build in ["out/Release", "out/Debug", "asan/Release"] {
+            tree.program(&format!("{build}/node"), &program);
+        }
+        tree
+    };
+    let rows = [
+        "",
+        "--outdir out",
+        "--mode debug",
+        "profile:outdir=asan",
+        "project:outdir=asan --mode release",
+        "project:shell=out/Release/node --outdir asan",
+        "project:shell=out/Release/node --outdir asan --shell asan/Release/node",
+    ];
+    insta::assert_snapshot!(table(node, &rows));
+}
