@@ -224,6 +224,6 @@ fn names(sections: &[SettingsSection], name: impl Fn(&str, &str) -> String) -> V
 }
 
 /// Converts a key to its spelling in an environment variable name.
-pub fn upper(text: &str) -> String {
+fn upper(text: &str) -> String {
     text.to_ascii_uppercase().replace('-', "_")
 }

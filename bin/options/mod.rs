@@ -8,7 +8,7 @@
 mod key;
 mod layers;
 
-pub use key::{EnvNameMapping, SettingError, SettingKey, SettingsSection, hint_for, upper};
+pub use key::{EnvNameMapping, SettingError, SettingKey, SettingsSection, hint_for};
 pub use layers::{ConfigError, SettingsLayer, environment, merge_layers, parse, read};
 
 /// Converts field paths to clap argument ids, checking at compile time that the fields exist:

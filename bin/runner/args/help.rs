@@ -2,12 +2,11 @@
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, CommandFactory};
-use flotilla_options::{OptionGroup, all, heading};
+use flotilla_options::{OptionGroup, all, heading, variable_name};
 use flotilla_suites::TreeLayout;
 
 use super::Args;
 use super::settings::Settings;
-use crate::options::upper;
 
 /// The footer of `runner --help-all`. The man page only preserves lines that are empty or start
 /// with a space.
@@ -169,8 +168,8 @@ fn tip_for(option: &str) -> Option<String> {
     let setting = all(Settings::OPTIONS)
         .into_iter()
         .find(|setting| setting.rule.key_only && setting.key() == key)?;
-    let variable = upper(&setting.key());
+    let variable = variable_name(&setting.key());
     Some(format!(
-        "{key} is a key of runner.toml; for one run, set FLOTILLA_RUNNER__{variable}"
+        "{key} is a key of runner.toml; for one run, set {variable}"
     ))
 }

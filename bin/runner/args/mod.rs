@@ -3,6 +3,7 @@
 //!
 //! These types only hold the raw arguments. [`resolve`](super::resolve) interprets them.
 
+mod aliases;
 pub mod help;
 pub mod modes;
 pub mod settings;

@@ -11,7 +11,7 @@ use flotilla_messages::wording::counted;
 use flotilla_messages::{ExitCode, Outcome};
 use flotilla_plan::plan::{TreeSetup, VariantSelectors};
 use flotilla_plan::request::{CallerEnvironment, TestIdParts, TestList, TestSelection};
-use flotilla_plan::{PlanError, RunRequest, history};
+use flotilla_plan::{PlanError, history};
 use flotilla_report::Console;
 use flotilla_report::printable::printable_json;
 use flotilla_suites::{NameSelection, TreeOptions};
@@ -98,7 +98,7 @@ pub fn main(
     let reader = HistoryReader::open(&file)?
         .ok_or_else(|| CommandError::NoHistory(file.display().to_string()))?;
     let mut known = reader.configurations()?;
-    if chooses_configuration(&run, &request) {
+    if chooses_configuration(&run) {
         let names = history::configuration_names(&descriptions, &request);
         let is_wanted = |name: &String| names.all().any(|wanted| wanted == name);
         if !known.iter().any(is_wanted) {
@@ -179,7 +179,7 @@ fn selectors(selection: &TestSelection) -> Result<Vec<String>, PlanError> {
 }
 
 /// Whether the command line, rather than just the settings, selects a configuration.
-fn chooses_configuration(args: &Args, request: &RunRequest) -> bool {
+fn chooses_configuration(args: &Args) -> bool {
     let settings = &args.settings;
     let builds = &settings.builds;
     let choices = [
@@ -189,14 +189,10 @@ fn chooses_configuration(args: &Args, request: &RunRequest) -> bool {
         &settings.invocation.command_prefix,
         &builds.arch_and_mode,
     ];
-    let configured = request
-        .configured
-        .as_ref()
-        .map(|configured| configured.invocation.configuration());
     choices.iter().any(|choice| choice.is_some())
         || builds.gn
         || builds.buildbot
-        || request.invocation.configuration() != configured.unwrap_or_default()
+        || !settings.invocation.configuration().is_empty()
 }
 
 /// Whether a record belongs in this view.

@@ -3,25 +3,29 @@
 
 mod file;
 mod keys;
+mod paths;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::case::normalize;
 use flotilla_messages::with_bytes_shown;
-use flotilla_options::{OptionGroup, all};
+use flotilla_options::{
+    DeclaredOption, NonDefaultOptions, OptionGroup, Origin, Origins, Sourced, all, variable_name,
+};
 use flotilla_os::PathExt;
-use flotilla_plan::request::{BUILTIN, RemoteUrl, expanded};
-use flotilla_suites::{SETTINGS_FILE, guide_topic};
+use flotilla_plan::request::RemoteUrl;
+use flotilla_suites::{SETTINGS_FILE, TreeLayout, guide_topic};
 use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
 
 pub use self::file::{ConfigFile, other_owner_of_path};
 use self::file::{ProjectFilePermissions, without_values};
+use self::paths::{absolute, from_cwd, resolve_programs_and_checkouts, text};
+use super::args::Args;
 use super::args::settings::{NEGATABLE, Settings};
 use crate::options::{
-    ConfigError, EnvNameMapping, SettingsSection, environment, hint_for, merge_layers, upper,
+    ConfigError, EnvNameMapping, SettingsSection, environment, hint_for, merge_layers,
 };
 
 /// The file has no sections, but environment variable names treat it as one:
@@ -42,43 +46,33 @@ pub const PROFILE_VARIABLE: &str = "FLOTILLA_RUNNER__PROFILE";
 pub struct SettingsSources<'a> {
     /// The root of the tree.
     pub root: &'a Path,
-    /// Whether the project's file is read regardless of its owner, because the user specified the
-    /// root.
-    pub trusts_any_owner: bool,
     /// The directory of the user's own file, if there is one.
     pub user_dir: Option<&'a Path>,
-    /// Whether `runner.toml` is read.
-    pub reads_files: bool,
-    /// The profile selected by `--profile`.
-    pub profile: Option<&'a str>,
     /// The environment.
     pub variables: &'a [(OsString, OsString)],
-    /// The options of the command line.
-    pub options: Settings,
+    /// The command line.
+    pub args: Args,
 }
 
 /// The merged settings.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RunnerConfig {
     /// The settings.
     pub settings: Settings,
-    /// The settings without the command line applied.
-    pub configured: Settings,
-    /// The keys that the environment sets.
-    pub variable_keys: Vec<String>,
-    /// The keys that the selected profile sets and the environment doesn't.
-    pub profile_keys: Vec<String>,
-    /// Whether `network = false` disables the `[launch]` or `[remote]` of a higher layer.
-    pub disables_executors: bool,
+    /// Where each of them came from.
+    pub origins: Origins,
     /// One warning per ignored environment variable.
     pub warnings: Vec<String>,
 }
 
+/// The keys that one source sets.
+type Layer = Sourced<Table>;
+
 /// The settings as the section `runner`.
 #[derive(Debug, Deserialize)]
-struct Sections {
+struct Sections<T> {
     #[serde(default)]
-    runner: Settings,
+    runner: T,
 }
 
 /// Merges all layers. The files are `runner.toml` in the root and in the user's configuration
@@ -87,48 +81,35 @@ struct Sections {
 /// # Errors
 /// [`ConfigError`] if a layer is invalid, or there is no such profile.
 pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> {
-    let named = sources
-        .variables
-        .iter()
-        .find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty());
-    let named = named.map(|(_, value)| with_bytes_shown(value.as_encoded_bytes()).into_owned());
-    let profile = match sources.profile {
-        Some(name) => Some(name.to_owned()),
-        None if sources.reads_files => named,
-        // --no-config also ignores the profile variable.
-        None => None,
-    };
     let (variables, warnings) = variable_layers(sources.variables)?;
     // Settings are text, and many of them are relative to the root.
     text("root", sources.root.into())?;
-    let FileLayers {
-        general,
-        of_profile: mut specific,
-    } = if sources.reads_files {
-        file_layers(sources, profile.as_deref())?
-    } else {
-        FileLayers::default()
-    };
-    let environment = environment_layer(variables)?;
-    specific.push(environment.clone());
-    let (variable_keys, profile_keys) = flotilla_options::keys::<Settings>()
-        .into_iter()
-        .filter(|key| last_value(&specific, key).is_some_and(|value| is_given(key, value)))
-        .partition(|key| value_in(&environment, key).is_some());
-    let mut layers = [general, specific].concat();
-    let configured = merged(layers.clone(), sources.root)?;
-    let disables_executors = configured.machines.no_network && has_executors_above_network(&layers);
-    let typed = layer_of(&resolve_from_cwd(sources.options.clone())?, is_given)?;
-    layers.push(typed);
+    let mut layers = file_layers(sources)?;
+    // The variables are one layer, so that none of them clears another.
+    let Sections { runner: variables } = merge_layers(&[], variables)?;
+    layers.push(from_cwd(variables, Origin::Environment)?);
 
-    let mut settings = merged(layers, sources.root)?;
-    settings.machines.configured_inputs = configured.machines.inputs.len();
+    let args = &sources.args;
+    let configured = layers.iter().rev();
+    let mut configured = configured.filter_map(|layer| layer.value.get("test-root")?.as_str());
+    let test_root = args.settings.suites.test_root.as_deref();
+    let test_root = test_root.map(|dir| absolute(dir.into()));
+    let layout = TreeLayout::at(
+        sources.root,
+        test_root.as_deref().or(configured.next().map(Path::new)),
+    );
+    let mut typed = Table::try_from(args.typed_settings(layout))?;
+    typed.retain(|_, value| is_given(value));
+    layers.push(from_cwd(typed, Origin::CommandLine)?);
+
+    let mut origins = Origins::default();
+    for layer in &layers {
+        origins.add(layer.origin, values_of(&layer.value));
+    }
+    let settings = resolve_programs_and_checkouts(merged(layers)?, &origins, sources.root)?;
     Ok(RunnerConfig {
         settings,
-        configured,
-        variable_keys,
-        profile_keys,
-        disables_executors,
+        origins,
         warnings,
     })
 }
@@ -151,83 +132,29 @@ fn variable_layers(
         .map_err(with_setting_hint)
 }
 
-/// Combines the variables into one layer, so that none of them clears another.
-fn environment_layer(variables: Vec<Table>) -> Result<Table, ConfigError> {
-    let layer: Table = merge_layers(&[], variables.clone())?;
-    let Sections { runner } = merge_layers(&[], variables)?;
-    layer_of(&resolve_from_cwd(runner)?, |key, _| {
-        value_in(&layer, key).is_some()
-    })
+/// Returns the options that a layer sets.
+fn values_of(layer: &Table) -> NonDefaultOptions {
+    let with_value = |option: DeclaredOption| {
+        let value = serde_json::to_value(layer.get(&option.key())?).ok()?;
+        Some((option, value))
+    };
+    let options = all(Settings::OPTIONS).into_iter();
+    NonDefaultOptions(options.filter_map(with_value).collect())
 }
 
-fn value_in<'a>(layer: &'a Table, key: &str) -> Option<&'a Value> {
-    layer.get(SECTION)?.get(key)
-}
-
-/// Returns a key's value in the highest layer that has one.
-fn last_value<'a>(layers: &'a [Table], key: &str) -> Option<&'a Value> {
-    layers.iter().rev().find_map(|layer| value_in(layer, key))
-}
-
-/// Whether `[launch]` or `[remote]` is in a layer above the last one that sets `network`.
-fn has_executors_above_network(layers: &[Table]) -> bool {
-    let mut above = layers
-        .iter()
-        .rev()
-        .take_while(|layer| value_in(layer, "network").is_none());
-    above.any(|layer| {
-        value_in(layer, "launch")
-            .or(value_in(layer, "remote"))
-            .is_some()
-    })
-}
-
-/// Returns the real path of a test262 or WPT checkout, unless a link in the project leads out to it.
-/// Peers can only get files that have a path in the project.
-fn checkout_path(dir: &Path, root: &Path) -> PathBuf {
-    let real = dir.real_path().unwrap_or_else(|_| normalize(dir));
-    match dir.path_in(root).map(|inside| root.join(inside)) {
-        Some(link)
-            if !real.starts_with(root) && link.real_path().is_ok_and(|target| target == real) =>
-        {
-            link
-        }
-        _ => real,
-    }
-}
-
-/// Merges layers, lowest precedence first, and resolves the programs and files that a `runner.toml`
-/// specifies. Paths from the command line and the environment are already absolute.
-fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> {
+/// Merges layers, lowest precedence first.
+fn merged(layers: Vec<Layer>) -> Result<Settings, ConfigError> {
+    let mut layers = Vec::from_iter(layers.into_iter().map(|layer| layer.value));
     drop_remote_of_other_servers(&mut layers);
-    for settings in layers
-        .iter_mut()
-        .filter_map(|layer| layer.get_mut(SECTION)?.as_table_mut())
-    {
+    for settings in &mut layers {
         for key in NEGATABLE {
             if settings.get(key) == Some(&Value::Boolean(false)) {
                 settings.insert(format!("no-{key}"), true.into());
             }
         }
     }
-    let Sections {
-        runner: mut settings,
-    } = merge_layers(SECTIONS, layers)?;
-    for dir in settings.suites.checkouts_mut() {
-        *dir = checkout_path(&root.join(expanded(dir).as_ref().unwrap_or(dir)), root);
-    }
-    settings.invocation.temp_dir = settings.invocation.temp_dir.map(|dir| root.join(dir));
-    if let Some(name) = settings.builds.shell.as_deref()
-        && let Some(path) = in_path(name, root)
-    {
-        settings.builds.shell = Some(text("shell", path)?);
-    }
-    settings.suites.host = settings
-        .suites
-        .host
-        .map(|host| host_in(root, host))
-        .transpose()?;
-    Ok(settings)
+    let Sections { runner } = merge_layers(SECTIONS, layers.into_iter().map(section).collect())?;
+    Ok(runner)
 }
 
 /// Corrects the hint for a variable that is named after a negation or an alias. The nearest name may
@@ -238,7 +165,7 @@ fn with_setting_hint(mut error: ConfigError) -> ConfigError {
         && let Some((key, value)) =
             keys::setting_for_option(&option.to_lowercase().replace('_', "-"))
     {
-        *hint = format!("; set {VARIABLE_PREFIX}__{}={value}", upper(&key));
+        *hint = format!("; set {}={value}", variable_name(&key));
     }
     error
 }
@@ -267,40 +194,29 @@ pub fn may_name_suite_dir(root: &Path, dirs: &[PathBuf]) -> bool {
     })
 }
 
-/// Resolves a `host` value: a host kind is returned unchanged, and a file in `dir` becomes an
-/// absolute path.
-fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
-    let is_kind =
-        flotilla_suites::HostConfig::is_kind(&host) || flotilla_suites::NodeRuntime::is_kind(&host);
-    let file = dir.join(&host);
-    if !is_kind && file.is_file() {
-        text("host", absolute(file))
-    } else {
-        Ok(host)
+/// Returns the layers of the user's and the project's file, lowest precedence first.
+fn file_layers(sources: &SettingsSources<'_>) -> Result<Vec<Layer>, ConfigError> {
+    let Args {
+        tree: tree_args,
+        settings: typed,
+        ..
+    } = &sources.args;
+    if tree_args.no_config {
+        return Ok(Vec::new());
     }
-}
-
-/// The layers of the user's and the project's file, each lowest precedence first.
-#[derive(Default)]
-struct FileLayers {
-    /// The files' top-level keys.
-    general: Vec<Table>,
-    /// The selected profile.
-    of_profile: Vec<Table>,
-}
-
-/// Reads both files.
-fn file_layers(
-    sources: &SettingsSources<'_>,
-    profile: Option<&str>,
-) -> Result<FileLayers, ConfigError> {
+    let profile = tree_args.profile.clone().or_else(|| {
+        let mut variables = sources.variables.iter();
+        let (_, name) =
+            variables.find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty())?;
+        Some(with_bytes_shown(name.as_encoded_bytes()).into_owned())
+    });
     let mut user = match sources.user_dir {
         Some(dir) => ConfigFile::read(dir.join(SETTINGS_FILE), Some("--no-config ignores it"))?,
         None => None,
     };
     let remedy = "if you trust it, pass the checkout to --root; --no-config ignores it";
     let path = sources.root.join(SETTINGS_FILE);
-    let tree = ConfigFile::read(path, (!sources.trusts_any_owner).then_some(remedy))?;
+    let tree = ConfigFile::read(path, tree_args.root.is_none().then_some(remedy))?;
     // The user's test262 checkout must not be added to a project that has other suites.
     let names_suites = |file: &ConfigFile| {
         ["gtest", "test-root", "wpt"]
@@ -311,7 +227,7 @@ fn file_layers(
         .as_mut()
         .filter(|user| user.settings.contains_key("test262"))
     {
-        let given = &sources.options.suites;
+        let given = &typed.suites;
         let has_suites =
             guide_topic(sources.root).is_some() || tree.as_ref().is_some_and(names_suites);
         if has_suites || !given.gtest.is_empty() || given.test_root.is_some() || given.wpt.is_some()
@@ -326,48 +242,48 @@ fn file_layers(
         user.settings.remove("wpt");
     }
     let mut layers = Vec::new();
-    let mut of_profile = Vec::new();
-    for (file, of_tree) in [(&user, false), (&tree, true)] {
+    for (file, file_origin) in [(&user, Origin::UserFile), (&tree, Origin::ProjectFile)] {
         let Some(file) = file else { continue };
         let permissions = ProjectFilePermissions {
             root: sources.root,
             private: file.private,
         };
-        let layer = |settings: &Table| {
-            let mut settings = settings.clone();
-            if of_tree && let Err(refused) = permissions.check_and_resolve_paths(&mut settings) {
+        let of_profile = profile
+            .as_ref()
+            .and_then(|name| file.profiles.get(name)?.as_table());
+        for (settings, origin) in [
+            (Some(&file.settings), file_origin),
+            (of_profile, Origin::Profile),
+        ] {
+            let Some(mut value) = settings.cloned() else {
+                continue;
+            };
+            if file_origin == Origin::ProjectFile
+                && let Err(refused) = permissions.check_and_resolve_paths(&mut value)
+            {
                 return Err(ConfigError::Content {
                     path: file.path.clone(),
                     detail: refused.to_string(),
                 });
             }
-            Ok(section(settings))
-        };
-        let general = layer(&file.settings)?;
-        let specific = profile
-            .and_then(|name| file.profiles.get(name)?.as_table())
-            .map(layer)
-            .transpose()?;
-        layers.push(general);
-        of_profile.extend(specific);
+            layers.push(Layer { value, origin });
+        }
     }
+    layers.sort_by_key(|layer| layer.origin);
     if let Some(name) = profile
-        && of_profile.is_empty()
+        && layers.iter().all(|layer| layer.origin != Origin::Profile)
     {
-        let file = tree
-            .or(user)
-            .ok_or_else(|| ConfigError::NoFile(name.to_owned()))?;
-        let hint = profile_hint(name, &file.profiles.keys().cloned().collect::<Vec<_>>());
+        let Some(file) = tree.or(user) else {
+            return Err(ConfigError::NoFile(name));
+        };
+        let hint = profile_hint(&name, &file.profiles.keys().cloned().collect::<Vec<_>>());
         return Err(ConfigError::Profile {
-            name: name.to_owned(),
+            name,
             path: file.path,
             hint,
         });
     }
-    Ok(FileLayers {
-        general: layers,
-        of_profile,
-    })
+    Ok(layers)
 }
 
 /// Suggests the closest profile name, or else lists all profiles.
@@ -379,45 +295,13 @@ fn profile_hint(name: &str, known: &[String]) -> String {
     }
 }
 
-/// Converts the explicitly given settings to a layer.
-fn layer_of(
-    settings: &Settings,
-    given: impl Fn(&str, &Value) -> bool,
-) -> Result<Table, ConfigError> {
-    let mut table = Table::try_from(settings)?;
-    table.retain(|key, value| given(key, value));
-    for option in all(Settings::OPTIONS) {
-        if option.rule.path
-            && let Some(value) = table.get_mut(&option.key())
-        {
-            make_absolute(&option.key(), value)?;
-        }
-    }
-    Ok(section(table))
-}
-
-/// Makes the paths in a value absolute. Paths from the command line and the environment are
-/// relative to the current directory. Paths in `runner.toml` are relative to the root, as
-/// `--outdir` always is.
-fn make_absolute(option: &str, value: &mut Value) -> Result<(), ConfigError> {
-    match value {
-        Value::Array(values) => {
-            for value in values {
-                make_absolute(option, value)?;
-            }
-        }
-        Value::String(path) => *path = text(option, absolute(path.as_str().into()))?,
-        _ => {}
-    }
-    Ok(())
-}
-
 /// Whether this value means that the option was passed: a command-line flag cannot be false, and an
-/// empty list means that it was absent.
-fn is_given(_: &str, value: &Value) -> bool {
+/// empty list or table means that it was absent.
+fn is_given(value: &Value) -> bool {
     match value {
         Value::Boolean(given) => *given,
         Value::Array(values) => !values.is_empty(),
+        Value::Table(entries) => !entries.is_empty(),
         _ => true,
     }
 }
@@ -426,76 +310,19 @@ fn section(table: Table) -> Table {
     Table::from_iter([(SECTION.to_owned(), Value::Table(table))])
 }
 
-fn absolute(path: PathBuf) -> PathBuf {
-    std::path::absolute(&path).unwrap_or(path)
-}
-
 /// Checks one layer.
 fn check(table: Table) -> Result<(), toml::de::Error> {
-    let Sections { runner } = Sections::deserialize(table)?;
+    let Sections { runner } = Sections::<Settings>::deserialize(table)?;
     runner.check().map_err(toml::de::Error::custom)
-}
-
-/// Expands `~`, and resolves the programs and files specified on the command line or in the
-/// environment.
-///
-/// # Errors
-/// [`ConfigError::Path`]
-fn resolve_from_cwd(mut settings: Settings) -> Result<Settings, ConfigError> {
-    for dir in settings.suites.checkouts_mut() {
-        *dir = expanded(dir).unwrap_or_else(|| dir.clone());
-    }
-    // An input that isn't here starts at the root, which is how messages name it.
-    for input in &mut settings.machines.inputs {
-        if input.exists() {
-            *input = absolute(input.clone());
-        }
-    }
-    settings.suites.host = settings
-        .suites
-        .host
-        .map(|host| host_in(Path::new("."), host))
-        .transpose()?;
-    let shell = settings.builds.shell.map(|shell| match shell.as_str() {
-        BUILTIN => Ok(shell),
-        _ => text(
-            "shell",
-            in_path(&shell, Path::new(".")).unwrap_or_else(|| absolute(shell.into())),
-        ),
-    });
-    settings.builds.shell = shell.transpose()?;
-    Ok(settings)
-}
-
-fn text(option: &str, path: PathBuf) -> Result<String, ConfigError> {
-    path.into_os_string()
-        .into_string()
-        .map_err(|path| ConfigError::Path {
-            option: option.into(),
-            path: with_bytes_shown(path.as_encoded_bytes()).into_owned(),
-        })
-}
-
-/// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name.
-fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
-    if !is_looked_up_in_path(name, dir) {
-        return None;
-    }
-    which::which(name).ok()
-}
-
-/// Whether a `shell` value is a bare name that no file in `dir` has.
-pub fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
-    let path = dir.join(name);
-    let file = flotilla_os::files::program_file(&path);
-    name != BUILTIN && !name.contains(std::path::is_separator) && !file.exists()
 }
 
 /// Removes `[remote]` from all layers below one that specifies a different server.
 fn drop_remote_of_other_servers(layers: &mut [Table]) {
     let mut previous_url = None;
     for at in 0..layers.len() {
-        let url = value_in(&layers[at], "remote").and_then(|remote| remote.get("url")?.as_str());
+        let url = layers[at]
+            .get("remote")
+            .and_then(|remote| remote.get("url")?.as_str());
         let Some(url) = url.and_then(|url| url.parse::<RemoteUrl>().ok()) else {
             continue;
         };
@@ -504,9 +331,7 @@ fn drop_remote_of_other_servers(layers: &mut [Table]) {
             .is_some_and(|previous_url| !previous_url.is_same_server(&url))
         {
             for layer in &mut layers[..at] {
-                if let Some(Value::Table(settings)) = layer.get_mut(SECTION) {
-                    settings.remove("remote");
-                }
+                layer.remove("remote");
             }
         }
     }
@@ -520,7 +345,6 @@ mod tests {
     use flotilla_suites::TestClassPolicy;
 
     use super::*;
-    use crate::runner::args::Args;
 
     /// Loads the settings of a tree with this file, these variables and this command line.
     fn loaded(
@@ -545,12 +369,9 @@ mod tests {
             .collect();
         let sources = SettingsSources {
             root: root.path(),
-            trusts_any_owner: true,
             user_dir: None,
-            reads_files: !args.tree.no_config,
-            profile: args.tree.profile.as_deref(),
             variables: &variables,
-            options: args.settings,
+            args,
         };
         load(&sources).map_err(|error| error.to_string())
     }
@@ -759,12 +580,12 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let sources = SettingsSources {
             root: root.path(),
-            trusts_any_owner: true,
             user_dir: None,
-            reads_files: true,
-            profile: None,
             variables: &[],
-            options,
+            args: Args {
+                settings: options,
+                ..Args::default()
+            },
         };
         let error = load(&sources).err().unwrap().to_string();
         assert!(error.contains("UTF-8"), "{error}");
@@ -786,7 +607,7 @@ mod tests {
         let known = flotilla_options::in_files(Settings::OPTIONS);
         let missing: Vec<_> = known
             .iter()
-            .map(flotilla_options::DeclaredOption::key)
+            .map(DeclaredOption::key)
             .filter(|key| !table.contains_key(key))
             .collect();
         assert_eq!(missing, [""; 0]);
@@ -812,8 +633,8 @@ mod tests {
             ("grpcs://b", false),
         ] {
             let texts = [
-                "runner.remote = { url = 'grpcs://a', headers.key = 'secret' }",
-                &format!("runner.remote.url = '{url}'"),
+                "remote = { url = 'grpcs://a', headers.key = 'secret' }",
+                &format!("remote.url = '{url}'"),
             ];
             let mut layers = texts.map(|text| text.parse::<Table>().unwrap());
             drop_remote_of_other_servers(&mut layers);

@@ -5,18 +5,17 @@ use std::ffi::OsString;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
-use flotilla_options::NonDefaultOptions;
+use flotilla_options::Origins;
 use flotilla_os::PathExt;
 use flotilla_plan::request::{
     ActionCacheMode, BaselinePolicy, CallerEnvironment, CommandLinePolicy, CutOffPolicy,
     InvocationOptions, LaunchTable, MachineOptions, OutputOptions, RemoteTable, ReportOptions,
-    RunPolicy, RunRequest, TestOrder, TestSelection, TestTarget,
+    RunPolicy, RunRequest, TestSelection, TestTarget,
 };
 use flotilla_report::{GithubEnvironment, ProgressStyle};
 use flotilla_suites::expectations::{KNOWN_FAILURES, may_be_plain_list};
 use flotilla_suites::{
-    FlakyTestPolicy, NodeOptions, RepeatSettings, SelectOptions, Shard, SuiteOptions,
-    TestClassPolicy, TreeLayout, V8Options,
+    FlakyTestPolicy, NodeOptions, RepeatSettings, Shard, SuiteOptions, TreeLayout, V8Options,
 };
 
 use super::error::ResolveError;
@@ -24,7 +23,6 @@ use super::locate::LocatedCheckout;
 use super::mode::CommandMode;
 use crate::runner::args::settings::Settings;
 use crate::runner::args::{Args, SUBCOMMANDS};
-use crate::runner::config::is_looked_up_in_path;
 
 /// Everything that a request is built from.
 #[derive(Clone, Copy)]
@@ -32,6 +30,7 @@ pub struct ResolveInputs<'a> {
     pub args: &'a Args,
     /// The merged settings. `args` only contains those from the command line.
     pub settings: &'a Settings,
+    pub origins: &'a Origins,
     pub located: &'a LocatedCheckout,
     pub mode: &'a CommandMode,
     pub environment: &'a CallerEnvironment,
@@ -44,29 +43,14 @@ impl ResolveInputs<'_> {
         let layout = TreeLayout::at(&self.located.root, test_root);
         RunRequest {
             test_target: self.test_target(layout),
-            selection: self.selection(layout),
+            selection: self.selection(),
             invocation: self.invocation(layout),
             policy: self.policy(),
             machines: self.machines(layout),
             outputs: self.outputs(),
-            typed: self.typed_keys(),
-            variable_keys: Vec::new(),
-            profile_keys: Vec::new(),
+            origins: self.origins.clone(),
             environment: self.environment.clone(),
-            configured: None,
         }
-    }
-
-    fn typed_keys(&self) -> Vec<String> {
-        let mut keys = Vec::from_iter(
-            NonDefaultOptions::of(&self.args.settings)
-                .by_key()
-                .into_keys(),
-        );
-        if self.args.exhaustive_variants {
-            keys.push("exhaustive-variants".into());
-        }
-        keys
     }
 
     fn test_target(&self, layout: TreeLayout) -> TestTarget {
@@ -87,12 +71,6 @@ impl ResolveInputs<'_> {
                 .clone()
                 .or_else(|| self.profile_of_environment()),
             builds: settings.builds.clone(),
-            shell_name: args
-                .settings
-                .builds
-                .shell
-                .clone()
-                .filter(|typed| is_looked_up_in_path(typed, Path::new("."))),
             suites: self.suites(),
         }
     }
@@ -128,14 +106,12 @@ impl ResolveInputs<'_> {
             .map(String::from)
     }
 
-    fn selection(&self, layout: TreeLayout) -> TestSelection {
+    fn selection(&self) -> TestSelection {
         let Self { args, settings, .. } = *self;
         let tests = lossy(&self.located.tests);
         let has_subcommand = tests
             .iter()
             .any(|test| SUBCOMMANDS.contains(&test.as_str()));
-        // --quickcheck follows standard_runner.py in V8 9.2.
-        let quick = args.quickcheck.then_some(TestClassPolicy::Skip);
         TestSelection {
             // No substring matching for a test list, or for a misplaced subcommand.
             allows_substring: args.test_list.is_none()
@@ -148,30 +124,8 @@ impl ResolveInputs<'_> {
             filters: args.filter.clone(),
             shard: self.shard().unwrap_or_default(),
             rerun_failed: args.control.rerun_failed.clone(),
-            options: SelectOptions {
-                variants: self.variants(layout),
-                slow_tests: quick.or(settings.select.slow_tests),
-                pass_fail_tests: quick.or(settings.select.pass_fail_tests),
-                ..settings.select.clone()
-            },
+            options: settings.select.clone(),
             snapshot: None,
-        }
-    }
-
-    fn variants(&self, layout: TreeLayout) -> Option<String> {
-        let args = self.args;
-        if args.stress_only {
-            Some("stress".into())
-        } else if args.no_stress {
-            Some("default,nocrankshaft".into())
-        } else if args.quickcheck && layout == TreeLayout::V8 {
-            Some("stress,default".into())
-        } else if args.no_variants {
-            Some("default".into())
-        } else if args.exhaustive_variants {
-            Some("exhaustive".into())
-        } else {
-            self.settings.select.variants.clone()
         }
     }
 
@@ -283,9 +237,6 @@ impl ResolveInputs<'_> {
             // Configured retries would hide the failures that the user is looking for.
             policy.retries = args.settings.policy.retries.or(Some(0));
         }
-        if args.no_sorting {
-            policy.order = Some(TestOrder::Listed);
-        }
         match mode {
             // The total timeout is the normal way for --until-fail to finish, but only once every
             // test has run.
@@ -326,9 +277,7 @@ impl ResolveInputs<'_> {
     fn max_fail(&self) -> Option<u64> {
         let Self { args, settings, .. } = *self;
         let is_stress = args.special.stress.is_some_and(|count| count.get() > 1);
-        if args.control.fail_fast {
-            Some(1)
-        } else if settings.policy.max_fail.is_some() {
+        if settings.policy.max_fail.is_some() {
             settings.policy.max_fail
         } else if is_stress
             || args.special.updates_expected()
@@ -372,9 +321,8 @@ impl ResolveInputs<'_> {
         if self.specifies_machines() {
             machines.no_network = false;
         }
+        // Only this machine can stream output, whatever else is configured or typed.
         if self.settings.console.no_capture {
-            // Output is streamed one test at a time, which is only possible on this machine.
-            machines.jobs = Some(1);
             machines.local_jobs = None;
             machines.no_network = true;
             machines.peer.clear();

@@ -13,7 +13,6 @@ mod notes;
 mod tests;
 
 use std::path::Path;
-use std::sync::Arc;
 
 use flotilla_os::{PathExt, xdg_directory};
 use flotilla_plan::RunRequest;
@@ -27,7 +26,7 @@ pub use self::locate::find_root;
 use self::locate::{LocatedCheckout, locate};
 pub use self::mode::{CommandMode, ListingMode};
 use super::args::Args;
-use super::config::{self, SettingsSources};
+use super::config::{self, RunnerConfig, SettingsSources};
 
 /// A rejected command line.
 #[derive(Debug)]
@@ -51,29 +50,18 @@ pub fn resolve(
 ) -> Result<RunRequest, RejectedCommandLine> {
     let located = locate(args)
         .map_err(|error| reject_without_settings(error, args, mode, environment, None))?;
-    let sources = sources(args, &located, environment);
-    let config = config::load(&sources).map_err(|error| {
+    let config = config::load(&sources(args, &located, environment)).map_err(|error| {
         reject_without_settings(error.into(), args, mode, environment, Some(&located.root))
     })?;
     let given = ResolveInputs {
         args,
         settings: &config.settings,
+        origins: &config.origins,
         located: &located,
         mode,
         environment,
     };
-    let without_options = ResolveInputs {
-        args: &Args::default(),
-        settings: &config.configured,
-        mode: &CommandMode::Once,
-        ..given
-    };
-    let request = RunRequest {
-        configured: Some(Arc::new(without_options.request())),
-        variable_keys: config.variable_keys.clone(),
-        profile_keys: config.profile_keys.clone(),
-        ..given.request()
-    };
+    let request = given.request();
 
     notes::of_settings(&config, &given)
         .into_iter()
@@ -85,7 +73,7 @@ pub fn resolve(
         });
     }
     if *mode != CommandMode::Inquiry {
-        notes::of_options(&config, &given, &request)
+        notes::of_options(&given, &request)
             .into_iter()
             .for_each(print_note);
     }
@@ -98,25 +86,22 @@ pub fn print_note(text: String) {
 }
 
 fn sources<'a>(
-    args: &'a Args,
+    args: &Args,
     located: &'a LocatedCheckout,
     environment: &'a CallerEnvironment,
 ) -> SettingsSources<'a> {
     // Suites that TESTS refer to by path are treated as if they had been passed as options.
-    let mut options = args.settings.clone();
-    let suites = &mut options.suites;
+    let mut args = args.clone();
+    let suites = &mut args.settings.suites;
     suites.gtest.extend_from_slice(&located.gtest);
     if suites.test262.is_none() {
         suites.test262.clone_from(&located.test262);
     }
     SettingsSources {
         root: &located.root,
-        trusts_any_owner: args.tree.root.is_some(),
         user_dir: environment.config_directory.as_deref(),
-        reads_files: !args.tree.no_config,
-        profile: args.tree.profile.as_deref(),
         variables: &environment.variables,
-        options,
+        args,
     }
 }
 
@@ -137,16 +122,17 @@ fn reject_without_settings(
         root: dir.to_owned(),
         ..LocatedCheckout::default()
     };
-    let sources = SettingsSources {
-        reads_files: false,
-        profile: None,
-        ..sources(args, &located, environment)
-    };
+    let mut sources = sources(args, &located, environment);
+    sources.args.tree.no_config = true;
     // If a variable is also invalid, only the options determine where the reports go.
-    let settings = config::load(&sources).map_or(sources.options.clone(), |config| config.settings);
+    let config = config::load(&sources).unwrap_or_else(|_| RunnerConfig {
+        settings: sources.args.settings,
+        ..RunnerConfig::default()
+    });
     let mut request = ResolveInputs {
         args,
-        settings: &settings,
+        settings: &config.settings,
+        origins: &config.origins,
         located: &located,
         mode,
         environment,

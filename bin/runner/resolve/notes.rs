@@ -33,15 +33,13 @@ pub fn of_settings(config: &RunnerConfig, given: &ResolveInputs<'_>) -> Vec<Stri
 }
 
 /// Returns the notes about the run's options.
-pub fn of_options(
-    config: &RunnerConfig,
-    given: &ResolveInputs<'_>,
-    request: &RunRequest,
-) -> Vec<String> {
+pub fn of_options(given: &ResolveInputs<'_>, request: &RunRequest) -> Vec<String> {
     let args = given.args;
     let mut notes = of_executors(given, request);
-    let needs_executors = config.disables_executors || request.machines.local_jobs == Some(0);
-    if needs_executors && request.machines.no_network && !args.settings.machines.no_network {
+    let origins = &request.origins;
+    let needs_executors = origins.of("launch").max(origins.of("remote")) > origins.of("network")
+        || request.machines.local_jobs == Some(0);
+    if needs_executors && request.machines.no_network && !origins.is_typed("no-network") {
         notes.push("warning: `network = false` also disables [launch] and [remote]; to use them, pass --network".into());
     }
     notes.extend(args.inert.notes());

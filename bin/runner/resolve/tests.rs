@@ -174,13 +174,9 @@ impl Tree {
 impl Resolved {
     /// Returns each field by its path, such as `policy.retries`, with its value on one line.
     fn fields(&self) -> BTreeMap<String, String> {
-        let request = RunRequest {
-            configured: None,
-            ..self.request.clone()
-        };
         let mut fields = BTreeMap::from([("mode".to_owned(), format!("{:?}", self.mode))]);
         let mut path: Vec<(usize, &str)> = Vec::new();
-        let text = format!("{request:#?}");
+        let text = format!("{:#?}", self.request);
         for line in text.lines().skip(1) {
             let mut value = line.trim();
             if let Some((name, rest)) = value

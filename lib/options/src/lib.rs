@@ -4,15 +4,17 @@
 //! that uses it. The field carries the option's help text and its [`OptionRule`]. From those are derived
 //! `--help` (through clap), the keys and JSON schemas of `runner.toml` and `peerd.toml`, and the
 //! environment variable names. [`NonDefaultOptions`] provides the options in a run's record, the history key,
-//! and the commands that `runner` prints.
+//! and the commands that `runner` prints. [`Origins`] says where each value came from.
 
 pub mod heading;
 mod mebibytes;
+mod origin;
 pub mod paths;
 mod seconds;
 mod values;
 
 pub use mebibytes::Mebibytes;
+pub use origin::{Origin, Origins, Sourced, variable_name};
 pub use seconds::Seconds;
 pub use values::{NonDefaultOptions, args_for_option, long_option_args, shortened};
 

@@ -42,27 +42,10 @@ impl NonDefaultOptions {
         self
     }
 
-    /// Returns the options that must be passed on the command line to reach these values, given
-    /// that the settings already specify `configured`.
-    pub fn beyond(mut self, configured: &Self) -> Self {
-        for (configured_option, configured_value) in &configured.0 {
-            self.0.retain_mut(|(option, value)| {
-                if option.field != configured_option.field {
-                    return true;
-                }
-                if value == configured_value {
-                    return false;
-                }
-                if option.rule.append
-                    && let (Value::Array(values), Value::Array(below)) = (value, configured_value)
-                    && values.starts_with(below)
-                {
-                    values.drain(..below.len());
-                }
-                true
-            });
-        }
-        self
+    /// Keeps only the options of a group.
+    pub fn in_group<G: OptionGroup>(self) -> Self {
+        let group = all(G::OPTIONS);
+        self.only(|option| group.contains(option))
     }
 
     /// Returns the options as command-line arguments. Paths inside the directory `here` are made
@@ -108,7 +91,7 @@ impl NonDefaultOptions {
 }
 
 /// Returns the elements of an array, or any other value as a one-element slice.
-fn each(value: &Value) -> &[Value] {
+pub(crate) fn each(value: &Value) -> &[Value] {
     match value {
         Value::Array(values) => values,
         one => std::slice::from_ref(one),
@@ -166,35 +149,12 @@ mod tests {
         #[derive(Default, Serialize)]
         #[serde(rename_all = "kebab-case")]
         struct Group {
-            extra_flags: Vec<String> [append],
-            peer: Vec<String>,
             isolates: bool,
             jobs: Option<u32>,
             secret: Option<u32> [key_only],
             list: Option<PathBuf> [path],
             outdir: Option<PathBuf>,
         }
-    }
-
-    fn list(flags: &[&str], peers: &[&str]) -> NonDefaultOptions {
-        let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
-        NonDefaultOptions::of(&Group {
-            extra_flags: owned(flags),
-            peer: owned(peers),
-            ..Group::default()
-        })
-    }
-
-    #[test]
-    fn what_the_settings_give_is_not_typed_again() {
-        let configured = list(&["--a"], &["x"]);
-        let needed = |flags, peers| list(flags, peers).beyond(&configured).args(None);
-        assert_eq!(needed(&["--a"], &["x"]), [""; 0]);
-        assert_eq!(needed(&["--a", "--b"], &["x"]), ["--extra-flags=--b"]);
-        assert_eq!(
-            needed(&["--a"], &["x", "y"]),
-            ["--peer", "x", "--peer", "y"]
-        );
     }
 
     #[test]
@@ -205,7 +165,6 @@ mod tests {
             secret: Some(1),
             list: Some("/v8/a/b".into()),
             outdir: Some("/v8/out/x".into()),
-            ..Group::default()
         });
         assert_eq!(
             values.args(Some(Path::new("/v8"))),

@@ -90,11 +90,7 @@ impl PeerSearchSetup {
             _ => foreign_builds(search_context.build_matrix, search_context.request),
         };
         let machines = &search_context.request.machines;
-        let is_network_typed = search_context
-            .request
-            .typed
-            .iter()
-            .any(|key| key == "network");
+        let is_network_typed = search_context.request.origins.is_typed("network");
         let requirement = if !machines.peer.is_empty() {
             PeerRequirement::Named
         } else if machines.network && (is_network_typed || machines.home.is_some()) {

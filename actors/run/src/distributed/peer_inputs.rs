@@ -10,6 +10,7 @@ use flotilla_distribution::{
 use flotilla_messages::packet::EngineSpec;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::HomeDir;
+use flotilla_options::Origin;
 use flotilla_os::PathExt;
 use flotilla_plan::plan::{GitClient, GitError};
 use flotilla_plan::request::RunRequest;
@@ -135,12 +136,10 @@ fn project(request: &RunRequest, policy: PeerPolicy) -> ProjectSettings {
     let root = &request.test_target.root;
     let machines = &request.machines;
     let here = request.environment.here.as_ref().unwrap_or(root);
-    let excluded = machines
-        .excluded()
-        .map(|(pattern, is_typed)| ExcludedPattern {
-            pattern: pattern.into(),
-            typed_in: is_typed.then(|| here.clone()),
-        });
+    let excluded = request.excluded_inputs().map(|pattern| ExcludedPattern {
+        pattern: pattern.value.into(),
+        typed_in: (pattern.origin == Origin::CommandLine).then(|| here.clone()),
+    });
     let mut withheld = credential_files(machines, root);
     // These may be in the project, and change in every run, so that an action cache would never hit.
     withheld.extend(["/dev/stdout", "/dev/stderr"].map(PathBuf::from));

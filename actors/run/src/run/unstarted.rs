@@ -109,7 +109,7 @@ fn is_typo(error: &RunError, request: &RunRequest) -> bool {
     let RunError::Plan(error) = error else {
         return false;
     };
-    let is_shell_typed = request.typed.iter().any(|key| key == "shell");
+    let is_shell_typed = request.origins.is_typed("shell");
     let is_missing = |shell: PathBuf| {
         !request.test_target.root.join(&shell).exists() && which::which(shell).is_err()
     };

@@ -28,9 +28,11 @@ use clap::{ArgMatches, Args, Command, CommandFactory};
 use flotilla_messages::ExitCode;
 use flotilla_options::Seconds;
 use flotilla_options::heading;
+use flotilla_options::keys;
 use flotilla_plan::RunRequest;
 use flotilla_plan::helper_commands::reaper_command;
 use flotilla_plan::request::{CallerEnvironment, OutputOptions, RerunSelection};
+use flotilla_plan::request::{LiveOptions, ReportOptions};
 use flotilla_run::RunContext;
 
 use self::bisection::{Bisection, FirstBadCommit, print_progress};
@@ -153,20 +155,21 @@ pub(super) fn main(
 /// are meant for ordinary runs, so they are allowed.
 fn check_options(request: &RunRequest) -> Result<(), BisectError> {
     let RunRequest {
-        policy, outputs, ..
+        policy,
+        outputs,
+        origins,
+        ..
     } = request;
-    let configured = request.configured.clone().unwrap_or_default();
-    if outputs.reports != configured.outputs.reports
-        || outputs.live != configured.outputs.live
+    let reports = [keys::<ReportOptions>(), keys::<LiveOptions>()].concat();
+    if reports.iter().any(|key| origins.is_typed(key))
+        || outputs.reports.write_expectations.is_some()
         || outputs.updates_expected
     {
         return Err(BisectError::Option(
             "options that write reports or other files",
         ));
     }
-    if policy.command.repeats != configured.policy.command.repeats
-        || policy.retries != configured.policy.retries
-    {
+    if policy.command.repeats.is_several() || origins.is_typed("retries") {
         return Err(BisectError::Option(
             "options for repeats: it determines how many are needed",
         ));
@@ -179,7 +182,7 @@ fn check_options(request: &RunRequest) -> Result<(), BisectError> {
     if policy.command.baseline.is_some() {
         return Err(BisectError::Option("--baseline"));
     }
-    if policy.total_timeout() != configured.policy.total_timeout() {
+    if policy.total_timeout().is_some() && origins.is_typed("total-timeout-sec") {
         return Err(BisectError::Option("--total-timeout-sec"));
     }
     Ok(())

@@ -42,7 +42,7 @@ impl CurrentTree {
         build_matrix
             .find_tests()
             .map_err(|error| PlanError::Unreadable(error.to_string()))?;
-        let has_options = !request.typed.is_empty() || args.tree.profile.is_some();
+        let has_options = !request.origins.typed().0.is_empty() || args.tree.profile.is_some();
         let chosen =
             has_options.then(|| configuration_names(&build_matrix.descriptions(), &request));
         Ok(Self {

@@ -4,11 +4,12 @@ use std::path::Path;
 
 use flotilla_messages::OperatingSystem;
 use flotilla_messages::suggestion::nearest;
+use flotilla_options::Origin;
 use flotilla_suites::{BuildMatrix, EngineError, MissingSuiteData, OpenError};
 
 use super::error::PlanError;
 use super::names::VariantSelectors;
-use crate::request::{RunRequest, SelectionSnapshot, TestSelection, TestTarget};
+use crate::request::{RunRequest, SelectionSnapshot, TestSelection};
 use crate::tree::engines::NotGoogleTestError;
 use crate::tree::omitted;
 
@@ -117,10 +118,10 @@ pub(super) fn explained(error: PlanError, request: &RunRequest) -> PlanError {
             }
         }
         PlanError::Engine(EngineError::Unusable { path, suites, .. })
-            if is_missing_from_path(&path, test_target) =>
+            if let Some(name) = name_missing_from_path(&path, request) =>
         {
             PlanError::Engine(EngineError::Unusable {
-                path: test_target.shell_name.clone().unwrap_or_default().into(),
+                path: name.into(),
                 reason: "was not found in PATH".into(),
                 suites,
             })
@@ -161,12 +162,15 @@ fn help_for_unknown(unknown: &[String], selection: &TestSelection) -> Option<Str
     }
 }
 
-/// Whether `engine` comes from a bare `--shell` name that was not found in PATH.
-fn is_missing_from_path(engine: &Path, test_target: &TestTarget) -> bool {
-    let (Some(_), Some(shell)) = (&test_target.shell_name, &test_target.builds.shell) else {
-        return false;
-    };
-    OperatingSystem::HOST.program(Path::new(shell)) == engine && !engine.exists()
+/// Returns the bare `--shell` name that `engine` comes from, if it was not found in PATH.
+fn name_missing_from_path<'a>(engine: &Path, request: &'a RunRequest) -> Option<&'a str> {
+    let shell = request.origins.values("shell").last()?;
+    let name = shell.value.as_str()?;
+    let is_missing = shell.origin >= Origin::Environment
+        && !name.contains(std::path::is_separator)
+        && OperatingSystem::HOST.program(&request.test_target.engine()?) == engine
+        && !engine.exists();
+    is_missing.then_some(name)
 }
 
 /// Adds the `--test-list` lines that contain the unknown names to the error.

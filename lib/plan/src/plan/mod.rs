@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use flotilla_messages::{Baseline, CaseId, RunOmission, TestCaseProvider, TestEntry};
+use flotilla_options::Origin;
 use flotilla_os::{PathExt, ReadRoot, repository_of};
 use flotilla_report::name_parts;
 use flotilla_suites::{
@@ -471,13 +472,11 @@ fn check_chosen_options(build_matrix: &BuildMatrix, request: &RunRequest) -> Res
     for typed in request.typed_binaries() {
         binaries.remove(&typed.name);
     }
+    let [typed, variable_keys, profile_keys] =
+        [Origin::CommandLine, Origin::Environment, Origin::Profile]
+            .map(|origin| request.origins.keys_from(origin));
     build_matrix.trees().try_for_each(|tree| {
-        tree.check_chosen_options(
-            &request.typed,
-            &request.variable_keys,
-            &request.profile_keys,
-            &binaries,
-        )
+        tree.check_chosen_options(&typed, &variable_keys, &profile_keys, &binaries)
     })
 }
 

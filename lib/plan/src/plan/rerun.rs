@@ -187,7 +187,7 @@ pub fn check_missing(
     if request.outputs.console.is_some() {
         notice!("help: add --variants {all}");
     }
-    (!request.typed.iter().any(|key| key == "variants")).then(|| {
+    (!request.origins.is_typed("variants")).then(|| {
         RunOmission::new(
             format!("tests that failed in other variants (to run them: --variants {all})"),
             ExitCode::Failed,

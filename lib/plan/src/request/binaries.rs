@@ -1,7 +1,6 @@
 //! The GoogleTest binaries of a request, by where they were named.
 
-use std::path::PathBuf;
-
+use flotilla_options::Origin;
 use flotilla_suites::GoogleTestSuite;
 
 use super::RunRequest;
@@ -11,7 +10,7 @@ impl RunRequest {
     /// one of the same name, so that another build of it can be tested.
     pub fn binaries(&self) -> Vec<GoogleTestSuite> {
         let typed = self.typed_binaries();
-        let mut all = self.suites_of(self.configured_binary_paths());
+        let mut all = self.binaries_from(|origin| origin < Origin::CommandLine);
         all.retain(|binary| typed.iter().all(|other| other.name != binary.name));
         all.extend(typed);
         all
@@ -19,40 +18,25 @@ impl RunRequest {
 
     /// Returns the binaries on the command line, whether in TESTS or after `--gtest`.
     pub fn typed_binaries(&self) -> Vec<GoogleTestSuite> {
-        // The command line's values follow those of the settings.
-        let paths = &self.test_target.suites.gtest;
-        self.suites_of(
-            paths
-                .get(self.configured_binary_paths().len()..)
-                .unwrap_or_default(),
-        )
+        self.binaries_from(|origin| origin == Origin::CommandLine)
     }
 
     /// Returns the configured binaries, unless the profile or a variable has chosen any. Like a
     /// `suite.toml`, they are then the same in every run of the project.
     pub fn project_binaries(&self) -> Vec<GoogleTestSuite> {
-        if self
-            .variable_keys
-            .iter()
-            .chain(&self.profile_keys)
-            .any(|key| key == "gtest")
-        {
+        let is_chosen = |origin| matches!(origin, Origin::Profile | Origin::Environment);
+        if !self.binaries_from(is_chosen).is_empty() {
             return Vec::new();
         }
-        self.suites_of(self.configured_binary_paths())
+        self.binaries_from(|origin| origin < Origin::Profile)
     }
 
-    fn configured_binary_paths(&self) -> &[PathBuf] {
-        self.configured
-            .as_ref()
-            .map_or(&[], |configured| &configured.test_target.suites.gtest)
-    }
-
-    fn suites_of(&self, paths: &[PathBuf]) -> Vec<GoogleTestSuite> {
-        let root = &self.test_target.root;
+    fn binaries_from(&self, is_wanted: impl Fn(Origin) -> bool) -> Vec<GoogleTestSuite> {
+        let paths = self.origins.values("gtest");
         paths
-            .iter()
-            .map(|path| GoogleTestSuite::new(root, path))
+            .filter(|path| is_wanted(path.origin))
+            .filter_map(|path| path.value.as_str())
+            .map(|path| GoogleTestSuite::new(&self.test_target.root, path.as_ref()))
             .collect()
     }
 }

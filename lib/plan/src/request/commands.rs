@@ -6,20 +6,20 @@ use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{OperatingSystem, shell_words};
-use flotilla_options::{NonDefaultOptions, args_for_option, keys, long_option_args, shortened};
+use flotilla_options::{
+    DeclaredOption, NonDefaultOptions, Origin, args_for_option, keys, long_option_args, shortened,
+    variable_name,
+};
 use flotilla_report::RerunCommand;
 use flotilla_report::format::command_line;
 use flotilla_report::record::{RequestForm, RunRef};
 use flotilla_suites::{SelectOptions, SuiteOptions};
 
-use super::{BuildOptions, DEFAULT_MAX_FAILURES, InvocationOptions, RunRequest};
+use super::{BuildOptions, DEFAULT_MAX_FAILURES, InvocationOptions, MachineOptions, RunRequest};
 
 /// The maximum total length, in bytes, of the TESTS arguments that a suggested command repeats.
 /// Longer arguments are omitted, so the command may also run tests that failed in earlier runs.
 const MAX_TESTS_LEN: usize = 4000;
-
-/// The prefix of the environment variables that provide settings.
-const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 
 /// The options that determine where a tree's records are stored.
 const RECORD_LOCATION_OPTIONS: [&str; 7] = [
@@ -86,9 +86,11 @@ impl RunRequest {
 
         let unlimited = long_option_args("max-fail", Some("0".into()));
         let limit = self
-            .configured
-            .as_ref()
-            .and_then(|configured| configured.policy.max_fail);
+            .origins
+            .values("max-fail")
+            .filter(|limit| limit.origin < Origin::CommandLine)
+            .last()
+            .and_then(|limit| limit.value.as_u64());
         RerunCommand {
             command: self.command(&limits.variables, &[&start[..], &end].concat()),
             unlimited: self.command(&limits.variables, &[start, unlimited, end].concat()),
@@ -134,12 +136,7 @@ impl RunRequest {
         // A bare name would be looked up in PATH.
         let engine = Path::new(".").join(shortened(engine, here));
         args.push(PathBuf::from_iter(engine.components()).into());
-        let invocation = self.given(|request| NonDefaultOptions::of(&request.invocation));
-        args.extend(
-            invocation
-                .only(|option| ["extra_flags", "command_prefix"].contains(&option.field))
-                .args(here),
-        );
+        args.extend(self.typed_among(&["extra-flags", "command-prefix"], here));
         self.command(&Variables::new(), &args)
     }
 
@@ -150,10 +147,10 @@ impl RunRequest {
         args.extend(["runs", "replay", "--open"].map(OsString::from));
         // If the directory is only recognized as a tree because of these options, the suggested
         // command needs `--root` to find it.
-        let suites = self.given_among(&["test262", "wpt", "gtest"], here);
+        let suites = self.typed_among(&["test262", "wpt", "gtest"], here);
         args.extend(self.root_args(self.test_target.is_root_named || !suites.is_empty()));
         args.extend(self.source_args());
-        args.extend(self.given_among(&RECORD_LOCATION_OPTIONS, here));
+        args.extend(self.typed_among(&RECORD_LOCATION_OPTIONS, here));
         self.command(&Variables::new(), &args)
     }
 
@@ -199,23 +196,15 @@ impl RunRequest {
 
     /// Returns the settings that say where tests run, and what is sent there.
     fn peer_limits(&self) -> PeerLimits {
-        let is_executor = |name: &OsStr| {
-            let key = name
-                .to_str()
-                .and_then(|name| name.strip_prefix(SETTINGS_PREFIX));
-            key.is_some_and(|key| key.starts_with("LAUNCH") || key.starts_with("REMOTE"))
+        let is_in_environment = |key| {
+            let mut tables = self.origins.values(key);
+            tables.any(|table| table.origin == Origin::Environment)
         };
         let machines = &self.machines;
         let has_only_workers =
             machines.local_jobs == Some(0) && !machines.network && machines.peer.is_empty();
         // Without the variable that provides the workers, `--local-jobs 0` asks for paired machines.
-        if has_only_workers
-            && self
-                .environment
-                .variables
-                .iter()
-                .any(|(name, _)| is_executor(name))
-        {
+        if has_only_workers && ["launch", "remote"].into_iter().any(is_in_environment) {
             return PeerLimits {
                 args: vec!["--no-network".into()],
                 variables: Variables::new(),
@@ -229,12 +218,11 @@ impl RunRequest {
 
     fn machine_args(&self) -> Vec<OsString> {
         let here = self.environment.here.as_deref();
-        let machines = self
-            .given(|request| NonDefaultOptions::of(&request.machines))
-            .only(|option| option.field != SENT_VARIABLES);
-        // Neither --peer nor an executor can be given together with --no-network.
+        let machines = self.origins.typed().in_group::<MachineOptions>();
+        let machines = machines.only(|option| option.field != SENT_VARIABLES);
+        // No executor can be given together with --no-network.
         if self.machines.no_network {
-            return machines.only(|option| option.field != "peer").args(here);
+            return machines.args(here);
         }
         machines
             .and(NonDefaultOptions::of(&self.machines.executors))
@@ -251,7 +239,7 @@ impl RunRequest {
         ));
         args.extend(self.result_affecting_args(None));
         // A typed exclusion may mean less in another directory, and a single test needs no peers.
-        if !self.given_among(&PEER_LIMITS, None).is_empty()
+        if !self.typed_among(&PEER_LIMITS, None).is_empty()
             || !self.variables_of(&PEER_LIMITS).is_empty()
         {
             args.push("--no-network".into());
@@ -279,10 +267,7 @@ impl RunRequest {
     fn variables_of(&self, keys: &[impl AsRef<str>]) -> Variables {
         let mut variables = BTreeMap::new();
         for key in keys {
-            let name = format!(
-                "{SETTINGS_PREFIX}{}",
-                key.as_ref().to_uppercase().replace('-', "_")
-            );
+            let name = variable_name(key.as_ref());
             if let Some(value) = self.environment.text(&name) {
                 variables.insert(name, value.to_owned());
             }
@@ -309,13 +294,14 @@ impl RunRequest {
         }
     }
 
-    /// Returns the subject, selection and invocation options that differ from the configured
-    /// settings.
+    /// Returns the subject, selection and invocation options on the command line.
     fn result_affecting_values(&self) -> [NonDefaultOptions; 3] {
+        let typed = || self.origins.typed();
+        let builds = typed().in_group::<BuildOptions>();
         [
-            self.given(|request| request.test_target.values()),
-            self.given(|request| NonDefaultOptions::of(&request.selection.options)),
-            self.given(|request| NonDefaultOptions::of(&request.invocation)),
+            builds.and(typed().in_group::<SuiteOptions>()),
+            typed().in_group::<SelectOptions>(),
+            typed().in_group::<InvocationOptions>(),
         ]
     }
 
@@ -325,7 +311,7 @@ impl RunRequest {
         for values in self.result_affecting_values() {
             args.extend(values.args(here));
         }
-        args.extend(self.given_among(&[SENT_VARIABLES], here));
+        args.extend(self.typed_among(&[SENT_VARIABLES], here));
         args
     }
 
@@ -337,26 +323,10 @@ impl RunRequest {
             .collect()
     }
 
-    /// Returns the subject and machine options among `keys` that differ from the configured
-    /// settings.
-    fn given_among(&self, keys: &[&str], here: Option<&Path>) -> Vec<OsString> {
-        let given = self.given(|request| {
-            request
-                .test_target
-                .values()
-                .and(NonDefaultOptions::of(&request.machines))
-        });
-        given
-            .only(|option| keys.contains(&option.key().as_str()))
-            .args(here)
-    }
-
-    /// Returns this request's `values` that differ from the configured settings.
-    fn given(&self, values: fn(&Self) -> NonDefaultOptions) -> NonDefaultOptions {
-        match &self.configured {
-            Some(configured) => values(self).beyond(&values(configured)),
-            None => values(self),
-        }
+    /// Returns the options among `keys` that are on the command line.
+    fn typed_among(&self, keys: &[&str], here: Option<&Path>) -> Vec<OsString> {
+        let is_wanted = |option: &DeclaredOption| keys.contains(&option.key().as_str());
+        self.origins.typed().only(is_wanted).args(here)
     }
 
     fn typed_program(&self) -> OsString {
@@ -415,7 +385,6 @@ pub fn looks_like_run(word: &OsStr) -> bool {
 #[cfg(test)]
 mod tests {
     use flotilla_options::{OptionGroup, all};
-    use std::sync::Arc;
 
     use serde_json::json;
 
@@ -445,10 +414,10 @@ mod tests {
             let invocation = values
                 .into_iter()
                 .find_map(|value| serde_json::from_value(json!({ &key: value })).ok());
-            let request = RunRequest {
-                invocation: invocation.unwrap(),
-                ..RunRequest::default()
-            };
+            let invocation: InvocationOptions = invocation.unwrap();
+            let mut request = RunRequest::default();
+            let typed = NonDefaultOptions::of(&invocation);
+            request.origins.add(Origin::CommandLine, typed);
             let command = request.rerun_command().command;
             assert!(
                 command.starts_with(&format!("runner --{key} ")),
@@ -469,17 +438,14 @@ mod tests {
         let rerun = with_tests(vec!["s".into()]).rerun_command();
         assert_eq!(rerun.limit, NonZeroU64::new(100));
         assert_eq!(rerun.unlimited, "runner --max-fail 0 --rerun-failed s");
-        let configured = RunRequest {
-            policy: RunPolicy {
-                max_fail: Some(7),
+        let mut request = RunRequest::default();
+        for (origin, limit) in [(Origin::ProjectFile, 7), (Origin::CommandLine, 1)] {
+            let policy = RunPolicy {
+                max_fail: Some(limit),
                 ..RunPolicy::default()
-            },
-            ..RunRequest::default()
-        };
-        let request = RunRequest {
-            configured: Some(Arc::new(configured)),
-            ..RunRequest::default()
-        };
+            };
+            request.origins.add(origin, NonDefaultOptions::of(&policy));
+        }
         assert_eq!(request.rerun_command().limit, NonZeroU64::new(7));
     }
 
@@ -526,7 +492,7 @@ mod tests {
             ("FLOTILLA_RUNNER__EXTRA_FLAGS", "--a"),
             ("FLOTILLA_RUNNER__JUNIT", "r.xml"),
         ];
-        let configured = RunRequest {
+        let request = RunRequest {
             invocation: InvocationOptions {
                 extra_flags: vec!["--a".into()],
                 ..InvocationOptions::default()
@@ -538,10 +504,6 @@ mod tests {
                 ..CallerEnvironment::default()
             },
             ..RunRequest::default()
-        };
-        let request = RunRequest {
-            configured: Some(Arc::new(configured.clone())),
-            ..configured
         };
         assert_eq!(
             request.rerun_command().command,

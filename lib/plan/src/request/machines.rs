@@ -27,7 +27,7 @@ fn parse_jobs(text: &str) -> Result<usize, &'static str> {
 }
 
 /// Returns the pattern of an input that is written as `!PATTERN`.
-fn exclusion(input: &Path) -> Option<&str> {
+pub(super) fn exclusion(input: &Path) -> Option<&str> {
     input.to_str()?.strip_prefix('!')
 }
 
@@ -126,10 +126,6 @@ option_group! {
         #[arg(long, value_name = "DIR")]
         pub home: Option<PathBuf> [command_line_only],
 
-        /// How many of the `inputs` come from files and the environment. The rest were typed.
-        #[arg(skip)] #[serde(skip)]
-        pub configured_inputs: usize [none],
-
         /// The options for ssh, Slurm and Remote Execution, as they were typed.
         #[arg(skip)] #[serde(skip)]
         pub executors: ExecutorOptions [none],
@@ -148,12 +144,6 @@ impl MachineOptions {
     /// Returns the `inputs` that are not exclusions.
     pub fn included(&self) -> impl Iterator<Item = &PathBuf> {
         self.inputs.iter().filter(|path| exclusion(path).is_none())
-    }
-
-    /// Returns the pattern of each exclusion in `inputs`, and whether it was typed.
-    pub fn excluded(&self) -> impl Iterator<Item = (&str, bool)> {
-        let inputs = self.inputs.iter().enumerate();
-        inputs.filter_map(|(at, input)| Some((exclusion(input)?, at >= self.configured_inputs)))
     }
 
     /// Whether the run opens a port for workers to join.

@@ -28,8 +28,8 @@ mod target;
 mod warnings;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
+use flotilla_options::{Origins, Sourced};
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{SecretRedactor, text_of};
 
@@ -68,19 +68,11 @@ pub struct RunRequest {
     pub machines: MachineOptions,
     /// Where results are reported.
     pub outputs: OutputOptions,
-    /// The keys of the options given on the command line, so that the run can warn about those that
-    /// no suite uses.
-    pub typed: Vec<String>,
-    /// Likewise, the keys that the environment sets.
-    pub variable_keys: Vec<String>,
-    /// Likewise, the keys that the selected profile sets and the environment doesn't.
-    pub profile_keys: Vec<String>,
+    /// Where each setting came from. A suggested command reads the files and the environment again, so
+    /// it only repeats the command line.
+    pub origins: Origins,
     /// The state of the calling process.
     pub environment: CallerEnvironment,
-    /// The request that the settings files and the environment produce without any command-line
-    /// options. A suggested command reads those again, so it only includes what differs from this.
-    /// `None` means the defaults.
-    pub configured: Option<Arc<RunRequest>>,
 }
 
 impl RunRequest {
@@ -121,6 +113,16 @@ impl RunRequest {
             .iter()
             .map(|path| test_target.root.join(path))
             .collect()
+    }
+
+    /// Returns the pattern of each exclusion in `inputs`.
+    pub fn excluded_inputs(&self) -> impl Iterator<Item = Sourced<&str>> {
+        self.origins.values("inputs").filter_map(|input| {
+            Some(Sourced {
+                value: machines::exclusion(input.value.as_str()?.as_ref())?,
+                origin: input.origin,
+            })
+        })
     }
 
     /// Returns the directory for data that is cached between runs, unless `--no-history` disables

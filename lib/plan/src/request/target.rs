@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use flotilla_options::{NonDefaultOptions, heading, option_group};
+use flotilla_options::{heading, option_group};
 use flotilla_report::record::OptionValues;
 use flotilla_suites::{SETTINGS_FILE, SuiteOptions, TreeLayout};
 
@@ -24,8 +24,6 @@ pub struct TestTarget {
     pub profile: Option<String>,
     /// The engine and the builds. The engine is a path, or [`BUILTIN`].
     pub builds: BuildOptions,
-    /// The engine as the user typed it, if that was a bare name without a directory.
-    pub shell_name: Option<String>,
     /// The suites and the expectation files.
     pub suites: SuiteOptions,
 }
@@ -98,12 +96,5 @@ impl TestTarget {
             values.insert("profile".into(), profile.as_str().into());
         }
         values
-    }
-
-    /// Returns the options other than the root and those in [`Self::settings_source_options`].
-    pub(super) fn values(&self) -> NonDefaultOptions {
-        let mut builds = self.builds.clone();
-        builds.shell = self.shell_name.clone().or(builds.shell);
-        NonDefaultOptions::of(&builds).and(NonDefaultOptions::of(&self.suites))
     }
 }

@@ -12,6 +12,7 @@ use flotilla_messages::wording::counted;
 use flotilla_messages::{
     Event, EventKind, ExitCode, Reporter, RunOmission, SkippedTest, TestCaseProvider, shell_words,
 };
+use flotilla_options::Origin;
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::clause;
@@ -79,19 +80,15 @@ pub fn selects_across_suites(build_matrix: &BuildMatrix, selectors: &[String]) -
 /// every selection.
 pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
     let RunRequest {
-        typed,
-        variable_keys,
-        profile_keys,
-        selection,
-        ..
+        origins, selection, ..
     } = request;
-    let warn = |key: &str, name: String, has_shell: bool| {
+    let warn = |key: &str, name: String| {
         if let Some(reason) = build_matrix.why_unused(key) {
             request.warn(format!(
                 "{name} has no effect on the selected tests: {reason}"
             ));
         } else if ["outdir", "shell-dir"].contains(&key)
-            && !has_shell
+            && origins.of("shell") < origins.of(key)
             && build_matrix.trees().any(TestTree::uses_shell_outside_build)
         {
             request.warn(format!(
@@ -99,16 +96,15 @@ pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
             ));
         }
     };
-    let has_shell = |keys: &[String]| keys.iter().any(|key| key == "shell");
-    for key in typed {
-        warn(key, format!("--{key}"), has_shell(typed));
+    for key in origins.keys_from(Origin::CommandLine) {
+        warn(&key, format!("--{key}"));
     }
     let suites = BTreeSet::from_iter(
         build_matrix
             .trees()
             .flat_map(TestTree::suites_with_own_timeout),
     );
-    if typed.iter().any(|key| key == "timeout") && !suites.is_empty() {
+    if origins.is_typed("timeout") && !suites.is_empty() {
         request.warn(format!(
             "--timeout is overridden by `timeout` in the suite.toml of {}",
             Vec::from_iter(suites).join(", ")
@@ -122,12 +118,9 @@ pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
     }
     // A profile may be meant for the suites that were left out.
     if !selection.may_omit_suites() {
-        // A `shell` from the same source or a stronger one is the user's choice.
-        let mut is_shell_chosen = has_shell(typed);
-        for keys in [variable_keys, profile_keys] {
-            is_shell_chosen |= has_shell(keys);
-            for key in keys.iter().filter(|key| !typed.contains(key)) {
-                warn(key, format!("the setting `{key}`"), is_shell_chosen);
+        for origin in [Origin::Environment, Origin::Profile] {
+            for key in origins.keys_from(origin) {
+                warn(&key, format!("the setting `{key}`"));
             }
         }
     }

@@ -148,7 +148,7 @@ impl TestTree {
                 "no command has {build}, and only --shell chooses the engine"
             }
             "extra-flags" if !may_use(key) => "no command has {flags}",
-            "variants" | "exhaustive-variants" if selected != [DEFAULT] && !may_use("variants") => {
+            "variants" if selected != [DEFAULT] && !may_use("variants") => {
                 "no suite.toml has `variants = true`"
             }
             _ => return None,
@@ -162,7 +162,7 @@ impl TestTree {
         }
         let is_in = |group: Vec<String>| group.iter().any(|other| other == key);
         let reason = match key {
-            "variants" | "exhaustive-variants" => return self.why_variants_are_unused(),
+            "variants" => return self.why_variants_are_unused(),
             "shell" if !self.uses_engine() => "their commands have no {shell}",
             "outdir" | "shell-dir" | "gn" | "buildbot" if !self.uses_build() => {
                 "their commands have no {build}, and the engine is chosen with --shell"

@@ -1,0 +1,129 @@
+//! Resolves the paths in settings. Those on the command line and in the environment are relative to the
+//! current directory. Those in `runner.toml` are relative to the root, as `--outdir` always is.
+
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::case::normalize;
+use flotilla_messages::with_bytes_shown;
+use flotilla_options::{OptionGroup, Origin, Origins, Sourced, all};
+use flotilla_os::PathExt;
+use flotilla_plan::request::{BUILTIN, expanded};
+use flotilla_suites::{HostConfig, NodeRuntime};
+use toml::{Table, Value};
+
+use crate::options::ConfigError;
+use crate::runner::args::settings::Settings;
+
+/// Creates a layer of the command line or the environment, whose paths it makes absolute.
+pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<Sourced<Table>, ConfigError> {
+    let here = Path::new(".");
+    for option in all(Settings::OPTIONS) {
+        let key = option.key();
+        for value in strings(layer.get_mut(&key)) {
+            if key == "test262" || key == "wpt" {
+                *value = text(
+                    &key,
+                    expanded(value.as_ref()).unwrap_or_else(|| value.as_str().into()),
+                )?;
+            }
+            let is_path = match key.as_str() {
+                // An input that isn't here starts at the root, which is how messages name it.
+                "inputs" => Path::new(value).exists(),
+                "host" => is_host_file(value, here),
+                "shell" => value != BUILTIN && !is_looked_up_in_path(value, here),
+                _ => option.rule.path,
+            };
+            if is_path {
+                *value = text(&key, absolute(value.as_str().into()))?;
+            }
+        }
+    }
+    Ok(Sourced {
+        value: layer,
+        origin,
+    })
+}
+
+/// Returns a value if it is a string, or its strings if it is a list.
+fn strings(value: Option<&mut Value>) -> Vec<&mut String> {
+    match value {
+        Some(Value::String(text)) => vec![text],
+        Some(Value::Array(values)) => values
+            .iter_mut()
+            .flat_map(|value| strings(Some(value)))
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Finds the programs and directories that the merged settings name.
+pub fn resolve_programs_and_checkouts(
+    mut settings: Settings,
+    origins: &Origins,
+    root: &Path,
+) -> Result<Settings, ConfigError> {
+    for dir in settings.suites.checkouts_mut() {
+        *dir = checkout_path(&root.join(expanded(dir).as_ref().unwrap_or(dir)), root);
+    }
+    if let Some(dir) = &mut settings.invocation.temp_dir {
+        *dir = root.join(&dir);
+    }
+    if let Some(shell) = &mut settings.builds.shell {
+        let dir = match origins.of("shell") {
+            Origin::Environment | Origin::CommandLine => absolute(".".into()),
+            _ => root.to_owned(),
+        };
+        if is_looked_up_in_path(shell, &dir) {
+            *shell = text(
+                "shell",
+                which::which(&shell).unwrap_or_else(|_| dir.join(&shell)),
+            )?;
+        }
+    }
+    if let Some(host) = &mut settings.suites.host
+        && is_host_file(host, root)
+    {
+        *host = text("host", absolute(root.join(&host)))?;
+    }
+    Ok(settings)
+}
+
+/// Returns the real path of a test262 or WPT checkout, unless a link in the project leads out to it.
+/// Peers can only get files that have a path in the project.
+fn checkout_path(dir: &Path, root: &Path) -> PathBuf {
+    let real = dir.real_path().unwrap_or_else(|_| normalize(dir));
+    match dir.path_in(root).map(|inside| root.join(inside)) {
+        Some(link)
+            if !real.starts_with(root) && link.real_path().is_ok_and(|target| target == real) =>
+        {
+            link
+        }
+        _ => real,
+    }
+}
+
+/// Whether a `host` value is a file in `dir`, rather than a kind of host.
+fn is_host_file(host: &str, dir: &Path) -> bool {
+    !HostConfig::is_kind(host) && !NodeRuntime::is_kind(host) && dir.join(host).is_file()
+}
+
+/// Whether a `shell` value is a bare name (`--shell qjs`) that no file in `dir` has.
+fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
+    let file = flotilla_os::files::program_file(&dir.join(name));
+    name != BUILTIN && !name.contains(std::path::is_separator) && !file.exists()
+}
+
+/// Returns a path relative to the current directory as an absolute one.
+pub fn absolute(path: PathBuf) -> PathBuf {
+    std::path::absolute(&path).unwrap_or(path)
+}
+
+/// Returns the value of an option as text.
+pub fn text(option: &str, path: PathBuf) -> Result<String, ConfigError> {
+    path.into_os_string()
+        .into_string()
+        .map_err(|path| ConfigError::Path {
+            option: option.into(),
+            path: with_bytes_shown(path.as_encoded_bytes()).into_owned(),
+        })
+}

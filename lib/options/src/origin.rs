@@ -1,0 +1,177 @@
+//! Where the value of each option came from.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde_json::Value;
+
+use crate::values::{NonDefaultOptions, each};
+
+/// A source of settings. Each overrides those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// No source sets the option.
+    #[default]
+    Default,
+    /// The top level of the user's `runner.toml`.
+    UserFile,
+    /// The top level of the project's `runner.toml`.
+    ProjectFile,
+    /// The selected profile, in either file.
+    Profile,
+    /// An environment variable.
+    Environment,
+    /// The command line.
+    CommandLine,
+}
+
+impl Origin {
+    /// Describes a setting of this origin for a message, such as `--outdir asan`.
+    pub fn describe(self, key: &str, value: impl fmt::Display) -> String {
+        let place = match self {
+            Self::CommandLine => return format!("--{key} {value}"),
+            Self::Environment => return format!("{}={value}", variable_name(key)),
+            Self::Default => "by default",
+            Self::UserFile => "in your own runner.toml",
+            Self::ProjectFile => "in the project's runner.toml",
+            Self::Profile => "in the profile",
+        };
+        format!("`{key} = \"{value}\"` {place}")
+    }
+}
+
+/// Returns the name of the environment variable for one of `runner`'s keys.
+pub fn variable_name(key: &str) -> String {
+    format!("FLOTILLA_RUNNER__{}", key.to_uppercase().replace('-', "_"))
+}
+
+/// A value with its origin.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sourced<T> {
+    /// The value.
+    pub value: T,
+    /// Where it came from.
+    pub origin: Origin,
+}
+
+impl<T> Sourced<T> {
+    /// Creates a value from the command line.
+    pub fn typed(value: T) -> Self {
+        let origin = Origin::CommandLine;
+        Self { value, origin }
+    }
+}
+
+/// The values that each source gives to the options, including those that another source overrides.
+#[derive(Clone, Default)]
+pub struct Origins(BTreeMap<Origin, NonDefaultOptions>);
+
+impl Origins {
+    /// Adds values of a source. They override its earlier ones.
+    pub fn add(&mut self, origin: Origin, values: NonDefaultOptions) {
+        self.0.entry(origin).or_default().0.extend(values.0);
+    }
+
+    /// Returns the strongest source that sets an option.
+    pub fn of(&self, key: &str) -> Origin {
+        let strongest = self.settings(key).last();
+        strongest.map_or(Origin::Default, |setting| setting.origin)
+    }
+
+    /// Whether an option is on the command line.
+    pub fn is_typed(&self, key: &str) -> bool {
+        self.of(key) == Origin::CommandLine
+    }
+
+    /// Attaches an option's origin to its value.
+    pub fn sourced<T>(&self, key: &str, value: T) -> Sourced<T> {
+        let origin = self.of(key);
+        Sourced { value, origin }
+    }
+
+    /// Returns the options on the command line.
+    pub fn typed(&self) -> NonDefaultOptions {
+        let typed = self.0.get(&Origin::CommandLine);
+        typed.cloned().unwrap_or_default()
+    }
+
+    /// Returns all values of an option, weakest first. Each element of a list is a value.
+    pub fn values<'a>(&'a self, key: &'a str) -> impl Iterator<Item = Sourced<&'a Value>> {
+        self.settings(key).flat_map(|Sourced { value, origin }| {
+            each(value)
+                .iter()
+                .map(move |value| Sourced { value, origin })
+        })
+    }
+
+    /// Returns the keys that a source sets, unless a stronger one does too. A flag that is turned off and
+    /// an empty list don't count.
+    pub fn keys_from(&self, origin: Origin) -> Vec<String> {
+        let values = self.0.get(&origin).cloned().unwrap_or_default();
+        let mut values = values.by_key();
+        values.retain(|key, value| {
+            self.of(key) == origin && *value != false && !each(value).is_empty()
+        });
+        values.into_keys().collect()
+    }
+
+    fn settings<'a>(&'a self, key: &'a str) -> impl Iterator<Item = Sourced<&'a Value>> {
+        self.0.iter().flat_map(move |(&origin, values)| {
+            let of_key = values
+                .0
+                .iter()
+                .filter(move |(option, _)| option.key() == key);
+            of_key.map(move |(_, value)| Sourced { value, origin })
+        })
+    }
+}
+
+/// Omits the values, which may contain secrets.
+impl fmt::Debug for Origins {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut keys = f.debug_list();
+        for &origin in self.0.keys() {
+            for key in self.keys_from(origin) {
+                keys.entry(&format_args!("{origin:?}.{key}"));
+            }
+        }
+        keys.finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{DeclaredOption, OptionRule};
+
+    #[test]
+    fn the_strongest_source_wins_and_each_element_keeps_its_own() {
+        let mut origins = Origins::default();
+        for (origin, field, value) in [
+            (Origin::CommandLine, "extra_flags", json!(["c"])),
+            (Origin::ProjectFile, "extra_flags", json!(["a", "b"])),
+            (Origin::Profile, "isolates", json!(true)),
+            (Origin::Profile, "jobs", json!(2)),
+            (Origin::Environment, "isolates", json!(false)),
+        ] {
+            let (rule, help) = (OptionRule::REPLACE, "");
+            let option = DeclaredOption { field, rule, help };
+            origins.add(origin, NonDefaultOptions(vec![(option, value)]));
+        }
+        assert_eq!(origins.of("isolates"), Origin::Environment);
+        assert_eq!(origins.of("timeout"), Origin::Default);
+        assert_eq!(
+            Vec::from_iter(origins.values("extra-flags").map(|flag| flag.origin)),
+            [
+                Origin::ProjectFile,
+                Origin::ProjectFile,
+                Origin::CommandLine
+            ]
+        );
+        assert_eq!(origins.typed().args(None), ["--extra-flags", "c"]);
+        assert_eq!(origins.keys_from(Origin::Profile), ["jobs"]);
+        assert_eq!(origins.keys_from(Origin::Environment), [""; 0]);
+    }
+}
