@@ -256,3 +256,12 @@ fn node_builds() {
     ];
     insta::assert_snapshot!(table(node, &rows));
 }
+
+#[test]
+fn a_listing_needs_no_consistent_build() {
+    let tree = plain("{shell} {file}");
+    tree.file("runner.toml", "shell = 'build/e'");
+    for words in ["--outdir asan --list", "--mode debug,release --list"] {
+        assert!(runs::runner(&tree, words, 0).stdout().contains("s/a"));
+    }
+}

@@ -153,26 +153,6 @@ fn a_green_rerun_names_the_build_that_failed() {
 }
 
 #[test]
-fn a_build_directory_does_not_silently_lose_to_a_configured_binary() {
-    let tree = project("gtest = ['build/units']\n[profile.asan]\noutdir = 'asan'");
-    tree.file(
-        "test/s/suite.toml",
-        "files = '*.sh'\ncommand = 'sh {file} {build}'",
-    );
-    tree.file("test/s/t.sh", "");
-    for words in ["--outdir asan", "--profile asan"] {
-        assert_output(
-            &run(&tree, words),
-            2,
-            &["outdir would not be tested", "build/units"],
-        );
-    }
-    assert_output(&run(&tree, "--outdir build"), 0, &["3 passed"]);
-    assert_output(&run(&tree, "--profile asan s"), 0, &["1 passed"]);
-    assert_output(&run(&tree, "--profile asan ./asan/units"), 1, &["1 failed"]);
-}
-
-#[test]
 fn an_unusable_option_is_an_error_although_nothing_is_to_rerun() {
     let tree = project("gtest = ['build/units']");
     let ran = run(&tree, "./build/other");
@@ -215,16 +195,4 @@ fn shards_of_different_builds_are_not_merged() {
         2,
         &["GoogleTest binaries", "asan/units", "build/units"],
     );
-}
-
-#[test]
-fn a_binary_only_hides_a_configured_one_if_tests_are_named() {
-    let tree = project("gtest = ['build/units']");
-    for words in ["--gtest asan/units", "./asan/units ./build/units"] {
-        assert_output(
-            &run(&tree, words),
-            2,
-            &["asan/units", "build/units", "one run for each"],
-        );
-    }
 }

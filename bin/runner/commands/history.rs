@@ -98,7 +98,7 @@ pub fn main(
     let reader = HistoryReader::open(&file)?
         .ok_or_else(|| CommandError::NoHistory(file.display().to_string()))?;
     let mut known = reader.configurations()?;
-    if chooses_configuration(&run) {
+    if request.origins.has_typed_build() || !run.settings.invocation.configuration().is_empty() {
         let names = history::configuration_names(&descriptions, &request);
         let is_wanted = |name: &String| names.all().any(|wanted| wanted == name);
         if !known.iter().any(is_wanted) {
@@ -176,23 +176,6 @@ fn selectors(selection: &TestSelection) -> Result<Vec<String>, PlanError> {
         .iter()
         .map(|test| TestSelection::selector(test))
         .collect())
-}
-
-/// Whether the command line, rather than just the settings, selects a configuration.
-fn chooses_configuration(args: &Args) -> bool {
-    let settings = &args.settings;
-    let builds = &settings.builds;
-    let choices = [
-        &builds.arch,
-        &builds.mode,
-        &builds.shell,
-        &settings.invocation.command_prefix,
-        &builds.arch_and_mode,
-    ];
-    choices.iter().any(|choice| choice.is_some())
-        || builds.gn
-        || builds.buildbot
-        || !settings.invocation.configuration().is_empty()
 }
 
 /// Whether a record belongs in this view.

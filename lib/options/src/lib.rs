@@ -39,6 +39,8 @@ pub struct OptionRule {
     /// Runs that differ in this option have separate histories. Not set for seeds and limits,
     /// because every change would start a new history.
     pub history: bool,
+    /// The option chooses the build that is tested, and so the history and the records that apply.
+    pub chooses_build: bool,
     /// The option selects tests, so it is included in the description of a run's selection.
     pub selects: bool,
     /// The option exposes private data to other machines, so a checkout's `runner.toml` must have
@@ -59,6 +61,7 @@ impl OptionRule {
         name_or_path: false,
         below_root: false,
         history: false,
+        chooses_build: false,
         selects: false,
         secret: false,
         clears: &[],

@@ -95,6 +95,14 @@ impl Origins {
         typed.cloned().unwrap_or_default()
     }
 
+    /// Whether the command line chooses a build.
+    pub fn has_typed_build(&self) -> bool {
+        self.typed()
+            .0
+            .iter()
+            .any(|(option, _)| option.rule.chooses_build)
+    }
+
     /// Returns all values of an option, weakest first. Each element of a list is a value.
     pub fn values<'a>(&'a self, key: &'a str) -> impl Iterator<Item = Sourced<&'a Value>> {
         self.settings(key).flat_map(|Sourced { value, origin }| {

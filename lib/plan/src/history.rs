@@ -10,11 +10,11 @@ use flotilla_history::{
     ConfigurationNames, DatabaseError, HistoryReader, HistoryWriter, PastResults, UnrunTest,
     VerdictRecorder,
 };
-use flotilla_messages::{OperatingSystem, RunEnd, TestCaseProvider};
+use flotilla_messages::{RunEnd, TestCaseProvider};
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_report::record::{RecordStore, RunInfo};
-use flotilla_suites::{BuildMatrix, GoogleTestSuite, RepeatSettings, TreeDescription};
+use flotilla_suites::{BuildMatrix, RepeatSettings, TreeDescription};
 
 use crate::history_cache;
 use crate::request::{RerunSelection, RunRequest};
@@ -224,13 +224,10 @@ pub fn file_path_in_cache(request: &RunRequest) -> Option<PathBuf> {
 /// The shared one has the architecture and mode (where they apply), and the engine that runs
 /// scripts, regardless of which suites are selected. A GoogleTest binary that the run has chosen has
 /// its own, with its path.
-///
-/// Paths are relative to the root if possible, so that a tree keeps its history when it is moved.
 pub fn configuration_names(
     descriptions: &[TreeDescription],
     request: &RunRequest,
 ) -> ConfigurationNames {
-    let root = &request.test_target.root;
     let secrets = request.secrets();
     let words = request.invocation.configuration();
     let options = String::from_iter(
@@ -238,20 +235,13 @@ pub fn configuration_names(
             .iter()
             .map(|word| format!(" {}", secrets.redact(word))),
     );
-    let builds = Vec::from_iter(descriptions.iter().map(|build| build_name(build, root)));
-    let of_binary = |GoogleTestSuite { name, path }| {
-        let path = path.trim_prefix(root).to_string_lossy();
-        (
-            name,
-            format!("{}{options}", OperatingSystem::HOST.with_slashes(&path)),
-        )
-    };
-    let of_project = request.project_binaries();
-    let mut binaries = request.binaries();
-    binaries.retain(|binary| !of_project.contains(binary));
+    let builds = || descriptions.iter().map(|tree| &tree.build);
+    let binaries = builds().flat_map(|build| build.binary_names.clone());
     ConfigurationNames {
-        shared: builds.join("; ") + &options,
-        by_suite: binaries.into_iter().map(of_binary).collect(),
+        shared: Vec::from_iter(builds().map(|build| build.name.as_str())).join("; ") + &options,
+        by_suite: binaries
+            .map(|(suite, name)| (suite, name + &options))
+            .collect(),
     }
 }
 
@@ -263,104 +253,9 @@ pub fn recorded_names(info: &RunInfo) -> ConfigurationNames {
     }
 }
 
-/// Returns the build's part of a configuration name, such as `x64.release with d8 asan`.
-fn build_name(description: &TreeDescription, root: &Path) -> String {
-    let mut engine = description.main_engine.as_str();
-    // Each build directory has a separate history, so the file name is enough.
-    if let Some(dir) = &description.build_dir
-        && root.join(engine).parent() == Some(dir)
-    {
-        engine = engine.rsplit('/').next().unwrap_or_default();
-    }
-    let mut name = if description.has_product {
-        format!("{} with {engine}", description.product())
-    } else {
-        engine.to_owned()
-    };
-    let default = ["out", "build"]
-        .into_iter()
-        .find(|dir| root.join(dir).is_dir());
-    if let Some(dir) = &description.custom_build_dir
-        && Some(dir.as_path()) != default.map(Path::new)
-    {
-        name.push_str(&format!(" in {}", dir.display()));
-    }
-    for word in &description.detected {
-        name.push(' ');
-        name.push_str(word);
-    }
-    name
-}
-
 #[cfg(test)]
 mod tests {
-    use flotilla_suites::V8Options;
-
     use super::*;
-    use crate::request::InvocationOptions;
-
-    fn description(engine: &str) -> TreeDescription {
-        TreeDescription {
-            build_dir: None,
-            custom_build_dir: None,
-            arch: "x64".into(),
-            mode: "release".into(),
-            has_product: true,
-            detected: vec!["asan".into()],
-            has_only_custom_suites: false,
-            variants: vec!["default".into()],
-            engine: engine.into(),
-            main_engine: engine.into(),
-            suites: Vec::new(),
-            version: None,
-            layout: flotilla_suites::TreeLayout::V8,
-        }
-    }
-
-    fn configuration(descriptions: &[TreeDescription], request: &RunRequest) -> String {
-        configuration_names(descriptions, request).shared
-    }
-
-    #[test]
-    fn configurations_differ_by_what_changes_tests() {
-        let plain = RunRequest::default();
-        let built = |dir: &str| TreeDescription {
-            build_dir: Some(dir.into()),
-            ..description(&format!("{dir}/d8"))
-        };
-        let one = configuration(&[built("out/x64")], &plain);
-        assert_eq!(one, "x64.release with d8 asan");
-        assert_eq!(one, configuration(&[built("out.gn")], &plain));
-        let other_tree = TreeDescription {
-            has_product: false,
-            ..description("debug/myjs")
-        };
-        assert_eq!(configuration(&[other_tree], &plain), "debug/myjs asan");
-        let more = TreeDescription {
-            engine: "out/x64/d8, out/x64/cctest".into(),
-            ..built("out/x64")
-        };
-        assert_eq!(
-            one,
-            configuration(&[more], &plain),
-            "whichever suites were asked for"
-        );
-        let stressed = RunRequest {
-            invocation: InvocationOptions {
-                extra_flags: vec!["--jitless".into()],
-                v8: V8Options {
-                    gc_stress: true,
-                    ..V8Options::default()
-                },
-                ..InvocationOptions::default()
-            },
-            ..RunRequest::default()
-        };
-        assert_eq!(
-            configuration(&[description("qjs")], &stressed),
-            "x64.release with qjs asan --gc-stress --jitless"
-        );
-    }
 
     #[test]
     fn the_place_is_the_builds_or_one_of_the_users() {
@@ -373,7 +268,7 @@ mod tests {
         let root = "/home/me/test262";
         let built = |dir: &str| TreeDescription {
             build_dir: Some(dir.into()),
-            ..description("d8")
+            ..TreeDescription::default()
         };
         let build = file_path(&[built("/v8/out/build")], root).unwrap();
         assert_eq!(build, Path::new("/v8/out/build/.flotilla/history.sqlite"));
@@ -383,7 +278,7 @@ mod tests {
         )
         .unwrap();
         assert_eq!(both, Path::new("/v8/out/.flotilla/history.sqlite"));
-        let own = file_path(&[description("d8")], root).unwrap();
+        let own = file_path(&[TreeDescription::default()], root).unwrap();
         assert!(
             own.file_name()
                 .unwrap()
@@ -394,7 +289,7 @@ mod tests {
         );
         assert_ne!(
             own,
-            file_path(&[description("d8")], "/home/you/test262").unwrap()
+            file_path(&[TreeDescription::default()], "/home/you/test262").unwrap()
         );
     }
 }

@@ -65,6 +65,7 @@ pub use interface::{
     Conventions, DEFAULT as DEFAULT_VARIANT, InputScope, LocalOnlyReason, MissingProgram,
     ProgramRole, ScoringMethod, SkipOrigin, TreeLayout, UpstreamProperty,
 };
+pub use listing::build::{BuildUnderTest, chosen_binaries};
 pub use listing::build_matrix::{BuildMatrix, BuildMatrixError, EnvironmentRules, V8_LANG};
 pub use listing::description::TreeDescription;
 pub use listing::filter::IneffectiveExclusions;

@@ -9,7 +9,7 @@ use flotilla_history::{DatabaseError, HistoryReader, TestHistory};
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::suggestion::nearest;
 use flotilla_messages::{EventKind, TestCaseProvider};
-use flotilla_options::args_for_option;
+use flotilla_options::{DeclaredOption, OptionGroup, all, args_for_option};
 use flotilla_plan::history::recorded_names;
 use flotilla_plan::request::TestIdParts;
 use flotilla_report::format::{command_line, date};
@@ -18,8 +18,7 @@ use flotilla_report::record::{
 };
 use flotilla_report::why::{InstanceRecord, RunLabel, TestQuery, TestSearch};
 
-/// The recorded options that select variants or locate the build, but do not affect outcomes.
-const NON_OUTCOME_OPTIONS: [&str; 4] = ["variants", "outdir", "arch", "mode"];
+use crate::runner::args::settings::Settings;
 
 /// The number of records that are searched at a time. Decompressing them takes most of the time.
 const THREADS: usize = 12;
@@ -182,9 +181,13 @@ pub fn search(
 fn deciding_options(run: &EventLogReader) -> BTreeSet<String> {
     let request = &run.info().request;
     let groups = [&request.subject, &request.selection, &request.invocation];
+    let declared = all(Settings::OPTIONS);
     let mut options = BTreeSet::new();
     for (name, value) in groups.into_iter().flatten() {
-        if !NON_OUTCOME_OPTIONS.contains(&name.as_str()) {
+        let chooses_build =
+            |option: &DeclaredOption| option.rule.chooses_build && option.key() == *name;
+        // Only results of the same build and variant are compared.
+        if name != "variants" && !declared.iter().any(chooses_build) {
             options.insert(command_line(args_for_option(name, value, None)));
         }
     }

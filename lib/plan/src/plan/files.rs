@@ -45,9 +45,10 @@ impl RunDependencies {
         // Ignore errors: if a build cannot be read, its engine's path is unknown.
         let builds = TreeSetup::new(request).and_then(|setup| setup.describe());
         for build in builds.unwrap_or_default() {
-            files
-                .inputs
-                .insert(request.test_target.root.join(build.main_engine));
+            let engine = build
+                .main_engine
+                .map(|path| request.test_target.root.join(path));
+            files.inputs.extend(engine);
         }
         files
     }

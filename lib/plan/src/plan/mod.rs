@@ -24,7 +24,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use flotilla_messages::{Baseline, CaseId, RunOmission, TestCaseProvider, TestEntry};
-use flotilla_options::Origin;
 use flotilla_os::{PathExt, ReadRoot, repository_of};
 use flotilla_report::name_parts;
 use flotilla_suites::{
@@ -129,7 +128,10 @@ pub fn plan(request: &RunRequest, intent: PlanIntent) -> Result<TestPlan, PlanEr
         if last.is_empty() && matches!(intent, PlanIntent::Run | PlanIntent::Check) {
             // An option that chooses nothing would suggest that its build has no failures.
             select(&mut setup.options, request, &snapshot);
-            check_chosen_options(&setup.open(request.policy.command.repeats)?, request)?;
+            let build_matrix = setup.open(request.policy.command.repeats)?;
+            build_matrix
+                .trees()
+                .try_for_each(TestTree::check_chosen_options)?;
         }
         if request.outputs.prints_header() {
             rerun::print_other_configurations(last);
@@ -408,7 +410,7 @@ impl TestPlan {
         let descriptions = self.build_matrix.descriptions();
         let engine = descriptions
             .first()
-            .and_then(|first| root.join(&first.main_engine).real_path().ok());
+            .and_then(|first| root.join(first.main_engine.as_ref()?).real_path().ok());
         let repository = engine
             .as_deref()
             .and_then(repository_of)
@@ -441,13 +443,6 @@ fn select(
     let selection = &request.selection;
     let selectors = snapshot::selectors(selection, snapshot);
     options.tests = VariantSelectors::selectors(&selectors);
-    if selectors.is_empty() {
-        // A run of all tests must not lose a binary to another of the same name.
-        options
-            .suites
-            .gtest
-            .clone_from(&request.test_target.suites.gtest);
-    }
     options.exclude = selection
         .exclude
         .iter()
@@ -465,21 +460,6 @@ fn select(
     selectors
 }
 
-/// Checks that the run would test the engine, build and flags that the user chose.
-fn check_chosen_options(build_matrix: &BuildMatrix, request: &RunRequest) -> Result<(), OpenError> {
-    let configured = request.project_binaries().into_iter();
-    let mut binaries = BTreeMap::from_iter(configured.map(|binary| (binary.name, binary.path)));
-    for typed in request.typed_binaries() {
-        binaries.remove(&typed.name);
-    }
-    let [typed, variable_keys, profile_keys] =
-        [Origin::CommandLine, Origin::Environment, Origin::Profile]
-            .map(|origin| request.origins.keys_from(origin));
-    build_matrix.trees().try_for_each(|tree| {
-        tree.check_chosen_options(&typed, &variable_keys, &profile_keys, &binaries)
-    })
-}
-
 fn open(
     setup: &TreeSetup,
     request: &RunRequest,
@@ -492,7 +472,9 @@ fn open(
             .shuffled(seed.unwrap_or_else(|| setup::random_seed().unsigned_abs() % SHUFFLE_SEEDS));
     }
     if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
-        check_chosen_options(&build_matrix, request)?;
+        build_matrix
+            .trees()
+            .try_for_each(TestTree::check_chosen_options)?;
     }
     if request.outputs.prints_header() {
         omitted::print_unused_options(&build_matrix, request);

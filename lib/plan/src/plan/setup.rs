@@ -8,7 +8,7 @@ use flotilla_os::ReadRoot;
 use flotilla_report::notice;
 use flotilla_suites::{
     BuildMatrix, LOCALE_VARIABLES, ListingContext, NodeContext, RepeatSettings, ShellChoice,
-    TestTree, TreeDescription, TreeOptions, WarmSettings,
+    TestTree, TreeDescription, TreeLayout, TreeOptions, WarmSettings, chosen_binaries,
 };
 
 use super::commands::command_runner;
@@ -55,7 +55,15 @@ impl TreeSetup {
         let root = request.root();
         let options = options(request, &root);
         let mut choices = Vec::new();
-        for choice in builds::choose(&request.test_target.builds, &root)? {
+        for choice in builds::choose(
+            &request.test_target.builds,
+            request.origins.of("outdir"),
+            &root,
+        )? {
+            let choice = match request.test_target.layout {
+                TreeLayout::V8 => choice.with_typed_product(&options),
+                TreeLayout::Node | TreeLayout::Plain => choice,
+            };
             choices.extend(choice.expand(&options));
         }
         Ok(Self {
@@ -152,7 +160,8 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
     } = request;
     let builds = &test_target.builds;
     let mut suites = test_target.suites.clone();
-    suites.gtest = Vec::from_iter(request.binaries().into_iter().map(|binary| binary.path));
+    let binaries = chosen_binaries(root, &request.origins).into_iter();
+    suites.gtest = binaries.map(|binary| binary.value.path).collect();
     TreeOptions {
         root: root.clone(),
         suites,
@@ -165,7 +174,11 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
         },
         test262: invocation.test262.clone(),
         warm: warming(request),
-        outdir: builds.outdir.clone().unwrap_or_else(|| "out".into()),
+        outdir: builds
+            .outdir
+            .clone()
+            .map(|dir| request.origins.sourced("outdir", dir)),
+        origins: request.origins.clone(),
         arch: builds.arch.clone(),
         mode: builds.mode.clone(),
         shell: match builds.shell.as_deref() {

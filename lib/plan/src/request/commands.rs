@@ -21,17 +21,6 @@ use super::{BuildOptions, DEFAULT_MAX_FAILURES, InvocationOptions, MachineOption
 /// Longer arguments are omitted, so the command may also run tests that failed in earlier runs.
 const MAX_TESTS_LEN: usize = 4000;
 
-/// The options that determine where a tree's records are stored.
-const RECORD_LOCATION_OPTIONS: [&str; 7] = [
-    "test-root",
-    "outdir",
-    "arch",
-    "mode",
-    "arch-and-mode",
-    "gn",
-    "buildbot",
-];
-
 /// The settings that can keep files from other machines. `launch` and `remote` are left out, because
 /// their variables may hold tokens.
 const PEER_LIMITS: [&str; 6] = [
@@ -150,7 +139,10 @@ impl RunRequest {
         let suites = self.typed_among(&["test262", "wpt", "gtest"], here);
         args.extend(self.root_args(self.test_target.is_root_named || !suites.is_empty()));
         args.extend(self.source_args());
-        args.extend(self.typed_among(&RECORD_LOCATION_OPTIONS, here));
+        // The records are in the build, which depends on the layout, and so on the test root.
+        let locates_records =
+            |option: &DeclaredOption| option.rule.chooses_build || option.field == "test_root";
+        args.extend(self.origins.typed().only(locates_records).args(here));
         self.command(&Variables::new(), &args)
     }
 

@@ -14,7 +14,6 @@
 //! Each field is named after its option, and is usually the option's only declaration. `None` means
 //! a default that depends on the tree or the machine.
 
-mod binaries;
 mod commands;
 mod earlier_runs;
 mod environment;

@@ -3,8 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
+use flotilla_options::{Origin, Sourced};
 use flotilla_os::ReadRoot;
-use flotilla_suites::{ShellChoice, TestTree, TreeOptions, classic_builds, host_arch};
+use flotilla_suites::{
+    OpenError, ShellChoice, TestTree, TreeDescription, TreeLayout, TreeOptions, classic_builds,
+    host_arch,
+};
 
 use crate::request::BuildOptions;
 
@@ -70,7 +74,7 @@ impl BuildsError {
 pub struct BuildChoice {
     arch: Option<String>,
     mode: Option<String>,
-    outdir: Option<PathBuf>,
+    outdir: Option<Sourced<PathBuf>>,
     shell_dir: Option<PathBuf>,
 }
 
@@ -80,9 +84,39 @@ impl BuildChoice {
         let mut options = options.clone();
         options.arch.clone_from(&self.arch);
         options.mode.clone_from(&self.mode);
-        options.outdir = self.outdir.clone().unwrap_or(options.outdir);
+        options.outdir.clone_from(&self.outdir);
         options.suites.shell_dir = self.shell_dir.clone().or(options.suites.shell_dir);
         options
+    }
+
+    /// Replaces a configured directory that has no build of the typed `--arch` and `--mode`, if V8's usual
+    /// directories have one.
+    pub fn with_typed_product(self, options: &TreeOptions) -> Self {
+        let is_typed = ["arch", "mode", "arch-and-mode"]
+            .iter()
+            .any(|key| options.origins.is_typed(key));
+        let is_configured = self
+            .outdir
+            .as_ref()
+            .is_some_and(|dir| (Origin::UserFile..Origin::CommandLine).contains(&dir.origin));
+        let read = |choice: &Self| TreeDescription::read(choice.apply(options));
+        if !is_typed
+            || !is_configured
+            || !matches!(
+                read(&self),
+                Err(OpenError::BuildMismatch { .. }
+                    | OpenError::NoUniqueBuild { .. }
+                    | OpenError::NoBuild { .. })
+            )
+        {
+            return self;
+        }
+        let usual = [OUT, OUT_GN].map(|dir| Self {
+            outdir: Some(Sourced::typed(dir.into())),
+            ..self.clone()
+        });
+        let has_build = |choice: &Self| read(choice).is_ok_and(|tree| tree.build_dir.is_some());
+        usual.into_iter().find(has_build).unwrap_or(self)
     }
 
     /// Returns a choice for each build that this one matches. In a classic V8 checkout, omitting
@@ -108,22 +142,31 @@ impl BuildChoice {
         let words = [self.arch.as_deref(), self.mode.as_deref()];
         let label = words.into_iter().flatten().collect::<Vec<_>>().join(".");
         match &self.outdir {
-            Some(outdir) if label.is_empty() => outdir.display().to_string(),
+            Some(outdir) if label.is_empty() => outdir.value.display().to_string(),
             _ => label,
         }
     }
 }
 
 /// Returns the builds to test, in V8's order: all modes of the first architecture, then those of
-/// the second.
+/// the second. `origin` is that of `outdir`.
 ///
 /// # Errors
 /// [`BuildsError`] for invalid values, and for `--gn` if there is no build.
-pub fn choose(builds: &BuildOptions, root: &ReadRoot) -> Result<Vec<BuildChoice>, BuildsError> {
+pub fn choose(
+    builds: &BuildOptions,
+    origin: Origin,
+    root: &ReadRoot,
+) -> Result<Vec<BuildChoice>, BuildsError> {
     let outdirs = if builds.gn {
         vec![Some(latest(root, &root.join(OUT_GN))?)]
     } else {
         outdirs(builds.outdir.as_deref(), root)?
+    };
+    let origin = if builds.gn {
+        Origin::CommandLine
+    } else {
+        origin
     };
     let pairs = archs_with_modes(builds)?;
     if builds.buildbot && pairs.iter().any(|(_, mode)| mode.is_none()) {
@@ -135,7 +178,7 @@ pub fn choose(builds: &BuildOptions, root: &ReadRoot) -> Result<Vec<BuildChoice>
             let mut choice = BuildChoice {
                 arch: arch.clone().map(resolved_arch),
                 mode: mode.as_deref().map(plain_mode),
-                outdir: outdir.clone(),
+                outdir: outdir.clone().map(|value| Sourced { value, origin }),
                 shell_dir: None,
             };
             if !builds.gn
@@ -144,7 +187,7 @@ pub fn choose(builds: &BuildOptions, root: &ReadRoot) -> Result<Vec<BuildChoice>
                 let dir = outdir.as_deref().unwrap_or(Path::new(OUT)).join(folder);
                 // A configured build is found without --buildbot (as in V8 7.0 to 8).
                 if root.join(&dir).join(CONFIG).is_file() {
-                    choice.outdir = Some(dir);
+                    choice.outdir = Some(Sourced { value: dir, origin });
                 } else if builds.buildbot {
                     choice.shell_dir = Some(dir);
                 }
@@ -195,12 +238,12 @@ pub fn check(
     if has_explicit_shell || description.build_dir.is_some() {
         return Ok(());
     }
-    if choice.outdir.is_some() && description.custom_build_dir.is_some() {
+    if choice.outdir.is_some() && description.layout == TreeLayout::Plain {
         return Err(BuildsError::Unconfigured(choice.label()));
     }
     Err(BuildsError::Missing {
         product: choice.label(),
-        outdir: options.root.join(&options.outdir),
+        outdir: options.root.join(options.outdir()),
     })
 }
 
@@ -271,6 +314,14 @@ fn latest(root: &ReadRoot, dir: &Path) -> Result<PathBuf, BuildsError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn choose(builds: &BuildOptions, root: &ReadRoot) -> Result<Vec<BuildChoice>, BuildsError> {
+        super::choose(builds, Origin::CommandLine, root)
+    }
+
+    fn outdir(choice: &BuildChoice) -> Option<&Path> {
+        Some(&choice.outdir.as_ref()?.value)
+    }
 
     fn labels(builds: &BuildOptions, arch: Option<&str>, mode: Option<&str>) -> Vec<String> {
         let builds = BuildOptions {
@@ -365,7 +416,7 @@ mod tests {
             ..BuildOptions::default()
         };
         let chosen = choose(&builds, &root.path().into()).unwrap();
-        assert_eq!(chosen[0].outdir.as_deref(), Some(Path::new("out.gn/new")));
+        assert_eq!(outdir(&chosen[0]), Some(Path::new("out.gn/new")));
     }
 
     #[test]
@@ -388,20 +439,20 @@ mod tests {
             Some(Path::new("out/Release"))
         );
         assert_eq!(
-            (chosen[0].mode.as_deref(), chosen[0].outdir.as_deref()),
+            (chosen[0].mode.as_deref(), outdir(&chosen[0])),
             (Some("release"), None)
         );
-        assert_eq!(chosen[1].outdir.as_deref(), Some(Path::new("out/Debug")));
+        assert_eq!(outdir(&chosen[1]), Some(Path::new("out/Debug")));
         let plain = BuildOptions {
             buildbot: false,
             ..with_modes
         };
         let plain = choose(&plain, &root.path().into()).unwrap();
         assert_eq!(
-            (plain[0].shell_dir.as_deref(), plain[0].outdir.as_deref()),
+            (plain[0].shell_dir.as_deref(), outdir(&plain[0])),
             (None, None)
         );
-        assert_eq!(plain[1].outdir.as_deref(), Some(Path::new("out/Debug")));
+        assert_eq!(outdir(&plain[1]), Some(Path::new("out/Debug")));
         let without = choose(&builds, &root.path().into());
         assert_eq!(without, Err(BuildsError::NoMode));
     }

@@ -87,13 +87,6 @@ pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
             request.warn(format!(
                 "{name} has no effect on the selected tests: {reason}"
             ));
-        } else if ["outdir", "shell-dir"].contains(&key)
-            && origins.of("shell") < origins.of(key)
-            && build_matrix.trees().any(TestTree::uses_shell_outside_build)
-        {
-            request.warn(format!(
-                "{name} does not replace the configured `shell`; choose the engine with --shell"
-            ));
         }
     };
     for key in origins.keys_from(Origin::CommandLine) {

@@ -103,27 +103,15 @@ pub enum OpenError {
         /// What the suites lack.
         reason: &'static str,
     },
-    /// The command line, the profile or the environment names a build, but a setting names an engine elsewhere.
-    #[error(
-        "{build} would not be tested, because the setting `{setting}` names an engine outside it\nhelp: name that build's engine with --shell, or with `shell` in a profile"
-    )]
+    /// One origin names a build, but a weaker one names a program elsewhere.
+    #[error("{build} would not be tested, because {program} is outside it\nhelp: {help}")]
     OverriddenBuild {
-        /// The option or setting that names the build.
+        /// The setting that names the build, with its origin.
         build: String,
-        /// The setting's key.
-        setting: &'static str,
-    },
-    /// The command line, the profile or the environment names a build, but a setting names a GoogleTest binary elsewhere.
-    #[error(
-        "{build} would not be tested, because the setting `gtest` names {} outside it\n\
-         help: run that build's binary by its path, or replace the setting with a suite.toml, whose `program` can use {{build}}",
-        .binary.display()
-    )]
-    BinaryOutsideBuild {
-        /// The option or setting that names the build.
-        build: String,
-        /// The binary's path.
-        binary: PathBuf,
+        /// The setting that names the program, with its origin.
+        program: String,
+        /// How to name the build's own program.
+        help: &'static str,
     },
     /// None of the requested tests failed or was flaky the last time.
     #[error("none of the selected tests failed or was flaky in the last run")]
@@ -362,7 +350,6 @@ impl OpenError {
             | Self::NothingLeft { .. }
             | Self::UnusableOption { .. }
             | Self::OverriddenBuild { .. }
-            | Self::BinaryOutsideBuild { .. }
             | Self::NothingFailed
             | Self::Host(
                 HostError::NoWarmSupport(_)

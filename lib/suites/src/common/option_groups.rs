@@ -30,7 +30,7 @@ option_group! {
         /// GoogleTest binary to run as a suite, named after the file. Can be repeated.
         #[arg(long, value_name = "PATH")]
         #[serde(deserialize_with = "path_list")]
-        pub gtest: Vec<PathBuf> [append path],
+        pub gtest: Vec<PathBuf> [append path chooses_build],
 
         /// How to run test262 and Node.js tests on the engine. Takes the name of a built-in host
         /// (see 'runner host list') or the path to a host file, not a network hostname [default:
@@ -40,7 +40,7 @@ option_group! {
 
         /// Directory containing the engine's binaries [default: the build directory].
         #[arg(long, value_name = "DIR")]
-        pub shell_dir: Option<PathBuf> [path],
+        pub shell_dir: Option<PathBuf> [path chooses_build],
 
         /// Override the checkout's expectations with those in this file: a status file, TOML or a
         /// plain list. Can be repeated.

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{ListCommand, ListCommandRunner, ListOutput, OperatingSystem};
+use flotilla_options::{Origins, Sourced};
 use flotilla_os::ReadRoot;
 
 use super::error::{ListError, OpenError};
@@ -42,9 +43,11 @@ pub struct TreeOptions {
     pub variables: Arc<BTreeMap<String, String>>,
     /// The names of the variables in `--env`.
     pub sent_variables: Vec<String>,
-    /// The build directory (`--outdir`), relative to the root. Either it or its `build`
+    /// The build directory (`--outdir`), relative to the root, if one is named. Either it or its `build`
     /// subdirectory contains `v8_build_config.json`.
-    pub outdir: PathBuf,
+    pub outdir: Option<Sourced<PathBuf>>,
+    /// Where each setting came from.
+    pub origins: Origins,
     /// The architecture (`--arch`). It must agree with the build's configuration, and is used if
     /// there is no configuration.
     pub arch: Option<String>,
@@ -126,9 +129,11 @@ impl TreeOptions {
         )
     }
 
-    /// Whether `--outdir` differs from the default.
-    pub(crate) fn has_named_outdir(&self) -> bool {
-        self.outdir != Self::default().outdir
+    /// Returns `--outdir` or its default, relative to the root.
+    pub fn outdir(&self) -> &Path {
+        self.outdir
+            .as_ref()
+            .map_or(Path::new("out"), |named| &named.value)
     }
 
     /// Returns all `--extra-flags` values, split into arguments.
@@ -159,7 +164,8 @@ impl Default for TreeOptions {
             variables: Arc::default(),
             sent_variables: Vec::new(),
             allow_substring: false,
-            outdir: "out".into(),
+            outdir: None,
+            origins: Origins::default(),
             arch: None,
             mode: None,
             here: None,

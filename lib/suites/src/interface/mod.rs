@@ -27,7 +27,8 @@ mod upstream_test;
 
 pub use project_config::{
     BuildInfo, BuildMode, Conventions, DEFAULT, EXHAUSTIVE, NamedLists, ProjectConfig, TreeLayout,
-    UpstreamPlanningRules, Variant, VariantTable, check_variant_name, program_at,
+    UpstreamPlanningRules, Variant, VariantTable, check_variant_name, default_custom_build_dir,
+    program_at,
 };
 pub use suite::{
     CaseContext, EMPTY_SCRIPT, EngineProgram, InputScope, LocalOnlyReason, OpaqueTestKey,

@@ -198,14 +198,10 @@ impl ProjectConfig {
         if let Some(dir) = self.program_dir() {
             return Some(dir);
         }
-        let outdir = self.root().join(&self.options.outdir);
-        let usual = self.root().join("build");
-        if self.rules.has_product {
-            None
-        } else if outdir.is_dir() {
-            Some(outdir)
-        } else {
-            (!self.options.has_named_outdir() && usual.is_dir()).then_some(usual)
+        match &self.options.outdir {
+            _ if self.rules.has_product => None,
+            Some(named) => Some(self.root().join(&named.value)).filter(|dir| dir.is_dir()),
+            None => default_custom_build_dir(self.root()),
         }
     }
 
@@ -227,6 +223,12 @@ impl ProjectConfig {
             _ => String::new(),
         }
     }
+}
+
+/// Returns what `{build}` expands to if no setting names a build.
+pub fn default_custom_build_dir(root: &Path) -> Option<PathBuf> {
+    let dirs = ["out", "build"].map(|name| root.join(name));
+    dirs.into_iter().find(|dir| dir.is_dir())
 }
 
 /// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` or

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use flotilla_messages::TestProgram;
-use flotilla_messages::case::normalize;
 
+use super::build::BuildUnderTest;
 use super::project::Project;
 use super::tree::TestTree;
 use crate::common::error::OpenError;
@@ -13,13 +13,12 @@ use crate::common::options::{ShellChoice, TreeOptions};
 use crate::interface::{ProjectConfig, TreeLayout};
 
 /// A description of a tree for the user.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TreeDescription {
     /// Directory of the build, if there is one.
     pub build_dir: Option<PathBuf>,
-    /// What `{build}` stands for, relative to the root, unless the build directory or the engine's path
-    /// already identifies it.
-    pub custom_build_dir: Option<PathBuf>,
+    /// The build's programs, and its name in the history.
+    pub build: BuildUnderTest,
     /// Architecture, such as `x64`.
     pub arch: String,
     /// `release`, `debug` or `release+dchecks`.
@@ -34,9 +33,8 @@ pub struct TreeDescription {
     /// The programs that run the tests, for display only: a comma-separated list of paths relative
     /// to the root, or `built-in shell`.
     pub engine: String,
-    /// The engine that runs scripts, or a placeholder for a tree whose suites all specify their
-    /// programs. It identifies the build in run records.
-    pub main_engine: String,
+    /// The engine that runs scripts, unless all suites specify their programs.
+    pub main_engine: Option<String>,
     /// Selected suites, in order.
     pub suites: Vec<String>,
     /// The version whose rules apply, such as `V8 9.2`, with the tree's actual version in
@@ -69,35 +67,26 @@ impl TreeDescription {
         Ok(Self::new(&Project::read(options)?))
     }
 
-    fn new(project: &Project) -> Self {
+    pub(super) fn new(project: &Project) -> Self {
         let run = &project.run;
         let ProjectConfig { options, build, .. } = &**run;
         let engine = shown(&run.engine());
         let needs_no_engine =
             options.shell == ShellChoice::FromTree && project.has_only_custom_suites();
-        let mut custom_build_dir = None;
-        if let Some(dir) = run.custom_build_dir()
-            && build.dir.as_ref() != Some(&dir)
-            && (needs_no_engine || !run.root().join(&engine).starts_with(normalize(&dir)))
-        {
-            // Every spelling of the directory must give the same name in the history.
-            custom_build_dir = Some(run.relative(&dir).components().collect());
-        }
+        let main_engine = (!needs_no_engine).then(|| engine.clone());
+        let has_product = run.rules.has_product || options.arch.is_some() || options.mode.is_some();
+        let product = has_product.then(|| format!("{}.{}", build.arch, build.mode.label()));
         Self {
-            has_product: run.rules.has_product || options.arch.is_some() || options.mode.is_some(),
+            has_product,
             // The directory may not exist. Run records are written into it, which would create it,
             // so report `None` in that case.
             build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
-            custom_build_dir,
+            build: BuildUnderTest::new(run, main_engine.as_deref(), product.as_deref()),
             arch: build.arch.clone(),
             mode: build.mode.label().into(),
             detected: build.detected.clone(),
             variants: Vec::new(),
-            main_engine: if needs_no_engine {
-                "custom suites".into()
-            } else {
-                engine.clone()
-            },
+            main_engine,
             engine,
             suites: Vec::new(),
             version: run.version.clone(),

@@ -32,7 +32,7 @@ impl TestTree {
                 .any(|(_, program)| **program == TestProgram::Builtin)
         {
             return Err(EngineError::NoBuild {
-                outdir: run.root().join(&run.options.outdir),
+                outdir: run.root().join(run.options.outdir()),
             });
         }
         programs.retain(|(suite, program)| self.is_program_needed(suite, program));

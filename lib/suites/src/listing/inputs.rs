@@ -95,7 +95,7 @@ impl TestTree {
         let mut inputs = PeerInputs {
             named: BTreeSet::from_iter(needs.paths),
             scope: needs.scope,
-            outdirs: BTreeSet::from_iter(build.into_iter().chain([run.options.outdir.clone()])),
+            outdirs: BTreeSet::from_iter(build.into_iter().chain([run.options.outdir().into()])),
             native: needs.native,
             env: Vec::from_iter(env.set.clone()),
             has_setup: needs.has_setup,

@@ -70,8 +70,8 @@ impl LoadedLayout {
                 TreeLayout::V8 => Self::V8(Arc::new(V8Tree::read(options)?)),
                 TreeLayout::Node => Self::Node(NodeTree::read(options)?),
                 TreeLayout::Plain => {
-                    if options.has_named_outdir() && options.suites.shell_dir.is_none() {
-                        let dir = options.root.join(&options.outdir);
+                    if options.outdir.is_some() && options.suites.shell_dir.is_none() {
+                        let dir = options.root.join(options.outdir());
                         let listed = options.root.list(&dir).map(drop);
                         listed.map_err(ReadError::at(&dir))?;
                     }

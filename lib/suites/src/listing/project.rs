@@ -15,6 +15,7 @@ use flotilla_os::PathExt;
 use super::layout::{LoadedLayout, default_test_root};
 use crate::common::error::OpenError;
 use crate::common::options::TreeOptions;
+pub(super) use crate::custom::GoogleTestSuite;
 use crate::custom::{self, CustomLoader};
 use crate::interface::{PathMatch, ProjectConfig, SuiteLoader, TreeLayout, any_suite};
 use crate::test262::{self, Test262Loader};

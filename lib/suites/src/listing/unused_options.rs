@@ -1,13 +1,10 @@
 //! Finds options that have no effect on the selected suites, or on any suite of the project.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-
 use flotilla_messages::TestProgram;
-use flotilla_messages::case::normalize;
-use flotilla_options::keys;
-use flotilla_os::PathExt;
+use flotilla_options::{Origin, keys};
 
+use super::build::{BuildUnderTest, BuildUsage};
+use super::description::TreeDescription;
 use super::open::names;
 use super::tree::TestTree;
 use crate::common::error::OpenError;
@@ -15,110 +12,39 @@ use crate::common::option_groups::{NodeOptions, Test262Options, V8Options};
 use crate::common::options::ShellChoice;
 use crate::interface::{DEFAULT, TreeLayout};
 
-/// The keys of the options that name a build's directory, the stronger one first.
-const BUILD_OPTIONS: [&str; 2] = ["shell-dir", "outdir"];
 /// The keys of V8's options that add flags.
 const V8_FLAG_OPTIONS: [&str; 4] = ["gc-stress", "random-gc-stress", "novfp3", "isolates"];
 /// The keys of Node's options that add flags.
 const NODE_FLAG_OPTIONS: [&str; 2] = ["node-args", "check-deopts"];
 
 impl TestTree {
-    /// Checks that the options with the `typed` keys can choose the engine, build and flags that they name, and
-    /// that the `variable_keys` and the `profile_keys` can choose their build. The `binaries` are those of
-    /// the `gtest` setting, by suite.
+    /// Checks that the run would test the build, the engine and the flags that the user chose.
     ///
     /// # Errors
     /// The run would test something else.
-    pub fn check_chosen_options(
-        &self,
-        typed: &[String],
-        variable_keys: &[String],
-        profile_keys: &[String],
-        binaries: &BTreeMap<String, PathBuf>,
-    ) -> Result<(), OpenError> {
-        // The strongest source that names an engine or a build overrides the others.
-        let sources = [
-            (typed, "--"),
-            (variable_keys, "the environment's "),
-            (profile_keys, "the profile's "),
-        ];
-        let is_choice = |key: &String| key == "shell" || BUILD_OPTIONS.contains(&key.as_str());
-        if let Some((keys, source)) = sources.iter().find(|(keys, _)| keys.iter().any(is_choice)) {
-            self.check_build(keys, source)?;
-            self.check_binaries(keys, source, binaries)?;
+    pub fn check_chosen_options(&self) -> Result<(), OpenError> {
+        let mut usage = BuildUsage {
+            engine: self.uses_engine(),
+            dir: self.uses_option("outdir"),
+            suites: Vec::new(),
+        };
+        // The build of a checkout has only that checkout's programs.
+        if self.run.rules.layout == TreeLayout::Plain {
+            usage
+                .suites
+                .extend(self.suites.iter().map(|suite| suite.name.as_str()));
         }
-        for key in typed {
-            if let Some(reason) = self.why_no_suite_uses(key) {
-                return Err(OpenError::UnusableOption {
-                    key: key.clone(),
-                    reason,
-                });
+        self.build().check(&usage)?;
+        for key in self.run.options.origins.keys_from(Origin::CommandLine) {
+            if let Some(reason) = self.why_no_suite_uses(&key) {
+                return Err(OpenError::UnusableOption { key, reason });
             }
         }
         Ok(())
     }
 
-    /// Checks that no setting overrides the build that one source's `keys` name, unless they name an engine too.
-    fn check_build(&self, keys: &[String], source: &str) -> Result<(), OpenError> {
-        let has = |key: &str| keys.iter().any(|other| other == key);
-        if let Some(key) = BUILD_OPTIONS.into_iter().find(|key| has(key))
-            && !has("shell")
-            && self.uses_engine()
-            && let Some(setting) = self.setting_that_overrides(key)
-        {
-            let build = format!("{source}{key}");
-            return Err(OpenError::OverriddenBuild { build, setting });
-        }
-        Ok(())
-    }
-
-    /// Checks that those of the `binaries` that are selected are in the build that one source's `keys` name.
-    fn check_binaries(
-        &self,
-        keys: &[String],
-        source: &str,
-        binaries: &BTreeMap<String, PathBuf>,
-    ) -> Result<(), OpenError> {
-        let mut selected = self
-            .suites
-            .iter()
-            .filter_map(|suite| binaries.get(&suite.name));
-        let has = |key: &&str| keys.iter().any(|other| other == key);
-        if self.run.rules.layout == TreeLayout::Plain
-            && let Some(key) = BUILD_OPTIONS.into_iter().find(has)
-            && let Some(binary) = selected.find(|binary| !self.is_in_build(binary, key))
-        {
-            return Err(OpenError::BinaryOutsideBuild {
-                build: format!("{source}{key}"),
-                binary: self.run.relative(binary).to_owned(),
-            });
-        }
-        Ok(())
-    }
-
-    /// Whether a path is in the directory of `outdir` or `shell-dir`.
-    fn is_in_build(&self, path: &Path, key: &str) -> bool {
-        let options = &self.run.options;
-        let dir = match &options.suites.shell_dir {
-            Some(dir) if key == "shell-dir" => dir,
-            _ => &options.outdir,
-        };
-        let [path, dir] = [path, dir].map(|path| options.root.join(path));
-        normalize(&path).starts_with(normalize(&dir))
-            || matches!((path.real_path(), dir.real_path()), (Ok(path), Ok(dir)) if path.starts_with(&dir))
-    }
-
-    /// Returns the setting that takes the engine from outside the directory of `outdir` or `shell-dir`.
-    fn setting_that_overrides(&self, key: &str) -> Option<&'static str> {
-        let options = &self.run.options;
-        let shell_dir = options.suites.shell_dir.as_ref();
-        let is_inside = |path: &Path| self.is_in_build(path, key);
-        match (&options.shell, shell_dir) {
-            (ShellChoice::Builtin, _) => Some("shell"),
-            (ShellChoice::Path(path), _) => (!is_inside(path)).then_some("shell"),
-            (ShellChoice::FromTree, Some(dir)) => (!is_inside(dir)).then_some("shell-dir"),
-            (ShellChoice::FromTree, None) => None,
-        }
+    fn build(&self) -> BuildUnderTest {
+        TreeDescription::new(&self.project).build
     }
 
     /// Returns why no suite of the project, selected or not, can use an option that chooses what is tested.
@@ -127,12 +53,9 @@ impl TestTree {
         let may_custom_use = |key| self.project.may_custom_suite_use(&self.directories, key);
         let may_use = |key| !self.project.has_only_custom_suites() || may_custom_use(key);
         let has_engine = || self.uses_engine() || may_use("shell");
-        // A project without a `shell` falls back to the built-in one.
-        let has_own_engine =
-            self.run.options.shell != ShellChoice::FromTree || self.is_engine_in_build();
         let has_build = || {
             self.uses_build()
-                || has_engine() && has_own_engine && self.setting_that_overrides(key).is_none()
+                || has_engine() && self.is_engine_in_build()
                 || may_custom_use("outdir")
         };
         let selected = names(&self.variants[..self.selected_variant_count]);
@@ -232,25 +155,10 @@ impl TestTree {
     }
 
     fn is_engine_in_build(&self) -> bool {
-        let run = &self.run;
-        match &run.options.shell {
-            ShellChoice::FromTree => run.program_dir().is_some(),
-            ShellChoice::Builtin => false,
-            ShellChoice::Path(path) => {
-                let path = run.root().join(path);
-                match &run.options.suites.shell_dir {
-                    Some(dir) => path.parent() == Some(&run.root().join(dir)),
-                    None => path.starts_with(run.root().join(&run.options.outdir)),
-                }
-            }
+        match self.run.options.shell {
+            ShellChoice::FromTree => self.run.program_dir().is_some(),
+            _ => self.build().contains_named_engine(),
         }
-    }
-
-    /// Whether the tests run a `shell` from outside `--shell-dir` or `--outdir`.
-    pub fn uses_shell_outside_build(&self) -> bool {
-        self.run.options.shell != ShellChoice::FromTree
-            && self.uses_engine()
-            && !self.is_engine_in_build()
     }
 
     /// Whether the tests run the same programs as those of another build.

@@ -324,7 +324,7 @@ fn adopt_upstream_default_suites(run: &mut ProjectConfig) {
 
 /// Returns the candidate directories for the binary in search order, each with its build mode.
 pub fn build_dirs(options: &TreeOptions) -> Vec<(PathBuf, &str)> {
-    let outdir = options.root.join(&options.outdir);
+    let outdir = options.root.join(options.outdir());
     let modes = options
         .mode
         .as_deref()
@@ -345,7 +345,7 @@ pub fn build_dirs(options: &TreeOptions) -> Vec<(PathBuf, &str)> {
                 .map(|&mode| (options.root.join(name(mode)), mode)),
         );
     }
-    if options.has_named_outdir() {
+    if options.outdir.is_some() {
         let is_debug = options.mode.is_none() && outdir.ends_with("Debug");
         dirs.extend(
             modes

@@ -204,7 +204,7 @@ fn options(run: &ProjectConfig) -> Vec<OsString> {
         option("--test-root", &run.test_root),
         option(
             "--outdir",
-            run.build.dir.as_ref().unwrap_or(&options.outdir),
+            run.build.dir.as_deref().unwrap_or(options.outdir()),
         ),
         option("--random-seed", options.random_seed.to_string()),
         // Compiled suites start their programs to list their tests.

@@ -157,7 +157,11 @@ fn options_that_make_no_sense_are_refused() {
         with(&|o| o.select.variants = Some("nothing".into())).exit_code(),
         5
     );
-    assert_eq!(with(&|o| o.outdir = "elsewhere".into()).exit_code(), 5);
+    assert_eq!(
+        with(&|o| o.outdir = Some(flotilla_options::Sourced::typed("elsewhere".into())))
+            .exit_code(),
+        5
+    );
 }
 
 #[test]

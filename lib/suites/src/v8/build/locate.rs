@@ -29,12 +29,12 @@ pub struct LocatedBuild {
 /// Finds the build that the options select, trying in order:
 /// - `--outdir` and its `build` subdirectory, where V8's runner looks;
 /// - `OUTDIR/ARCH.MODE`, if both `--arch` and `--mode` are given;
-/// - without `--outdir`, the only build in `out/*/` and `out.gn/*/`.
+/// - the only build in `out/*/` and `out.gn/*/`, or in the one of them that is `--outdir`.
 ///
 /// # Errors
 /// A configuration cannot be read, or there are several builds and no option selects one.
 pub fn find(options: &TreeOptions) -> Result<Option<LocatedBuild>, OpenError> {
-    let outdir = options.root.join(&options.outdir);
+    let outdir = options.root.join(options.outdir());
     let mut candidates = vec![outdir.clone()];
     if outdir.file_name().is_none_or(|name| name != "build") {
         candidates.push(outdir.join("build"));
@@ -49,10 +49,10 @@ pub fn find(options: &TreeOptions) -> Result<Option<LocatedBuild>, OpenError> {
             return Ok(Some(found));
         }
     }
-    if options.has_named_outdir() {
-        return Ok(None);
-    }
     let mut found = builds(&options.root);
+    if options.outdir.is_some() {
+        found.retain(|dir| options.root.join(dir).parent() == Some(&outdir));
+    }
     // `--arch` and `--mode` choose among several builds by their names, such as `x64.release`.
     let fitting: Vec<String> = found
         .iter()
@@ -210,11 +210,14 @@ mod tests {
         );
         assert!(found(&builds, |options| options.arch = Some("x64".into())).is_err());
         is(
-            found(&builds, |options| options.outdir = "out.gn/mine".into()),
+            found(&builds, |options| {
+                options.outdir = Some(flotilla_options::Sourced::typed("out.gn/mine".into()));
+            }),
             "out.gn/mine",
         );
         assert_eq!(
-            found(&builds, |options| options.outdir = "elsewhere".into()),
+            found(&builds, |options| options.outdir =
+                Some(flotilla_options::Sourced::typed("elsewhere".into()))),
             Ok(None)
         );
         let both = |options: &mut TreeOptions| {

@@ -96,7 +96,7 @@ impl V8Build {
         {
             return Self::from_options(&named, dialect, &keys);
         }
-        let outdir = options.root.join(&options.outdir);
+        let outdir = options.root.join(options.outdir());
         if dialect.layout == BuildDirLayout::PerMode
             && shell_dir.is_none()
             && let Some(build) = Self::from_dir_name(&outdir, options, dialect, &keys)?
@@ -109,7 +109,7 @@ impl V8Build {
             }
             return Ok(build);
         }
-        if options.has_named_outdir() && options.suites.shell_dir.is_none() {
+        if options.outdir.is_some() && options.suites.shell_dir.is_none() {
             return Err(OpenError::NoBuild {
                 dir: outdir,
                 found: locate::builds(&options.root),
@@ -417,7 +417,7 @@ pub fn classic_builds(options: &TreeOptions) -> Vec<String> {
     if !is_classic || !options.uses_tree_engine() {
         return Vec::new();
     }
-    let mut names = locate::classic(&options.root, &options.outdir);
+    let mut names = locate::classic(&options.root, options.outdir());
     names.retain(|name| locate::fits(name, options));
     names.sort_by_key(|name| !name.ends_with(".release"));
     names
