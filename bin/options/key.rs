@@ -162,7 +162,7 @@ impl SettingKey {
             let table = self.around(value);
             check(table.clone()).map(|()| table)
         };
-        // Some lists also accept a single string, which `a,b` must not be mistaken for.
+        // A list also accepts a single string, which `a,b` must not be mistaken for.
         let is_list = try_value(Value::Array(Vec::new())).is_ok();
         let plain = if is_list {
             // `a,$MORE` has an empty entry if that variable is unset.

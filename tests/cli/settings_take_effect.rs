@@ -388,3 +388,31 @@ fn the_two_usual_build_directories_have_separate_histories() {
     passes_silently(&run(&tree, "--outdir build"));
     assert_output(&run(&tree, "--outdir out --rerun-failed"), 1, &["1 failed"]);
 }
+
+#[test]
+fn a_tilde_is_the_home_directory_before_a_path_is_checked() {
+    let home = Fixture::empty();
+    home.program("bin/e", "#!/bin/sh\nexit 1");
+    let with = |settings: &str, words: &str| {
+        let tree = project("", "");
+        tree.file("runner.toml", settings);
+        let mut command = support::runs::command(&tree, words);
+        let ran = Ran(command.env("HOME", home.root()).output().unwrap());
+        assert!(!tree.path("~").exists());
+        ran
+    };
+    assert_output(&with("shell = '~/bin/e'", ""), 1, &["1 failed"]);
+    assert_output(
+        &with("", "--shell=~/bin/e --junit=~/r.xml"),
+        1,
+        &["1 failed"],
+    );
+    assert!(home.path("r.xml").exists());
+    // The repository shares this file, which must not reach the user's own.
+    assert_output(
+        &with("junit = '~/r.xml'", ""),
+        2,
+        &["must stay below the root"],
+    );
+    assert_output(&with("inputs = '~/bin'", ""), 2, &["mode 0600"]);
+}

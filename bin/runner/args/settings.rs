@@ -75,43 +75,17 @@ options! {
 
         /// Named profiles: additional settings, selected with --profile.
         #[arg(skip)] #[serde(rename = "profile", skip_serializing)]
-        pub profiles: Profiles [none],
+        pub profiles: BTreeMap<String, Profile> [none],
     }
 }
 
 /// The keys for which `false` means the option `--no-KEY`.
 pub const NEGATABLE: [&str; 3] = ["network", "quiet", "warm"];
 
-/// A file's profiles: settings that only apply when selected with `--profile`.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(transparent)]
-pub struct Profiles(BTreeMap<String, Profile>);
-
-/// A single profile. Profiles cannot be nested.
+/// The settings that only apply when they are selected with `--profile`.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(try_from = "Settings")]
-struct Profile(Settings);
-
-impl Profiles {
-    /// Returns each profile's settings.
-    pub fn settings(&self) -> impl Iterator<Item = &Settings> {
-        self.0.values().map(|Profile(settings)| settings)
-    }
-}
-
-impl TryFrom<Settings> for Profile {
-    type Error = &'static str;
-
-    fn try_from(settings: Settings) -> Result<Self, Self::Error> {
-        if settings.profiles.0.is_empty() {
-            Ok(Self(settings))
-        } else {
-            Err("a profile cannot contain profiles")
-        }
-    }
-}
+pub struct Profile(Settings);
 
 impl Settings {
     /// Checks for invalid values.

@@ -16,6 +16,8 @@ use serde::Deserialize;
 use toml::{Table, Value};
 
 use super::keys::ValidatedTable;
+use super::paths::expand_home;
+use super::values::normalize_all;
 use crate::options::{ConfigError, parse};
 use crate::runner::args::settings::Settings;
 
@@ -71,21 +73,12 @@ impl ConfigFile {
     /// # Errors
     /// [`ConfigError::Content`]
     fn parse(path: PathBuf, text: &str) -> Result<Self, ConfigError> {
-        let parsed =
-            parse::<ValidatedTable>(&path, text).and_then(|_| parse::<Settings>(&path, text));
-        let (typed, mut settings) = parsed.map_err(|error| {
+        let (_, mut settings) = parse::<ValidatedTable>(&path, text).map_err(|error| {
             if may_have_credentials(text) {
                 without_values(error)
             } else {
                 error
             }
-        })?;
-        let checked = std::iter::once(&typed)
-            .chain(typed.profiles.settings())
-            .try_for_each(Settings::check);
-        checked.map_err(|detail| ConfigError::Content {
-            path: path.clone(),
-            detail: detail.into(),
         })?;
         let mut profiles = match settings.remove("profile") {
             Some(Value::Table(profiles)) => profiles,
@@ -95,12 +88,11 @@ impl ConfigFile {
             .iter_mut()
             .filter_map(|(_, profile)| profile.as_table_mut());
         for layer in of_profiles.chain([&mut settings]) {
-            // A single path needs no brackets.
-            for key in ["expectations", "skip-list", "gtest", "inputs"] {
-                if let Some(path @ Value::String(_)) = layer.get_mut(key) {
-                    *path = Value::Array(vec![path.clone()]);
-                }
-            }
+            normalize_all(layer).map_err(|detail| ConfigError::Content {
+                path: path.clone(),
+                detail,
+            })?;
+            expand_home(layer)?;
         }
         Ok(Self {
             path,

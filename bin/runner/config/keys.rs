@@ -8,20 +8,25 @@ use std::fmt;
 
 use clap::CommandFactory;
 use flotilla_options::{DeclaredOption, OptionGroup, in_files, keys};
-use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
+use flotilla_plan::request::{LaunchTable, RemoteTable};
+use serde::de::{DeserializeSeed, Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use toml::{Table, Value};
+use toml::Value;
 
+use super::values::normalize;
 use crate::options::hint_for;
 use crate::runner::args::Args;
 use crate::runner::args::settings::{NEGATABLE, Settings};
 
 /// A file or profile in which every key is known and has a valid value.
-pub struct ValidatedTable;
+#[derive(Default)]
+pub struct ValidatedTable {
+    has_profiles: bool,
+}
 
 impl<'de> Deserialize<'de> for ValidatedTable {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_map(Self)
+        from.deserialize_map(Self::default())
     }
 }
 
@@ -32,17 +37,19 @@ impl<'de> Visitor<'de> for ValidatedTable {
         f.write_str("a table")
     }
 
-    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Self, M::Error> {
+    fn visit_map<M: MapAccess<'de>>(mut self, mut map: M) -> Result<Self, M::Error> {
         while let Some(key) = map.next_key::<Key>()? {
             match key.0.as_str() {
                 "profile" => {
-                    map.next_value::<BTreeMap<String, Self>>()?;
+                    let profiles = map.next_value::<BTreeMap<String, Self>>()?;
+                    if profiles.values().any(|profile| profile.has_profiles) {
+                        return Err(Error::custom("a profile cannot contain profiles"));
+                    }
+                    self.has_profiles = !profiles.is_empty();
                 }
-                // Skip these tables: they are not flattened, so `Settings` reports more precise
-                // error locations for them.
-                "launch" | "remote" => {
-                    map.next_value::<IgnoredAny>()?;
-                }
+                // Reading the tables directly keeps the locations of their keys.
+                "launch" => drop(map.next_value::<LaunchTable>()?),
+                "remote" => drop(map.next_value::<RemoteTable>()?),
                 _ => map.next_value_seed(key)?,
             }
         }
@@ -100,9 +107,7 @@ impl<'de> DeserializeSeed<'de> for Key {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-        let alone = Table::from_iter([(self.0, Value::deserialize(from)?)]);
-        let settings =
-            Settings::deserialize(alone).map_err(|error| Error::custom(error.message()))?;
-        settings.check().map_err(Error::custom)
+        let mut value = Value::deserialize(from)?;
+        normalize(&self.0, &mut value).map_err(Error::custom)
     }
 }

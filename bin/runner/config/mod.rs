@@ -4,6 +4,7 @@
 mod file;
 mod keys;
 mod paths;
+mod values;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ use flotilla_options::{
     DeclaredOption, NonDefaultOptions, OptionGroup, Origin, Origins, Sourced, all, variable_name,
 };
 use flotilla_os::PathExt;
-use flotilla_plan::request::RemoteUrl;
+use flotilla_plan::request::{RemoteUrl, expanded};
 use flotilla_suites::{SETTINGS_FILE, TreeLayout, guide_topic};
 use serde::Deserialize;
 use serde::de::Error as _;
@@ -22,6 +23,7 @@ use toml::{Table, Value};
 pub use self::file::{ConfigFile, other_owner_of_path};
 use self::file::{ProjectFilePermissions, without_values};
 use self::paths::{absolute, from_cwd, resolve_programs_and_checkouts, text};
+use self::values::normalize_all;
 use super::args::Args;
 use super::args::settings::{NEGATABLE, Settings};
 use crate::options::{
@@ -86,7 +88,10 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     text("root", sources.root.into())?;
     let mut layers = file_layers(sources)?;
     // The variables are one layer, so that none of them clears another.
-    let Sections { runner: variables } = merge_layers(&[], variables)?;
+    let Sections {
+        runner: mut variables,
+    } = merge_layers(&[], variables)?;
+    normalize_all(&mut variables).map_err(config::ConfigError::Message)?;
     layers.push(from_cwd(variables, Origin::Environment)?);
 
     let args = &sources.args;
@@ -188,7 +193,7 @@ pub fn may_name_suite_dir(root: &Path, dirs: &[PathBuf]) -> bool {
         .into_iter()
         .filter_map(|key| settings.get(key)?.as_str());
     named.any(|dir| {
-        root.join(dir)
+        root.join(expanded(dir.as_ref()).unwrap_or_else(|| dir.into()))
             .real_path()
             .is_ok_and(|dir| dirs.contains(&dir))
     })
@@ -312,8 +317,8 @@ fn section(table: Table) -> Table {
 
 /// Checks one layer.
 fn check(table: Table) -> Result<(), toml::de::Error> {
-    let Sections { runner } = Sections::<Settings>::deserialize(table)?;
-    runner.check().map_err(toml::de::Error::custom)
+    let Sections { mut runner } = Sections::deserialize(table)?;
+    normalize_all(&mut runner).map_err(toml::de::Error::custom)
 }
 
 /// Removes `[remote]` from all layers below one that specifies a different server.
@@ -539,6 +544,50 @@ mod tests {
             error.contains("FLOTILLA_RUNNER__TIMEOUT='0'") && error.contains("greater than 0"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn a_key_takes_what_its_option_takes() {
+        for (key, text) in [
+            ("jobs", "auto"),
+            ("jobs", "3"),
+            ("warm", "50"),
+            ("timeout", "2m"),
+            ("random-seed", "-5"),
+            ("extra-flags", "-e -f"),
+            ("peer", "a"),
+        ] {
+            let typed = settings("", &[], &[&format!("--{key}={text}")]);
+            assert_eq!(settings(&format!("{key} = '{text}'"), &[], &[]), typed);
+            let profile = format!("profile.p.{key} = '{text}'");
+            assert_eq!(settings(&profile, &[], &["--profile=p"]), typed);
+            assert_eq!(settings("", &[(&variable_name(key), text)], &[]), typed);
+        }
+        assert_eq!(
+            settings("exclude = 'a,b'", &[], &[]).select.exclude,
+            ["a,b"]
+        );
+        let label = settings("", &[("FLOTILLA_RUNNER__LABEL", "1.10")], &[])
+            .live
+            .label;
+        assert_eq!(label.unwrap(), "1.10");
+    }
+
+    #[test]
+    fn a_wrong_value_gets_its_options_message_and_its_line() {
+        for (line, message) in [
+            ("jobs = 'many'", "expected a number, or auto"),
+            ("jobs = -1", "expected a number, or auto"),
+            ("order = 'best'", "likely, longest, listed"),
+            ("quiet = 'yes'", "expected a boolean"),
+            ("variants = ['a', 'b']", "expected a string"),
+        ] {
+            let error = loaded(&format!("time = true\n{line}"), &[], &[]).unwrap_err();
+            assert!(
+                error.contains("line 2") && error.contains(message),
+                "{error}"
+            );
+        }
     }
 
     #[test]

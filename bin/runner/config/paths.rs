@@ -1,8 +1,10 @@
 //! Resolves the paths in settings. Those on the command line and in the environment are relative to the
 //! current directory. Those in `runner.toml` are relative to the root, as `--outdir` always is.
 
+use std::any::TypeId;
 use std::path::{Path, PathBuf};
 
+use clap::Arg;
 use flotilla_messages::case::normalize;
 use flotilla_messages::with_bytes_shown;
 use flotilla_options::{OptionGroup, Origin, Origins, Sourced, all};
@@ -11,21 +13,17 @@ use flotilla_plan::request::{BUILTIN, expanded};
 use flotilla_suites::{HostConfig, NodeRuntime};
 use toml::{Table, Value};
 
+use super::values::option_for;
 use crate::options::ConfigError;
 use crate::runner::args::settings::Settings;
 
 /// Creates a layer of the command line or the environment, whose paths it makes absolute.
 pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<Sourced<Table>, ConfigError> {
+    expand_home(&mut layer)?;
     let here = Path::new(".");
     for option in all(Settings::OPTIONS) {
         let key = option.key();
         for value in strings(layer.get_mut(&key)) {
-            if key == "test262" || key == "wpt" {
-                *value = text(
-                    &key,
-                    expanded(value.as_ref()).unwrap_or_else(|| value.as_str().into()),
-                )?;
-            }
             let is_path = match key.as_str() {
                 // An input that isn't here starts at the root, which is how messages name it.
                 "inputs" => Path::new(value).exists(),
@@ -42,6 +40,23 @@ pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<Sourced<Table>, Conf
         value: layer,
         origin,
     })
+}
+
+/// Expands a leading `~` in the paths of a layer. No shell does that in a file, or in `--option=~/path`.
+pub fn expand_home(layer: &mut Table) -> Result<(), ConfigError> {
+    for option in all(Settings::OPTIONS) {
+        let key = option.key();
+        let takes_path = |arg: Arg| arg.get_value_parser().type_id() == TypeId::of::<PathBuf>();
+        for value in strings(layer.get_mut(&key)) {
+            if value.starts_with('~')
+                && (option.rule.name_or_path || option_for(&key).is_some_and(takes_path))
+                && let Some(path) = expanded(value.as_ref())
+            {
+                *value = text(&key, path)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns a value if it is a string, or its strings if it is a list.
@@ -63,7 +78,7 @@ pub fn resolve_programs_and_checkouts(
     root: &Path,
 ) -> Result<Settings, ConfigError> {
     for dir in settings.suites.checkouts_mut() {
-        *dir = checkout_path(&root.join(expanded(dir).as_ref().unwrap_or(dir)), root);
+        *dir = checkout_path(&root.join(&dir), root);
     }
     if let Some(dir) = &mut settings.invocation.temp_dir {
         *dir = root.join(&dir);

@@ -115,6 +115,12 @@ fn schema<T: schemars::JsonSchema>(title: &str) -> String {
                     .remove(&option.key());
             }
         }
+        // Editors must accept the forms that `config::values` converts.
+        for (key, form) in schema["properties"].as_object_mut().unwrap() {
+            if form["type"] == "array" || key == "jobs" {
+                form["type"] = serde_json::json!([form["type"], "string"]);
+            }
+        }
     }
     schema["title"] = title.into();
     // A profile has the same keys, except `profile`.

@@ -9,7 +9,6 @@
 pub mod heading;
 mod mebibytes;
 mod origin;
-pub mod paths;
 mod seconds;
 mod values;
 

@@ -210,7 +210,8 @@ fn only_main_parses_a_command_line() {
         uses(
             &["actors/run", "bin/runner", "lib/plan"],
             &words,
-            &["bin/runner/mod.rs"]
+            // A setting's value goes through its option's parser.
+            &["bin/runner/mod.rs", "bin/runner/config/values.rs"]
         ),
         [""; 0]
     );

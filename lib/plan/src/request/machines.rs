@@ -9,13 +9,12 @@ use clap::Args;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use flotilla_messages::SshHost;
 use flotilla_options::Seconds;
-use flotilla_options::paths::path_list;
 use flotilla_options::{heading, option_group, options};
 use flotilla_store::exclusion::{ExclusionError, ExclusionPattern};
 use flotilla_suites::split_words;
 use flotilla_suites::syntax::shlex::SplitError;
 use serde::de::Error;
-use serde::{Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::executors::{ActionCacheMode, LaunchTable, RemoteTable, RemoteUrl, ValidatedString};
 
@@ -39,7 +38,7 @@ fn check_input(input: PathBuf) -> Result<PathBuf, ExclusionError> {
 }
 
 fn input_list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<PathBuf>, D::Error> {
-    let inputs = path_list(from)?;
+    let inputs = Vec::<PathBuf>::deserialize(from)?;
     // An empty path would stand for the root, with all of its hidden files.
     if inputs.contains(&PathBuf::new()) {
         return Err(D::Error::custom("an input cannot be empty"));

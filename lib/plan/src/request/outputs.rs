@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use flotilla_options::paths::path_list;
 use flotilla_options::{heading, option_group};
 use flotilla_report::terminal::ColorChoice;
 use flotilla_report::{GithubEnvironment, ProgressStyle, ShowOutputOption};
@@ -131,7 +130,6 @@ option_group! {
         /// and edition, or by module for Node.js. The extension selects the format: .html for a
         /// page, .svg for a badge, .json for JSON, and anything else for Markdown. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::TEST262)]
-        #[serde(deserialize_with = "path_list")]
         pub conformance: Vec<PathBuf> [command_line_only],
 
         /// The list in which to record the tests that did not pass (`--write-expectations`).

@@ -5,7 +5,6 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::ValueEnum;
-use flotilla_options::paths::path_list;
 use flotilla_options::{NonDefaultOptions, heading, option_group};
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +28,6 @@ option_group! {
 
         /// GoogleTest binary to run as a suite, named after the file. Can be repeated.
         #[arg(long, value_name = "PATH")]
-        #[serde(deserialize_with = "path_list")]
         pub gtest: Vec<PathBuf> [append path chooses_build],
 
         /// How to run test262 and Node.js tests on the engine. Takes the name of a built-in host
@@ -45,13 +43,11 @@ option_group! {
         /// Override the checkout's expectations with those in this file: a status file, TOML or a
         /// plain list. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
-        #[serde(deserialize_with = "path_list")]
         pub expectations: Vec<PathBuf> [append path],
 
         /// Skip the paths and features in this file: a plain list, or a QuickJS, JavaScriptCore,
         /// Boa or Hermes skip list. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
-        #[serde(deserialize_with = "path_list")]
         pub skip_list: Vec<PathBuf> [append path],
     }
 }
