@@ -268,9 +268,10 @@ fn init_runs_no_guessed_program_and_its_advice_keeps_the_arguments() {
         r#"touch "$0.ran"; [ "$1" = script ] || exit 2; shift; exec $JS "$@""#,
     );
     let ran = tree.subcommand(&["init", "--extra-flags=script"]);
-    let advice = "rm runner.toml; runner init --shell ./myjs --extra-flags=script";
-    assert_output(&ran, 0, &[advice]);
-    assert!(!tree.path("myjs.ran").exists());
+    let advice = "runner init --shell ./myjs --extra-flags=script";
+    assert_output(&ran, 2, &[advice]);
+    assert!(!tree.path("myjs.ran").exists() && !tree.path("runner.toml").exists());
+    assert!(!ran.all().contains("test262"), "{}", ran.all());
 
     let followed = paste(&tree, advice);
     assert_output(&followed, 0, &["host.toml", r#"extra-flags = ["script"]"#]);
@@ -282,6 +283,25 @@ fn init_runs_no_guessed_program_and_its_advice_keeps_the_arguments() {
         2,
         &["--extra-flags", "runner help suites"],
     );
+}
+
+#[test]
+fn init_only_insists_on_an_engine_if_a_suite_needs_one() {
+    for (program, command, code) in [
+        ("build/myjs", "sh {file}", 0),
+        ("build/myjs", "{shell} {file}", 2),
+        // A known shell that is too broken to pass the probe.
+        ("build/qjs", "{shell} {file}", 2),
+    ] {
+        let tree = Fixture::empty();
+        tree.program(program, "#!/bin/sh\nexit 1");
+        tree.file(
+            "test/s/suite.toml",
+            format!("files = '*.js'\ncommand = '{command}'"),
+        );
+        assert_output(&tree.subcommand(&["init"]), code, &[]);
+        assert_eq!(tree.path("runner.toml").exists(), code == 0);
+    }
 }
 
 #[test]

@@ -86,6 +86,13 @@ pub enum CommandError {
          help: for other tests, see 'runner help suites'"
     )]
     NothingFound,
+    /// `init` found programs that may be the engine, but cannot choose one. These commands each choose one.
+    #[error(
+        "cannot tell which program is the engine, so nothing was written\nhelp: choose it with --shell:\n    {}\n\
+         help: if it doesn't run JavaScript, see 'runner help suites'",
+        .0.join("\n    ")
+    )]
+    UnchosenEngine(Vec<String>),
     /// The engine does not run test262, and the project has no other tests.
     #[error(
         "found no test262, WPT or suite.toml here, and the engine does not run JavaScript files\nhelp: to describe your own tests, see 'runner help suites'\nhelp: if the engine needs arguments, pass them with --extra-flags"
@@ -163,6 +170,7 @@ impl CommandError {
             | Self::ListOfMatrix
             | Self::ListNotNamed
             | Self::NoSuites(_)
+            | Self::UnchosenEngine(_)
             | Self::NothingFound => ExitCode::Usage,
             Self::NotStarted(_) => INCOMPLETE,
         }

@@ -15,7 +15,7 @@ use flotilla_suites::expectations::update::HEADING;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS};
 use flotilla_suites::{
     HostConfig, SETTINGS_FILE, ShellProbe, TreeLayout, is_google_test, is_test262, is_v8_checkout,
-    is_wpt, test262_fetch_command, test262_submodule,
+    is_wpt, may_custom_suites_use_engine, test262_fetch_command, test262_submodule,
 };
 use toml::Value;
 use walkdir::WalkDir;
@@ -122,6 +122,17 @@ pub fn main(
         Some(shell) => project.set_and_probe_engine(shell, &root, environment)?,
         None => project.find_and_probe_engine(environment)?,
     };
+    // Without an engine in the file, the built-in shell would be tested instead, and always pass.
+    if project.shells.is_empty()
+        && !project.guesses.is_empty()
+        && (project.needs_host() || folder.is_some() || may_custom_suites_use_engine(&root))
+    {
+        let commands = project
+            .guesses
+            .iter()
+            .map(|guess| project.init_command(guess));
+        return Err(CommandError::UnchosenEngine(commands.collect()));
+    }
     // Save the probe's result. If every run probed again, an engine that broke its module support
     // would have those tests skipped, and stay green.
     if let Some(host) = host
@@ -152,7 +163,7 @@ pub fn main(
 
     let mut steps = project.next_steps(&root);
     if let Some(folder) = folder {
-        print(&folder.suggestion(project.may_have_engine()))?;
+        print(&folder.suggestion(!project.shells.is_empty()))?;
         steps.insert(
             0,
             (
@@ -225,7 +236,8 @@ struct Project {
     wpt: Option<PathBuf>,
     /// The programs that may be the engine and are safe to run, the likeliest first.
     shells: Vec<PathBuf>,
-    /// The other programs whose names suggest an engine. They may do anything, so they are only listed.
+    /// The other programs whose names suggest an engine. They may do anything, or have failed the probe, so
+    /// they are only listed.
     guesses: Vec<PathBuf>,
     command: EngineCommand,
     gtest: Vec<PathBuf>,
@@ -344,7 +356,10 @@ impl Project {
                         "{shell} does not run JavaScript files, so it is not the engine. If it needs arguments, \
                          pass them with --extra-flags.\n"
                     ))?;
-                    self.shells.remove(0);
+                    let failed = self.shells.remove(0);
+                    if self.needs_host() || self.has_suites {
+                        self.guesses.push(failed);
+                    }
                 }
                 found => return found.map(Some),
             }
@@ -532,7 +547,7 @@ impl Project {
                 .iter()
                 .map(|prefix| format!("--command-prefix={prefix}").into()),
         );
-        command_line(args)
+        untrusted_text(command_line(args), LONG)
     }
 
     /// Returns the user's next steps, each with its reason.
@@ -548,19 +563,6 @@ impl Project {
             ));
         }
         let edit = format!("set `shell` in {SETTINGS_FILE}");
-        if self.shells.is_empty()
-            && !self.guesses.is_empty()
-            && (self.needs_host() || self.has_suites)
-        {
-            // Any later step would test the built-in shell.
-            steps.extend(self.guesses.iter().map(|guess| {
-                (
-                    format!("rm {SETTINGS_FILE}; {}", self.init_command(guess)),
-                    "no engine is set yet; this program may be it, but has not been run".into(),
-                )
-            }));
-            return steps;
-        }
         match &self.shells[..] {
             [] if self.needs_host() => steps.push((
                 edit,

@@ -72,7 +72,8 @@ pub use listing::filter::IneffectiveExclusions;
 pub use listing::inputs::{PeerInputs, SuiteInputs};
 pub use listing::instance::ListedInstance;
 pub use listing::layout::{
-    default_test_root, enclosing_roots, guide_topic, has_suite, is_root, suite_of_file,
+    default_test_root, enclosing_roots, guide_topic, has_suite, is_root,
+    may_custom_suites_use_engine, suite_of_file,
 };
 pub use listing::programs::PeerProgram;
 pub use listing::provenance::{

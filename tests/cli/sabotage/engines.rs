@@ -277,7 +277,7 @@ fn init_tries_only_whole_names_of_known_shells() {
     }
     assert_output(
         &tree.subcommand(&["init"]),
-        0,
+        2,
         &["qjs does not run JavaScript", "--shell ./node-publish"],
     );
     let ran = ["hermes-lit.in", "node-publish", "qjs"]

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_options::keys;
-use flotilla_os::{PathExt, is_linked_worktree};
+use flotilla_os::{PathExt, ReadRoot, is_linked_worktree};
 
 use crate::common::error::{OpenError, ReadError, UpstreamRunnerError};
 use crate::common::option_groups::{NodeOptions, V8Options};
@@ -162,6 +162,15 @@ pub fn guide_topic(root: &Path) -> Option<&'static str> {
             any_suite(&root.join(default_test_root(root)), custom::is_suite).then_some("suites")
         }
     }
+}
+
+/// Whether a `suite.toml` in a tree's default test root may run the engine. An invalid one may.
+pub fn may_custom_suites_use_engine(root: &Path) -> bool {
+    any_suite(&root.join(default_test_root(root)), |dir, name| {
+        let config = custom::config(&ReadRoot::default(), dir).ok();
+        custom::is_suite(dir, name)
+            && config.is_none_or(|(config, _)| config.may_use_option("shell"))
+    })
 }
 
 /// Whether a directory contains a [`SETTINGS_FILE`] or suites of any kind.
