@@ -416,3 +416,33 @@ fn a_tilde_is_the_home_directory_before_a_path_is_checked() {
     );
     assert_output(&with("inputs = '~/bin'", ""), 2, &["mode 0600"]);
 }
+
+#[test]
+fn the_setting_exclude_hides_nothing_that_was_named() {
+    for exclusion in ["s/b", "s/b*", "s/b (default)", "s"] {
+        let tree = project(&format!("exclude = '{exclusion}'"), "");
+        tree.file("test/s/b.js", "");
+        tree.file("test/t/suite.toml", "files = '*.js'");
+        tree.file("test/t/c.js", "");
+        passes_silently(&run(&tree, ""));
+        for named in ["s/b", "test/s/b.js", "s/b --run-skipped"] {
+            assert_output(
+                &run(&tree, &format!("t/c {named}")),
+                0,
+                &["skipped: s/b: the setting `exclude`", "1 passed, 1 skipped"],
+            );
+        }
+        assert_output(&run(&tree, "s/b"), 2, &["the setting `exclude`"]);
+        assert_output(&run(&tree, "why s/b"), 0, &["the setting `exclude`"]);
+        assert_output(&run(&tree, "history"), 0, &["t/c"]);
+        if exclusion == "s" {
+            assert_output(
+                &run(&tree, "s t"),
+                0,
+                &["s is left out by the setting `exclude`"],
+            );
+        } else {
+            passes_silently(&run(&tree, "s t"));
+        }
+    }
+}

@@ -86,7 +86,7 @@ pub fn main(
         None => HistoryView::value_variants().to_vec(),
     };
     let request = resolve(&run, &CommandMode::Inquiry, environment, &print_note)?;
-    if request.selection.is_narrowed() {
+    if !run.exclude.is_empty() || !run.filter.is_empty() {
         return Err(CommandError::FilteredHistory);
     }
     // The suites are not read: the requested tests may no longer be in the tree.

@@ -146,6 +146,15 @@ impl TestSelector {
     pub fn is_typed(&self) -> bool {
         self.origin != SelectorOrigin::Group
     }
+
+    /// Whether the user named a single test, or its file.
+    pub fn names_one_test(&self) -> bool {
+        match &self.pattern {
+            TestPattern::Exact(_) => self.origin == SelectorOrigin::Named,
+            TestPattern::Source(path) => path.is_file(),
+            _ => false,
+        }
+    }
 }
 
 /// The selectors of one suite, indexed for matching test names.

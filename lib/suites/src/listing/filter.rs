@@ -5,7 +5,7 @@
 //! discovered, and its instances only if the decision depends on them. A run without these options
 //! skips all of this.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use flotilla_messages::suggestion::{hint, nearest};
@@ -17,12 +17,17 @@ use super::tree::{SelectedSuite, TestTree};
 use crate::common::error::OpenError;
 use crate::common::options::{FilterContext, TreeOptions};
 use crate::common::unique;
-use crate::files::select::{NameFilter, TestPattern, TestSelector, UnmatchedSelector, suggestion};
+use crate::files::select::{
+    NameFilter, SelectorOrigin, TestPattern, TestSelector, UnmatchedSelector, suggestion,
+};
 use crate::interface::{OpaqueTestKey, ProjectConfig, SourceText};
 use crate::syntax::filter::{FilterError, NamePattern, TestFilter, TestProperty};
 
 /// The number of unmatched selectors that get a suggestion.
 const MAX_SUGGESTIONS: usize = 10;
+
+/// How messages name the key `exclude`.
+pub const EXCLUDE_SETTING: &str = "the setting `exclude`";
 
 /// One selector of `--exclude`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +36,8 @@ pub struct ExcludeSelector {
     pub selector: TestSelector,
     /// The only variation to exclude, such as `stress`, or `None` to exclude all.
     pub variation: Option<String>,
+    /// Whether it comes from the setting `exclude`.
+    pub is_configured: bool,
 }
 
 impl ExcludeSelector {
@@ -51,6 +58,9 @@ impl ExcludeSelector {
 pub struct SelectionFilters {
     /// The selectors of `--exclude`.
     pub exclusions: Vec<ExcludeSelector>,
+    /// The selectors of TESTS that each name one test, by index, with their suites. The setting `exclude` skips such a test
+    /// instead of removing it, so that the user learns why it doesn't run.
+    pub named: BTreeMap<usize, String>,
     /// The filter expressions. A test must match all of them.
     pub filters: Vec<TestFilter>,
     /// The facts that the filters need and the tree cannot provide.
@@ -71,6 +81,7 @@ impl SelectionFilters {
     /// suites.
     pub fn new(
         run: &ProjectConfig,
+        selectors: &[TestSelector],
         exclusions: Vec<ExcludeSelector>,
         known: &[String],
     ) -> Result<Self, FilterError> {
@@ -100,8 +111,17 @@ impl SelectionFilters {
             }
         }
         let facts = Arc::clone(&run.options.facts);
+        let mut named = BTreeMap::new();
+        if !run.options.select.exclude.is_empty() {
+            let of_one_test = selectors
+                .iter()
+                .enumerate()
+                .filter(|(_, selector)| selector.names_one_test());
+            named.extend(of_one_test.map(|(index, selector)| (index, selector.suite.clone())));
+        }
         Ok(Self {
             exclusions,
+            named,
             filters,
             facts,
             by_instance,
@@ -135,6 +155,26 @@ impl SelectionFilters {
         });
     }
 
+    /// Returns a warning for each suite, directory or pattern that the user named, but the setting `exclude` has too.
+    pub fn hidden_selectors<'a>(
+        &'a self,
+        selectors: &'a [TestSelector],
+    ) -> impl Iterator<Item = String> {
+        let is_hidden = |named: &&TestSelector| {
+            named.origin == SelectorOrigin::Named
+                && !named.names_one_test()
+                && self.exclusions.iter().any(|exclusion| {
+                    let TestSelector { suite, pattern, .. } = &exclusion.selector;
+                    exclusion.is_configured
+                        && exclusion.variation.is_none()
+                        && *suite == named.suite
+                        && [&named.pattern, &TestPattern::All].contains(&pattern)
+                })
+        };
+        let hidden = selectors.iter().filter(is_hidden);
+        hidden.map(|named| format!("{} is left out by {EXCLUDE_SETTING}", named.text))
+    }
+
     /// Whether neither option was given.
     pub fn is_empty(&self) -> bool {
         self.exclusions.is_empty() && self.filters.is_empty()
@@ -143,8 +183,10 @@ impl SelectionFilters {
     /// Returns whether any test in a suite may remain. If not, records the suite as dropped, and it
     /// need not be opened.
     pub fn keep_or_drop_suite(&mut self, suite: &str) -> bool {
+        let has_named_test = self.named.values().any(|named| named == suite);
         let is_whole = |exclusion: &ExcludeSelector| {
             exclusion.variation.is_none()
+                && !(exclusion.is_configured && has_named_test)
                 && exclusion.selector.suite == suite
                 && exclusion.selector.pattern == TestPattern::All
         };
@@ -235,7 +277,7 @@ impl SelectionFilters {
         };
         if all_excluded || self.filters.is_empty() {
             let option = if options.exclude.is_empty() && !options.select.exclude.is_empty() {
-                "the setting `exclude`"
+                EXCLUDE_SETTING
             } else {
                 "--exclude"
             };
@@ -437,13 +479,7 @@ impl TestTree {
                     unmatched.push(self.as_unmatched(&first.selector));
                 }
                 // A setting serves every selection.
-                _ if self
-                    .run
-                    .options
-                    .select
-                    .exclude
-                    .iter()
-                    .any(|configured| configured == text) => {}
+                _ if of_text.iter().any(|(_, one)| one.is_configured) => {}
                 _ => unselected.push(text.to_owned()),
             }
         }

@@ -10,7 +10,7 @@ use flotilla_messages::{
 
 use super::build_matrix::V8_LANG;
 use super::build_matrix::name_with_product;
-use super::filter::ExcludeSelector;
+use super::filter::{EXCLUDE_SETTING, ExcludeSelector};
 use super::test::Test;
 use crate::common::option_groups::TestClassPolicy;
 use crate::expectations::{AppliedRule, ExpectTableSettings, Outcomes};
@@ -103,6 +103,8 @@ pub enum SkipReason {
     Rule,
     /// A rule skips one of its features.
     Feature,
+    /// The user named it, but the setting `exclude` does too.
+    Excluded,
     /// The option `--slow-tests`.
     Slow,
     /// The option `--pass-fail-tests`.
@@ -288,6 +290,9 @@ impl<'a> TestInstance<'a> {
         let Test {
             tree, suite, name, ..
         } = self.test;
+        if self.test.is_named && self.exclusions().any(|exclusion| exclusion.is_configured) {
+            return Some(SkipReason::Excluded);
+        }
         let reason = tree.skip_reason(self.outcomes)?;
         if !tree.run.rules.is_newer || reason == SkipReason::Rule {
             return Some(reason);
@@ -338,6 +343,7 @@ impl<'a> TestInstance<'a> {
                     skip.reason = rule.reason.map(String::from);
                 }
             }
+            SkipReason::Excluded => skip.rule = EXCLUDE_SETTING.into(),
             SkipReason::Slow => skip.rule = option("--slow-tests", options.select.slow()),
             SkipReason::PassFail => {
                 skip.rule = option("--pass-fail-tests", options.select.pass_fail());
@@ -363,6 +369,14 @@ impl<'a> TestInstance<'a> {
         Some(skip)
     }
 
+    /// Returns the exclusions that name the instance with its variation.
+    fn exclusions(self) -> impl Iterator<Item = &'a ExcludeSelector> {
+        let exclusions = self.test.tree.selection_filters.exclusions.iter();
+        exclusions.filter(move |exclusion| {
+            exclusion.names_test(self.test) && exclusion.variation == Some(self.name().variation())
+        })
+    }
+
     /// Whether the instance passes `--exclude` and `--filter`.
     ///
     /// A condition that cannot be evaluated does not exclude the instance. This applies to a
@@ -374,9 +388,7 @@ impl<'a> TestInstance<'a> {
         if !narrowing.by_instance {
             return true;
         }
-        let excludes = |exclusion: &ExcludeSelector| {
-            exclusion.names_test(test) && exclusion.variation == Some(self.name().variation())
-        };
+        let only_skips = |exclusion: &ExcludeSelector| exclusion.is_configured && test.is_named;
         let has = |property: &TestProperty| match property {
             TestProperty::Variant(pattern) => match self.variant_name() {
                 Some(variant) => Some(pattern.matches(variant)),
@@ -410,7 +422,7 @@ impl<'a> TestInstance<'a> {
             ),
             _ => narrowing.has(test.suite, test.name, test.key, property),
         };
-        !narrowing.exclusions.iter().any(excludes) && narrowing.may_select(&has)
+        self.exclusions().all(only_skips) && narrowing.may_select(&has)
     }
 
     /// Whether an outcome is expected. Reads the source only if that can change the result.

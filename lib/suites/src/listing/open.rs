@@ -64,7 +64,11 @@ impl TestTree {
             name_parts,
         } = selection?;
         notes.add_unsupported(unsupported, &run);
-        let mut selection_filters = SelectionFilters::new(&run, exclusions, &context.known_suites)?;
+        let mut selection_filters =
+            SelectionFilters::new(&run, &selectors, exclusions, &context.known_suites)?;
+        notes
+            .warnings
+            .extend(selection_filters.hidden_selectors(&selectors));
         chosen.retain(|suite| selection_filters.keep_or_drop_suite(&suite.name));
         unreachable.retain(|suite| {
             suite

@@ -183,7 +183,9 @@ impl<'a> SelectionContext<'a> {
     fn exclusions(&self) -> Result<Vec<ExcludeSelector>, OpenError> {
         let mut exclusions = Vec::new();
         let options = &self.run.options;
-        for text in options.exclude.iter().chain(&options.select.exclude) {
+        let texts = options.exclude.iter().chain(&options.select.exclude);
+        for (index, text) in texts.enumerate() {
+            let is_configured = index >= options.exclude.len();
             let before = exclusions.len();
             // An argument such as `s/a (stress)` is ambiguous: it is either the test `s/a` in one
             // variant, or a test whose real name ends in parentheses. Both are kept here, and
@@ -197,6 +199,7 @@ impl<'a> SelectionContext<'a> {
                 exclusions.extend(selectors.map(|selector| ExcludeSelector {
                     selector: selector.with_text(text),
                     variation: Some((*variation).to_owned()),
+                    is_configured,
                 }));
             }
             let is_kind_specific =
@@ -220,6 +223,7 @@ impl<'a> SelectionContext<'a> {
             exclusions.extend(selectors.into_iter().map(|selector| ExcludeSelector {
                 selector,
                 variation: None,
+                is_configured,
             }));
             if exclusions.len() == before {
                 return Err(OpenError::option("--exclude", text, "it matches no suite"));

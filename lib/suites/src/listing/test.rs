@@ -33,6 +33,10 @@ pub struct Test<'a> {
     pub key: OpaqueTestKey,
     /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
+    /// Whether the setting `exclude` would skip the test instead of removing it.
+    pub is_named: bool,
+    /// Whether that setting skips it in all variants.
+    pub is_excluded: bool,
     /// The result of [`Self::strictness`], so that naming the test does not need its source.
     pub known_strictness: &'a OnceLock<Strictness>,
 }
@@ -125,6 +129,9 @@ impl<'a> Test<'a> {
 
     /// Returns why the rules, the options or the build skip the test before variants are applied.
     pub fn skipped_before_variants(self) -> Option<SkipReason> {
+        if self.is_excluded {
+            return Some(SkipReason::Excluded);
+        }
         if self.suite.info.skipped.is_some() {
             return Some(SkipReason::Build);
         }

@@ -26,6 +26,10 @@ pub struct TestRow {
     pub key: OpaqueTestKey,
     /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
+    /// Whether the setting `exclude` would skip the test instead of removing it.
+    pub is_named: bool,
+    /// Whether that setting skips it in all variants.
+    pub is_excluded: bool,
     /// The test's modes, once its source has been read. Its names depend on them.
     pub strictness: OnceLock<Strictness>,
 }
@@ -120,21 +124,28 @@ impl TestTable {
         let exclusions = suite.with_files_resolved(selection_filters.exclusion_filter(&suite.name));
         let narrows = !selection_filters.is_empty();
         let mut visit = |name: &str, key: OpaqueTestKey| {
-            let matches = |filter: &NameFilter, marks: &mut BTreeSet<usize>| {
-                let mark = |selector: usize| {
-                    marks.insert(selector);
-                };
+            let matches = |filter: &NameFilter, mark: &mut dyn FnMut(usize)| {
                 if key == OpaqueTestKey::UPSTREAM_ONLY {
                     filter.matches_with_ancestors(name, mark)
                 } else {
                     filter.matches(name, mark)
                 }
             };
-            if !matches(&suite.filter, matched) {
+            let mut is_named = false;
+            let is_selected = matches(&suite.filter, &mut |selector| {
+                matched.insert(selector);
+                is_named |= selection_filters.named.contains_key(&selector);
+            });
+            if !is_selected {
                 return;
             }
             *selected_count += 1;
-            if narrows && matches(&exclusions, excluding) {
+            let is_excluded = narrows
+                && matches(&exclusions, &mut |exclusion| {
+                    excluding.insert(exclusion);
+                    is_named &= selection_filters.exclusions[exclusion].is_configured;
+                });
+            if is_excluded && !is_named {
                 *excluded_count += 1;
                 return;
             }
@@ -156,6 +167,8 @@ impl TestTable {
                 suite: index,
                 key,
                 outcomes,
+                is_named,
+                is_excluded,
                 strictness: OnceLock::new(),
             });
         };

@@ -150,7 +150,7 @@ impl TestTree {
         let mut skipped = Vec::new();
         for test in self
             .tests()
-            .filter(|test| named.contains(&(&test.suite.name, test.name)))
+            .filter(|test| test.is_named || named.contains(&(&test.suite.name, test.name)))
         {
             let listed = test.listed();
             if test.unfiltered_instances().is_empty() {
@@ -217,6 +217,8 @@ impl TestTree {
             name: found.name(row),
             key: row.key,
             outcomes: row.outcomes,
+            is_named: row.is_named,
+            is_excluded: row.is_excluded,
             known_strictness: &row.strictness,
         })
     }
