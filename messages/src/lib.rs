@@ -32,6 +32,7 @@ pub mod diagnosis;
 pub mod event;
 mod exec_settings;
 mod failure;
+mod failure_conditions;
 pub mod file_times;
 pub mod fingerprint;
 #[cfg(any(test, feature = "for-tests"))]
@@ -81,6 +82,7 @@ pub use event::{
 };
 pub use exec_settings::ExecSettings;
 pub use failure::{FailureMatch, FailureSignature, FailureSymptoms};
+pub use failure_conditions::FailureConditions;
 pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use host_port::split_port;

@@ -317,7 +317,7 @@ impl PreparedCustomTest {
         PlaceholderValues {
             flags: self.flags(context).iter().map(expanded).collect(),
             files: self.directives.files.iter().map(named_file).collect(),
-            seed: context.run.options.random_seed.to_string(),
+            seed: context.seed.to_string(),
             ..suite.placeholder_values.of_test(test)
         }
     }
@@ -526,7 +526,7 @@ impl PreparedTest for PreparedCustomTest {
         let (judge, expectation) = self.judging(test, &start, replacements, &context)?;
         let judge_config = &self.judges(test)[0];
 
-        let seed = context.run.options.random_seed;
+        let seed = context.seed;
         let slow = context.outcomes.has(Outcomes::SLOW);
         let slow_factor = if slow {
             context.run.rules.slow_factor

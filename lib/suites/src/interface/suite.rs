@@ -506,6 +506,8 @@ pub struct CaseContext<'a> {
     pub name: TestName,
     /// The stable id of the instance.
     pub id: String,
+    /// The value of `--random-seed` for this case.
+    pub seed: i64,
     /// The flags of the instance's variant.
     pub variant_flags: Vec<String>,
     /// The flags that status files add to the test.
@@ -606,7 +608,7 @@ impl CaseContext<'_> {
             update: None,
             source: None,
             variant_flags: self.variant_flags,
-            random_seed: Some(self.run.options.random_seed),
+            random_seed: Some(self.seed),
         }
     }
 }

@@ -11,6 +11,7 @@ use flotilla_messages::{
 use super::build_matrix::V8_LANG;
 use super::build_matrix::name_with_product;
 use super::filter::{EXCLUDE_SETTING, ExcludeSelector};
+use super::repeats::reseed;
 use super::test::Test;
 use crate::common::option_groups::TestClassPolicy;
 use crate::expectations::{AppliedRule, ExpectTableSettings, Outcomes};
@@ -463,6 +464,16 @@ impl<'a> TestInstance<'a> {
     /// # Errors
     /// The instance cannot run.
     pub fn case(self) -> Result<TestCase, Box<UnrunnableTest>> {
+        self.case_with_seed(self.seed())
+    }
+
+    /// Returns the seed of the instance's first round.
+    pub fn seed(self) -> i64 {
+        self.test.tree.run.options.random_seed
+    }
+
+    /// Like [`Self::case`], but with another seed.
+    pub fn case_with_seed(self, seed: i64) -> Result<TestCase, Box<UnrunnableTest>> {
         let Test { tree, suite, .. } = self.test;
         let unrunnable = |reason: &TestError| {
             Box::new(UnrunnableTest {
@@ -472,7 +483,10 @@ impl<'a> TestInstance<'a> {
             })
         };
         let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
-        let context = self.context(&expects);
+        let context = CaseContext {
+            seed,
+            ..self.context(&expects)
+        };
         let case = match self.upstream {
             Some(upstream) => suite.kind.case_from_upstream(upstream, context),
             None => self
@@ -483,6 +497,7 @@ impl<'a> TestInstance<'a> {
                 .case(context),
         };
         let mut case = case.map_err(|error| unrunnable(&error))?;
+        reseed(&mut case, tree.run.options.random_seed, seed);
         self.settings().apply(&mut case);
         *case.expectation.list_context = self.list_context(&case);
         if tree.run.options.expects_passes {
@@ -515,6 +530,7 @@ impl<'a> TestInstance<'a> {
             run: &test.tree.run,
             name: self.name(),
             id: self.stable_id(),
+            seed: test.tree.run.options.random_seed,
             variant_flags: self.variant_flags(),
             status_flags: self.status_flags(),
             subtest_rules: test

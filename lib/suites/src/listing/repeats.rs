@@ -125,8 +125,11 @@ pub(crate) fn mixed(number: u64) -> u64 {
     mixed ^ mixed >> 31
 }
 
-/// Replaces the run's seed with another one in a case's seed flags and its `random_seed`.
+/// Replaces the run's seed in the flags that a case has from the listing of its suite.
 pub fn reseed(case: &mut TestCase, from: i64, to: i64) {
+    if from == to {
+        return;
+    }
     for arg in &mut case.args {
         if let CommandArg::Text(text) = arg
             && let Some((option, value)) = text.split_once('=')

@@ -19,7 +19,7 @@ use flotilla_messages::{
 use super::description::TreeDescription;
 use super::filter::IneffectiveExclusions;
 use super::instance::{ListedInstance, TestInstance};
-use super::repeats::{MAX_RUNS, RepeatSettings, TREE_BITS, reseed, shuffled};
+use super::repeats::{MAX_RUNS, RepeatSettings, TREE_BITS, shuffled};
 use super::tree::{SelectedSuite, SelectionGaps, TestTree};
 use crate::common::error::{EngineError, OpenError, ReadError};
 use crate::common::unique;
@@ -511,14 +511,12 @@ impl BuildMatrix {
     /// Builds a case with the seed of its round. With `names_round`, its name also includes the
     /// round.
     fn build_case(&self, id: CaseId, names_round: bool) -> Result<TestCase, Box<UnrunnableTest>> {
-        let DecodedId {
-            tree,
-            round,
-            local_id,
-        } = self.parts(id);
-        let run_seed = tree.run.options.random_seed;
-        let seed = self.repeats.seed(run_seed, round);
-        let mut made = tree.case(local_id);
+        let DecodedId { tree, round, .. } = self.parts(id);
+        let instance = self
+            .instance(id)
+            .ok_or_else(|| UnrunnableTest::no_such_test(id))?;
+        let seed = self.repeats.seed(instance.seed(), round);
+        let mut made = instance.case_with_seed(seed);
         let name = match &mut made {
             Ok(case) => &mut case.name,
             Err(unrunnable) => &mut unrunnable.name,
@@ -526,11 +524,6 @@ impl BuildMatrix {
         add_to_detail(name, tree.product.as_deref());
         if names_round {
             add_to_detail(name, self.repeats.label(round, seed).as_deref());
-        }
-        if seed != run_seed
-            && let Ok(case) = &mut made
-        {
-            reseed(case, run_seed, seed);
         }
         made
     }
@@ -626,11 +619,12 @@ impl TestCaseProvider for BuildMatrix {
     }
 
     fn name(&self, id: CaseId) -> TestName {
-        let Some(mut name) = self.name_of(id) else {
+        let Some(instance) = self.instance(id) else {
             return UnrunnableTest::no_such_test(id).name;
         };
-        let DecodedId { tree, round, .. } = self.parts(id);
-        let seed = self.repeats.seed(tree.run.options.random_seed, round);
+        let mut name = name_with_product(instance);
+        let round = self.parts(id).round;
+        let seed = self.repeats.seed(instance.seed(), round);
         add_to_detail(&mut name, self.repeats.label(round, seed).as_deref());
         name
     }

@@ -134,7 +134,7 @@ impl PreparedTest for V8Test {
         let program = suite.program_of(self.key).clone();
         Ok(TestCase {
             relative_paths: dialect.relative_paths,
-            env: self.environment(suite.run.options.random_seed),
+            env: self.environment(context.seed),
             unset_env: owned(rules.unset_env),
             term_grace: dialect.term_grace,
             expected_file,
@@ -215,7 +215,7 @@ impl V8Test {
             variant.push("--use-strict".into());
         }
         CommandFlags {
-            seed: vec![format!("--random-seed={}", context.run.options.random_seed)],
+            seed: vec![format!("--random-seed={}", context.seed)],
             mode: tree.mode_flags.clone(),
             extra,
             variant,
