@@ -51,6 +51,7 @@ mod records;
 mod released;
 mod report_contents;
 mod repositories;
+mod rerun_failed;
 mod reruns;
 mod run;
 mod runs;

@@ -358,10 +358,7 @@ fn rerun_failed_runs_only_tests_that_failed() {
     assert_eq!(run(&tree, &["--rerun-failed"]).code(), Some(0));
     let nothing = run(&tree, &["--rerun-failed"]);
     assert_eq!(nothing.code(), Some(0), "{}", nothing.all());
-    assert_eq!(
-        nothing.stdout(),
-        "No tests to rerun: none failed when they last ran.\n"
-    );
+    assert_eq!(nothing.stdout(), "No tests to rerun.\n");
     assert_eq!(
         run(&tree, &["--rerun-failed", "--no-history"]).code(),
         Some(2)

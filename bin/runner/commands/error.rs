@@ -187,7 +187,7 @@ pub fn report_and_exit_code(result: Result<ExitCode, CommandError>) -> ExitCode 
         {
             ExitCode::Success
         }
-        Err(CommandError::Plan(error)) if matches!(*error, PlanError::NothingToRerun) => {
+        Err(CommandError::Plan(error)) if matches!(*error, PlanError::NothingToRerun(_)) => {
             Console::monochrome().line(&error.to_string());
             error.exit_code()
         }

@@ -9,12 +9,13 @@ use flotilla_history::{HistoryReader, TestHistory, TestRecord};
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::wording::counted;
 use flotilla_messages::{ExitCode, Outcome};
+use flotilla_options::Origin;
 use flotilla_plan::plan::{TreeSetup, VariantSelectors};
 use flotilla_plan::request::{CallerEnvironment, TestIdParts, TestList, TestSelection};
-use flotilla_plan::{PlanError, history};
+use flotilla_plan::{PlanError, RunRequest, history};
 use flotilla_report::Console;
 use flotilla_report::printable::printable_json;
-use flotilla_suites::{NameSelection, TreeOptions};
+use flotilla_suites::{NameSelection, TreeDescription, TreeOptions};
 use serde::Serialize;
 
 use super::error::CommandError;
@@ -93,27 +94,9 @@ pub fn main(
     let setup = TreeSetup::new(&request)?;
     let tests = selectors(&request.selection)?;
     let descriptions = setup.describe()?;
-    let file = history::file_path(&descriptions, &request);
-    let file = file.ok_or_else(|| CommandError::NoHistory("this machine".into()))?;
-    let reader = HistoryReader::open(&file)?
-        .ok_or_else(|| CommandError::NoHistory(file.display().to_string()))?;
-    let mut known = reader.configurations()?;
-    if request.origins.has_typed_build() || !run.settings.invocation.configuration().is_empty() {
-        let names = history::configuration_names(&descriptions, &request);
-        let is_wanted = |name: &String| names.all().any(|wanted| wanted == name);
-        if !known.iter().any(is_wanted) {
-            let known = if known.is_empty() {
-                "none".into()
-            } else {
-                known.join("; ")
-            };
-            return Err(CommandError::Configuration {
-                wanted: names.shared,
-                known,
-            });
-        }
-        known.retain(is_wanted);
-    }
+    let is_chosen = request.origins.chooses_build(Origin::CommandLine)
+        || !run.settings.invocation.configuration().is_empty();
+    let readers = open_histories(&descriptions, &request, is_chosen)?;
     let printed_names = VariantSelectors::new(&tests);
     let tests = VariantSelectors::selectors(&tests);
     let wanted = NameSelection::read(&TreeOptions {
@@ -122,8 +105,11 @@ pub fn main(
     })?;
     let mut matched = BTreeSet::new();
     let mut all = Vec::new();
-    for configuration in known {
-        let mut kept = reader.tests(&configuration, |test| {
+    for (reader, configuration) in readers
+        .iter()
+        .flat_map(|(reader, names)| names.iter().map(move |name| (reader, name)))
+    {
+        let mut kept = reader.tests(configuration, |test| {
             let name = TestIdParts::new(&test.id);
             let mut selectors = Vec::new();
             let is_wanted = wanted.matches(name.path, |text| selectors.push(text.to_owned()));
@@ -141,7 +127,7 @@ pub fn main(
                 test.variation.clear();
             }
         }
-        all.push((configuration, kept));
+        all.push((configuration.clone(), kept));
     }
     let mut unknown: Vec<&str> = wanted
         .typed()
@@ -163,6 +149,49 @@ pub fn main(
     };
     print(&text)?;
     Ok(ExitCode::Success)
+}
+
+/// Opens the histories of these builds, each with its configurations. With `is_chosen`, returns only the
+/// request's.
+fn open_histories(
+    descriptions: &[TreeDescription],
+    request: &RunRequest,
+    is_chosen: bool,
+) -> Result<Vec<(HistoryReader, Vec<String>)>, CommandError> {
+    let joint = history::joint_history(descriptions, request)
+        .ok_or_else(|| CommandError::NoHistory("this machine".into()))?;
+    let mut builds = history::build_histories(descriptions, request);
+    builds.push(joint.clone());
+    let mut readers = Vec::new();
+    let mut known = Vec::new();
+    for path in BTreeSet::from_iter(builds.iter().map(|build| &build.path)) {
+        let Some(reader) = HistoryReader::open(path)? else {
+            continue;
+        };
+        let mut names = reader.configurations()?;
+        known.extend(names.clone());
+        let is_wanted = |name: &str| {
+            builds
+                .iter()
+                .any(|build| build.configurations.all().any(|wanted| wanted == name))
+        };
+        names.retain(|name| !is_chosen || is_wanted(name));
+        readers.push((reader, names));
+    }
+    if readers.is_empty() {
+        return Err(CommandError::NoHistory(joint.path.display().to_string()));
+    }
+    if is_chosen && readers.iter().all(|(_, names)| names.is_empty()) {
+        return Err(CommandError::Configuration {
+            wanted: joint.configurations.shared,
+            known: if known.is_empty() {
+                "none".into()
+            } else {
+                known.join("; ")
+            },
+        });
+    }
+    Ok(readers)
 }
 
 /// Returns the selectors for TESTS and for the tests in `--test-list`.

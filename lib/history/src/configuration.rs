@@ -1,6 +1,47 @@
-//! The names of the configurations under which a run's results are stored.
+//! The files and the configurations in which a run's results are stored.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// Where the results of one build are stored.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BuildHistory {
+    /// The history file.
+    pub path: PathBuf,
+    /// The build's configurations in that file.
+    pub configurations: ConfigurationNames,
+    /// What a run of several builds appends to the IDs of this one's tests, as in `s/a (stress, x64.debug)`.
+    /// The file has them without it, so that a run of this build alone finds them.
+    pub label: Option<String>,
+}
+
+impl BuildHistory {
+    /// Returns the stored ID of a run's test, or `None` if that belongs to another build.
+    pub fn stored_id(&self, id: &str) -> Option<String> {
+        match &self.label {
+            Some(label) => Some(format!("{})", id.strip_suffix(&format!(", {label})"))?)),
+            None => Some(id.into()),
+        }
+    }
+
+    /// Returns the stored variation of one of this build's tests.
+    pub(crate) fn stored_variation(&self, variation: &str) -> String {
+        match &self.label {
+            // The name omits the only variant.
+            Some(label) if variation == label => "default".into(),
+            Some(label) => variation.trim_suffix(&format!(", {label}")).into(),
+            None => variation.into(),
+        }
+    }
+
+    /// Returns the ID that a stored test has in the run.
+    pub fn id_in_run(&self, stored: &str) -> String {
+        match &self.label {
+            Some(label) => format!("{}, {label})", stored.trim_suffix(')')),
+            None => stored.into(),
+        }
+    }
+}
 
 /// The configurations of one run.
 ///

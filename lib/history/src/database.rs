@@ -169,6 +169,14 @@ impl Database {
         Ok(Some(database))
     }
 
+    /// Opens the file for reading, unless it is missing or has an older format.
+    pub fn open_if_current(path: &Path) -> Result<Option<Self>, DatabaseError> {
+        match Self::open_existing(path)? {
+            Some(database) if !database.is_outdated()? => Ok(Some(database)),
+            _ => Ok(None),
+        }
+    }
+
     /// Opens a history of this or an older format.
     fn open_existing(path: &Path) -> Result<Option<Self>, DatabaseError> {
         if !path.exists() {
@@ -359,6 +367,20 @@ impl Header {
             Ok(())
         }
     }
+}
+
+/// Checks that a run could save its results in an existing history, without changing that.
+///
+/// # Errors
+/// [`DatabaseError`] if the file or its directory is read-only, or the file stays locked.
+pub fn check_writable(path: &Path) -> Result<(), DatabaseError> {
+    let Some(database) = Database::open_existing(path)? else {
+        return Ok(());
+    };
+    // Only a change needs a journal, and so the directory.
+    database.with_connection(|connection| {
+        connection.execute_batch("BEGIN IMMEDIATE; INSERT INTO upkeep VALUES (0); ROLLBACK")
+    })
 }
 
 /// Renames a damaged file to `NAME.damaged-N`, unless another process has already replaced it.

@@ -7,19 +7,19 @@ use flotilla_messages::{Outcome, Verdict, history_key};
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
-use crate::configuration::ConfigurationNames;
+use crate::configuration::{BuildHistory, ConfigurationNames};
 use crate::database::{Database, DatabaseError};
 use crate::past_results::{LastResult, LastResults};
-use crate::record::{MeanDuration, NewVerdict, TestRecord, UnrunTest};
+use crate::record::{MeanDuration, NewVerdict, OrdinaryRun, TestRecord, UnrunTest};
 
 /// Selects the row for [`read_record`] by configuration ID and test key.
 const SELECT_RESULT: &str = "SELECT * FROM results WHERE configuration = ?1 AND test = ?2";
 /// The number of columns of `results`.
-const RESULT_COLUMNS: usize = 17;
+pub(crate) const RESULT_COLUMNS: usize = 20;
 const WRITE_RESULT: &str = "INSERT OR REPLACE INTO results VALUES \
-    (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17)";
+    (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, ?19, ?20)";
 /// An SQL condition that matches the rows of the configuration named by the first parameter.
-const IN_CONFIGURATION: &str =
+pub(crate) const IN_CONFIGURATION: &str =
     "configuration = (SELECT c.id FROM configurations AS c WHERE c.name = ?1)";
 /// How many days results are kept after a test's last run; older ones reveal little about the
 /// current test. Only days with runs are counted, so a clock that jumps ahead costs just one day.
@@ -32,6 +32,8 @@ const PRUNE_INTERVAL: u64 = 24 * 60 * 60;
 pub(crate) struct HistoryDb {
     database: Database,
     configurations: ConfigurationNames,
+    /// The run that writes, unless it is a rerun. Each write makes it the last ordinary run.
+    pub run: Option<OrdinaryRun>,
 }
 
 impl HistoryDb {
@@ -56,18 +58,20 @@ impl HistoryDb {
         Self {
             database,
             configurations: configurations.clone(),
+            run: None,
         }
     }
 
-    /// Returns the last result of each test. Stops early with partial results once
+    /// Returns the last result of each test, by its ID in `build`'s run. Stops early with partial results once
     /// `should_continue` returns false, because reading half a million tests takes a while.
     pub fn last_results(
         &self,
+        build: &BuildHistory,
         should_continue: &dyn Fn() -> bool,
     ) -> Result<LastResults, DatabaseError> {
         self.database.with_connection(|connection| {
             // Looking up IDs is slow, so only do it where they are needed.
-            let needs_all_ids = !self.configurations.by_suite.is_empty();
+            let needs_all_ids = !self.configurations.by_suite.is_empty() || build.label.is_some();
             let sql = format!(
                 "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run, outcome, last_change,
                      CASE WHEN ?2 OR flaky_last OR NOT as_expected THEN (SELECT id FROM tests WHERE key = test) END
@@ -82,7 +86,11 @@ impl HistoryDb {
                     if id.as_ref().is_some_and(|id| self.configurations.of(id) != configuration) {
                         continue;
                     }
-                    let key: i64 = row.get(0)?;
+                    let id = id.map(|id| build.id_in_run(&id));
+                    let key = match &id {
+                        Some(id) => history_key(id),
+                        None => row.get::<_, i64>(0)?.cast_unsigned(),
+                    };
                     let last = LastResult {
                         millis: MeanDuration::from_stored(row.get(1)?, row.get(2)?).millis(),
                         has_failed: row.get(3)?,
@@ -90,7 +98,7 @@ impl HistoryDb {
                         outcome: Outcome::named(row.get_ref(5)?.as_str()?),
                         last_change: read_time(row, 6)?,
                     };
-                    results.by_key.insert(key.cast_unsigned(), last);
+                    results.by_key.insert(key, last);
                     if last.has_failed {
                         results.failed_ids.extend(id);
                     }
@@ -127,6 +135,13 @@ impl HistoryDb {
         }
         let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
         self.database.write(|transaction| {
+            if let Some(OrdinaryRun { id, command, dir }) = &self.run {
+                transaction.execute("DELETE FROM last_run", [])?;
+                transaction.execute(
+                    "INSERT INTO last_run VALUES (?1, ?2, ?3)",
+                    params![id, command, dir],
+                )?;
+            }
             for (name, group) in groups {
                 let id = transaction.query_row(sql, [name], |row| row.get(0))?;
                 statements(transaction, id, group)?;
@@ -138,6 +153,7 @@ impl HistoryDb {
     /// Atomically records these verdicts at time `now`, on top of whatever other processes have
     /// written in the meantime.
     pub fn write(&mut self, verdicts: &[NewVerdict], now: u64) -> Result<(), DatabaseError> {
+        let this_run = self.run.as_ref().map(|run| run.id);
         self.transact(
             verdicts,
             |verdict| &verdict.id,
@@ -152,9 +168,12 @@ impl HistoryDb {
                 let mut write_test =
                     transaction.prepare("INSERT OR REPLACE INTO tests VALUES (?1, ?2, ?3)")?;
                 for (key, verdict) in verdicts {
-                    let before = select_result
-                        .query_row([configuration, key], read_record)
-                        .optional()?;
+                    let with_run =
+                        |row: &Row<'_>| Ok((read_record(row)?, row.get(RESULT_COLUMNS - 1)?));
+                    let (before, earlier_run) = select_result
+                        .query_row([configuration, key], with_run)
+                        .optional()?
+                        .unzip();
                     if before.is_none() {
                         write_test.execute(params![key, verdict.id, verdict.variation])?;
                     }
@@ -162,6 +181,12 @@ impl HistoryDb {
                         delete_unrun.execute([configuration, key])?;
                     }
                     let after = TestRecord::after(before, verdict, now);
+                    let failure = verdict.failure.as_ref();
+                    // A rerun that fails again leaves the failure with its ordinary run.
+                    let red_run = match failure {
+                        Some(failure) if failure.is_red => this_run.or(earlier_run.flatten()),
+                        _ => None,
+                    };
                     write_result.execute(params![
                         configuration,
                         key,
@@ -180,6 +205,9 @@ impl HistoryDb {
                         after.flaky_runs,
                         after.last_flaky.cast_signed(),
                         after.flaky_last,
+                        failure.and_then(|failure| failure.conditions.seed),
+                        failure.and_then(|failure| failure.conditions.zone.as_ref()),
+                        red_run,
                     ])?;
                 }
                 Ok(())
@@ -210,7 +238,7 @@ impl HistoryDb {
     pub fn accept(&mut self, ids: &[String]) -> Result<(), DatabaseError> {
         self.transact(ids, String::as_str, |transaction, configuration, tests| {
             let mut update = transaction.prepare(
-                "UPDATE results SET as_expected = 1 WHERE configuration = ?1 AND test = ?2",
+                "UPDATE results SET as_expected = 1, run = NULL WHERE configuration = ?1 AND test = ?2",
             )?;
             for (key, _) in tests {
                 update.execute([configuration, key])?;
@@ -291,101 +319,8 @@ impl HistoryDb {
     }
 }
 
-/// A read-only handle to a history. It never migrates a file, or moves a damaged one aside.
-#[derive(Debug)]
-pub struct HistoryReader(Database);
-
-/// The record of one test under one configuration.
-#[derive(Clone, Debug, PartialEq)]
-pub struct TestHistory {
-    /// The test's stable ID, [`TestCase::id`](flotilla_messages::TestCase::id).
-    pub id: String,
-    /// The part of the test's printed name that distinguishes its runs, such as `default, strict`.
-    pub variation: String,
-    /// The record of the test.
-    pub record: TestRecord,
-}
-
-impl HistoryReader {
-    /// Opens the history in this file, or returns `None` if the file is missing or empty.
-    ///
-    /// # Errors
-    /// [`DatabaseError`] if the file cannot be used.
-    pub fn open(path: &Path) -> Result<Option<Self>, DatabaseError> {
-        Ok(Database::open_for_reading(path)?.map(Self))
-    }
-
-    /// Returns the names of the configurations, sorted.
-    ///
-    /// # Errors
-    /// [`DatabaseError`] if the file cannot be read.
-    pub fn configurations(&self) -> Result<Vec<String>, DatabaseError> {
-        self.0.with_connection(|connection| {
-            let mut names = connection.prepare("SELECT name FROM configurations ORDER BY name")?;
-            names.query_map([], |row| row.get(0))?.collect()
-        })
-    }
-
-    /// Returns the names of the configurations in which a test failed when it last ran, sorted.
-    ///
-    /// # Errors
-    /// [`DatabaseError`] if the file cannot be read.
-    pub fn configurations_with_failures(&self) -> Result<Vec<String>, DatabaseError> {
-        self.0.with_connection(|connection| {
-            let mut names = connection.prepare(
-                "SELECT name FROM configurations
-                 WHERE id IN (SELECT configuration FROM results WHERE NOT as_expected) ORDER BY name",
-            )?;
-            names.query_map([], |row| row.get(0))?.collect()
-        })
-    }
-
-    /// Returns the tests of this configuration that `wanted` accepts, in no particular order.
-    ///
-    /// # Errors
-    /// [`DatabaseError`] if the file cannot be read.
-    pub fn tests(
-        &self,
-        configuration: &str,
-        mut wanted: impl FnMut(&TestHistory) -> bool,
-    ) -> Result<Vec<TestHistory>, DatabaseError> {
-        self.0.with_connection(|connection| {
-            let mut statement = connection.prepare(&format!(
-                "SELECT results.*, tests.id, tests.variation FROM results JOIN tests ON tests.key = results.test
-                 WHERE {IN_CONFIGURATION}"
-            ))?;
-            let mut rows = statement.query([configuration])?;
-            let mut tests = Vec::new();
-            while let Some(row) = rows.next()? {
-                let test = TestHistory {
-                    record: read_record(row)?,
-                    id: row.get(RESULT_COLUMNS)?,
-                    variation: row.get(RESULT_COLUMNS + 1)?,
-                };
-                if wanted(&test) {
-                    tests.push(test);
-                }
-            }
-            Ok(tests)
-        })
-    }
-
-    /// Returns the stable IDs of the tests that a run in this configuration stopped before
-    /// reaching, and that have not run since.
-    ///
-    /// # Errors
-    /// [`DatabaseError`] if the file cannot be read.
-    pub fn unrun(&self, configuration: &str) -> Result<Vec<String>, DatabaseError> {
-        self.0.with_connection(|connection| {
-            let sql = format!("SELECT tests.id FROM unrun JOIN tests ON tests.key = unrun.test WHERE {IN_CONFIGURATION}");
-            let mut ids = connection.prepare(&sql)?;
-            ids.query_map([configuration], |row| row.get(0))?.collect()
-        })
-    }
-}
-
 /// Reads a record from a row that begins with all columns of `results`.
-fn read_record(row: &Row<'_>) -> rusqlite::Result<TestRecord> {
+pub(crate) fn read_record(row: &Row<'_>) -> rusqlite::Result<TestRecord> {
     let previous = match (row.get(6)?, row.get(7)?) {
         (Some(StoredOutcome(outcome)), Some(as_expected)) => Some(Verdict {
             outcome,
@@ -415,7 +350,7 @@ fn read_record(row: &Row<'_>) -> rusqlite::Result<TestRecord> {
 }
 
 /// Reads a time in seconds since 1970. A negative one is treated as 0.
-fn read_time(row: &Row<'_>, column: usize) -> rusqlite::Result<u64> {
+pub(crate) fn read_time(row: &Row<'_>, column: usize) -> rusqlite::Result<u64> {
     let time: i64 = row.get(column)?;
     Ok(time.try_into().unwrap_or_default())
 }

@@ -1,6 +1,6 @@
 //! Stores test durations and outcomes from earlier runs in an SQLite file.
 //!
-//! Each run starts a [`HistoryWriter`], whose thread loads the build's history into
+//! Each run starts a [`HistoryWriter`], whose thread loads each build's history into
 //! [`PastResults`] so that the scheduler can start long tests first. The run's [`VerdictRecorder`] sends
 //! verdicts to the same thread, which merges each one into the test's [`TestRecord`]. Commands such as
 //! `runner history` read these records through a [`HistoryReader`].
@@ -17,16 +17,18 @@
 mod configuration;
 mod database;
 mod history_db;
+mod history_file;
 mod past_results;
+mod reader;
 mod record;
 mod schema;
 #[cfg(test)]
 mod tests;
 mod writer;
 
-pub use configuration::ConfigurationNames;
-pub use database::DatabaseError;
-pub use history_db::{HistoryReader, TestHistory};
+pub use configuration::{BuildHistory, ConfigurationNames};
+pub use database::{DatabaseError, check_writable};
 pub use past_results::{LastResult, PastResults};
-pub use record::{MeanDuration, TestRecord, UnrunTest};
+pub use reader::{HistoryReader, LastRun, OutstandingTest, TestHistory};
+pub use record::{MeanDuration, OrdinaryRun, TestRecord, UnrunTest};
 pub use writer::{HistoryWriter, VerdictRecorder};

@@ -31,6 +31,15 @@ pub(crate) struct LastResults {
     pub failed_ids: Vec<String>,
 }
 
+impl LastResults {
+    /// Adds the results of another build.
+    pub fn and(mut self, other: Self) -> Self {
+        self.by_key.extend(other.by_key);
+        self.failed_ids.extend(other.failed_ids);
+        self
+    }
+}
+
 /// The earlier results of a run's tests, loaded in the background during the run. Clones share the
 /// same data.
 #[derive(Clone, Debug, Default)]

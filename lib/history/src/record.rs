@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_messages::{BaselineComparison, Outcome, TestReport, Verdict};
+use flotilla_messages::{BaselineComparison, FailureConditions, Outcome, TestReport, Verdict};
 
 /// The cap on recorded durations, since those reported by peers are untrusted.
 const MAX_DURATION: Duration = Duration::from_hours(24);
@@ -20,11 +20,33 @@ pub(crate) struct NewVerdict {
     pub millis: Option<u32>,
     /// Whether the test failed earlier in the same run.
     pub flaky: bool,
+    /// The test's failure in this run, which may be that of an earlier attempt or round.
+    pub failure: Option<Failure>,
+}
+
+/// A failure that a rerun should repeat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Failure {
+    /// Its seed and zone.
+    pub conditions: FailureConditions,
+    /// Whether it makes the run fail.
+    pub is_red: bool,
+}
+
+/// A run without `--rerun-failed`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OrdinaryRun {
+    /// Its start in nanoseconds since 1970, which orders the runs of different history files.
+    pub id: i64,
+    /// The command that reruns its failures. A history may come from a cache, so it is only ever printed.
+    pub command: String,
+    /// The directory in which that command works.
+    pub dir: String,
 }
 
 impl NewVerdict {
-    /// Extracts the verdict from a test's report.
-    pub(crate) fn from_report(report: &TestReport, variation: String) -> Self {
+    /// Extracts the verdict from the report of a test that ran with this `TZ`.
+    pub(crate) fn from_report(report: &TestReport, variation: String, zone: Option<&str>) -> Self {
         let millis = report
             .output
             .as_ref()
@@ -34,12 +56,17 @@ impl NewVerdict {
         let mut result = report.verdict();
         // A failure is tolerated for this run only. The next run must see the test as failed.
         result.as_expected &= report.comparison() != Some(BaselineComparison::Tolerated);
+        let failure = (flaky || !result.as_expected).then(|| Failure {
+            conditions: FailureConditions::new(report, zone),
+            is_red: !report.as_expected || report.fails_as_flaky,
+        });
         Self {
             id,
             variation,
             result,
             millis,
             flaky,
+            failure,
         }
     }
 }
@@ -133,7 +160,7 @@ impl TestRecord {
             },
             flaky_runs: old.flaky_runs.saturating_add(u32::from(new.flaky)),
             last_flaky: if new.flaky { now } else { old.last_flaky },
-            flaky_last: new.flaky,
+            flaky_last: new.flaky || result.as_expected && new.failure.is_some(),
         }
     }
 }
@@ -209,6 +236,7 @@ mod tests {
             result,
             millis,
             flaky: false,
+            failure: None,
         }
     }
 

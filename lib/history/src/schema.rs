@@ -9,7 +9,10 @@ pub(super) const VERSION: i32 = 1 + MIGRATIONS.len() as i32;
 /// The statements that turn each format into the next, starting with format 1. They can call
 /// [`history_key`](flotilla_messages::history_key). To change the format, add a step here, and edit
 /// [`CREATE_TABLES`] to match.
-pub(super) const MIGRATIONS: &[&str] = &[include_str!("migrations/1-to-2.sql")];
+pub(super) const MIGRATIONS: &[&str] = &[
+    include_str!("migrations/1-to-2.sql"),
+    include_str!("migrations/2-to-3.sql"),
+];
 
 /// The statements that create the tables.
 pub(super) const CREATE_TABLES: &str = "
@@ -40,6 +43,9 @@ pub(super) const CREATE_TABLES: &str = "
             flaky INTEGER NOT NULL,        -- runs in which it failed and then passed
             last_flaky INTEGER NOT NULL,   -- as last_change
             flaky_last INTEGER NOT NULL,   -- whether it did in the last run
+            seed INTEGER,                  -- of the last run, if it failed there and takes a seed
+            zone TEXT,                     -- likewise, if TZ was set
+            run INTEGER,                   -- the ordinary run that it made red, until it passes
             PRIMARY KEY (configuration, test)
         ) STRICT, WITHOUT ROWID;
         CREATE TABLE unrun (               -- tests that a run ended too early for, and that have not run since
@@ -48,6 +54,11 @@ pub(super) const CREATE_TABLES: &str = "
             since INTEGER NOT NULL,        -- as results.last_run
             PRIMARY KEY (configuration, test)
         ) STRICT, WITHOUT ROWID;
+        CREATE TABLE last_run (            -- at most one row: the last run without --rerun-failed
+            id INTEGER NOT NULL,           -- its start, in nanoseconds since 1970
+            command TEXT NOT NULL,         -- how to rerun its failures; only ever printed
+            dir TEXT NOT NULL              -- where that command works
+        ) STRICT;
         CREATE TABLE upkeep (              -- a row for each of the last days with runs
             pruned INTEGER NOT NULL        -- as results.last_run
         ) STRICT;

@@ -1,33 +1,28 @@
 //! The background thread that reads and writes a run's history, and the reporter that feeds it.
 
+use std::collections::HashMap;
 use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestName};
-use flotilla_os::unix_seconds;
 
-use crate::configuration::ConfigurationNames;
-use crate::database::{self, DatabaseError};
-use crate::history_db::HistoryDb;
+use crate::configuration::BuildHistory;
+use crate::history_file::HistoryFile;
 use crate::past_results::{LastResults, PastResults};
-use crate::record::{NewVerdict, UnrunTest};
+use crate::record::{Failure, NewVerdict, OrdinaryRun, UnrunTest};
 
 /// The number of verdicts at which a batch is sent to the history thread.
 const BATCH_SIZE: usize = 1024;
-/// How long a verdict may wait before its batch is sent anyway. Also the minimum delay before
-/// retrying a locked file.
+/// How long a verdict may wait before its batch is sent anyway.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
 /// How long to wait for the history thread's notices if no test ran.
 #[cfg(not(test))]
 const EMPTY_RUN_TIMEOUT: Duration = Duration::from_millis(10);
 #[cfg(test)]
 const EMPTY_RUN_TIMEOUT: Duration = Duration::from_secs(30);
-/// The maximum number of verdicts buffered while the file is locked. Additional ones are dropped.
-const MAX_WAITING: usize = 100_000;
 
 /// Lists the tests that a run stopped before reaching. Called on the history thread, since it may
 /// have to discover them first.
@@ -35,6 +30,9 @@ type ListUnrun = Box<dyn FnOnce() -> Vec<UnrunTest> + Send>;
 
 /// Returns a [`ListUnrun`] callback if the run left any tests unrun.
 type FindUnrun = dyn Fn(&RunEnd) -> Option<ListUnrun>;
+
+/// Returns the `TZ` of the test with this ID.
+type FindZone = dyn Fn(&str) -> Option<String>;
 
 enum WriterRequest {
     Record(Vec<NewVerdict>),
@@ -59,21 +57,20 @@ pub struct HistoryWriter {
 }
 
 impl HistoryWriter {
-    /// Starts a thread that loads the history of `configurations` from the file `path`.
+    /// Starts a thread that loads the histories of these builds. `run` is `None` for a rerun.
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub fn start(path: PathBuf, configurations: ConfigurationNames) -> io::Result<Self> {
+    pub fn start(builds: Vec<BuildHistory>, run: Option<&OrdinaryRun>) -> io::Result<Self> {
         let known = PastResults::default();
         let (requests, incoming) = channel();
         let (sender, notices) = channel();
         let for_thread = known.clone();
-        let thread = HistoryThread {
-            path,
-            configurations,
-            ..HistoryThread::default()
-        };
-        let thread_body = move || thread.run(&for_thread, &incoming, &sender);
+        let files = builds
+            .into_iter()
+            .map(|build| HistoryFile::new(build, run.cloned()))
+            .collect();
+        let thread_body = move || serve(files, &for_thread, &incoming, &sender);
         std::thread::Builder::new()
             .name("history".into())
             .spawn(thread_body)?;
@@ -91,13 +88,16 @@ impl HistoryWriter {
     }
 
     /// Returns the reporter that records the verdicts of tests. `shared_name` returns the name that
-    /// all runs of a test share.
+    /// all runs of a test share, and `zone` the `TZ` of the test with an ID.
     pub fn recorder(
         &self,
         shared_name: impl Fn(&TestName) -> TestName + 'static,
+        zone: impl Fn(&str) -> Option<String> + 'static,
     ) -> VerdictRecorder {
         VerdictRecorder {
             shared_name: Box::new(shared_name),
+            zone: Box::new(zone),
+            failures: HashMap::new(),
             requests: self.requests.clone(),
             known: self.known.clone(),
             has_recorded: Arc::clone(&self.has_recorded),
@@ -146,6 +146,9 @@ impl HistoryWriter {
 /// Recording never blocks.
 pub struct VerdictRecorder {
     shared_name: Box<dyn Fn(&TestName) -> TestName>,
+    zone: Box<FindZone>,
+    /// The first failure of each test in this run, by ID. A pass in a later round does not replace it.
+    failures: HashMap<String, Failure>,
     requests: Sender<WriterRequest>,
     known: PastResults,
     has_recorded: Arc<AtomicBool>,
@@ -169,17 +172,18 @@ impl VerdictRecorder {
 
     fn flush(&mut self) {
         self.since = None;
-        if !self.batch.is_empty() {
-            // This fails only if the thread has died; `HistoryWriter::flush_and_stop` reports that.
-            let _ = self
-                .requests
-                .send(WriterRequest::Record(std::mem::take(&mut self.batch)));
-        }
+        let batch = std::mem::take(&mut self.batch);
+        // This fails only if the thread has died; `HistoryWriter::flush_and_stop` reports that.
+        let _ = self.requests.send(WriterRequest::Record(batch));
     }
 }
 
 impl Reporter for VerdictRecorder {
     fn event(&mut self, event: &Event) {
+        // Even without a verdict to store, this becomes the last run.
+        if let EventKind::Finished(_) = event.kind {
+            self.has_recorded.store(true, Ordering::Relaxed);
+        }
         match &event.kind {
             // A test that skipped itself has tested nothing, so its earlier outcome still holds.
             EventKind::Finished(report) if report.outcome == Outcome::Skip => {}
@@ -188,9 +192,17 @@ impl Reporter for VerdictRecorder {
             EventKind::Finished(report) if report.is_warm() => {}
             EventKind::Finished(report) => {
                 self.verdict_count += 1;
-                self.has_recorded.store(true, Ordering::Relaxed);
-                let verdict =
-                    NewVerdict::from_report(report, (self.shared_name)(&report.name).variation());
+                let variation = (self.shared_name)(&report.name).variation();
+                let zone = (self.zone)(&report.id);
+                let mut verdict = NewVerdict::from_report(report, variation, zone.as_deref());
+                if let Some(failure) = verdict.failure.take() {
+                    let first = self
+                        .failures
+                        .entry(verdict.id.clone())
+                        .or_insert_with(|| failure.clone());
+                    first.is_red |= failure.is_red;
+                }
+                verdict.failure = self.failures.get(&verdict.id).cloned();
                 if report.place.peer().is_some() {
                     self.from_peers.push(verdict.id.clone());
                 }
@@ -205,7 +217,9 @@ impl Reporter for VerdictRecorder {
             }
             EventKind::RunFinished(end) => {
                 self.known.stop_reading();
-                self.flush();
+                if self.has_recorded.load(Ordering::Relaxed) {
+                    self.flush();
+                }
                 if end.is_invalid() {
                     let ids = std::mem::take(&mut self.from_peers);
                     let _ = self.requests.send(WriterRequest::Forget(ids));
@@ -233,210 +247,28 @@ impl Reporter for VerdictRecorder {
     }
 }
 
-/// The state of the history thread.
-#[derive(Default)]
-struct HistoryThread {
-    path: PathBuf,
-    configurations: ConfigurationNames,
-    db: Option<HistoryDb>,
-    waiting: Vec<NewVerdict>,
-    /// The tests that the run stopped before reaching.
-    unrun: Vec<UnrunTest>,
-    /// The IDs of the tests whose verdicts may be wrong.
-    invalid: Vec<String>,
-    /// The IDs of the tests with unexpected results, and of those that were accepted afterwards.
-    unexpected: Vec<String>,
-    accepted: Vec<String>,
-    /// Number of verdicts that did not fit in `waiting`.
-    lost_count: u64,
-    /// When the file was last found locked.
-    locked_at: Option<Instant>,
-    /// Whether writing has been abandoned.
-    given_up: bool,
-    notices: Vec<String>,
-}
-
-impl HistoryThread {
-    fn run(
-        mut self,
-        known: &PastResults,
-        requests: &Receiver<WriterRequest>,
-        done: &Sender<Vec<String>>,
-    ) {
-        known.set(self.read(known));
-        loop {
-            match requests.recv() {
-                Ok(WriterRequest::Record(batch)) => self.record(batch),
-                Ok(WriterRequest::RecordUnrun(list)) => self.record_unrun(list()),
-                Ok(WriterRequest::Forget(ids)) => self.invalid = ids,
-                Ok(WriterRequest::Accept) => self.accepted.append(&mut self.unexpected),
-                Ok(WriterRequest::End) | Err(_) => break,
+/// The body of the history thread.
+fn serve(
+    mut files: Vec<HistoryFile>,
+    known: &PastResults,
+    requests: &Receiver<WriterRequest>,
+    done: &Sender<Vec<String>>,
+) {
+    let results = files.iter_mut().map(|file| file.read(known));
+    known.set(results.reduce(LastResults::and).unwrap_or_default());
+    loop {
+        let each = files.iter_mut();
+        match requests.recv() {
+            Ok(WriterRequest::Record(batch)) => each.for_each(|file| file.record(&batch)),
+            Ok(WriterRequest::RecordUnrun(list)) => {
+                let tests = list();
+                each.for_each(|file| file.record_unrun(&tests));
             }
-        }
-        if let Err(error) = self.write().and_then(|()| self.write_corrections()) {
-            self.notices
-                .push(format!("results are not saved in the history: {error}"));
-        }
-        self.prune();
-        if self.lost_count > 0 {
-            let lost = self.lost_count;
-            self.notices.push(format!(
-                "{lost} results were not saved in the history: its file was locked for too long"
-            ));
-        }
-        // Ignore send errors: the run may have stopped waiting.
-        let _ = done.send(self.notices);
-    }
-
-    /// Reads the results of earlier runs. If that fails, the run continues as if there were none,
-    /// and a damaged file is moved aside.
-    fn read(&mut self, known: &PastResults) -> LastResults {
-        match self.try_read(known) {
-            Err(error) if error.needs_replacing() => {
-                self.move_aside(&error);
-                LastResults::default()
-            }
-            Err(error) => {
-                // A locked file may become writable later, unlike a newer file or another
-                // program's.
-                self.given_up = !error.is_locked();
-                self.locked_at = Some(Instant::now());
-                self.notices
-                    .push(format!("the history is not used: {error}"));
-                LastResults::default()
-            }
-            Ok(results) => results,
+            Ok(WriterRequest::Forget(ids)) => each.for_each(|file| file.forget(&ids)),
+            Ok(WriterRequest::Accept) => each.for_each(HistoryFile::accept),
+            Ok(WriterRequest::End) | Err(_) => break,
         }
     }
-
-    fn try_read(&mut self, known: &PastResults) -> Result<LastResults, DatabaseError> {
-        self.db = HistoryDb::open(&self.path, &self.configurations)?;
-        self.db.as_ref().map_or(Ok(LastResults::default()), |db| {
-            db.last_results(&|| !known.reading_stopped())
-        })
-    }
-
-    /// Renames a damaged file; the next write creates a new one.
-    fn move_aside(&mut self, error: &DatabaseError) {
-        self.db = None;
-        match database::move_aside(&self.path) {
-            Ok(Some(aside)) => {
-                let name = aside.file_name().unwrap_or_default().display();
-                self.notices.push(format!(
-                    "starting a new history: {error}; the old file is now {name}"
-                ));
-            }
-            // Another runner has renamed it already.
-            Ok(None) => {}
-            Err(rename_error) => {
-                self.given_up = true;
-                self.notices.push(format!(
-                    "the history is not used: {error}; cannot rename the file: {rename_error}"
-                ));
-            }
-        }
-    }
-
-    fn record(&mut self, batch: Vec<NewVerdict>) {
-        if self.given_up {
-            return;
-        }
-        let unexpected = batch.iter().filter(|verdict| !verdict.result.as_expected);
-        self.unexpected
-            .extend(unexpected.map(|verdict| verdict.id.clone()));
-        let room = MAX_WAITING.saturating_sub(self.waiting.len());
-        self.lost_count += batch.len().saturating_sub(room) as u64;
-        self.waiting.extend(batch.into_iter().take(room));
-        // Back off instead of retrying on every batch, because detecting that the file is locked is
-        // slow.
-        if self
-            .locked_at
-            .is_some_and(|since| since.elapsed() < FLUSH_INTERVAL)
-        {
-            return;
-        }
-        match self.write() {
-            Ok(()) => self.locked_at = None,
-            Err(error) if error.is_locked() => self.locked_at = Some(Instant::now()),
-            Err(error) => {
-                self.given_up = true;
-                self.notices
-                    .push(format!("results are not saved in the history: {error}"));
-            }
-        }
-    }
-
-    /// Writes the tests that did not run right away, while the run is still finishing its reports.
-    fn record_unrun(&mut self, tests: Vec<UnrunTest>) {
-        self.unrun.extend(tests);
-        // After an error, the last write tries again and reports it.
-        if self.waiting.is_empty() && self.write_corrections().is_ok() {
-            self.unrun.clear();
-        }
-    }
-
-    /// Writes the pending verdicts. If the file is damaged, moves it aside and retries once with a
-    /// new file.
-    fn write(&mut self) -> Result<(), DatabaseError> {
-        if self.waiting.is_empty() || self.given_up {
-            return Ok(());
-        }
-        match self.try_write() {
-            Err(error) if error.needs_replacing() => {
-                self.move_aside(&error);
-                if self.given_up {
-                    Ok(())
-                } else {
-                    self.try_write()
-                }
-            }
-            written => written,
-        }
-    }
-
-    /// Records the tests that did not run, have no valid verdict, or were accepted. Called after
-    /// all verdicts are written.
-    fn write_corrections(&mut self) -> Result<(), DatabaseError> {
-        if (self.unrun.is_empty() && self.invalid.is_empty() && self.accepted.is_empty())
-            || self.given_up
-        {
-            return Ok(());
-        }
-        let db = get_or_open_db(&mut self.db, &self.path, &self.configurations)?;
-        db.accept(&self.accepted)?;
-        db.forget(&self.invalid, unix_seconds())?;
-        db.write_unrun(&self.unrun, unix_seconds())
-    }
-
-    fn try_write(&mut self) -> Result<(), DatabaseError> {
-        let db = get_or_open_db(&mut self.db, &self.path, &self.configurations)?;
-        db.write(&self.waiting, unix_seconds())?;
-        self.waiting.clear();
-        Ok(())
-    }
-
-    /// Prunes old tests. Errors are only logged: pruning can wait for another run, and a persistent
-    /// problem is reported on the next write.
-    fn prune(&mut self) {
-        if self.given_up || self.locked_at.is_some() {
-            return;
-        }
-        if let Some(db) = &mut self.db
-            && let Err(error) = db.prune(unix_seconds())
-        {
-            log::info!("old results were not removed from the history: {error}");
-        }
-    }
-}
-
-/// Returns the history, opening or creating it if it is not open yet.
-fn get_or_open_db<'a>(
-    db: &'a mut Option<HistoryDb>,
-    path: &Path,
-    configurations: &ConfigurationNames,
-) -> Result<&'a mut HistoryDb, DatabaseError> {
-    match db {
-        Some(db) => Ok(db),
-        None => Ok(db.insert(HistoryDb::open_or_create(path, configurations)?)),
-    }
+    // Ignore send errors: the run may have stopped waiting.
+    let _ = done.send(files.into_iter().flat_map(HistoryFile::close).collect());
 }

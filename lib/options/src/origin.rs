@@ -95,12 +95,10 @@ impl Origins {
         typed.cloned().unwrap_or_default()
     }
 
-    /// Whether the command line chooses a build.
-    pub fn has_typed_build(&self) -> bool {
-        self.typed()
-            .0
-            .iter()
-            .any(|(option, _)| option.rule.chooses_build)
+    /// Whether a source chooses a build.
+    pub fn chooses_build(&self, origin: Origin) -> bool {
+        let mut options = self.0.get(&origin).into_iter().flat_map(|values| &values.0);
+        options.any(|(option, _)| option.rule.chooses_build)
     }
 
     /// Returns all values of an option, weakest first. Each element of a list is a value.

@@ -1,13 +1,12 @@
 //! Locates and opens a run's history file, and names the configurations under which results are
 //! stored.
 
-use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_history::{
-    ConfigurationNames, DatabaseError, HistoryReader, HistoryWriter, PastResults, UnrunTest,
+    BuildHistory, ConfigurationNames, HistoryWriter, OrdinaryRun, PastResults, UnrunTest,
     VerdictRecorder,
 };
 use flotilla_messages::{RunEnd, TestCaseProvider};
@@ -17,7 +16,7 @@ use flotilla_report::record::{RecordStore, RunInfo};
 use flotilla_suites::{BuildMatrix, RepeatSettings, TreeDescription};
 
 use crate::history_cache;
-use crate::request::{RerunSelection, RunRequest};
+use crate::request::{RunRequest, SelectionSnapshot};
 
 /// How long a finished run waits for its results to be written. Writing is nearly instant on an
 /// idle machine and takes seconds during a build, so this timeout only guards against a hung file
@@ -28,6 +27,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_mins(1);
 pub struct RunHistory {
     writer: HistoryWriter,
     repeats: RepeatSettings,
+    /// The caller's `TZ`.
+    zone: Option<String>,
     store: RecordStore,
     /// The cache directory, if this run adds a history to it. Only such runs make it grow without
     /// limit, so only they clean it.
@@ -39,7 +40,6 @@ impl RunHistory {
     /// it, or if its thread cannot be spawned.
     pub fn open(build_matrix: &BuildMatrix, request: &RunRequest) -> Option<Self> {
         let descriptions = build_matrix.descriptions();
-        let configurations = configuration_names(&descriptions, request);
         let Some(path) = file_path(&descriptions, request) else {
             log::info!("no history is kept: found neither a build nor a cache directory");
             return None;
@@ -50,10 +50,26 @@ impl RunHistory {
         let is_new_in_cache = file_path_in_cache(request).as_ref() == Some(&path) && !path.exists();
         let cache = &request.environment.cache_directory;
         let cache_to_clean = cache.clone().filter(|_| is_new_in_cache);
-        match HistoryWriter::start(path, configurations) {
+        let run = request
+            .selection
+            .rerun_failed
+            .is_none()
+            .then(|| OrdinaryRun {
+                id: flotilla_os::unix_nanos(),
+                command: request.secrets().redact(&request.rerun_command().command),
+                dir: request
+                    .environment
+                    .here
+                    .clone()
+                    .unwrap_or_default()
+                    .display()
+                    .to_string(),
+            });
+        match HistoryWriter::start(build_histories(&descriptions, request), run.as_ref()) {
             Ok(writer) => Some(Self {
                 writer,
                 repeats: build_matrix.repeats(),
+                zone: request.environment.text("TZ").map(String::from),
                 store,
                 cache_to_clean,
             }),
@@ -80,10 +96,15 @@ impl RunHistory {
         &self,
         build_matrix: &Arc<BuildMatrix>,
         cases: &Arc<dyn TestCaseProvider>,
+        snapshot: &SelectionSnapshot,
         keeps_unrun: bool,
     ) -> VerdictRecorder {
         let repeats = self.repeats;
-        let recorder = self.writer.recorder(move |name| repeats.shared_name(name));
+        let (zone, restored) = (self.zone.clone(), Arc::clone(&snapshot.restored));
+        let recorder = self.writer.recorder(
+            move |name| repeats.shared_name(name),
+            move |id| zone.clone().or_else(|| restored.get(id)?.zone.clone()),
+        );
         // When tests are repeated, each has probably run at least once, so none is recorded as
         // unrun.
         if !keeps_unrun || repeats.is_several() {
@@ -139,60 +160,39 @@ fn unrun(build_matrix: &BuildMatrix, cases: &dyn TestCaseProvider, end: &RunEnd)
         .collect()
 }
 
-/// Returns the tests that failed, were flaky or did not run last time in these configurations,
-/// according to the history at `path`. Returns `None` if they have no recorded tests in `suites`,
-/// or none at all if that is empty.
-///
-/// # Errors
-/// Fails if the history cannot be read.
-pub fn last_run(
-    path: &Path,
-    configurations: &ConfigurationNames,
-    suites: &[&str],
-) -> Result<Option<RerunSelection>, DatabaseError> {
-    let Some(reader) = HistoryReader::open(path)? else {
-        return Ok(None);
+/// Returns where the results of each build are stored.
+pub fn build_histories(
+    descriptions: &[TreeDescription],
+    request: &RunRequest,
+) -> Vec<BuildHistory> {
+    let labels = TreeDescription::labels(descriptions);
+    let of_build = |(build, label)| {
+        Some(BuildHistory {
+            label: (descriptions.len() > 1).then_some(label),
+            ..joint_history(std::slice::from_ref(build), request)?
+        })
     };
-    let is_in_suites = |id: &str| {
-        suites.is_empty()
-            || id
-                .split_once('/')
-                .is_some_and(|(suite, _)| suites.contains(&suite))
-    };
-    let mut any = false;
-    let mut last = RerunSelection::default();
-    for configuration in configurations.all() {
-        let mut is_of_run = |id: &str| {
-            let belongs = configurations.of(id) == configuration;
-            any = any || belongs && is_in_suites(id);
-            belongs
-        };
-        let failed = reader.tests(configuration, |test| {
-            is_of_run(&test.id) && test.record.failed_last()
-        })?;
-        last.failed.extend(failed.into_iter().map(|test| test.id));
-        let unrun = reader.unrun(configuration)?;
-        last.unrun
-            .extend(unrun.into_iter().filter(|id| is_of_run(id)));
-    }
-    let failed_ids: HashSet<&String> = last.failed.iter().collect();
-    last.unrun.retain(|id| !failed_ids.contains(id));
-    if last.is_empty() {
-        last.other_configurations = reader.configurations_with_failures()?;
-    }
-    Ok(any.then_some(last))
+    descriptions
+        .iter()
+        .zip(labels)
+        .filter_map(of_build)
+        .collect()
 }
 
-/// Returns the configurations recorded in the history at `path`.
-///
-/// # Errors
-/// Fails if the history cannot be read.
-pub fn configurations(path: &Path) -> Result<Vec<String>, DatabaseError> {
-    HistoryReader::open(path)?.map_or(Ok(Vec::new()), |reader| reader.configurations())
+/// Returns the history of these builds together. Only files of formats 1 and 2 have results there for more than one.
+pub fn joint_history(
+    descriptions: &[TreeDescription],
+    request: &RunRequest,
+) -> Option<BuildHistory> {
+    Some(BuildHistory {
+        path: file_path(descriptions, request)?,
+        configurations: configuration_names(descriptions, request),
+        label: None,
+    })
 }
 
 /// Returns the path of the history file. It is in the build directory, because results from one
-/// build do not apply to another, or in the parent directory if there are several builds. A tree
+/// build do not apply to another. The records of several builds are beside such a path in their parent directory. A tree
 /// without a build is never written to, so its history is in the user's cache directory.
 pub fn file_path(descriptions: &[TreeDescription], request: &RunRequest) -> Option<PathBuf> {
     let build = match descriptions {
@@ -202,11 +202,15 @@ pub fn file_path(descriptions: &[TreeDescription], request: &RunRequest) -> Opti
             .and_then(|first| first.build_dir.as_deref())
             .and_then(Path::parent),
     };
-    let Some(build) = build else {
-        return file_path_in_cache(request);
-    };
+    build
+        .map(file_path_in_build)
+        .or_else(|| file_path_in_cache(request))
+}
+
+/// Returns the path of the history file in a build directory.
+pub fn file_path_in_build(build: &Path) -> PathBuf {
     let real = build.real_path().unwrap_or_else(|_| build.to_owned());
-    Some(real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
+    real.join(BUILD_HISTORY_DIR).join("history.sqlite")
 }
 
 /// Returns the path in the cache directory for the tree's history, or `None` if there is no cache.

@@ -333,24 +333,6 @@ fn the_directory_of_all_suites_selects_all_of_them() {
 }
 
 #[test]
-fn rerun_failed_says_if_no_selected_test_had_failed() {
-    let tree = checkout();
-    tree.test("failing", "exit 1");
-    assert_output(&tree.run(&["mjsunit"]), 1, &["mjsunit/failing"]);
-    tree.file("test/message/message.status", "[]");
-    assert_output(
-        &tree.run(&["--rerun-failed", "message"]),
-        2,
-        &["no test in message has run"],
-    );
-    assert_output(
-        &tree.run(&["--rerun-failed", "mjsunit/a"]),
-        2,
-        &["none of the selected tests failed"],
-    );
-}
-
-#[test]
 fn options_can_be_abbreviated_as_in_v8() {
     let tree = checkout();
     assert_output(

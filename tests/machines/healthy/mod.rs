@@ -9,7 +9,7 @@ mod projects;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use regex::Regex;
@@ -32,8 +32,10 @@ const VARIABLES: [(&str, &str); 6] = [
 ];
 
 /// The patterns of all that a green run may print: its header, progress, machines and summary.
-const USUAL_LINES: [&str; 8] = [
+const USUAL_LINES: [&str; 10] = [
     r"Rerunning 1 test that failed .*",
+    r"Each runs as it failed, with --random-seed=-?\d+\.",
+    r"No tests to rerun\.",
     r"Running tests (for \S+ )?with [^ ]+(; variants: .*)?",
     r"\d+ of \d+( or more)? tests, \d+ failed.*",
     r"SLOW .*",
@@ -241,6 +243,28 @@ fn check_working_day(workplace: &Workplace<'_>) {
     workplace.shell(&format!("git checkout {file}"));
     let rerun = workplace.runner(&["--rerun-failed"]);
     assert_quiet(&rerun, 0, "1 test: 1 passed", &on_peer);
+    let idle_rerun = || workplace.runner(&["--rerun-failed"]);
+    assert_quiet(&idle_rerun(), 0, "No tests to rerun", &[]);
+
+    // A scratch test fails, and is deleted.
+    let scratch = Path::new(file)
+        .with_file_name(format!("test-scratch.{}", file.rsplit_once('.').unwrap().1));
+    workplace.shell(&format!(
+        "{{ cat {file}; echo 'throw new Error();'; }} >{}",
+        scratch.display()
+    ));
+    let has_failed = workplace.runner(&[]).code() == Some(1);
+    workplace.shell(&format!("rm {}", scratch.display()));
+    let rerun = idle_rerun();
+    assert_output(&rerun, 0, &["No tests to rerun"]);
+    assert_eq!(
+        rerun.stderr().contains("now deleted"),
+        has_failed,
+        "{}",
+        rerun.all()
+    );
+    assert_quiet(&workplace.runner(&[]), 0, " passed", &on_peer);
+    assert_quiet(&idle_rerun(), 0, "No tests to rerun", &[]);
 
     assert_quiet(&workplace.run_in_ci(), 0, " passed", &[]);
 }

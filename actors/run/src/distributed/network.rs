@@ -299,7 +299,9 @@ impl PeerSearchSetup {
                 .as_ref()
                 .map(|dir| dir.join("bases")),
             conditions: conditions::current(
-                env.iter().chain(&distribution.suite_env),
+                env.iter()
+                    .chain(&distribution.suite_env)
+                    .chain(&search_context.build_matrix.restored_zones()),
                 distribution.suite_locales.values().flatten(),
             ),
             suite_locales: distribution.suite_locales.clone(),

@@ -108,7 +108,12 @@ impl PreparedRun<'_> {
             && request.outputs.history
         {
             let keeps_unrun = request.policy.command.cut_off != CutOffPolicy::Repetition;
-            let recorder = history.recorder(&self.plan.build_matrix, &cases, keeps_unrun);
+            let recorder = history.recorder(
+                &self.plan.build_matrix,
+                &cases,
+                &self.plan.snapshot,
+                keeps_unrun,
+            );
             reporters.add(FinalEventStage::History, recorder);
         }
         executors

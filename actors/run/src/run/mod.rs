@@ -81,9 +81,10 @@ fn finish_with_error(
     let is_out_of_time = policy.total_timeout().is_some_and(|limit| elapsed >= limit);
     let has_console = request.outputs.console.is_some();
     let end = match &error {
-        RunError::Plan(PlanError::NothingToRerun) => {
-            RunEnd::unstarted(StopReason::NothingToRerun, elapsed, None)
-        }
+        RunError::Plan(PlanError::NothingToRerun(omissions)) => RunEnd {
+            omissions: omissions.clone(),
+            ..RunEnd::unstarted(StopReason::NothingToRerun, elapsed, None)
+        },
         // The total timeout killed the command that lists the tests.
         RunError::Plan(PlanError::Open(_))
             if is_out_of_time && policy.command.cut_off == CutOffPolicy::Repetition =>

@@ -69,7 +69,8 @@ pub(super) fn finish(
     let is_uninteresting = matches!(
         end.conclusion().exit_code,
         ExitCode::Usage | ExitCode::Success
-    ) || error.is_some_and(|error| is_typo(error, request));
+    ) || end.summary.stopped == Some(StopReason::NothingToRerun)
+        || error.is_some_and(|error| is_typo(error, request));
     let has_files = !reporters.files.has_only_streams()
         || outputs.live.events.is_some()
         || outputs.live.html.is_some();

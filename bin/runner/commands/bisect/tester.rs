@@ -8,7 +8,7 @@ use flotilla_judge::{MessageMasks, identify};
 use flotilla_messages::{EventKind, Outcome, ProcessOutput, StopReason, TestReport};
 use flotilla_os::ReadRoot;
 use flotilla_plan::request::{
-    CommandLinePolicy, OutputOptions, RunPolicy, TestOrder, TestSelection,
+    CommandLinePolicy, OutputOptions, RunPolicy, SelectionSnapshot, TestOrder, TestSelection,
 };
 use flotilla_plan::tree::engines::fixed_engines;
 use flotilla_plan::tree::omitted;
@@ -202,7 +202,13 @@ impl<'a> CommitTester<'a> {
                 pass_fail_tests: Some(TestClassPolicy::DontCare),
                 ..selection.options
             },
-            snapshot: Some(Arc::default()),
+            snapshot: Some(Arc::new(SelectionSnapshot {
+                restored: selection
+                    .snapshot
+                    .map(|snapshot| Arc::clone(&snapshot.restored))
+                    .unwrap_or_default(),
+                ..SelectionSnapshot::default()
+            })),
             ..selection
         }
     }

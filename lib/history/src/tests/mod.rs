@@ -66,18 +66,35 @@ fn noted(id: &str, outcome: Outcome, millis: u32) -> NewVerdict {
         result,
         millis: Some(millis),
         flaky: false,
+        failure: None,
+    }
+}
+
+impl HistoryReader {
+    /// Returns the tests of a configuration that no run has reached.
+    fn unrun(&self, configuration: &str) -> Result<Vec<String>, DatabaseError> {
+        let tests = self.outstanding(configuration)?.into_iter();
+        Ok(tests
+            .filter(|test| test.failure.is_none())
+            .map(|test| test.id)
+            .collect())
     }
 }
 
 /// Starts the thread of a run.
 fn start(path: &Path) -> HistoryWriter {
-    HistoryWriter::start(path.to_owned(), CONFIGURATION.into()).unwrap()
+    let build = BuildHistory {
+        path: path.to_owned(),
+        configurations: CONFIGURATION.into(),
+        label: None,
+    };
+    HistoryWriter::start(vec![build], None).unwrap()
 }
 
 /// Records `noted` in the history as one run does, from its start to its end. Returns the notices.
 fn run(path: &Path, noted: &[NewVerdict]) -> Vec<String> {
     let writer = start(path);
-    let mut recorder = writer.recorder(TestName::clone);
+    let mut recorder = writer.recorder(TestName::clone, |_| None);
     for noted in noted {
         recorder.event(&finished(noted));
     }
@@ -160,7 +177,11 @@ fn what_a_run_came_to_is_known_to_the_next() {
         .unwrap();
     assert_eq!(
         (
-            other.last_results(&|| true).unwrap().by_key.len(),
+            other
+                .last_results(&BuildHistory::default(), &|| true)
+                .unwrap()
+                .by_key
+                .len(),
             other.record("a").unwrap()
         ),
         (0, None)
@@ -175,11 +196,21 @@ fn reading_ends_when_nobody_is_waiting() {
         .collect();
     place.db().write(&many, 1).unwrap();
     assert_eq!(
-        place.db().last_results(&|| false).unwrap().by_key.len(),
+        place
+            .db()
+            .last_results(&BuildHistory::default(), &|| false)
+            .unwrap()
+            .by_key
+            .len(),
         1024
     );
     assert_eq!(
-        place.db().last_results(&|| true).unwrap().by_key.len(),
+        place
+            .db()
+            .last_results(&BuildHistory::default(), &|| true)
+            .unwrap()
+            .by_key
+            .len(),
         5000
     );
 }
@@ -227,7 +258,10 @@ fn two_writers_at_once_lose_nothing() {
     let db = place.db();
     assert_eq!(db.record("both").unwrap().unwrap().runs, 2 * EACH);
     assert_eq!(
-        db.last_results(&|| true).unwrap().by_key.len(),
+        db.last_results(&BuildHistory::default(), &|| true)
+            .unwrap()
+            .by_key
+            .len(),
         1 + 2 * EACH as usize
     );
 }
@@ -284,7 +318,15 @@ fn damage_within_a_file_is_found_when_it_is_read_or_written() {
         notices[0].contains("history.sqlite.damaged-1"),
         "{notices:?}"
     );
-    assert_eq!(place.db().last_results(&|| true).unwrap().by_key.len(), 10);
+    assert_eq!(
+        place
+            .db()
+            .last_results(&BuildHistory::default(), &|| true)
+            .unwrap()
+            .by_key
+            .len(),
+        10
+    );
 }
 
 #[test]
@@ -358,7 +400,15 @@ fn a_full_disk_loses_the_last_results_and_nothing_else() {
         !error.needs_replacing() && !error.is_locked() && error.to_string().contains("full"),
         "{error}"
     );
-    assert_eq!(place.db().last_results(&|| true).unwrap().by_key.len(), 1);
+    assert_eq!(
+        place
+            .db()
+            .last_results(&BuildHistory::default(), &|| true)
+            .unwrap()
+            .by_key
+            .len(),
+        1
+    );
 }
 
 #[test]

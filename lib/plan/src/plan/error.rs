@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use flotilla_history::DatabaseError;
-use flotilla_messages::ExitCode;
+use flotilla_messages::{ExitCode, RunOmission};
 use flotilla_report::record::RecordError;
 use flotilla_suites::{BuildMatrixError, EngineError, FilterError, OpenError};
 
@@ -133,19 +133,19 @@ pub enum PlanError {
     /// The history cannot be read.
     #[error("cannot read the history: {0}")]
     History(#[from] DatabaseError),
-    /// The history has no runs of this configuration.
-    #[error("there was no earlier run of this configuration ({configuration}){}", alternatives(.others))]
+    /// The history shows nothing to rerun, but runs cannot write to it.
+    #[error("cannot tell whether tests have failed, since their results are not saved: {0}")]
+    StaleHistory(#[source] DatabaseError),
+    /// No selected suite has run in this configuration.
+    #[error("there was no earlier run of these suites in this configuration ({configuration}){}", alternatives(.others, .last_command.as_deref()))]
     NoRuns {
         /// The configuration of the request.
         configuration: String,
-        /// The configurations that the history does contain.
+        /// The other configurations in the history.
         others: Vec<String>,
+        /// How to rerun the last run, if that failed in another configuration.
+        last_command: Option<String>,
     },
-    /// The history has runs of this configuration, but none of these suites.
-    #[error(
-        "no test in {0} has run in this configuration\nhelp: run the tests first, without --rerun-failed"
-    )]
-    NoRunsOfSuites(String),
     /// There is nowhere to store run records.
     #[error("runs are not recorded: found neither a build nor a cache directory")]
     NoRecords,
@@ -157,12 +157,22 @@ pub enum PlanError {
         "no test failed in {0}, but it ended early, and its log does not list the tests that did not run"
     )]
     UnknownRest(String),
-    /// The earlier run left nothing to rerun. This is not a failure.
-    #[error("No tests to rerun: none failed when they last ran.")]
-    NothingToRerun,
+    /// No selected test needs a rerun. This is only a failure if tests that might are omitted.
+    #[error("No tests to rerun{}", what_is_left(.0))]
+    NothingToRerun(Vec<RunOmission>),
 }
 
-fn alternatives(others: &[String]) -> String {
+fn what_is_left(omissions: &[RunOmission]) -> String {
+    let lines = omissions
+        .iter()
+        .map(|omission| format!("\nExcluded: {}", omission.reason));
+    format!(".{}", String::from_iter(lines))
+}
+
+fn alternatives(others: &[String], last_command: Option<&str>) -> String {
+    if let Some(command) = last_command {
+        return format!("\nhelp: to rerun the last run's failures: {command}");
+    }
     if others.is_empty() {
         return "\nhelp: run the tests first".into();
     }
@@ -190,11 +200,13 @@ impl PlanError {
 
     /// Whether the request is valid but currently selects no tests.
     pub fn is_empty_selection(&self) -> bool {
-        let is_filtered_out = matches!(
-            self.open_error(),
-            Some(OpenError::NothingLeft { .. } | OpenError::NothingFailed)
-        );
-        is_filtered_out || matches!(self, Self::NothingToRerun)
+        matches!(self.open_error(), Some(OpenError::NothingLeft { .. }))
+            || matches!(self, Self::NothingToRerun(_))
+    }
+
+    /// Whether no suite is selected, although none was left out either.
+    pub(super) fn has_no_suites(&self) -> bool {
+        matches!(self.open_error(), Some(OpenError::NoSuites { why, .. }) if why.is_empty())
     }
 
     pub(super) fn open_error(&self) -> Option<&OpenError> {
@@ -209,7 +221,10 @@ impl PlanError {
     /// from problems with the tree or the machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::NothingToRerun => ExitCode::Success,
+            Self::NothingToRerun(omissions) => omissions
+                .iter()
+                .map(|omission| omission.exit_code)
+                .fold(ExitCode::Success, ExitCode::max),
             Self::Builds(error) => error.exit_code(),
             Self::Preparation(error) => error.exit_code(),
             Self::Open(error) => error.exit_code(),
@@ -219,6 +234,7 @@ impl PlanError {
             | Self::StaleSubmodule(_)
             | Self::NoData(_)
             | Self::Engine(_)
+            | Self::StaleHistory(_)
             | Self::History(_) => ExitCode::Broken,
             Self::ListNamesTests(_)
             | Self::ListOfSeveralBuilds
@@ -239,7 +255,6 @@ impl PlanError {
             | Self::Change(_)
             | Self::NoHistory
             | Self::NoRuns { .. }
-            | Self::NoRunsOfSuites(_)
             | Self::NoRecords
             | Self::Record(_)
             | Self::UnknownRest(_) => ExitCode::Usage,

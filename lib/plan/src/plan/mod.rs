@@ -3,10 +3,12 @@
 mod baseline;
 mod change;
 mod commands;
+mod earlier_failures;
 mod error;
 mod files;
 mod git;
 mod header;
+mod last_run;
 mod matching;
 mod names;
 mod order;
@@ -23,11 +25,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use flotilla_history::check_writable;
 use flotilla_messages::{Baseline, CaseId, RunOmission, TestCaseProvider, TestEntry};
 use flotilla_os::{PathExt, ReadRoot, repository_of};
 use flotilla_report::name_parts;
 use flotilla_suites::{
-    BuildMatrix, MissingProgramPolicy, OpenError, TEST262, TestTree, TreeOptions, missing_data,
+    BuildMatrix, MissingProgramPolicy, TEST262, TestTree, TreeOptions, missing_data,
 };
 
 pub use self::baseline::BaselineError;
@@ -42,6 +45,7 @@ pub use self::names::VariantSelectors;
 use self::order::{OrderInputs, OrderedCases};
 use self::rerun::SelectedCases;
 pub use self::setup::{PlanIntent, TreeSetup};
+use self::snapshot::select;
 pub use self::snapshot::take_snapshot;
 pub use self::sparse::SparseCheckoutOmissions;
 pub use self::submodules::{StaleSubmodule, stale_submodules};
@@ -124,25 +128,55 @@ pub fn plan(request: &RunRequest, intent: PlanIntent) -> Result<TestPlan, PlanEr
     setup.options.listings.end = deadline;
     let snapshot = snapshot::take_snapshot_in(&setup, request)
         .map_err(|error| matching::explained(error, request))?;
-    if let Some(last) = &snapshot.rerun {
-        if last.is_empty() && matches!(intent, PlanIntent::Run | PlanIntent::Check) {
-            // An option that chooses nothing would suggest that its build has no failures.
-            select(&mut setup.options, request, &snapshot);
-            let build_matrix = setup.open(request.policy.command.repeats)?;
-            build_matrix
-                .trees()
-                .try_for_each(TestTree::check_chosen_options)?;
-        }
-        if request.outputs.prints_header() {
-            rerun::print_other_configurations(last);
-        }
-        if last.is_empty() {
-            return Err(PlanError::NothingToRerun);
-        }
-    }
-    TestPlan::new(setup, Arc::clone(&snapshot), request, intent).map_err(|error| {
+    let planned = TestPlan::new(setup, Arc::clone(&snapshot), request, intent).map_err(|error| {
         matching::with_test_list_lines(matching::explained(error, request), &snapshot)
-    })
+    });
+    match &snapshot.rerun {
+        Some(last) => conclude_rerun(planned, last, &snapshot, request, intent),
+        None => planned,
+    }
+}
+
+/// Adds what a rerun leaves out to its plan. If no test is left, there is nothing to rerun.
+fn conclude_rerun(
+    planned: Result<TestPlan, PlanError>,
+    last: &RerunSelection,
+    snapshot: &SelectionSnapshot,
+    request: &RunRequest,
+    intent: PlanIntent,
+) -> Result<TestPlan, PlanError> {
+    let (plan, mut omissions) = match planned {
+        Ok(plan) => (Some(plan), Vec::new()),
+        Err(PlanError::NothingToRerun(omissions)) => (None, omissions),
+        Err(error) if error.is_empty_selection() || error.has_no_suites() => (None, Vec::new()),
+        Err(error) => return Err(error),
+    };
+    if request.outputs.prints_header() {
+        rerun::print_other_configurations(last);
+    }
+    omissions.extend(rerun::unlisted_rest(last));
+    // A bisection is about its own tests.
+    if intent == PlanIntent::Run && !request.outputs.keeps_reports {
+        let entries = plan.iter().flat_map(|plan| plan.cases.entries());
+        let rerunning = entries.map(|entry| entry.history_key).collect();
+        omissions.extend(last_run::review(
+            &last.last_run,
+            &rerunning,
+            snapshot,
+            request,
+        )?);
+    }
+    let Some(mut plan) = plan else {
+        if intent == PlanIntent::Run {
+            last.files
+                .iter()
+                .try_for_each(|file| check_writable(file))
+                .map_err(PlanError::StaleHistory)?;
+        }
+        return Err(PlanError::NothingToRerun(omissions));
+    };
+    plan.for_run.omissions.extend(omissions);
+    Ok(plan)
 }
 
 /// Whether the path of an output would select tests if it were a TESTS argument.
@@ -190,6 +224,21 @@ impl TestPlan {
         request: &RunRequest,
         intent: PlanIntent,
     ) -> Result<Self, PlanError> {
+        if snapshot
+            .rerun
+            .as_ref()
+            .is_some_and(RerunSelection::is_empty)
+        {
+            if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
+                // An option that chooses nothing would suggest that its build has no failures.
+                select(&mut setup.options, request, &snapshot);
+                let build_matrix = setup.open(request.policy.command.repeats)?;
+                build_matrix
+                    .trees()
+                    .try_for_each(TestTree::check_chosen_options)?;
+            }
+            return Err(PlanError::NothingToRerun(Vec::new()));
+        }
         let mut for_run = ExecutionDetails::default();
         if intent == PlanIntent::Run {
             for_run.temp_dir = preparation::prepare_temp_dir(
@@ -228,7 +277,12 @@ impl TestPlan {
             plan.for_run.submodules = tested_commits(&plan.build_matrix, request);
             plan.check_submodules(request)?;
         }
-        plan.resolve_selection(request, intent)?;
+        match plan.resolve_selection(request, intent) {
+            Err(error) if error.is_empty_selection() && plan.rerun.is_some() => {
+                return Err(plan.nothing_to_rerun(request));
+            }
+            resolved => resolved?,
+        }
         if matches!(intent, PlanIntent::Run | PlanIntent::Check) {
             plan.cases = plan.runnable_cases(request)?;
         }
@@ -343,18 +397,13 @@ impl TestPlan {
             omitted::print_skipped_by_name(build_matrix);
             print_hidden_directories(build_matrix, request);
         }
-        let selection = &request.selection;
-        let selects_all =
-            self.selectors.is_empty() && selection.shard.is_none() && !selection.is_narrowed();
-        if let Some(last) = &self.rerun {
-            self.for_run.omissions.extend(rerun::unlisted_rest(last));
-            if selects_all {
-                self.for_run
-                    .omissions
-                    .extend(rerun::check_missing(last, build_matrix, request));
-            }
-        }
         Ok(())
+    }
+
+    /// Returns the end of a rerun without tests. Its failures may be in the suites that cannot run.
+    fn nothing_to_rerun(&self, request: &RunRequest) -> PlanError {
+        let omissions = omitted::omissions(&self.build_matrix, &request.selection, &self.selectors);
+        PlanError::NothingToRerun([omissions, self.for_run.omissions.clone()].concat())
     }
 
     /// Returns the tests to run: those in the specified variants and, for a rerun, only those that
@@ -372,8 +421,8 @@ impl TestPlan {
         }
         if let Some(last) = &self.rerun {
             let prints_notices = request.outputs.console.is_some();
-            cases = rerun::select_for_rerun(cases, last, prints_notices)
-                .ok_or(OpenError::NothingFailed)?;
+            cases = rerun::select_for_rerun(cases, last, &self.snapshot.restored, prints_notices)
+                .ok_or_else(|| self.nothing_to_rerun(request))?;
         }
         let writes_list = request.outputs.reports.write_expectations.is_some();
         if writes_list && self.build_matrix.trees().count() > 1 {
@@ -432,32 +481,6 @@ impl TestPlan {
 /// Whether tests start in the order in which the opened tree lists them.
 pub fn keeps_order(request: &RunRequest) -> bool {
     matches!(request.policy.start_order(), None | Some(TestOrder::Listed))
-}
-
-/// Adds the request's selection to the options. Returns TESTS plus the entries of `--test-list`.
-fn select(
-    options: &mut TreeOptions,
-    request: &RunRequest,
-    snapshot: &SelectionSnapshot,
-) -> Vec<String> {
-    let selection = &request.selection;
-    let selectors = snapshot::selectors(selection, snapshot);
-    options.tests = VariantSelectors::selectors(&selectors);
-    options.exclude = selection
-        .exclude
-        .iter()
-        .map(|text| TestSelection::selector(text))
-        .collect();
-    options.shard = selection.shard;
-    options.filters.clone_from(&snapshot.filters);
-    options.facts = Arc::clone(&snapshot.facts);
-    // Pass the names of the previous run's tests, so that no other suite has to be read.
-    options.previous_tests = snapshot
-        .rerun
-        .as_ref()
-        .map(RerunSelection::names)
-        .unwrap_or_default();
-    selectors
 }
 
 fn open(

@@ -1,21 +1,21 @@
 //! Takes a snapshot of the external state that a selection depends on: the history, git and
 //! `--test-list`.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use flotilla_messages::history_key;
-use flotilla_report::record::{RecordStore, RunRef};
+use flotilla_messages::{FailureConditions, history_key};
+use flotilla_options::Origin;
 use flotilla_suites::{
     ChangedFiles, FilterContext, NameSelection, TestFilter, TestProperty, TreeLayout, TreeOptions,
 };
 
+use super::earlier_failures;
 use super::error::PlanError;
 use super::git::GitClient;
-use super::rerun;
+use super::names::VariantSelectors;
 use super::setup::{PlanIntent, TreeSetup};
-use crate::history;
 use crate::request::{
     RerunSelection, RunRequest, SelectionSnapshot, TestList, TestSelection, TestTarget,
 };
@@ -60,20 +60,71 @@ pub(super) fn take_snapshot_in(
             ..setup.first_build()
         };
         NameSelection::check_suites(&options)?;
-        snapshot.rerun = Some(match run {
-            Some(run) => recorded_run(run, setup, request)?,
-            None => last_run(
-                setup,
+        let descriptions = setup.describe()?;
+        let last = match run {
+            Some(run) => earlier_failures::in_record(run, &descriptions, request)?,
+            None => earlier_failures::in_history(
+                &descriptions,
+                &NameSelection::read(&options)?.suites(),
                 request,
-                Some(&NameSelection::read(&options)?.suites()),
             )?,
-        });
+        };
+        snapshot.restored = Arc::new(restored(&last, request));
+        snapshot.rerun = Some(last);
     }
     Ok(Arc::new(snapshot))
 }
 
+/// Returns the seeds and zones of the failures, except where the request has its own.
+fn restored(last: &RerunSelection, request: &RunRequest) -> HashMap<String, FailureConditions> {
+    let has_seed = request.origins.of("random-seed") >= Origin::Environment;
+    // Lists and expected files are for runs in the usual zone.
+    let outputs = &request.outputs;
+    let has_zone = request.environment.text("TZ").is_some()
+        || outputs.reports.write_expectations.is_some()
+        || outputs.updates_expected;
+    let mut restored = HashMap::from_iter(last.failed.clone());
+    restored.retain(|_, conditions| {
+        if has_seed {
+            conditions.seed = None;
+        }
+        if has_zone {
+            conditions.zone = None;
+        }
+        *conditions != FailureConditions::default()
+    });
+    restored
+}
+
+/// Adds the request's selection to the options. Returns TESTS plus the entries of `--test-list`.
+pub(super) fn select(
+    options: &mut TreeOptions,
+    request: &RunRequest,
+    snapshot: &SelectionSnapshot,
+) -> Vec<String> {
+    let selection = &request.selection;
+    let selectors = selectors(selection, snapshot);
+    options.tests = VariantSelectors::selectors(&selectors);
+    options.exclude = selection
+        .exclude
+        .iter()
+        .map(|text| TestSelection::selector(text))
+        .collect();
+    options.shard = selection.shard;
+    options.filters.clone_from(&snapshot.filters);
+    options.facts = Arc::clone(&snapshot.facts);
+    options.restored = Arc::clone(&snapshot.restored);
+    // Pass the names of the previous run's tests, so that no other suite has to be read.
+    options.previous_tests = snapshot
+        .rerun
+        .as_ref()
+        .map(RerunSelection::names)
+        .unwrap_or_default();
+    selectors
+}
+
 /// Returns the selectors to pass to the tree: TESTS plus the entries of `--test-list`.
-pub(super) fn selectors(selection: &TestSelection, snapshot: &SelectionSnapshot) -> Vec<String> {
+fn selectors(selection: &TestSelection, snapshot: &SelectionSnapshot) -> Vec<String> {
     let listed = snapshot.list.iter().flat_map(|list| &list.tests);
     let all = selection
         .tests
@@ -111,8 +162,8 @@ fn facts(
         ..FilterContext::default()
     };
     if needs_history {
-        let last = last_run(setup, request, None)?;
-        facts.failed = last.failed.iter().map(|id| history_key(id)).collect();
+        let last = earlier_failures::in_history(&setup.describe()?, &[], request)?;
+        facts.failed = last.failed.keys().map(|id| history_key(id)).collect();
     }
     Ok(facts)
 }
@@ -125,64 +176,4 @@ fn suite_dirs(test_target: &TestTarget) -> Vec<PathBuf> {
         TreeLayout::V8 | TreeLayout::Node => omitted::test_root(test_target),
     });
     dirs
-}
-
-/// Returns the tests that failed, were flaky or did not run last time in the request's
-/// configurations. A rerun passes the suites that TESTS name, if any. One of them must have run
-/// before, and so must each chosen binary, unless there are failures to rerun.
-fn last_run(
-    setup: &TreeSetup,
-    request: &RunRequest,
-    rerun_suites: Option<&[&str]>,
-) -> Result<RerunSelection, PlanError> {
-    let descriptions = setup.describe()?;
-    if request.policy.no_history {
-        return Err(PlanError::NoHistory);
-    }
-    let names = history::configuration_names(&descriptions, request);
-    let suites = rerun_suites.unwrap_or_default();
-    let (last, others) = match history::file_path(&descriptions, request) {
-        Some(path) => (
-            history::last_run(&path, &names, suites)?,
-            history::configurations(&path)?,
-        ),
-        None => (None, Vec::new()),
-    };
-    let new_binary = names.by_suite.iter().find(|(suite, name)| {
-        (suites.is_empty() || suites.contains(&suite.as_str())) && !others.contains(name)
-    });
-    let configuration = match (last, new_binary) {
-        (Some(last), None) => return Ok(last),
-        (Some(last), Some(_)) if !last.is_empty() || rerun_suites.is_none() => return Ok(last),
-        (_, Some((_, name))) => name.clone(),
-        (None, None) if !suites.is_empty() && others.contains(&names.shared) => {
-            return Err(PlanError::NoRunsOfSuites(suites.join(", ")));
-        }
-        (None, None) => names.shared,
-    };
-    Err(PlanError::NoRuns {
-        configuration,
-        others,
-    })
-}
-
-fn recorded_run(
-    run: &RunRef,
-    setup: &TreeSetup,
-    request: &RunRequest,
-) -> Result<RerunSelection, PlanError> {
-    let descriptions = setup.describe()?;
-    let history_file = history::file_path(&descriptions, request).ok_or(PlanError::NoRecords)?;
-    let reader = RecordStore::beside(&history_file).open(run)?;
-    let then = history::recorded_names(reader.info());
-    let now = history::configuration_names(&descriptions, request);
-    let mut last = rerun::tests_to_rerun(reader)?;
-    let differing = last.failed.iter().filter(|id| then.of(id) != now.of(id));
-    let others = BTreeSet::from_iter(
-        differing
-            .map(|id| then.of(id))
-            .filter(|name| !name.is_empty()),
-    );
-    last.other_configurations = others.into_iter().map(String::from).collect();
-    Ok(last)
 }

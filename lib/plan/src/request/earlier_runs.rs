@@ -1,13 +1,13 @@
 //! The inputs to a selection that come from outside the tree: the results of earlier runs, and the
 //! `--test-list` file.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::history_key;
 use flotilla_messages::name::{PrintedName, without_comment};
+use flotilla_messages::{FailureConditions, history_key};
 use flotilla_os::ReadRoot;
 use flotilla_suites::Diagnostic;
 use flotilla_suites::expectations::check_test_list;
@@ -26,22 +26,36 @@ pub struct SelectionSnapshot {
     pub facts: Arc<FilterContext>,
     /// The tests for `--rerun-failed`.
     pub rerun: Option<RerunSelection>,
+    /// The seeds and zones that tests get from their failures, by their stable ids.
+    pub restored: Arc<HashMap<String, FailureConditions>>,
 }
 
 /// The tests that `--rerun-failed` runs, by their stable ids.
 #[derive(Clone, Debug, Default)]
 pub struct RerunSelection {
     /// The tests that failed or were flaky when they last ran.
-    pub failed: Vec<String>,
+    pub failed: BTreeMap<String, FailureConditions>,
     /// The other tests that did not run because a run stopped early, and have not run since.
-    pub unrun: Vec<String>,
-    /// Whether this was read from a run record rather than from the history.
-    pub is_from_record: bool,
-    /// Whether the run ended before it had listed all its tests, so that `unrun` lacks some.
+    pub unrun: BTreeSet<String>,
+    /// The history files that this was read from. Empty for a run record.
+    pub files: Vec<PathBuf>,
+    /// Whether the recorded run ended before it had listed all its tests, so that `unrun` lacks some.
     pub is_incomplete: bool,
-    /// Configurations that the user may have meant instead of the request's. From a record, those in
-    /// which its tests failed. From the history, those with failures, if there is nothing to rerun.
+    /// The configurations in which the recorded run's tests failed, other than the request's.
     pub other_configurations: Vec<String>,
+    /// The run that the rerun must account for: the recorded one, or else the last ordinary one.
+    pub last_run: RedRun,
+}
+
+/// The failures that made a run red, and have not passed since.
+#[derive(Clone, Debug, Default)]
+pub struct RedRun {
+    /// The ids of those in the request's configurations.
+    pub here: BTreeSet<String>,
+    /// The ids of those in other configurations.
+    pub elsewhere: BTreeSet<String>,
+    /// How to rerun them, for display only.
+    pub command: String,
 }
 
 impl RerunSelection {
@@ -62,7 +76,7 @@ impl RerunSelection {
     }
 
     fn ids(&self) -> impl Iterator<Item = &String> {
-        self.failed.iter().chain(&self.unrun)
+        self.failed.keys().chain(&self.unrun)
     }
 }
 

@@ -34,7 +34,7 @@ use flotilla_report::record::{SecretRedactor, text_of};
 
 pub use self::commands::looks_like_run;
 pub use self::earlier_runs::{
-    RerunSelection, SelectionSnapshot, TestIdParts, TestList, TestListError,
+    RedRun, RerunSelection, SelectionSnapshot, TestIdParts, TestList, TestListError,
 };
 pub use self::environment::{
     CallerEnvironment, CurrentExe, CurrentExeError, SANITIZER_OPTIONS, expanded,

@@ -14,7 +14,7 @@ use flotilla_messages::{
 use crate::console::header::alternatives;
 use crate::record::RerunCommand;
 use crate::results::context::{
-    FailureBlockLimit, OutputDisplayPolicy, ReporterContext, ShownFailures, seed_option,
+    FailureBlockLimit, OutputDisplayPolicy, ReporterContext, ShownFailures,
 };
 use crate::results::failed_tests::{FailedTests, Ranking, joined};
 use crate::results::fixed_tests::FixedTests;
@@ -289,8 +289,7 @@ impl FooterReporter {
             (failed, flaky) => format!("the {} failed and flaky tests", failed + flaky),
         };
         let command = rerun.command_for(failed.count() + self.fixed.count() as usize);
-        let seed = clause(" ", seed_option(command, failed.seed()), "");
-        lines.push(format!("Rerun {tests}: {command}{seed}"));
+        lines.push(format!("Rerun {tests}: {command}"));
         lines
     }
 

@@ -305,12 +305,12 @@ impl ReporterContext {
         argv.extend(options.iter().map(OsString::from));
         argv.extend(seed.map(OsString::from));
         argv.push(origin.typed_name(&case.name).into());
-        Some(shell_words::command(
-            origin.system(),
-            &origin.again_env,
-            &[],
-            &argv,
-        ))
+        let mut env = origin.again_env.clone();
+        // A rerun gives a test the zone of its failure. test262 has UTC anyway.
+        if let Some(zone) = case.env.get("TZ").filter(|zone| *zone != "UTC") {
+            env.entry("TZ".into()).or_insert_with(|| zone.clone());
+        }
+        Some(shell_words::command(origin.system(), &env, &[], &argv))
     }
 
     /// Returns the command-line argument that selects this test.

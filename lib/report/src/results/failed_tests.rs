@@ -54,8 +54,6 @@ struct FailedTest {
     message: String,
     /// The cause that the failure is grouped by, if any.
     cause: Option<String>,
-    /// The seed in the test's command, if it has one.
-    seed: Option<i64>,
 }
 
 impl FailedTests {
@@ -91,7 +89,6 @@ impl FailedTests {
                 summary: format!("{}{all}", failure::summary(report)),
                 message: failure::message(report),
                 cause: failure::shared_cause(report),
-                seed: report.case.as_ref().and_then(|case| case.random_seed),
             },
         );
     }
@@ -105,11 +102,6 @@ impl FailedTests {
     /// Returns the number of tests.
     pub fn count(&self) -> usize {
         self.0.len()
-    }
-
-    /// Returns the seed of the run, if a failed test has used it.
-    pub fn seed(&self) -> Option<i64> {
-        self.0.values().find_map(|test| test.seed)
     }
 
     /// Returns the tests, sorted by name, each with the reason.

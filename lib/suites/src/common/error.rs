@@ -113,9 +113,6 @@ pub enum OpenError {
         /// How to name the build's own program.
         help: &'static str,
     },
-    /// None of the requested tests failed or was flaky the last time.
-    #[error("none of the selected tests failed or was flaky in the last run")]
-    NothingFailed,
     /// No variant or alias has this name.
     #[error(
         "unknown variant '{name}'{}\n    variants: {}\n    aliases: {}{}",
@@ -350,7 +347,6 @@ impl OpenError {
             | Self::NothingLeft { .. }
             | Self::UnusableOption { .. }
             | Self::OverriddenBuild { .. }
-            | Self::NothingFailed
             | Self::Host(
                 HostError::NoWarmSupport(_)
                 | HostError::Unknown { .. }

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{ListCommand, ListCommandRunner, ListOutput, OperatingSystem};
+use flotilla_messages::{
+    FailureConditions, ListCommand, ListCommandRunner, ListOutput, OperatingSystem,
+};
 use flotilla_options::{Origins, Sourced};
 use flotilla_os::ReadRoot;
 
@@ -71,6 +73,8 @@ pub struct TreeOptions {
     /// The full names of tests from a previous run. Those that no longer exist are ignored. If this
     /// is not empty, [`Self::tests`] selects only among the suites of these tests.
     pub previous_tests: Vec<String>,
+    /// The seeds and zones that replace those of the run, by the IDs of their tests.
+    pub restored: Arc<HashMap<String, FailureConditions>>,
     /// The shard to run, or `None` for all tests.
     pub shard: Option<Shard>,
     /// The values of `--extra-flags`, each as typed. Each is split as a shell would split it.
@@ -174,6 +178,7 @@ impl Default for TreeOptions {
             filters: Vec::new(),
             facts: Arc::default(),
             previous_tests: Vec::new(),
+            restored: Arc::default(),
             shard: None,
             extra_flags: Vec::new(),
             command_prefix: String::new(),

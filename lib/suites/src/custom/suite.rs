@@ -12,7 +12,7 @@ use flotilla_os::PathExt;
 use super::case::{
     PreparedCustomTest, absent_stdin_files, files_of_record, overridden_without, stdin_file,
 };
-use super::config::{CommandOverride, CustomSuiteConfig};
+use super::config::{CommandOverride, CustomSuiteConfig, DiscoveryMethod};
 use super::discovery::CustomTest;
 use super::locale;
 use super::records::TestRecords;
@@ -360,6 +360,7 @@ impl OpenSuite for Arc<CustomSuite> {
                 && (!self.config.uses_variants || self.run.variants.all.len() == 1),
             is_partial: self.is_partial,
             has_records: self.config.has_records(),
+            is_listed_by_program: !matches!(self.config.kind, DiscoveryMethod::Files { .. }),
             skipped: self.run.build.why_other_suites_are_skipped(),
             // A `suite.toml` may redefine one of V8's suites, which may need external data.
             may_lack_data: true,

@@ -130,6 +130,8 @@ pub struct SuiteInfo {
     pub is_partial: bool,
     /// Whether a program decides on the names, files and [`TestModes`] of the tests.
     pub has_records: bool,
+    /// Whether a program lists the tests, so that another build may have others.
+    pub is_listed_by_program: bool,
     /// Whether the suite sets a timeout, which takes precedence over the run's.
     pub has_own_timeout: bool,
     /// Whether any test has a setup command.

@@ -17,6 +17,8 @@ use crate::interface::{ProjectConfig, TreeLayout};
 pub struct TreeDescription {
     /// Directory of the build, if there is one.
     pub build_dir: Option<PathBuf>,
+    /// That directory relative to the root, even if it does not exist. Empty without a build.
+    pub relative_build_dir: String,
     /// The build's programs, and its name in the history.
     pub build: BuildUnderTest,
     /// Architecture, such as `x64`.
@@ -52,6 +54,25 @@ impl TreeDescription {
         format!("{}.{}", self.arch, self.mode)
     }
 
+    /// Returns the names of several builds in one run: architecture and mode, plus the directory if those are
+    /// not unique.
+    pub fn labels(trees: &[Self]) -> Vec<String> {
+        let label = |tree: &Self| {
+            let product = tree.product();
+            let is_ambiguous = trees
+                .iter()
+                .filter(|other| other.product() == product)
+                .count()
+                > 1;
+            if is_ambiguous && !tree.relative_build_dir.is_empty() {
+                format!("{product} {}", tree.relative_build_dir)
+            } else {
+                product
+            }
+        };
+        trees.iter().map(label).collect()
+    }
+
     /// Describes a tree and its build. Reads no suites, so the test selection has no effect.
     ///
     /// # Errors
@@ -81,6 +102,7 @@ impl TreeDescription {
             // The directory may not exist. Run records are written into it, which would create it,
             // so report `None` in that case.
             build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
+            relative_build_dir: run.relative_build_dir(),
             build: BuildUnderTest::new(run, main_engine.as_deref(), product.as_deref()),
             arch: build.arch.clone(),
             mode: build.mode.label().into(),

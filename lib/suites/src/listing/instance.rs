@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use flotilla_messages::name::{SLOPPY, STRICT};
 use flotilla_messages::{
-    CaseId, Outcome, SkipCause, TestCase, TestEntry, TestExpectation, TestName, UnrunnableTest,
-    history_key,
+    CaseId, FailureConditions, Outcome, SkipCause, TestCase, TestEntry, TestExpectation, TestName,
+    UnrunnableTest, history_key,
 };
 
 use super::build_matrix::V8_LANG;
@@ -469,7 +469,18 @@ impl<'a> TestInstance<'a> {
 
     /// Returns the seed of the instance's first round.
     pub fn seed(self) -> i64 {
-        self.test.tree.run.options.random_seed
+        let restored = self.restored().and_then(|conditions| conditions.seed);
+        restored.unwrap_or(self.test.tree.run.options.random_seed)
+    }
+
+    fn restored(self) -> Option<&'a FailureConditions> {
+        let restored = &self.test.tree.run.options.restored;
+        // Building the id is slow, and only reruns need it.
+        if restored.is_empty() {
+            None
+        } else {
+            restored.get(&self.stable_id())
+        }
     }
 
     /// Like [`Self::case`], but with another seed.
@@ -499,6 +510,14 @@ impl<'a> TestInstance<'a> {
         let mut case = case.map_err(|error| unrunnable(&error))?;
         reseed(&mut case, tree.run.options.random_seed, seed);
         self.settings().apply(&mut case);
+        // As for the caller's `TZ`, a test's own has precedence.
+        if let Some(zone) = self
+            .restored()
+            .and_then(|conditions| conditions.zone.as_ref())
+            && !case.unset_env.iter().any(|name| name == "TZ")
+        {
+            case.env.entry("TZ".into()).or_insert_with(|| zone.clone());
+        }
         *case.expectation.list_context = self.list_context(&case);
         if tree.run.options.expects_passes {
             case.expectation = TestExpectation::pass();

@@ -291,9 +291,6 @@ impl<'a> SelectionContext<'a> {
         selectors.extend(self.typed_selectors());
         if !options.previous_tests.is_empty() {
             selectors = narrowed_to_previous(selectors, &options.previous_tests);
-            if selectors.is_empty() {
-                return Err(OpenError::NothingFailed);
-            }
         }
         Ok(selectors)
     }

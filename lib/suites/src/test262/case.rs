@@ -450,7 +450,12 @@ impl PreparedTest262 {
             if OperatingSystem::HOST == OperatingSystem::Linux {
                 case.env.insert("LANG".into(), self.suite.host.lang.clone());
             }
-            if run.options.variables.get("TZ").is_none_or(String::is_empty) {
+            let restored = run.options.restored.get(&case.id);
+            let zone = restored.and_then(|conditions| conditions.zone.as_ref());
+            if zone
+                .or(run.options.variables.get("TZ"))
+                .is_none_or(String::is_empty)
+            {
                 // Other zones need a database, without which engines silently disagree.
                 case.env.insert("TZ".into(), "UTC".into());
             }

@@ -103,7 +103,8 @@ impl BuildMatrix {
             });
         }
         if count > 1 {
-            let labels = product_names(&trees);
+            let labels =
+                TreeDescription::labels(&Vec::from_iter(trees.iter().map(TestTree::description)));
             for (number, (tree, label)) in trees.iter_mut().zip(&labels).enumerate() {
                 if labels[..number].contains(label) {
                     return Err(BuildMatrixError::Twice(label.clone()));
@@ -264,6 +265,23 @@ impl BuildMatrix {
     /// Returns the requested tests that the run cannot include.
     pub fn gaps(&self) -> &SelectionGaps {
         &self.gaps
+    }
+
+    /// Returns the `TZ` variables that a rerun restores for single tests.
+    pub fn restored_zones(&self) -> BTreeSet<(String, String)> {
+        let restored = self.first().run.options.restored.values();
+        restored
+            .filter_map(|conditions| Some(("TZ".into(), conditions.zone.clone()?)))
+            .collect()
+    }
+
+    /// Whether a suite is excluded, or has no selected tests in other builds that it lacks in these.
+    pub fn knows_tests_of(&self, suite: &str) -> bool {
+        let tree = self.first();
+        tree.selection_filters.is_dropped(suite)
+            || tree
+                .suite(suite)
+                .is_some_and(|suite| !suite.info.is_listed_by_program)
     }
 
     /// Returns whether any test runs in the system's time zone if `TZ` is unset.
@@ -657,21 +675,6 @@ impl TestCaseProvider for BuildMatrix {
         });
         Box::new(instances.filter_map(skipped_test))
     }
-}
-
-/// Returns the names of the builds: architecture and mode, plus the directory if those are not
-/// unique.
-fn product_names(trees: &[TestTree]) -> Vec<String> {
-    let plain: Vec<String> = trees
-        .iter()
-        .map(|tree| tree.description().product())
-        .collect();
-    let is_ambiguous = |label: &String| plain.iter().filter(|other| *other == label).count() > 1;
-    let label = |(label, tree): (&String, &TestTree)| match tree.run.relative_build_dir() {
-        dir if is_ambiguous(label) && !dir.is_empty() => format!("{label} {dir}"),
-        _ => label.clone(),
-    };
-    plain.iter().zip(trees).map(label).collect()
 }
 
 /// Converts an entry of one product's tree to an entry of the run. `index` numbers the products

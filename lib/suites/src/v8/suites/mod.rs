@@ -238,6 +238,7 @@ impl OpenSuite for Arc<V8Suite> {
             variants: self.variants.clone(),
             programs: suite_program.into_iter().chain(others).cloned().collect(),
             directories: places.map(|place| place.path().to_owned()).collect(),
+            is_listed_by_program: !self.is_on_d8(),
             is_unpredictable: checks_only_d8 && !self.is_on_d8(),
             instances_depend_on_source: self.has_frontmatter(),
             // A test262 test can be listed twice: for its two phases, or in its two directories.

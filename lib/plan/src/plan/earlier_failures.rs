@@ -1,0 +1,235 @@
+//! Reads what `--rerun-failed` runs from the history, or from a run's record.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use flotilla_history::{BuildHistory, DatabaseError, HistoryReader, LastRun, OutstandingTest};
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_messages::{EventKind, FailureConditions, TestCaseProvider};
+use flotilla_report::record::{RecordStore, RunRef};
+use flotilla_suites::{TreeDescription, TreeLayout};
+
+use super::error::PlanError;
+use crate::history;
+use crate::request::{RedRun, RerunSelection, RunRequest};
+
+/// Returns the tests whose last result in the request's configurations is failed, flaky or not reached.
+///
+/// # Errors
+/// The history cannot be read, or none of the `suites` has ever run. If that is empty, any suite will do.
+pub fn in_history(
+    descriptions: &[TreeDescription],
+    suites: &[&str],
+    request: &RunRequest,
+) -> Result<RerunSelection, PlanError> {
+    if request.policy.no_history {
+        return Err(PlanError::NoHistory);
+    }
+    let builds = history::build_histories(descriptions, request);
+    let mut last = RerunSelection {
+        files: builds.iter().map(|build| build.path.clone()).collect(),
+        last_run: last_ordinary_run(&builds, request)?,
+        ..RerunSelection::default()
+    };
+    let mut stored = Vec::new();
+    let joint =
+        history::joint_history(descriptions, request).filter(|joint| !builds.contains(joint));
+    for build in builds.iter().chain(&joint) {
+        stored.extend(HistoryReader::open(&build.path)?.map(|reader| (build, reader)));
+    }
+
+    let mut has_run = false;
+    for (build, reader) in &stored {
+        for configuration in build.configurations.all() {
+            for test in reader.outstanding(configuration)? {
+                if build.configurations.of(&test.id) != configuration
+                    || Some(*build) == joint.as_ref() && has_later_result(&test, &stored)?
+                {
+                    continue;
+                }
+                let id = build.id_in_run(&test.id);
+                has_run |=
+                    suites.is_empty() || suites.contains(&id.split('/').next().unwrap_or_default());
+                match test.failure {
+                    Some(conditions) => drop(last.failed.insert(id, conditions)),
+                    None => drop(last.unrun.insert(id)),
+                }
+            }
+            has_run = has_run || suites.is_empty() && reader.has_results(configuration, "")?;
+        }
+        for suite in suites {
+            has_run = has_run
+                || reader.has_results(build.configurations.of(suite), &format!("{suite}/"))?;
+        }
+    }
+    last.unrun.retain(|id| !last.failed.contains_key(id));
+    if has_run {
+        return Ok(last);
+    }
+
+    let names = history::configuration_names(descriptions, request);
+    let mut others = BTreeSet::new();
+    for (_, reader) in &stored {
+        others.extend(reader.configurations()?);
+    }
+    let configuration = suites
+        .first()
+        .map_or(&*names.shared, |suite| names.of(suite));
+    others.remove(configuration);
+    let RedRun {
+        elsewhere, command, ..
+    } = last.last_run;
+    Err(PlanError::NoRuns {
+        configuration: configuration.into(),
+        others: others.into_iter().collect(),
+        last_command: (!elsewhere.is_empty()).then_some(command),
+    })
+}
+
+/// Whether a test in the joint history of several builds has run in its own build since.
+fn has_later_result(
+    test: &OutstandingTest,
+    stored: &[(&BuildHistory, HistoryReader)],
+) -> Result<bool, DatabaseError> {
+    for (build, reader) in stored.iter().filter(|(build, _)| build.label.is_some()) {
+        if let Some(id) = build.stored_id(&test.id) {
+            return Ok(reader.last_time(build.configurations.of(&id), &id)? >= Some(test.time));
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the failures of the checkout's last run without `--rerun-failed`, which may have tested other builds.
+fn last_ordinary_run(
+    builds: &[BuildHistory],
+    request: &RunRequest,
+) -> Result<RedRun, DatabaseError> {
+    let own = BTreeSet::from_iter(builds.iter().map(|build| build.path.clone()));
+    let mut runs = Vec::new();
+    for path in &own | &usual_history_files(request) {
+        match LastRun::read(&path) {
+            Ok(last) => runs.extend(last.map(|last| (path, last))),
+            Err(error) if own.contains(&path) => return Err(error),
+            // An abandoned build must not break every rerun.
+            Err(error) => log::info!("ignoring the history of another build: {error}"),
+        }
+    }
+    let Some(newest) = runs
+        .iter()
+        .map(|(_, last)| last.run.clone())
+        .max_by_key(|run| run.id)
+    else {
+        return Ok(RedRun::default());
+    };
+    let here = request.environment.here.as_deref();
+    let mut command = newest.command;
+    if here != Some(newest.dir.as_ref()) {
+        command += &format!(" (in {})", newest.dir);
+    }
+    let mut red = RedRun {
+        command: untrusted_text(command, LONG),
+        ..RedRun::default()
+    };
+    for (path, last) in runs
+        .into_iter()
+        .filter(|(_, last)| last.run.id == newest.id)
+    {
+        for (configuration, id) in last.failures {
+            let is_own = |build: &&BuildHistory| {
+                build.path == path && build.configurations.of(&id) == configuration
+            };
+            match builds.iter().find(is_own) {
+                Some(build) => red.here.insert(build.id_in_run(&id)),
+                None => red.elsewhere.insert(id),
+            };
+        }
+    }
+    Ok(red)
+}
+
+/// Returns where a checkout may have histories: in the cache, and in the builds in `out` and `out.gn`.
+fn usual_history_files(request: &RunRequest) -> BTreeSet<PathBuf> {
+    let mut files = BTreeSet::from_iter(history::file_path_in_cache(request));
+    if request.test_target.layout != TreeLayout::Plain {
+        for parent in ["out", "out.gn"].map(|name| request.test_target.root.join(name)) {
+            let builds = parent.read_dir().into_iter().flatten().flatten();
+            files.extend(builds.map(|build| history::file_path_in_build(&build.path())));
+            files.insert(history::file_path_in_build(&parent));
+        }
+    }
+    files
+}
+
+/// Returns the tests that failed, were flaky or did not run in a recorded run.
+///
+/// # Errors
+/// Fails if the log cannot be read, if the run is still in progress, or if the log would wrongly
+/// suggest that there is nothing to rerun.
+pub fn in_record(
+    run: &RunRef,
+    descriptions: &[TreeDescription],
+    request: &RunRequest,
+) -> Result<RerunSelection, PlanError> {
+    let history_file = history::file_path(descriptions, request).ok_or(PlanError::NoRecords)?;
+    let mut reader = RecordStore::beside(&history_file).open(run)?;
+    let cases = reader.cases();
+    let zone = reader.info().again_env.get("TZ").cloned();
+    let mut last = RerunSelection::default();
+    let mut lists_all_unrun = false;
+    let mut in_flight = BTreeSet::new();
+    for event in reader.by_ref() {
+        match event?.kind {
+            EventKind::Placed(placement) => {
+                in_flight.insert(placement.test);
+            }
+            EventKind::Started { test, .. } => {
+                in_flight.insert(test);
+            }
+            EventKind::Finished(report) | EventKind::Rerun(report) => {
+                in_flight.remove(&report.test);
+                if !report.as_expected || report.flaky() {
+                    let conditions = FailureConditions::new(&report, zone.as_deref());
+                    // All rounds of a repeated test share one id.
+                    last.failed.entry(report.id).or_insert(conditions);
+                }
+            }
+            EventKind::RunFinished(end) => {
+                // The last lines of a log have the ids of the tests that did not run.
+                in_flight.retain(|test| cases.stable_id(*test).is_none());
+                last.unrun
+                    .extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
+                lists_all_unrun =
+                    end.summary.listing_complete && end.summary.not_run == end.not_run.len() as u64;
+            }
+            _ => {}
+        }
+    }
+    reader.check_ended()?;
+    reader.check_valid()?;
+    // The run was killed while these tests were running.
+    let repeats = reader.repeats();
+    for test in in_flight {
+        last.unrun
+            .insert(repeats.shared_name(&cases.name(test)).id());
+    }
+    last.unrun.retain(|id| !last.failed.contains_key(id));
+    last.is_incomplete = !lists_all_unrun;
+    if last.is_incomplete && last.is_empty() {
+        return Err(PlanError::UnknownRest(reader.name()));
+    }
+
+    let then = history::recorded_names(reader.info());
+    let now = history::configuration_names(descriptions, request);
+    let others = last
+        .failed
+        .keys()
+        .filter(|id| then.of(id) != now.of(id) && !then.of(id).is_empty());
+    let others = BTreeSet::from_iter(others.map(|id| then.of(id).to_owned()));
+    last.other_configurations = others.into_iter().collect();
+    last.last_run.here = last.failed.keys().cloned().collect();
+    let command = reader.info().rerun.as_ref().map(|rerun| &rerun.command);
+    last.last_run.command = command.map_or("pass that run's --variants".into(), |command| {
+        untrusted_text(command, LONG)
+    });
+    Ok(last)
+}

@@ -1,0 +1,124 @@
+//! Accounts for the last run's failures that `--rerun-failed` does not run, so that none vanishes silently.
+
+use std::collections::{BTreeSet, HashSet};
+
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_messages::wording::{counted, short_list};
+use flotilla_messages::{ExitCode, RunOmission, TestCaseProvider, history_key};
+use flotilla_options::{Origin, variable_name};
+use flotilla_suites::{NameSelection, RepeatSettings, TestTree};
+
+use super::error::PlanError;
+use super::names::VariantSelectors;
+use super::setup::{PlanIntent, TreeSetup};
+use super::snapshot::select;
+use crate::request::{RedRun, RunRequest, SelectionSnapshot, TestIdParts};
+
+/// Names the selected failures of `run` that are now deleted or skipped, and says how to rerun those of other
+/// configurations and variants. Returns the latter as an omission, unless the command chose what to leave out.
+/// `rerunning` has the history keys of the tests that do run.
+///
+/// # Errors
+/// The tree cannot be read.
+pub fn review(
+    run: &RedRun,
+    rerunning: &HashSet<u64>,
+    snapshot: &SelectionSnapshot,
+    request: &RunRequest,
+) -> Result<Option<RunOmission>, PlanError> {
+    let mut here = Vec::from_iter(
+        run.here
+            .iter()
+            .filter(|id| !rerunning.contains(&history_key(id))),
+    );
+    let mut elsewhere = Vec::from_iter(&run.elsewhere);
+    if here.is_empty() && elsewhere.is_empty() {
+        return Ok(None);
+    }
+    let mut setup = TreeSetup::for_tests(request, PlanIntent::List)?;
+    let selectors = select(&mut setup.options, request, snapshot);
+    let named = NameSelection::read(&setup.first_build())?;
+    for ids in [&mut here, &mut elsewhere] {
+        ids.retain(|id| named.matches(TestIdParts::new(id).path, |_| ()));
+    }
+    let gone = extract_gone(setup, &mut here, &mut elsewhere);
+
+    // What the command leaves out is not gone.
+    let selection = &request.selection;
+    let is_narrowed =
+        !selection.exclude.is_empty() || !selection.filters.is_empty() || selection.shard.is_some();
+    if !gone.is_empty() && !is_narrowed && request.outputs.prints_header() {
+        let names = untrusted_text(short_list(gone, 10), LONG);
+        notice!("runner: failed before, but now deleted or skipped: {names}");
+    }
+    let count = here.len() + elsewhere.len();
+    if count == 0 {
+        return Ok(None);
+    }
+    let reason = format!(
+        "{} that failed in another configuration or variant; to rerun: {}",
+        counted(count, "test"),
+        run.command
+    );
+    if !chooses_build_or_variants(request)
+        && !VariantSelectors::new(&selectors).restricts_variants()
+    {
+        return Ok(Some(RunOmission::new(reason, ExitCode::Failed)));
+    }
+    if request.outputs.prints_header() {
+        notice!("runner: not rerun: {reason}");
+    }
+    Ok(None)
+}
+
+/// Removes the ids of the tests that no variant or configuration would run, and returns their names. In
+/// doubt, a test still exists.
+fn extract_gone<'a>(
+    mut setup: TreeSetup,
+    here: &mut Vec<&'a String>,
+    elsewhere: &mut Vec<&'a String>,
+) -> BTreeSet<&'a str> {
+    let path = |id: &'a String| TestIdParts::new(id).path;
+    let names = BTreeSet::from_iter(here.iter().chain(&*elsewhere).map(|id| path(id)));
+    if names.is_empty() {
+        return names;
+    }
+    setup.options.previous_tests = names.into_iter().map(String::from).collect();
+    let variants = BTreeSet::from_iter(here.iter().map(|id| TestIdParts::new(id).variant));
+    if !variants.is_empty() {
+        setup.options.select.variants = Some(Vec::from_iter(variants).join(","));
+    }
+    match setup.open(RepeatSettings::Once) {
+        Ok(tests) => {
+            let runnable: HashSet<u64> = tests.entries().map(|entry| entry.history_key).collect();
+            // Another configuration may skip other tests.
+            let existing: HashSet<String> =
+                tests.trees().flat_map(TestTree::selected_names).collect();
+            let is_deleted = |name: &str| {
+                !existing.contains(name)
+                    && tests.knows_tests_of(name.split('/').next().unwrap_or_default())
+            };
+            here.extract_if(.., |id| !runnable.contains(&history_key(id)))
+                .chain(elsewhere.extract_if(.., |id| is_deleted(path(id))))
+                .map(path)
+                .collect()
+        }
+        Err(error) if error.is_empty_selection() => here
+            .drain(..)
+            .chain(elsewhere.drain(..))
+            .map(path)
+            .collect(),
+        // Another configuration may have other suites.
+        Err(error) if error.has_no_suites() => here.drain(..).map(path).collect(),
+        Err(_) => BTreeSet::new(),
+    }
+}
+
+/// Whether the command line chooses a build or variants, by itself or through `--profile`.
+fn chooses_build_or_variants(request: &RunRequest) -> bool {
+    let is_profile_typed = request.test_target.profile.as_deref()
+        != request.environment.text(&variable_name("profile"));
+    let chooses =
+        |origin| request.origins.chooses_build(origin) || request.origins.of("variants") == origin;
+    chooses(Origin::CommandLine) || is_profile_typed && chooses(Origin::Profile)
+}
