@@ -184,8 +184,29 @@ fn google_test_binaries() {
         "project:gtest=build/units profile:outdir=asan ./build/units",
         "project:gtest=build/units profile:outdir=asan profile:gtest=asan/units",
         "profile:gtest=build/units --outdir asan",
+        "project:gtest=build/units --outdir asan ./asan/units",
     ];
     insta::assert_snapshot!(table(|| plain("{build}/e {file}"), &rows));
+}
+
+#[test]
+fn an_interpreter_is_accepted_for_every_selection_unless_the_build_has_its_own() {
+    let tree = plain("{shell} {build}/cli {file}");
+    tree.file("runner.toml", "shell = 'sh'");
+    tree.file("test/t/suite.toml", "files = '*.js'");
+    tree.file("test/t/a.js", "");
+    runs::runner(&tree, "--outdir asan", 0);
+    assert!(
+        runs::runner(&tree, "--outdir asan t", 0)
+            .stderr()
+            .contains("--outdir has no effect")
+    );
+    tree.program("asan/bin/sh", PROGRAM);
+    assert!(
+        runs::runner(&tree, "--outdir asan", 2)
+            .stderr()
+            .contains(r#"`shell = "sh"`"#)
+    );
 }
 
 /// Returns a checkout of V8 with these builds.
@@ -219,6 +240,9 @@ fn v8_builds() {
         "project:outdir=out/x64.release project:shell=out/x64.release/d8 --mode debug",
         "project:shell=out/x64.release/d8 --outdir out/x64.debug",
         "project:shell=out/x64.release/d8 --gn",
+        "project:shell=out/x64.release/d8 --mode debug",
+        "project:shell-dir=out/x64.release --mode debug",
+        "project:shell=$OUTSIDE/e --mode debug",
         "project:shell=$OUTSIDE/interpreter --outdir out/x64.debug",
         "project:outdir=out/x64.debug --shell $OUTSIDE/e",
         "project:outdir=out/x64.debug --gc-stress --extra-flags=--jitless",

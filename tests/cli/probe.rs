@@ -286,6 +286,24 @@ fn init_runs_no_guessed_program_and_its_advice_keeps_the_arguments() {
 }
 
 #[test]
+fn init_suggests_any_binary_beside_test262_and_judges_by_expected_files() {
+    let tree = Fixture::empty();
+    tree.file("test262/harness/assert.js", "");
+    tree.file("test262/test/language/a.js", "");
+    tree.compile("build/duk", "int main(void) { return 0; }");
+    assert_output(&tree.subcommand(&["init"]), 2, &["--shell ./build/duk"]);
+
+    let tree = Fixture::empty();
+    tree.file("tests/a.sh", "");
+    tree.file("tests/a.out", "");
+    assert_output(
+        &tree.subcommand(&["init"]),
+        0,
+        &[r#"judge.expected = "{dir}/{name}.out""#],
+    );
+}
+
+#[test]
 fn init_only_insists_on_an_engine_if_a_suite_needs_one() {
     for (program, command, code) in [
         ("build/myjs", "sh {file}", 0),

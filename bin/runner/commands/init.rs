@@ -1,6 +1,8 @@
 //! `runner init`: inspects a project and writes its `runner.toml`.
 
 use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Parser};
@@ -30,6 +32,8 @@ use crate::runner::resolve::{CommandMode, resolve};
 /// The maximum depth to search for programs and lists. Hermes keeps its list in `utils/testsuite`,
 /// and Cargo puts programs in `target/release`.
 const MAX_DEPTH: usize = 6;
+/// How many programs are suggested if none is named like an engine.
+const MAX_GUESSES: usize = 5;
 /// The files in which engines list the tests that they skip.
 const SKIP_LISTS: [&str; 4] = [
     "test262.conf",
@@ -239,6 +243,8 @@ struct Project {
     /// The other programs whose names suggest an engine. They may do anything, or have failed the probe, so
     /// they are only listed.
     guesses: Vec<PathBuf>,
+    /// The remaining programs that are no scripts.
+    binaries: Vec<PathBuf>,
     command: EngineCommand,
     gtest: Vec<PathBuf>,
     /// Additional GoogleTest binaries whose names duplicate those in `gtest`. They may be other
@@ -300,6 +306,10 @@ impl Project {
             (is_debug(shell), preference)
         };
         project.shells.sort_by_key(rank);
+        // Whoever has test262 has an engine, whatever its name.
+        if project.test262.is_some() && !project.may_have_engine() {
+            project.guesses = project.binaries.iter().take(MAX_GUESSES).cloned().collect();
+        }
         project
     }
 
@@ -411,6 +421,8 @@ impl Project {
                 self.shells.push(relative);
             } else if is_named_like_shell(path, root) {
                 self.guesses.push(relative);
+            } else if !is_script(path) && !is_this_program(path) {
+                self.binaries.push(relative);
             }
         }
     }
@@ -637,6 +649,14 @@ fn jsc_expectations(checkout: &Path) -> Option<PathBuf> {
     let parent = checkout.parent()?;
     let mut paths = lists.iter().map(|list| parent.join(list));
     paths.find(|path| path.is_file())
+}
+
+fn is_script(path: &Path) -> bool {
+    let mut start = [0; 2];
+    File::open(path)
+        .and_then(|mut file| file.read_exact(&mut start))
+        .is_ok()
+        && start == *b"#!"
 }
 
 fn is_this_program(path: &Path) -> bool {

@@ -82,9 +82,21 @@ impl TestFolder {
             } else {
                 ("*", "")
             };
+        // Without a judge, wrong output would pass.
+        let has_output = |end: &&str| {
+            self.files
+                .iter()
+                .any(|file| file.with_extension(end).is_file())
+        };
+        let judge = ["out", "expected"]
+            .into_iter()
+            .find(has_output)
+            .map_or(String::new(), |end| {
+                format!("  judge.expected = \"{{dir}}/{{name}}.{end}\"\n")
+            });
         format!(
             "\nTo run the files in {name}, save this as {name}/suite.toml:\n\n  \
-             files = \"**/{files}.{extension}\"\n  command = \"{program}{option} {{flags}} {{file}}\"\n\n\
+             files = \"**/{files}.{extension}\"\n  command = \"{program}{option} {{flags}} {{file}}\"\n{judge}\n\
              Only the files that match are run; 'runner --list' shows them.\n\
              Each file must exit with an error when it fails. Files for pytest, mocha and the\n\
              like need that framework's command, or they may pass without testing anything.\n"

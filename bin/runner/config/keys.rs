@@ -76,7 +76,7 @@ impl TryFrom<String> for Key {
                 "`{key}` is not a key; for --{key}, write `{name} = {value}`"
             ));
         }
-        if keys::<Args>().contains(&key) {
+        if key != "tests" && keys::<Args>().contains(&key) {
             return Err(format!(
                 "`{key}` cannot be set in a file; pass --{key} on the command line"
             ));

@@ -49,7 +49,9 @@ pub fn expand_home(layer: &mut Table) -> Result<(), ConfigError> {
         let takes_path = |arg: Arg| arg.get_value_parser().type_id() == TypeId::of::<PathBuf>();
         for value in strings(layer.get_mut(&key)) {
             if value.starts_with('~')
-                && (option.rule.name_or_path || option_for(&key).is_some_and(takes_path))
+                && (option.rule.name_or_path
+                    || key == "command-prefix"
+                    || option_for(&key).is_some_and(takes_path))
                 && let Some(path) = expanded(value.as_ref())
             {
                 *value = text(&key, path)?;

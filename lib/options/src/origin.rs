@@ -29,9 +29,9 @@ impl Origin {
     /// Describes a setting of this origin for a message, such as `--outdir asan`.
     pub fn describe(self, key: &str, value: impl fmt::Display) -> String {
         let place = match self {
-            Self::CommandLine => return format!("--{key} {value}"),
+            // A value without a source follows from another option, such as `--arch-and-mode`.
+            Self::Default | Self::CommandLine => return format!("--{key} {value}"),
             Self::Environment => return format!("{}={value}", variable_name(key)),
-            Self::Default => "by default",
             Self::UserFile => "in your own runner.toml",
             Self::ProjectFile => "in the project's runner.toml",
             Self::Profile => "in the profile",

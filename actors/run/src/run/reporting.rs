@@ -219,6 +219,7 @@ impl<'a> ReporterInputs<'a> {
                 FinalEventStage::Live,
                 WarmGuard {
                     warming: warming.clone(),
+                    is_typed: request.origins.is_typed("warm"),
                     warnings: request.environment.warnings.clone(),
                 },
             );
@@ -360,6 +361,8 @@ impl Reporter for VerdictCollector {
 /// warns if warm mode had no effect.
 struct WarmGuard {
     warming: WarmSettings,
+    /// Whether `--warm` is on the command line.
+    is_typed: bool,
     warnings: WarningLog,
 }
 
@@ -378,7 +381,7 @@ impl Reporter for WarmGuard {
             // The summary already explains these cases.
             && end.summary.stopped.is_none()
             && !self.warming.has_ended()
-            && self.warming.is_typed
+            && self.is_typed
         {
             let text = "warning: --warm had no effect: no result came from a warm engine";
             self.warnings.warn(text.into());

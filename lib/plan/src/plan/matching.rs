@@ -39,7 +39,13 @@ pub(super) fn resolve_and_check(
     }
     let ineffective = build_matrix.ineffective_exclusions();
     for entry in &ineffective.unmatched {
-        lines.push(format!("--exclude: {}", omitted::no_match_message(entry)));
+        let is_configured = request.selection.options.exclude.contains(&entry.selector);
+        let source = if is_configured {
+            "the setting `exclude`"
+        } else {
+            "--exclude"
+        };
+        lines.push(format!("{source}: {}", omitted::no_match_message(entry)));
     }
     if !lines.is_empty() {
         lines.extend(without_data.iter().map(|data| data.line.clone()));

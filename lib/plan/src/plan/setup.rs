@@ -218,7 +218,6 @@ fn warming(request: &RunRequest) -> Option<WarmSettings> {
     let options = &request.invocation.test262;
     let checked_fraction = options.warm_check.unwrap_or(DEFAULT_CHECKED_PERCENT) / 100.0;
     let mut warming = WarmSettings::new(options.warm_tests()?, checked_fraction);
-    warming.is_typed = request.origins.is_typed("warm");
     let reports = &request.outputs.reports;
     if reports.write_expectations.is_some() {
         warming.published_by = Some("--write-expectations");

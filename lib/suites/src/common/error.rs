@@ -151,12 +151,10 @@ pub enum OpenError {
         source: io::Error,
     },
     /// The build does not match an option.
-    #[error("{option}={value} does not match the build: {reason}")]
+    #[error("{setting} does not match the build: {reason}")]
     BuildMismatch {
-        /// The option: `--arch` or `--mode`.
-        option: &'static str,
-        /// The option's value.
-        value: String,
+        /// The value of `arch` or `mode`, with its origin.
+        setting: String,
         /// The build's actual value, and the file that specifies it.
         reason: String,
     },

@@ -340,9 +340,6 @@ pub struct WarmSettings {
     /// The option, if any, that publishes the verdicts in a file that others rely on. Tests may
     /// then share a process only if each has a new runtime.
     pub published_by: Option<&'static str>,
-    /// Whether warm mode was requested on the command line. A default from a configuration file is
-    /// silently ignored where it cannot apply.
-    pub is_typed: bool,
     checked_fraction: f64,
     ended: Arc<AtomicBool>,
 }
@@ -354,7 +351,6 @@ impl WarmSettings {
         Self {
             tests_per_process,
             published_by: None,
-            is_typed: false,
             checked_fraction,
             ended: Arc::default(),
         }

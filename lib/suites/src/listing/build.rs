@@ -33,7 +33,8 @@ pub struct BuildUnderTest {
 /// A setting that names a part of a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PathSetting {
-    key: &'static str,
+    /// The setting and its origin, for messages.
+    text: String,
     /// The absolute path.
     path: PathBuf,
     origin: Origin,
@@ -45,6 +46,8 @@ pub struct BuildUsage<'a> {
     pub engine: bool,
     /// Whether a command has `{build}`.
     pub dir: bool,
+    /// Whether one may have it in any suite. A command that reruns part of a run must still be accepted.
+    pub dir_in_project: bool,
     /// The suites that may be GoogleTest binaries of the build.
     pub suites: Vec<&'a str>,
 }
@@ -53,22 +56,32 @@ impl BuildUnderTest {
     /// Describes the build of a run. `engine` is the engine as it is shown, or `None` if the project needs none.
     pub(super) fn new(run: &ProjectConfig, engine: Option<&str>, product: Option<&str>) -> Self {
         let (root, options) = (run.root(), &run.options);
-        let setting = |key, path: &Path| PathSetting {
-            key,
-            path: normalize(&root.join(path)),
-            origin: options.origins.of(key),
-        };
-        // V8's `--outdir` may contain several builds.
-        let v8_dir = match run.rules.layout {
-            TreeLayout::V8 => run.build.dir.as_ref(),
-            TreeLayout::Node | TreeLayout::Plain => None,
+        let origins = &options.origins;
+        let setting = |key, path: &Path| {
+            let value = origins
+                .values(key)
+                .last()
+                .and_then(|value| value.value.as_str());
+            PathSetting::new(
+                root,
+                key,
+                origins.sourced(key, value.map_or(path, Path::new)),
+                path,
+            )
         };
         let mut build = Self {
             name: name(run, engine, product),
             root: root.to_path_buf(),
-            outdir: options.outdir.as_ref().map(|outdir| PathSetting {
-                origin: outdir.origin,
-                ..setting("outdir", v8_dir.unwrap_or(&outdir.value))
+            outdir: options.outdir.as_ref().map(|dir| {
+                PathSetting::new(
+                    root,
+                    "outdir",
+                    Sourced {
+                        value: &dir.value,
+                        origin: dir.origin,
+                    },
+                    &dir.value,
+                )
             }),
             shell_dir: options
                 .suites
@@ -85,6 +98,9 @@ impl BuildUnderTest {
             },
             ..Self::default()
         };
+        if let (TreeLayout::V8, Some(dir)) = (run.rules.layout, &run.build.dir) {
+            build.narrow_to_v8_build(dir, origins);
+        }
         let named = named_binaries(root, &options.origins);
         for Sourced { value, origin } in chosen_binaries(root, &options.origins) {
             if !named
@@ -95,12 +111,47 @@ impl BuildUnderTest {
                 let path = OperatingSystem::HOST.with_slashes(&path).into_owned();
                 build.binary_names.insert(value.name.clone(), path);
             }
-            let (key, path) = ("gtest", value.path);
-            build
-                .binaries
-                .insert(value.name, PathSetting { key, path, origin });
+            let binary = PathSetting::new(
+                root,
+                "gtest",
+                Sourced {
+                    value: &value.path,
+                    origin,
+                },
+                &value.path,
+            );
+            build.binaries.insert(value.name, binary);
         }
         build
+    }
+
+    /// Makes `dir` the chosen directory. V8's `--outdir` may contain several builds, among which other options
+    /// choose. Those also choose without it, if the engine is that of a build.
+    fn narrow_to_v8_build(&mut self, dir: &Path, origins: &Origins) {
+        let engine_dir = self.engine.as_ref().and_then(|engine| engine.path.parent());
+        let program_dir = engine_dir.or(self.shell_dir.as_ref().map(|dir| &*dir.path));
+        let mut origin = self
+            .outdir
+            .as_ref()
+            .map_or(Origin::Default, |named| named.origin);
+        if program_dir.is_some_and(|dir| dir.join("v8_build_config.json").is_file()) {
+            origin = ["arch", "mode", "arch-and-mode"]
+                .map(|key| origins.of(key))
+                .into_iter()
+                .fold(origin, Origin::max);
+        }
+        let text = match self.outdir.take() {
+            Some(named) if origin == origins.of("outdir") => named.text,
+            _ => format!(
+                "the chosen build, {},",
+                dir.trim_prefix(&self.root).display()
+            ),
+        };
+        self.outdir = Some(PathSetting {
+            text,
+            path: normalize(dir),
+            origin,
+        });
     }
 
     /// Returns the directory that the strongest origin names. Within one, that is `shell-dir`.
@@ -117,6 +168,12 @@ impl BuildUnderTest {
         both.is_some_and(|(dir, engine)| dir.contains(engine))
     }
 
+    /// Whether a suite is a GoogleTest binary in the chosen directory.
+    pub(super) fn contains_binary(&self, suite: &str) -> bool {
+        let both = self.chosen_dir().zip(self.binaries.get(suite));
+        both.is_some_and(|(dir, binary)| dir.contains(binary))
+    }
+
     /// Checks that no program from a weaker origin is outside the chosen directory.
     ///
     /// # Errors
@@ -128,7 +185,7 @@ impl BuildUnderTest {
         let mut used = Vec::new();
         if let Some(engine) = &self.engine
             && usage.engine
-            && !(usage.dir && self.is_interpreter(engine, dir))
+            && !(usage.dir_in_project && self.is_interpreter(engine, dir))
         {
             used.push((
                 engine,
@@ -156,8 +213,8 @@ impl BuildUnderTest {
         used.retain(|(program, _)| program.origin < dir.origin && !dir.contains(program));
         match used.first() {
             Some(&(program, help)) => Err(OpenError::OverriddenBuild {
-                build: dir.describe(&self.root),
-                program: program.describe(&self.root),
+                build: dir.text.clone(),
+                program: program.text.clone(),
                 help,
             }),
             None => Ok(()),
@@ -167,25 +224,29 @@ impl BuildUnderTest {
     /// Whether the engine is installed, and only runs what `{build}` names. If `dir` has a program of the
     /// same name, the engine is rather another build of that.
     fn is_interpreter(&self, engine: &PathSetting, dir: &PathSetting) -> bool {
-        let name = engine.path.file_name();
-        !engine.path.starts_with(&self.root)
-            && !name.is_some_and(|name| dir.path.join(name).is_file())
+        let name = engine.path.file_name().unwrap_or_default();
+        let is_built = [dir.path.join(name), dir.path.join("bin").join(name)]
+            .iter()
+            .any(|path| path.is_file());
+        !engine.path.starts_with(&self.root) && !is_built
     }
 }
 
 impl PathSetting {
+    /// Creates the setting that is `written` for a key, and stands for `path`.
+    fn new(root: &Path, key: &str, written: Sourced<&Path>, path: &Path) -> Self {
+        Self {
+            text: written
+                .origin
+                .describe(key, written.value.trim_prefix(root).display()),
+            path: normalize(&root.join(path)),
+            origin: written.origin,
+        }
+    }
+
     fn contains(&self, other: &Self) -> bool {
         other.path.starts_with(&self.path)
             || matches!((other.path.real_path(), self.path.real_path()), (Ok(path), Ok(dir)) if path.starts_with(&dir))
-    }
-
-    fn describe(&self, root: &Path) -> String {
-        let path = if self.path.is_empty() {
-            Path::new("builtin")
-        } else {
-            self.path.trim_prefix(root)
-        };
-        self.origin.describe(self.key, path.display())
     }
 }
 

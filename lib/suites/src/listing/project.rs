@@ -33,8 +33,6 @@ pub struct Project {
     /// A warning for a test262 checkout that no option selects, and with `--verbose` for each of the
     /// checkout's suites that one in `option_suites` replaces.
     pub warnings: Vec<String>,
-    /// Whether an option or a setting chose the test root.
-    pub has_named_test_root: bool,
     /// The only entries of the test root that may be suites, if the user's test root is a suite itself.
     suite_dirs: Option<Vec<OsString>>,
     custom: CustomLoader,
@@ -50,7 +48,6 @@ impl Project {
     /// have the same name.
     pub fn read(mut options: TreeOptions) -> Result<Self, OpenError> {
         options.root = options.root.at(normalize(&options.root));
-        let has_named_test_root = options.suites.test_root.is_some();
         let suite_dirs = resolve_test_root(&mut options)?;
         let checkout = LoadedLayout::read(options)?;
         let run = Arc::clone(checkout.facts());
@@ -60,7 +57,6 @@ impl Project {
             wpt: WptLoader::new(&run),
             option_suites: Vec::new(),
             warnings: Vec::new(),
-            has_named_test_root,
             suite_dirs,
             checkout,
             run,

@@ -3,6 +3,7 @@
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 
+use flotilla_options::Origin;
 use flotilla_os::PathExt;
 
 use super::layout::SUITE_FILE;
@@ -164,7 +165,7 @@ impl SelectionContext<'_> {
     fn other_test_root(&self) -> Option<UnreachableSuite> {
         let [usual, other] = ["test", "tests"].map(|name| self.run.root().join(name));
         let has_file = |dir: &Path, _: &str| dir.join(SUITE_FILE).exists();
-        let reason = if self.project.has_named_test_root {
+        let reason = if self.run.options.origins.of("test-root") != Origin::Default {
             return None;
         } else if self.test_root == usual && (has_file(&other, "") || any_suite(&other, has_file)) {
             "the suites in tests are ignored, because test also has suites; choose with --test-root"

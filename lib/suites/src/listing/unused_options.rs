@@ -26,6 +26,9 @@ impl TestTree {
         let mut usage = BuildUsage {
             engine: self.uses_engine(),
             dir: self.uses_option("outdir"),
+            dir_in_project: self
+                .project
+                .may_custom_suite_use(&self.directories, "outdir"),
             suites: Vec::new(),
         };
         // The build of a checkout has only that checkout's programs.
@@ -149,9 +152,14 @@ impl TestTree {
     }
 
     fn uses_build(&self) -> bool {
+        let build = self.build();
         self.run.rules.layout != TreeLayout::Plain
             || self.uses_option("outdir")
             || self.uses_engine() && self.is_engine_in_build()
+            || self
+                .suites
+                .iter()
+                .any(|suite| build.contains_binary(&suite.name))
     }
 
     fn is_engine_in_build(&self) -> bool {

@@ -149,7 +149,8 @@ impl Test262Loader {
             && let Some(why) = why_not_warm(warming, &host, &program).transpose()
         {
             warming.end();
-            if warming.is_typed {
+            // A setting is silently ignored where it cannot apply.
+            if run.options.origins.is_typed("warm") {
                 warnings.push(why?);
             }
         }

@@ -301,8 +301,7 @@ impl V8Build {
     ) -> Result<Self, OpenError> {
         if let Some(arch) = options.arch.as_ref().filter(|arch| **arch != self.arch) {
             return Err(OpenError::BuildMismatch {
-                option: "--arch",
-                value: arch.clone(),
+                setting: options.origins.of("arch").describe("arch", arch),
                 reason: format!("it is for {} ({})", self.arch, file.display()),
             });
         }
@@ -321,8 +320,7 @@ impl V8Build {
         };
         if mode.has_debug_flags() != (self.mode == BuildMode::Debug) {
             return Err(OpenError::BuildMismatch {
-                option: "--mode",
-                value: stated.into(),
+                setting: options.origins.of("mode").describe("mode", stated),
                 reason: format!("its mode is {} ({})", self.mode.label(), file.display()),
             });
         }
