@@ -271,7 +271,7 @@ fn options_must_agree_with_the_build() {
     assert!(
         refused
             .to_string()
-            .starts_with("--arch=arm does not match the build: it is for x64")
+            .starts_with("--arch arm does not match the build: it is for x64")
     );
     assert_eq!(refused.exit_code(), 5);
     assert!(
