@@ -164,7 +164,7 @@ fn the_command_of_a_rerun_chooses_the_same_tests_and_fits_the_last_lines() {
     let last: Vec<&str> = out.lines().rev().take(3).collect();
     assert!(last[0].starts_with("1 test: 1 failed ("), "{out}");
     assert!(
-        last[1].starts_with("Rerun the failure: ") && last[1].contains(" 'mjsunit/fa*' "),
+        last[1].starts_with("Rerun the failure: ") && last[1].ends_with(" 'mjsunit/fa*'"),
         "{out}"
     );
     let silent = tree.run(&["--no-network", "--no-history"]);

@@ -95,18 +95,16 @@ fn a_build_or_suite_that_never_ran_has_no_green_rerun() {
     }
     assert_output(&run(&tree, "ran ./build/units"), 0, &["3 passed"]);
     assert_output(&run(&tree, "ran --rerun-failed"), 0, NOTHING);
-    for words in ["./asan/units", "ran ./asan/units", "--gtest asan/units"] {
-        let ran = run(&tree, &format!("{words} --rerun-failed"));
-        assert_output(
-            &ran,
-            2,
-            &["no earlier run of this configuration (asan/units)"],
-        );
-    }
+    assert_output(&run(&tree, "ran ./asan/units --rerun-failed"), 0, NOTHING);
+    assert_output(
+        &run(&tree, "./asan/units --rerun-failed"),
+        2,
+        &["no earlier run of units in this configuration (asan/units)"],
+    );
     assert_output(
         &run(&tree, "new --rerun-failed"),
         2,
-        &["no test in new has run"],
+        &["no earlier run of new in"],
     );
 }
 
@@ -136,18 +134,21 @@ fn a_binary_does_not_inherit_the_results_of_the_suite_that_it_hides() {
 }
 
 #[test]
-fn a_green_rerun_names_the_build_that_failed() {
+fn a_rerun_names_the_build_that_failed() {
     let tree = project("gtest = ['build/units']");
     assert_output(&run(&tree, ""), 0, &["2 passed"]);
     assert_eq!(run(&tree, "--rerun-failed").stderr(), "");
     assert_output(&run(&tree, "./asan/units"), 1, &["1 failed"]);
-    for words in ["--rerun-failed", "--rerun-failed 2"] {
-        assert_output(
-            &run(&tree, words),
-            0,
-            &["failed in another configuration: asan/units"],
-        );
-    }
+    assert_output(
+        &run(&tree, "--rerun-failed"),
+        1,
+        &["--gtest asan/units --rerun-failed units"],
+    );
+    assert_output(
+        &run(&tree, "--rerun-failed 2"),
+        0,
+        &["failed in another configuration: asan/units"],
+    );
     let ran = run(&tree, "./asan/units --rerun-failed 2");
     assert_eq!((ran.code(), ran.stderr().as_str()), (Some(1), ""));
 }

@@ -98,7 +98,10 @@ fn each_architecture_is_run_in_each_mode_and_reports_tell_them_apart() {
         .collect();
     assert_eq!(names.len(), 12);
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), 12, "{names:?}");
-    assert!(tree.path("out/.flotilla/history.sqlite").is_file());
+    assert!(
+        tree.path("out/x64.debug/.flotilla/history.sqlite")
+            .is_file()
+    );
 }
 
 #[test]

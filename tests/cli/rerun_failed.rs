@@ -27,7 +27,7 @@ R() { runner --rerun-failed "$@"; }
 /// Returns a project whose suite `s` has the tests a and b, and whose suite `t` has c.
 fn project() -> Fixture {
     let tree = Fixture::empty();
-    let settings = "jobs = 1\norder = 'listed'\nvariant-flags.jit = ['--jit']\nprofile.asan.gtest = 'asan/units'";
+    let settings = "jobs = 1\norder = 'listed'\nvariant-flags.jit = ['--jit']\nprofile.asan.gtest = 'asan/units'\n";
     tree.file("runner.toml", settings);
     for test in ["s/a", "s/b", "t/c"] {
         tree.file(&format!("test/{test}.js"), TEST);
@@ -111,7 +111,7 @@ fn everyday_scenarios() {
         ("fail b; red; fix b; fail_with a --x; red --extra-flags=--x s/a", "R", "b", 1, "--extra-flags=--x --rerun-failed s/a"),
         ("fail_with a --x; red --extra-flags=--x; green", "R", "", 0, ""),
         ("green; red --profile asan", "R", "", 1, "runner --profile asan --rerun-failed"),
-        ("fail_with a seed:77; red --random-seed 77", "R", "a", 1, "with --random-seed=77"),
+        ("fail_with a seed:77; red --random-seed 77", "R", "a", 1, "Restored from the failures: --random-seed=77"),
         ("fail a '[ \"$TZ\" = JST-9 ]'; (export TZ=JST-9; red)", "R", "a", 1, "TZ=JST-9"),
         ("fail a '[ $run = 2 ]'; red --stress 5", "R", "a", 0, ""),
     ]);
@@ -126,7 +126,7 @@ fn seeds_and_zones() {
          "R", "a c", 1, "2 failed"),
         ("fail_with a seed:77; red --random-seed 77", "R --random-seed 5", "a", 0, ""),
         ("fail_with a seed:77; red --random-seed 77; echo 'random-seed = 5' >> runner.toml", "R", "a", 1, ""),
-        ("fail_with a seed:77; red --random-seed 77; green", "R 1", "a", 1, "with --random-seed=77"),
+        ("fail_with a seed:77; red --random-seed 77; green", "R 1", "a", 1, "Restored from the failures: --random-seed=77"),
         // The seed of the second round fails.
         ("fail a 'if [ $run = 2 ]; then echo \"$*\" > seed; fi; grep -qse \"$*\" seed'; red --random-seed-stress-count 3", "R", "a", 1, ""),
         ("fail a '[ \"$TZ\" = JST-9 ]'; (export TZ=JST-9; red); red --rerun-failed", "R", "a", 1, "TZ=JST-9"),
@@ -150,8 +150,8 @@ fn the_last_runs_failures_elsewhere() {
         // A flaky test did not make that run red.
         ("green; fail a '[ $run = 2 ]'; green --extra-flags=--x --retries 1", "R", "", 0, ""),
         ("fail c; red; rm -r test/t", "R", "", 0, "now deleted or skipped: t/c"),
-        ("fail c; red; echo \"command = '{build}/e'\" > test/t/suite.toml; echo \"files = '*.js'\" >> test/t/suite.toml", "R", "", 2, "needs a build"),
-        ("green; fail a; export TOKEN=very-secret; red --env TOKEN --extra-flags=very-secret", "R", "", 1, "--extra-flags $TOKEN"),
+        ("fail c; red; echo \"command = '{build}/e {file}'\" > test/t/suite.toml; echo \"files = '*.js'\" >> test/t/suite.toml", "R", "", 2, "needs a build"),
+        ("green; fail a; export TOKEN=very-secret; red --env TOKEN --extra-flags=very-secret", "R", "", 1, "--extra-flags ${TOKEN}"),
     ]);
 }
 
@@ -164,7 +164,7 @@ fn several_builds() {
         (FAILS_IN_DEBUG, "R --outdir out/debug,out/release", "a", 1, "a (default, x64.debug)"),
         (FAILS_IN_DEBUG, "R", "", 1, "--outdir out/release,out/debug --rerun-failed"),
         (FAILS_IN_DEBUG, "R --outdir out/release", "", 0, "not rerun: 1 test"),
-        (FAILS_IN_DEBUG, "runner history --outdir out/release,out/debug", "", 0, "FAIL (2 runs"),
+        (FAILS_IN_DEBUG, "runner history --outdir out/release,out/debug", "", 0, "FAIL, unexpected (2 runs)"),
         ("green; fail_with a debug/d8; red --outdir out/debug", "R", "", 1, "--outdir out/debug --rerun-failed"),
         ("fail_with a debug/d8; red --outdir out/debug; green", "R", "", 0, ""),
     ]);
@@ -201,7 +201,7 @@ fn the_joint_history_of_several_builds_is_still_rerun() {
     assert_output(
         &shell(&tree, &format!("runner history {both}")),
         0,
-        &["x64.debug): FAIL"],
+        &["FAIL, unexpected"],
     );
     assert_output(
         &shell(&tree, &format!("fix a; R {both}")),

@@ -348,9 +348,7 @@ fn rerun_failed_runs_only_tests_that_failed() {
     let other = run(&tree, &["--rerun-failed", "--extra-flags=--jitless"]);
     assert_eq!(other.code(), Some(2), "{}", other.all());
     assert!(
-        other
-            .stderr()
-            .contains("\n    the history has runs of:\n      "),
+        other.stderr().contains("to rerun the last run's failures:"),
         "{}",
         other.all()
     );

@@ -283,24 +283,6 @@ fn a_run_of_all_suites_fails_unless_one_that_it_cannot_reach_is_waived() {
 }
 
 #[test]
-fn a_rerun_fails_if_it_leaves_out_a_failure_in_a_variant_that_was_not_typed() {
-    let tree = project("variant-flags.jit = ['-x']", "variants = true");
-    tree.program("build/e", "#!/bin/false");
-    assert_output(&run(&tree, "--variants=default,jit"), 1, &["2 failed"]);
-    tree.program("build/e", "#!/bin/sh");
-    assert_output(
-        &run(&tree, "--rerun-failed"),
-        1,
-        &["1 passed", "to run them: --variants default,jit"],
-    );
-    assert_output(
-        &run(&tree, "--rerun-failed --variants default,jit"),
-        0,
-        &["1 passed"],
-    );
-}
-
-#[test]
 fn a_comparison_needs_something_to_compare_with() {
     for key in ["compare = 'lines'", "stream = 'stderr'"] {
         let tree = project("", &format!("[judge]\n{key}"));

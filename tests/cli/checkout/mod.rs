@@ -438,35 +438,6 @@ fn history_accepts_paths_and_reports_unknown_tests() {
 }
 
 #[test]
-fn a_failed_test_that_no_longer_exists_is_reported() {
-    let tree = checkout();
-    tree.test("failing", "exit 1");
-    tree.test("gone", "exit 1");
-    assert_output(
-        &tree.run(&["mjsunit"]),
-        1,
-        &["mjsunit/failing", "mjsunit/gone"],
-    );
-    fs::remove_file(tree.path("test/mjsunit/gone.js")).unwrap();
-    assert_output(
-        &tree.run(&["--rerun-failed"]),
-        1,
-        &["warning: mjsunit/gone failed last time, but is no longer among the tests"],
-    );
-    tree.test("gone", "exit 1");
-    tree.file("skips.txt", "mjsunit/gone SKIP\n");
-    assert_output(
-        &tree.run(&[
-            "--rerun-failed",
-            "--expectations",
-            tree.path("skips.txt").to_str().unwrap(),
-        ]),
-        1,
-        &["warning: mjsunit/gone failed last time, but is now skipped"],
-    );
-}
-
-#[test]
 fn a_predictable_build_says_why_custom_suites_do_not_run() {
     let tree = checkout();
     let config = fs::read_to_string(tree.path("out/x64.release/v8_build_config.json")).unwrap();

@@ -235,17 +235,15 @@ fn names_and_variants_are_not_redacted() {
 }
 
 #[test]
-fn failures_in_an_unselected_variant_are_reported_by_a_rerun_and_its_listing() {
+fn failures_in_an_unselected_variant_are_reported_by_a_rerun() {
     let tree = Fixture::with(&[("a", "exit 1"), ("b", "exit 1")]);
     runner(&tree, "--variants default,stress", 1);
-    let warnings = "\
-runner: warning: mjsunit/a (stress) failed last time, but its variant is not selected
-runner: warning: mjsunit/b (stress) failed last time, but its variant is not selected
-help: add --variants default,stress
-";
-    let options = "--rerun-failed 1 --variants default";
-    printed(&runner(&tree, &format!("list {options}"), 0), warnings);
-    printed(&runner(&tree, options, 1), warnings);
+    let ran = runner(&tree, "--rerun-failed 1 --variants default", 1);
+    printed(
+        &ran,
+        "not rerun: 2 tests that failed in another configuration or variant",
+    );
+    printed(&ran, "--variants default,stress --rerun-failed");
 }
 
 #[test]

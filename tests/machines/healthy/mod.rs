@@ -34,7 +34,7 @@ const VARIABLES: [(&str, &str); 6] = [
 /// The patterns of all that a green run may print: its header, progress, machines and summary.
 const USUAL_LINES: [&str; 10] = [
     r"Rerunning 1 test that failed .*",
-    r"Each runs as it failed, with --random-seed=-?\d+\.",
+    r"Restored from the failures: --random-seed=-?\d+",
     r"No tests to rerun\.",
     r"Running tests (for \S+ )?with [^ ]+(; variants: .*)?",
     r"\d+ of \d+( or more)? tests, \d+ failed.*",

@@ -80,6 +80,7 @@ pub fn in_history(
         elsewhere, command, ..
     } = last.last_run;
     Err(PlanError::NoRuns {
+        suites: (!suites.is_empty()).then(|| suites.join(", ")),
         configuration: configuration.into(),
         others: others.into_iter().collect(),
         last_command: (!elsewhere.is_empty()).then_some(command),

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use flotilla_history::DatabaseError;
 use flotilla_messages::{ExitCode, RunOmission};
+use flotilla_report::format::clause;
 use flotilla_report::record::RecordError;
 use flotilla_suites::{BuildMatrixError, EngineError, FilterError, OpenError};
 
@@ -137,8 +138,10 @@ pub enum PlanError {
     #[error("cannot tell whether tests have failed, since their results are not saved: {0}")]
     StaleHistory(#[source] DatabaseError),
     /// No selected suite has run in this configuration.
-    #[error("there was no earlier run of these suites in this configuration ({configuration}){}", alternatives(.others, .last_command.as_deref()))]
+    #[error("there was no earlier run of {}this configuration ({configuration}){}", clause("", .suites.as_deref(), " in "), alternatives(.others, .last_command.as_deref()))]
     NoRuns {
+        /// The suites that TESTS name, if any.
+        suites: Option<String>,
         /// The configuration of the request.
         configuration: String,
         /// The other configurations in the history.

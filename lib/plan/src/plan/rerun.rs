@@ -124,7 +124,7 @@ fn restored_message<'a>(restored: impl Iterator<Item = &'a FailureConditions>) -
                 .map(|zone| format!("TZ={}", untrusted_text(zone, NAME))),
         );
     }
-    (!values.is_empty()).then(|| format!("Each runs as it failed, with {}.", short_list(values, 4)))
+    (!values.is_empty()).then(|| format!("Restored from the failures: {}", short_list(values, 4)))
 }
 
 /// Describes what `--rerun-failed` will run, or returns `None` if that is nothing. `when` refers to
