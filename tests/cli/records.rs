@@ -421,3 +421,28 @@ fn update_keeps_the_output_of_another_ending_out_of_the_expected_file() {
     assert_output(&tree.subcommand(&["--update"]), 1, &["Not updated"]);
     assert_eq!(text(&tree, "out"), "whole\n");
 }
+
+#[test]
+fn a_record_with_a_directory_shows_its_own_command_and_its_line() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'list'\nrecords = true\nlist = 'cat {suite}/records'",
+    );
+    let record = r#"{"name": "a", "file": "cases/a.js", "cwd": "cases", "command": ["./engine", "--eager", "a.js"]}"#;
+    tree.file("test/s/records", record);
+    tree.file("cases/a.js", "first();\nsecond();\n");
+    tree.program("engine", "#!/bin/sh\n[ -f $2 ] || exit 0\nprintf 'Exception: Error: bad\\nglobal code@a.js:2:1\\n'; exit 3");
+    for ran in [tree.subcommand(&[]), tree.subcommand(&["runs", "replay"])] {
+        assert_output(&ran, 1, &["cases/a.js:2", "--eager a.js"]);
+        let text = ran.stdout();
+        let command = text
+            .lines()
+            .find_map(|line| line.trim().strip_prefix("Command: "));
+        assert_eq!(
+            tree.shell(command.unwrap()).status.code(),
+            Some(3),
+            "{text}"
+        );
+    }
+}

@@ -690,9 +690,7 @@ pub struct ProcessSetup {
 impl ProcessSetup {
     /// Whether the test's command, pasted into a shell, would lack something that the test needs.
     pub fn needs_runner(&self) -> bool {
-        self.fresh_dir
-            || self.dir.is_some()
-            || self.input.is_some() && self.streams != StreamSetup::Terminal
+        self.fresh_dir || self.input.is_some() && self.streams != StreamSetup::Terminal
     }
 }
 

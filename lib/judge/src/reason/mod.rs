@@ -414,10 +414,13 @@ pub fn test_file_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
         error_report::constant_pattern(r"Error: .*|\(eval at .*|at anonymous \(.*")
     });
     let file = case.source_file()?;
+    // Engines may omit the directory, or name it from another working directory.
+    let name = file.rsplit(['/', '\\']).next().unwrap_or(file);
     let first = |text: &[u8]| {
-        error_report::mentioned_line_numbers(file, text)
-            .first()
-            .copied()
+        let mut lines = [file, name]
+            .into_iter()
+            .flat_map(|file| error_report::mentioned_line_numbers(file, text));
+        lines.next()
     };
     let line = first(&MISLEADING.replace_all(text, &b""[..])).or_else(|| first(text))?;
     Some(SourceLine {

@@ -278,7 +278,7 @@ impl ReporterContext {
     }
 
     /// Returns a test's command, ready to paste into a shell. If the test's generated file was not
-    /// saved, or the test needs an input, a service or its own directory, returns a `runner`
+    /// saved, or the test needs an input, a service or a fresh directory, returns a `runner`
     /// command that reruns only this test. Returns `None` if a log lacks what the command needs.
     pub fn command(&self, case: &TestCase) -> Option<Vec<u8>> {
         let (origin, own) = self.origin(case)?;
@@ -344,7 +344,14 @@ impl ReporterContext {
         {
             env.entry(name.clone()).or_insert_with(|| zone.clone());
         }
-        shell_words::command_in(&self.root, &env, &case.unset_env, argv)
+        let dir = case
+            .process
+            .as_ref()
+            .and_then(|process| process.dir.as_ref());
+        let dir = dir.map_or(self.root.to_path_buf(), |dir| {
+            dir.resolve(&self.root).into()
+        });
+        shell_words::command_in(&dir, &env, &case.unset_env, argv)
     }
 }
 

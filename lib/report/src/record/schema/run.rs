@@ -22,7 +22,7 @@ pub const MAJOR_VERSION: u32 = 1;
 
 /// The minor version that this program writes. It can read any minor version. Raise it with each new
 /// field, event or value, so that an older `runner` warns that it ignores them.
-pub const MINOR_VERSION: u32 = 6;
+pub const MINOR_VERSION: u32 = 7;
 
 /// Options and their values: `true`, a number, a string, or a list of strings.
 pub type OptionValues = BTreeMap<String, serde_json::Value>;

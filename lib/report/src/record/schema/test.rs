@@ -716,8 +716,10 @@ forms! {
         /// The outcomes that are only tolerated because the test is marked FLAKY.
         tolerated: Vec<OpenEnumValue>,
         /// Whether the command depends on something that only `runner` provides, such as its input
-        /// or working directory.
+        /// or a fresh directory.
         needs_runner: bool,
+        /// The command's working directory, if that is not the root. It may be relative to the root.
+        cwd: Option<String>,
         /// The flags of the test's variant.
         variant_flags: Vec<String>,
         /// The random seed passed to the test.
@@ -846,6 +848,9 @@ impl From<TestCase> for CaseForm {
             serial,
             marked_flaky: marked_flaky.is_some(),
             tolerated: marked_flaky.map_or(Vec::new(), |flaky| outcome_words(flaky.tolerated)),
+            cwd: process
+                .as_ref()
+                .and_then(|process| Some(process.dir.as_ref()?.relative())),
             needs_runner: process.is_some_and(|process| process.needs_runner()),
             builtin: program == TestProgram::Builtin,
             compiled_from: recipe.map(|recipe| recipe.test_file().unwrap_or_default().to_owned()),
@@ -975,9 +980,10 @@ impl CaseForm {
             retries: self.retries,
             variant_flags: self.variant_flags,
             random_seed: self.random_seed,
-            process: self.needs_runner.then(|| {
+            process: (self.needs_runner || self.cwd.is_some()).then(|| {
                 Box::new(ProcessSetup {
-                    fresh_dir: true,
+                    fresh_dir: self.needs_runner,
+                    dir: self.cwd.map(CommandArg::Path),
                     ..ProcessSetup::default()
                 })
             }),
