@@ -70,6 +70,22 @@ impl TestName {
         self.variation_parts().collect::<Vec<_>>().join(", ")
     }
 
+    /// Whether the text in the parentheses of an argument selects this test. Beside the printed
+    /// [variation](Self::variation), that can be `MODE`, `VARIANT` or `VARIANT, MODE` as in a list of known
+    /// failures, where `*` is any variant. One of the run's `variants` is never taken for a mode.
+    pub fn has_variation(&self, wanted: &str, variants: &[impl AsRef<str>]) -> bool {
+        let (variant, mode) = match wanted.split_once(',') {
+            Some((variant, mode)) => (variant.trim(), mode.trim()),
+            None if wanted == "*" || variants.iter().any(|variant| variant.as_ref() == wanted) => {
+                (wanted, SLOPPY)
+            }
+            None => ("*", wanted),
+        };
+        wanted == self.variation()
+            || (variant == "*" || variant == self.variant)
+                && mode == self.detail.as_deref().unwrap_or(SLOPPY)
+    }
+
     /// The [variation](Self::variation), or an empty string if the printed name omits it.
     pub fn printed_variation(&self) -> String {
         if self.omits_variant() {
@@ -242,13 +258,12 @@ pub struct PrintedName<'a> {
 
 impl<'a> PrintedName<'a> {
     /// Splits a name such as `mjsunit/a (stress)`. Returns `None` if there is no parenthesized
-    /// part, or if the name is an unquoted wildcard pattern.
+    /// part. The name may be a pattern.
     pub fn parse(text: &'a str) -> Option<Self> {
         let (written, variation) = text.strip_suffix(')')?.rsplit_once(" (")?;
         let name = match unquote(written) {
             Some(Ok((name, ""))) => name.into(),
             Some(_) => return None,
-            None if written.contains('*') => return None,
             None => written.into(),
         };
         Some(Self {

@@ -446,3 +446,51 @@ fn a_record_with_a_directory_shows_its_own_command_and_its_line() {
         );
     }
 }
+
+#[test]
+fn a_pattern_selects_or_excludes_one_mode_of_its_tests() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'list'\nrecords = true\nlist = 'cat {suite}/records'",
+    );
+    let record =
+        |(name, mode)| format!(r#"{{"name": "{name}", "mode": "{mode}", "command": ["true"]}}"#);
+    let records = [
+        ("a", "default"),
+        ("a", "eager"),
+        ("b", "default"),
+        ("b", "eager"),
+        ("c", "other"),
+    ];
+    tree.file("test/s/records", records.map(record).join("\n"));
+    for (args, expected) in [
+        (&["s/* (eager)"][..], "s/a (eager)\ns/b (eager)\n"),
+        (&["s/* (*, default)"], "s/a (default)\ns/b (default)\n"),
+        (
+            &["s/* (other)", "s/a"],
+            "s/a (default)\ns/a (eager)\ns/c (other)\n",
+        ),
+        (
+            &["--exclude", "s/* (eager)", "--exclude", "*a (default)"],
+            "s/b (default)\ns/c (other)\n",
+        ),
+    ] {
+        let ran = tree.run(&[&["--list"], args].concat());
+        assert_eq!(
+            (ran.stdout().as_str(), ran.stderr().as_str()),
+            (expected, ""),
+            "{args:?}"
+        );
+    }
+    assert_output(
+        &tree.run(&["s/* (eagre)"]),
+        2,
+        &["no test matches 's/* (eagre)'"],
+    );
+    assert_output(
+        &tree.run(&["--exclude", "s/* (eagre)"]),
+        2,
+        &["no test matches 's/* (eagre)'"],
+    );
+}

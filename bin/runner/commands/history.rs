@@ -8,7 +8,7 @@ use clap::{ArgMatches, Command, CommandFactory, Parser, ValueEnum};
 use flotilla_history::{HistoryReader, TestHistory, TestRecord};
 use flotilla_messages::name::quote_if_ambiguous;
 use flotilla_messages::wording::counted;
-use flotilla_messages::{ExitCode, Outcome};
+use flotilla_messages::{ExitCode, Outcome, TestName};
 use flotilla_options::Origin;
 use flotilla_plan::plan::{TreeSetup, VariantSelectors};
 use flotilla_plan::request::{CallerEnvironment, TestIdParts, TestList, TestSelection};
@@ -113,9 +113,12 @@ pub fn main(
             let name = TestIdParts::new(&test.id);
             let mut selectors = Vec::new();
             let is_wanted = wanted.matches(name.path, |text| selectors.push(text.to_owned()));
-            let is_variant_wanted = printed_names.allow(name.path, &test.variation)
-                || printed_names.any_selects_all_variants(&selectors);
-            if !is_wanted || !is_variant_wanted {
+            let variation = TestName {
+                variant: name.variant.into(),
+                detail: name.mode.map(String::from),
+                ..TestName::default()
+            };
+            if !is_wanted || !printed_names.allow(&variation, &selectors) {
                 return false;
             }
             matched.extend(selectors);

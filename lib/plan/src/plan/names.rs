@@ -3,20 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::CaseId;
 use flotilla_messages::name::PrintedName;
+use flotilla_messages::{CaseId, TestName};
 use flotilla_suites::BuildMatrix;
 
-/// The variants to which the TESTS arguments restrict some tests.
+/// The variants and modes to which the TESTS arguments restrict some tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VariantSelectors {
-    /// Variations ([`TestName::variation`](flotilla_messages::TestName::variation)) by
-    /// `suite/name`.
+    /// The [wanted variations](TestName::has_variation), by the name or pattern before them.
     limits: BTreeMap<String, BTreeSet<String>>,
-    /// Tests whose real name is also the printed name of another test, which takes precedence.
+    /// The arguments that are both the real name of a test and the printed name of another, which takes precedence.
     shadowed: BTreeSet<String>,
-    /// The [selectors](Self::selectors) that stem only from arguments with a variant.
-    with_variant: BTreeSet<String>,
+    /// The run's variants.
+    variants: Vec<String>,
 }
 
 impl VariantSelectors {
@@ -24,20 +23,16 @@ impl VariantSelectors {
     pub fn new(tests: &[String]) -> Self {
         let mut limits: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for printed in tests.iter().filter_map(|text| PrintedName::parse(text)) {
-            limits
-                .entry(printed.name.into_owned())
-                .or_default()
-                .insert(printed.variation.to_owned());
+            let wanted = limits.entry(printed.written.to_owned()).or_default();
+            wanted.insert(printed.variation.to_owned());
         }
         // A test that is also specified without a variant runs in all variants.
-        let typed = BTreeSet::from_iter(tests);
-        limits.retain(|path, _| !typed.contains(path));
-        let mut with_variant = BTreeSet::from_iter(Self::selectors(tests));
-        with_variant.retain(|text| PrintedName::parse(text).is_some() || !typed.contains(text));
+        for text in tests {
+            limits.remove(text);
+        }
         Self {
             limits,
-            shadowed: BTreeSet::new(),
-            with_variant,
+            ..Self::default()
         }
     }
 
@@ -64,24 +59,18 @@ impl VariantSelectors {
         });
     }
 
-    /// Whether the test may run in this variation. The variation is empty for a test that is
-    /// skipped in all variants.
-    pub fn allow(&self, path: &str, variation: &str) -> bool {
-        if self.shadowed.contains(path) {
-            return false;
-        }
-        variation.is_empty()
-            || self
-                .limits
-                .get(path)
-                .is_none_or(|limits| limits.contains(variation))
+    /// Whether one of the `selectors` that match a test allows it in its variant and mode.
+    pub fn allow(&self, name: &TestName, selectors: &[impl AsRef<str>]) -> bool {
+        let allows = |text: &str| match self.limits.get(text) {
+            Some(limits) => limits.iter().any(|wanted| self.has_variation(name, wanted)),
+            None => !self.shadowed.contains(text),
+        };
+        selectors.is_empty() || selectors.iter().any(|text| allows(text.as_ref()))
     }
 
-    /// Whether one of these selectors, such as a directory or a pattern, selects its tests in all
-    /// variants. That lifts the restrictions of other arguments.
-    pub fn any_selects_all_variants(&self, selectors: &[impl AsRef<str>]) -> bool {
-        let has_variant = |text: &str| self.with_variant.contains(text);
-        selectors.iter().any(|text| !has_variant(text.as_ref()))
+    fn has_variation(&self, name: &TestName, wanted: &str) -> bool {
+        // A test that is skipped in all variants has none.
+        name.variation().is_empty() || name.has_variation(wanted, &self.variants)
     }
 
     /// Like [`Self::allow`], for a test of the tree.
@@ -89,12 +78,12 @@ impl VariantSelectors {
         !self.restricts_variants()
             || build_matrix
                 .name_of(id)
-                .is_none_or(|name| self.allow(&name.path(), &name.variation()))
+                .is_none_or(|name| self.allow(&name, &build_matrix.selected_by(&name.path())))
     }
 
     /// Whether any test is restricted to a variant.
     pub fn restricts_variants(&self) -> bool {
-        !self.limits.is_empty() || !self.shadowed.is_empty()
+        !self.limits.is_empty()
     }
 
     /// Interprets each name as a printed name where possible: `mjsunit/a (stress)` means the test
@@ -105,44 +94,35 @@ impl VariantSelectors {
         if !self.restricts_variants() {
             return None;
         }
-        let mut variations: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        self.variants = build_matrix
+            .descriptions()
+            .into_iter()
+            .flat_map(|build| build.variants)
+            .collect();
+        // For each argument, whether it selects anything as a printed name.
+        let mut is_found = BTreeMap::new();
+        let mut literal = BTreeSet::new();
         for name in build_matrix
             .listing()
             .filter_map(|listed| build_matrix.name_of(listed.id))
         {
-            variations
-                .entry(name.path())
-                .or_default()
-                .insert(name.variation());
-        }
-        let mut name_with_unknown_variant = None;
-        for (path, limits) in &self.limits {
-            for limit in limits {
-                let name = format!("{path} ({limit})");
-                // The variation is empty for a test that is skipped in all variants.
-                let runs = |known: &BTreeSet<String>| known.contains(limit) || known.contains("");
-                let is_test = variations.contains_key(&name);
-                match variations.get(path).map(runs) {
-                    Some(true)
-                        if is_test
-                            && build_matrix
-                                .selected_by(&name)
-                                .iter()
-                                .all(|text| *text == name) =>
-                    {
-                        self.shadowed.insert(name);
-                    }
-                    Some(false) if !is_test => {
-                        name_with_unknown_variant = name_with_unknown_variant.or(Some(name));
-                    }
-                    _ => {}
+            for text in build_matrix.selected_by(&name.path()) {
+                literal.insert(text);
+                for wanted in self.limits.get(text).into_iter().flatten() {
+                    *is_found.entry(format!("{text} ({wanted})")).or_default() |=
+                        self.has_variation(&name, wanted);
                 }
             }
         }
-        let mut limits = std::mem::take(&mut self.limits);
-        limits.retain(|path, _| !self.any_selects_all_variants(&build_matrix.selected_by(path)));
-        self.limits = limits;
-        name_with_unknown_variant
+        let mut unknown = None;
+        for (text, is_found) in is_found {
+            match (is_found, literal.contains(&*text)) {
+                (true, true) if !text.contains('*') => drop(self.shadowed.insert(text)),
+                (false, false) => unknown = unknown.or(Some(text)),
+                _ => {}
+            }
+        }
+        unknown
     }
 }
 
@@ -161,18 +141,35 @@ mod tests {
             "s/a (default, strict)",
             "s/b",
             "s/b (stress)",
-            "s/c* (x)",
-            "\"s/d e*\" (stress)",
+            "s/c* (eager)",
+            "s/d* (*, stress)",
         ];
-        let names = VariantSelectors::new(&texts(&tests));
-        assert!(names.allow("s/d e*", "stress") && !names.allow("s/d e*", "default"));
-        assert!(names.allow("s/a", "stress") && names.allow("s/a", "default, strict"));
-        assert!(!names.allow("s/a", "default"));
-        assert!(
-            names.allow("s/b", "default"),
-            "it is named without a variant as well"
-        );
-        assert!(names.allow("s/c", "default"), "a pattern has no variant");
+        let names = VariantSelectors {
+            variants: texts(&["default", "stress"]),
+            ..VariantSelectors::new(&texts(&tests))
+        };
+        for (selector, variant, mode, is_allowed) in [
+            ("s/a", "stress", None, true),
+            ("s/a", "default", Some("strict"), true),
+            ("s/a", "default", None, false),
+            ("s/a", "default", Some("stress"), false),
+            ("s/b", "default", None, true),
+            ("s/c*", "stress", Some("eager"), true),
+            ("s/c*", "default", None, false),
+            ("s/d*", "default", Some("stress"), true),
+            ("s/d*", "stress", None, false),
+        ] {
+            let name = TestName {
+                variant: variant.into(),
+                detail: mode.map(String::from),
+                ..TestName::default()
+            };
+            assert_eq!(
+                names.allow(&name, &[selector]),
+                is_allowed,
+                "{selector} {name}"
+            );
+        }
         assert_eq!(
             VariantSelectors::selectors(&texts(&["s/a (stress)"])),
             texts(&["s/a (stress)", "s/a"])

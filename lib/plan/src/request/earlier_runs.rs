@@ -87,14 +87,23 @@ pub struct TestIdParts<'a> {
     pub path: &'a str,
     /// The variant, as it is passed to `--variants`.
     pub variant: &'a str,
+    /// What follows the variant.
+    pub mode: Option<&'a str>,
 }
 
 impl<'a> TestIdParts<'a> {
     /// Splits an id into its parts.
     pub fn new(id: &'a str) -> Self {
         let (path, rest) = id.rsplit_once(" (").unwrap_or((id, ""));
-        let variant = rest.split([',', ')']).next().unwrap_or_default();
-        Self { path, variant }
+        let rest = rest.trim_suffix(')');
+        let (variant, mode) = rest
+            .split_once(", ")
+            .map_or((rest, None), |(variant, mode)| (variant, Some(mode)));
+        Self {
+            path,
+            variant,
+            mode,
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 //! skips all of this.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::suggestion::{hint, nearest};
 use flotilla_os::PathExt;
@@ -41,12 +41,6 @@ pub struct ExcludeSelector {
 }
 
 impl ExcludeSelector {
-    /// Whether the selector is exactly this test's name.
-    pub fn names_test(&self, test: Test<'_>) -> bool {
-        self.selector.suite == test.suite.name
-            && matches!(&self.selector.pattern, TestPattern::Exact(name) if name == test.name)
-    }
-
     /// Returns the only excluded variant, or `None` if all are excluded.
     pub fn variant(&self) -> Option<&str> {
         self.variation.as_deref()?.split(',').next()
@@ -69,6 +63,8 @@ pub struct SelectionFilters {
     pub dropped: BTreeSet<String>,
     /// Whether any of those suites was dropped by a filter rather than by `--exclude`.
     pub any_filtered: bool,
+    /// The filter for the `exclusions` that have a variation. It is built when they are final.
+    by_variation: OnceLock<NameFilter>,
     /// Whether each instance must be checked separately.
     pub by_instance: bool,
 }
@@ -215,6 +211,20 @@ impl SelectionFilters {
         };
         let selectors = self.exclusions.iter().enumerate().filter(of_suite);
         NameFilter::new(selectors.map(|(i, one)| (i, &one.selector)))
+    }
+
+    /// Returns the indices of the exclusions that name a test, but only in one variation.
+    pub fn with_variation(&self, test: Test<'_>) -> Vec<usize> {
+        let filter = self.by_variation.get_or_init(|| {
+            let all = self.exclusions.iter().enumerate();
+            NameFilter::new(
+                all.filter_map(|(i, one)| one.variation.is_some().then_some((i, &one.selector))),
+            )
+        });
+        let mut found = Vec::new();
+        filter.matches(test.name, |i| found.push(i));
+        found.retain(|i| self.exclusions[*i].selector.suite == test.suite.name);
+        found
     }
 
     /// Returns whether any instance of a test may match the filters.
@@ -376,7 +386,12 @@ impl<'a> SuiteNames<'a> {
         let is_variant = |variant| self.tree.run.variants.names().contains(&variant);
         let is_opened = self.tree.suite(&selector.suite).is_some();
         let filter = NameFilter::new([(0, selector)].into_iter());
-        exclusion.variant().is_none_or(is_variant)
+        // Only the selected tests have known modes.
+        let is_selected = self
+            .tree
+            .tests()
+            .any(|test| test.suite.name == selector.suite && filter.matches(test.name, |_| ()));
+        (exclusion.variant().is_none_or(is_variant) || !is_selected)
             && (!is_opened
                 || self
                     .in_suite(&selector.suite)
@@ -505,12 +520,13 @@ impl TestTree {
     /// Returns whether the exclusion with this index removes any selected test.
     fn has_effect(&self, index: usize, exclusion: &ExcludeSelector) -> bool {
         match exclusion.variant() {
-            Some(variant) => {
-                self.variants
-                    .iter()
-                    .any(|selected| selected.name == variant)
-                    && self.tests().any(|test| exclusion.names_test(test))
-            }
+            Some(_) => self.tests().any(|test| {
+                self.selection_filters.with_variation(test).contains(&index)
+                    && test
+                        .unfiltered_instances()
+                        .iter()
+                        .any(|instance| instance.is_excluded_by(exclusion))
+            }),
             None => {
                 self.test_table().excluding.contains(&index)
                     || self.selection_filters.is_dropped(&exclusion.selector.suite)

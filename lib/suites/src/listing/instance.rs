@@ -372,10 +372,21 @@ impl<'a> TestInstance<'a> {
 
     /// Returns the exclusions that name the instance with its variation.
     fn exclusions(self) -> impl Iterator<Item = &'a ExcludeSelector> {
-        let exclusions = self.test.tree.selection_filters.exclusions.iter();
-        exclusions.filter(move |exclusion| {
-            exclusion.names_test(self.test) && exclusion.variation == Some(self.name().variation())
-        })
+        let filters = &self.test.tree.selection_filters;
+        let of_test = filters
+            .with_variation(self.test)
+            .into_iter()
+            .map(|index| &filters.exclusions[index]);
+        of_test.filter(move |exclusion| self.is_excluded_by(exclusion))
+    }
+
+    /// Whether the instance has the variation of an exclusion that names its test.
+    pub fn is_excluded_by(self, exclusion: &ExcludeSelector) -> bool {
+        let variants = self.test.tree.run.variants.names();
+        exclusion
+            .variation
+            .as_ref()
+            .is_some_and(|wanted| self.name().has_variation(wanted, &variants))
     }
 
     /// Whether the instance passes `--exclude` and `--filter`.

@@ -195,31 +195,16 @@ impl<'a> SelectionContext<'a> {
                 written, variation, ..
             }) = &printed
             {
-                let selectors = self.selectors_of_text(written).into_iter();
+                let selectors = self.excluded_by(written).into_iter();
                 exclusions.extend(selectors.map(|selector| ExcludeSelector {
                     selector: selector.with_text(text),
                     variation: Some((*variation).to_owned()),
                     is_configured,
                 }));
             }
-            let is_kind_specific =
-                self.known_suites.len() == 1 && self.kind_specific_selectors(text).is_some();
             // Also treat the whole argument as a name, since a test's real name may end in
             // parentheses.
-            let selectors = match TestSelector::new(text, SelectorOrigin::Pattern) {
-                // An exclusion pattern applies to all suites, not only to those that run by
-                // default.
-                named
-                    if named.suite.contains('*')
-                        && self.is_pattern_of_names(text)
-                        && !is_kind_specific =>
-                {
-                    let mut selectors = self.selectors_of_pattern(text, &self.known_suites);
-                    selectors.extend(self.selectors_of_file_glob(text));
-                    selectors
-                }
-                _ => self.selectors_of_text(text),
-            };
+            let selectors = self.excluded_by(text);
             exclusions.extend(selectors.into_iter().map(|selector| ExcludeSelector {
                 selector,
                 variation: None,
@@ -233,6 +218,26 @@ impl<'a> SelectionContext<'a> {
             self.check_suite(&exclusion.selector)?;
         }
         Ok(exclusions)
+    }
+
+    /// Returns the selectors of one exclusion.
+    fn excluded_by(&self, text: &str) -> Vec<TestSelector> {
+        let is_kind_specific =
+            self.known_suites.len() == 1 && self.kind_specific_selectors(text).is_some();
+        match TestSelector::new(text, SelectorOrigin::Pattern) {
+            // An exclusion pattern applies to all suites, not only to those that run by
+            // default.
+            named
+                if named.suite.contains('*')
+                    && self.is_pattern_of_names(text)
+                    && !is_kind_specific =>
+            {
+                let mut selectors = self.selectors_of_pattern(text, &self.known_suites);
+                selectors.extend(self.selectors_of_file_glob(text));
+                selectors
+            }
+            _ => self.selectors_of_text(text),
+        }
     }
 
     /// Whether an argument that contains `*` is a pattern over full names, rather than a path or a
