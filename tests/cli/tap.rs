@@ -168,3 +168,26 @@ fn only_the_first_hash_of_a_test_point_begins_a_directive() {
         );
     }
 }
+
+#[test]
+fn a_known_failure_does_not_hide_nodes_report_of_a_late_error() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "files = '*.sh'\ncommand = 'sh {file}'\njudge.subtests = 'tap'",
+    );
+    tree.file("known-failures.txt", r#"s/a :: "old" FAIL"#);
+    let late =
+        "generated asynchronous activity after the test ended. This activity created the error";
+    for (comment, code) in [
+        ("Error: a healthy test logs this".into(), 0),
+        (format!(r#"Error: Test "b" at a.js:3:1 {late}"#), 1),
+        (format!("Warning: A resource {late}"), 1),
+    ] {
+        tree.file(
+            "test/s/a.sh",
+            format!("printf 'not ok 1 - old\\nok 2 - b\\n1..2\\n# {comment}\\n'; exit 1"),
+        );
+        assert_output(&tree.subcommand(&[]), code, &[]);
+    }
+}

@@ -35,6 +35,13 @@ static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^(?i:skip|
 /// Matches failure lines that must not be ignored, regardless of their indentation.
 static FAILURE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\s*(?:not ok\b|(?i:bail out!))"));
+/// How node:test reports an error after a test has ended. Only its exit code shows that otherwise, which a
+/// known failure would hide.
+static LATE_ERROR: LazyLock<Regex> = LazyLock::new(|| {
+    constant_regex(
+        r#"^# (?:Error|Warning): (?:Test .*|A resource) generated asynchronous activity after the test ended\."#,
+    )
+});
 static PLAN: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^1\.\.(?<count>[0-9]+)\s*(?:#\s*(?<reason>.*))?$"));
 static ESCAPE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\\([\\#])"));
@@ -222,6 +229,9 @@ impl TapReader {
         if text.to_ascii_lowercase().starts_with("bail out!") {
             self.has_bailed_out = true;
             return Err((SubtestStatus::Error, text.into()));
+        }
+        if LATE_ERROR.is_match(text) {
+            return Err((SubtestStatus::Error, text.trim_prefix("# ").into()));
         }
         let (description, directive) = split_directive(text);
         if let Some(point) = TEST_POINT.captures(description) {
