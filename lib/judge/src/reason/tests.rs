@@ -271,6 +271,14 @@ fn a_crash_is_named_after_its_top_frames() {
     );
     assert_eq!(v8.reason(), "killed by signal 11 (SIGSEGV) in main");
     assert!(has_native_stack(&v8.output));
+    let base = Failed::crashed(
+        "==== C stack trace ===\n\n    d8(v8::base::OS::Abort()+0x1d) [0x55]\n    \
+         d8(v8::base::RegionAllocator::TrimRegion(unsigned long)+0xe) [0x55]\n",
+    );
+    assert_eq!(
+        base.reason(),
+        "killed by signal 11 (SIGSEGV) in v8::base::RegionAllocator::TrimRegion"
+    );
     let node = Failed::crashed(
         "  0: 0x1b <null>\n 1: 0xb9 node::Abort() [node]\n 2: 0xc4 node::fs::Read(int) [node]\n",
     );
