@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Compares the examples in conf/suites/engines with the projects' own runners, on this machine and on a worker.
 
-usage: harnesses.py RUNNER jit-test CHECKOUT JS    a checkout of SpiderMonkey with the example in test/jit-test
-       harnesses.py RUNNER lit CHECKOUT            a checkout of Hermes with the example in test, and its build in build/bin
+usage: harnesses.py RUNNER jit-test CHECKOUT JS    a checkout of SpiderMonkey with the example in js/src/jit-test/tests
+       harnesses.py RUNNER ctest CHECKOUT          a CMake project with the example in test/ctest, and its build in build
        harnesses.py RUNNER wast CHECKOUT           WebAssembly/testsuite with the example in test/wast; needs wabt
-       harnesses.py RUNNER filecheck CHECKOUT      the same checkout of Hermes: compares compare = "filecheck" with LLVM's
+       harnesses.py RUNNER filecheck CHECKOUT      a checkout of Hermes 0.12, built in build/bin: compares compare = "filecheck" with LLVM's
 
 Takes a random sample of 500 files, prints the CPU time of each side, and exits with 1 if a result differs.
 """
@@ -86,10 +86,10 @@ def lit_files():
     return [Path(file) for file in re.findall(r"^ +Hermes :: (.*)", run_lit("--show-tests", "test"), re.M)]
 
 
-def lit(files):
-    printed = run_lit(*(Path("test", file) for file in files))
-    found = re.findall(r"^(PASS|XFAIL|FAIL|XPASS|UNRESOLVED): Hermes :: (.*?)\.\w+ ", printed, re.M)
-    return {name: ["pass" if status in ("PASS", "XFAIL") else "fail"] for status, name in found}
+def ctest(_files):
+    printed = run("ctest", "--test-dir", "build", "--parallel", str(os.cpu_count())).stdout.decode(errors="replace")
+    found = re.findall(r"^ *\d+/\d+ Test +#\d+: (.*?) \.*(?: +|\*\*\*)(Passed|Skipped|Not Run \(Disabled\)|Failed|Timeout|Exception)", printed, re.M)
+    return {name: ["fail" if status in ("Failed", "Timeout", "Exception") else "pass"] for name, status in found if "Disabled" not in status}
 
 
 def wast(files):
@@ -156,9 +156,11 @@ def compare(own_runner, suite, files, result, *options):
 
 
 if kind == "jit-test":
-    sys.exit(compare(jit_test, "jit-test", files_in(checkout / "js/src/jit-test/tests", "*.js"), is_expected, "--shell", *rest))
-elif kind == "lit":
-    sys.exit(compare(lit, "test", lit_files(), is_expected))
+    jit_root = checkout / "js/src/jit-test"
+    sys.exit(compare(jit_test, "tests", files_in(jit_root / "tests", "*.js"), is_expected, "--root", jit_root, "--shell", *rest))
+elif kind == "ctest":
+    # Each name gets an extension, which `ours` removes again.
+    sys.exit(compare(ctest, "ctest", [Path(f"{name}.x") for name in ctest([])], is_expected))
 elif kind == "wast":
     sys.exit(compare(wast, "wast", files_in(checkout, "*.wast"), subtests))
 else:

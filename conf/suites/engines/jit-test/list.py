@@ -4,8 +4,8 @@ import os
 import re
 import sys
 import types
-source, shell = sys.argv[1:]
-sys.path.insert(0, f"{source}/tests")
+source, shell, cache = sys.argv[1:]
+sys.path.insert(0, os.path.normpath(f"{source}/tests"))
 from lib import jittests
 
 options = types.SimpleNamespace(valgrind=False, valgrind_all=False, test_reflect_stringify=None, js_shell=shell)
@@ -28,6 +28,6 @@ for path in jittests.find_tests():
             judges.append(judge("any", "too much recursion", ["Assertion failure"]))
         if test.expect_error:
             judges = {**skip, "exit-code": 3, "stderr": re.escape(test.expect_error)}
-        command = test.command([shell, "-f", f"{jittests.LIB_DIR}prologue.js"], jittests.LIB_DIR, jittests.MODULE_DIR, "")
+        command = test.command([shell, "--selfhosted-xdr-path", cache, "--selfhosted-xdr-mode", "decode", "-f", f"{jittests.LIB_DIR}prologue.js"], jittests.LIB_DIR, jittests.MODULE_DIR, "")
         record = {"name": name, "mode": variant if len(variants) > 1 and variant else None, "file": path, "command": command, "judge": judges}
         print(json.dumps({**record, "outcomes": "SKIP", "reason": "marked slow"} if test.slow else record))
