@@ -248,7 +248,7 @@ impl<'a> ReporterSet<'a> {
                 .reports
                 .junittestsuite
                 .as_deref()
-                .or(context.project.as_deref());
+                .or(context.run.project.as_deref());
             let junit = JunitReporter::new(
                 file,
                 name.unwrap_or("v8tests"),
@@ -262,8 +262,8 @@ impl<'a> ReporterSet<'a> {
     /// Adds the reporters that write per-test files, for `--keep-compiled` and `--update`.
     pub(crate) fn add_test_files(&mut self, test_target: &TestTarget, commands: UpdateCommands) {
         let context = self.context;
-        if let Some(dir) = &context.kept {
-            let keep = CompiledFileSaver::new(self.console(), context.clone(), dir.clone());
+        if let Some(dir) = context.compiled_dir() {
+            let keep = CompiledFileSaver::new(self.console(), context.clone(), dir);
             if let Some(keep) = self.ok_or_note_error(keep) {
                 self.add(FinalEventStage::Live, keep);
             }

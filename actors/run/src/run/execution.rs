@@ -27,6 +27,7 @@ use flotilla_scheduler::{CrossCheckPolicy, RerunPolicy};
 use flotilla_suites::Conventions;
 
 use super::context::RunContext;
+use super::info::planned_run_info;
 use super::record::{EarlyStop, FinishedRun, RunError, print_error};
 use super::reporting::{ReporterInputs, VerdictCollector, outputs_for_tree, report_context};
 use crate::distributed::{AvailablePeers, PeerSearchSetup};
@@ -78,13 +79,13 @@ impl PreparedRun<'_> {
         );
 
         let console = outputs.console.clone().unwrap_or_default();
-        let reporter_context = report_context(request, &console, &self.plan, program);
+        let run = planned_run_info(request, &self.plan, program, executors.slots);
+        let reporter_context = report_context(request, &console, &self.plan, run);
         let reporting = ReporterInputs {
             request,
             outputs: &outputs,
             plan: &self.plan,
             context: &reporter_context,
-            slots: executors.slots,
         };
         let reporters = reporting.start(Arc::clone(&cases), context)?;
         let verdicts = VerdictCollector::default();
@@ -97,7 +98,7 @@ impl PreparedRun<'_> {
 
         // A run whose only output is the console is pointless once nobody is reading it.
         let writes_files = !reporters.files.has_only_streams()
-            || reporter_context.kept.is_some()
+            || reporter_context.run.compiled_dir.is_some()
             || outputs.updates_expected;
         let stop = StopSource::Signals {
             stops_when_reader_leaves: outputs.console.is_some() && !writes_files,

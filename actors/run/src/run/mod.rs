@@ -2,6 +2,7 @@
 
 mod context;
 mod execution;
+mod info;
 mod record;
 mod reporting;
 mod unstarted;

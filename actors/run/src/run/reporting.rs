@@ -2,30 +2,23 @@
 
 use std::cell::RefCell;
 use std::collections::HashSet;
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use flotilla_messages::{Event, EventKind, ListCommand, Reporter, TestCaseProvider, TestReport};
-use flotilla_plan::helper_commands;
-use flotilla_plan::history::{self, RunHistory};
+use flotilla_plan::history::RunHistory;
 use flotilla_plan::plan::{GitClient, SparseCheckoutOmissions, TestPlan};
 use flotilla_plan::request::{ConsoleOutput, OutputOptions, RunRequest, WarningLog};
-use flotilla_plan::tree::omitted::{self, OmittedTestsReporter};
+use flotilla_plan::tree::omitted::OmittedTestsReporter;
 use flotilla_report::record::{EventEncoder, RunInfo};
 use flotilla_report::{
-    ProgressStyle, ReportError, ReporterContext, RerunCommand, SavedCompiledFiles,
-    ScoreAccumulator, UnmatchedLineFinder, UpdateCommands,
+    ProgressStyle, ReportError, ReporterContext, SavedCompiledFiles, ScoreAccumulator,
+    UnmatchedLineFinder, UpdateCommands,
 };
-use flotilla_suites::{
-    BuildMatrix, ScoringMethod, Shard, TestTree, TreeLayout, WarmSettings, has_suite, is_test262,
-};
+use flotilla_suites::{BuildMatrix, ScoringMethod, TestTree, WarmSettings};
 
 use super::context::{RunContext, interruptible};
-use crate::outputs::{
-    EventRecording, FinalEventStage, ReporterSet, is_brief, proposed_features, report_files,
-    run_info, shown,
-};
+use crate::outputs::{EventRecording, FinalEventStage, ReporterSet, is_brief, report_files, shown};
 
 /// Returns the outputs with `--quiet` applied, if it was given or one of the tree's quiet variables
 /// is set.
@@ -58,78 +51,34 @@ fn is_on(variable: &str, request: &RunRequest) -> bool {
         .any(|off| value.eq_ignore_ascii_case(off))
 }
 
-/// Returns the data that reporters need to show failures. `program` is the current executable.
+/// Returns what reporters know about a run, and how they show it.
 pub(super) fn report_context(
     request: &RunRequest,
     console: &ConsoleOutput,
     plan: &TestPlan,
-    program: &Path,
+    run: RunInfo,
 ) -> ReporterContext {
-    let RunRequest {
-        test_target,
-        selection,
-        environment,
-        ..
-    } = request;
+    let environment = &request.environment;
     let writes_list = request.outputs.reports.write_expectations.is_some();
     let (mut shows, shown_failures) = shown(console, plan.build_matrix.repeats(), writes_list);
     shows.known |= is_brief(console) && !writes_list && names_one_file(plan);
-    // People read this command, so use the short form unless `shell` is also the name of a suite.
-    let shell = if has_suite(&omitted::test_root(test_target), "shell") {
-        helper_commands::SHELL
-    } else {
-        "shell"
-    };
-    let mut project = None;
-    if test_target.layout == TreeLayout::Plain && !is_test262(&test_target.root) {
-        project = Some(
-            test_target
-                .root
-                .file_name()
-                .unwrap_or_default()
-                .display()
-                .to_string(),
-        );
-    }
-    let kept = request.outputs.live.keep_compiled.as_ref();
-    let selects_part = plan.selects_part(request);
+    let cache = environment.cache_directory.as_ref();
     ReporterContext {
         root: plan.root.clone(),
         here: environment.here.clone(),
-        builtin: vec![program.into(), shell.into()],
         shows,
         shown_failures,
-        kept: kept.map(|dir| std::path::absolute(dir).unwrap_or_else(|_| dir.clone())),
-        failed_files: SavedCompiledFiles::below(
-            environment
-                .cache_directory
-                .as_ref()
-                .map(|dir| dir.join("failed")),
-        ),
-        matrix: Vec::new(),
-        origins: Vec::new(),
-        again: request.reproduce_args(program),
-        again_env: request.result_affecting_variables(),
+        failed_files: SavedCompiledFiles::below(cache.map(|dir| dir.join("failed"))),
         updates_expected: request.outputs.updates_expected,
-        test_command: request.test_command(&[]),
         run_command: request.run_command(&[]),
-        lists: plan.build_matrix.plain_lists(),
-        all_variants: plan.build_matrix.all_variants(),
         has_several_variants: plan.build_matrix.has_several_variants(),
-        update_commands: request.update_commands(&plan.build_matrix.plain_lists()),
         // With `--test-list`, write no lists: they would soon evict the one that the user is
         // working on.
-        cause_lists_dir: match selection.test_list {
+        cause_lists_dir: match request.selection.test_list {
             None => environment.cause_lists_dir(),
             Some(_) => None,
         },
-        selection: selection.describe(&plan.selectors, &request.invocation),
-        shard: selection.shard.map_or((0, 1), Shard::id_and_count),
-        project,
-        versions: plan.versions(request),
-        selects_part,
-        // A partial score needs no second reason, so small runs don't wait for git.
-        is_sparse: !selects_part && plan.is_sparse(request),
+        ..ReporterContext::new(run)
     }
 }
 
@@ -159,8 +108,6 @@ pub(super) struct ReporterInputs<'a> {
     pub outputs: &'a OutputOptions,
     pub plan: &'a TestPlan,
     pub context: &'a ReporterContext,
-    /// The number of tests that run concurrently on this machine.
-    pub slots: usize,
 }
 
 impl<'a> ReporterInputs<'a> {
@@ -224,7 +171,7 @@ impl<'a> ReporterInputs<'a> {
                 },
             );
         }
-        reporters.add_summary(self.rerun_command());
+        reporters.add_summary(context.run.rerun.clone());
         // Register the list first, so that no log can claim its file and truncate it.
         reporters.add_expectations(Some(unmatched_finder(request, plan)));
         reporters.add_reports();
@@ -256,7 +203,7 @@ impl<'a> ReporterInputs<'a> {
         const MAX_OUTPUT: usize = 16 << 20;
         let runner = self.plan.options.listings.runner.clone();
         let signals = shared.signals().ok();
-        let ReporterContext { root, builtin, .. } = self.context.clone();
+        let (root, builtin) = (self.context.root.clone(), self.context.builtin());
         UpdateCommands::new(Box::new(move |command| {
             let runner = runner.clone()?;
             let command = ListCommand {
@@ -271,19 +218,6 @@ impl<'a> ReporterInputs<'a> {
         }))
     }
 
-    /// Returns the command that reruns the failed tests. It requires the history, which records
-    /// which tests failed.
-    fn rerun_command(&self) -> Option<RerunCommand> {
-        if self.plan.for_run.history.is_none() || !self.outputs.history {
-            return None;
-        }
-        let mut rerun = self.request.rerun_command();
-        if !self.plan.build_matrix.limits_failures() && self.request.policy.max_fail.is_none() {
-            rerun.limit = None;
-        }
-        Some(rerun)
-    }
-
     /// Returns the scorer that counts passed tests by label, if the tests have labels.
     fn scorer(&self) -> Option<ScoreAccumulator> {
         let build_matrix = Arc::clone(&self.plan.build_matrix);
@@ -295,7 +229,11 @@ impl<'a> ReporterInputs<'a> {
             }
             ScoringMethod::ByFeature => ScoreAccumulator::new(
                 lookup,
-                proposed_features(&self.plan.root, &self.request.test_target),
+                self.context
+                    .run
+                    .proposed_features
+                    .clone()
+                    .unwrap_or_default(),
             ),
         })
     }
@@ -309,34 +247,14 @@ impl<'a> ReporterInputs<'a> {
             ..
         } = *self;
         let build_matrix = &plan.build_matrix;
-        let descriptions = build_matrix.descriptions();
-        let names = history::configuration_names(&descriptions, request);
-        let mut info = RunInfo {
-            configuration: names.shared,
-            suite_configurations: names.by_suite,
-            submodules: plan.for_run.submodules.clone(),
-            jobs: self.slots,
-            rerun: self.rerun_command(),
-            by_module: build_matrix.scoring() == Some(ScoringMethod::ByModule),
-            by_subtest: build_matrix.scoring() == Some(ScoringMethod::BySubtest),
-            ..context.fill_run_info(run_info(request, &plan.selectors))
-        };
-        // In a rerun, each shard runs its own failures, so there is no common list to compare.
-        if let Some(shard) = &mut info.shard
-            && plan.rerun.is_none()
-        {
-            shard.divided = Some(build_matrix.divided_tests_digest());
-        }
-        if build_matrix.scoring() == Some(ScoringMethod::ByFeature) {
-            info.proposed_features = Some(proposed_features(&plan.root, &request.test_target));
-        }
-        let variants: Vec<String> = descriptions
+        let variants: Vec<String> = build_matrix
+            .descriptions()
             .into_iter()
             .flat_map(|build| build.variants)
             .collect();
         let failed_files = context.failed_files.clone();
         EventEncoder {
-            info,
+            info: RunInfo::clone(&context.run),
             cases: Arc::<BuildMatrix>::clone(build_matrix),
             build_matrix: Some(Arc::clone(build_matrix)),
             find_failed_file: Box::new(move |id| failed_files.written(id)),

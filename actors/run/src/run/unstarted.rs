@@ -11,7 +11,7 @@ use std::sync::Arc;
 use flotilla_messages::{ExitCode, RunEnd, StopReason};
 use flotilla_plan::plan::{PlanError, TreeSetup};
 use flotilla_plan::request::RunRequest;
-use flotilla_report::record::{EventEncoder, RecordStore, RecordedCases};
+use flotilla_report::record::{EventEncoder, RecordStore, RecordedCases, RunInfo};
 use flotilla_report::{Console, ProgressStyle, ReporterContext, ScoreAccumulator, TapReporter};
 use flotilla_suites::OpenError;
 
@@ -31,7 +31,7 @@ pub(super) fn finish(
     let outputs = &request.outputs;
     let mut files = report_files(request);
     reserve_list(outputs, &mut files);
-    let report_context = ReporterContext::new(request.root());
+    let report_context = ReporterContext::new(run_info(request, &request.selection.tests));
     // The run never opened its tree, so it has no tests.
     let cases = Arc::new(RecordedCases::default());
     let mut reporters = ReporterSet::new(
@@ -87,7 +87,7 @@ pub(super) fn finish(
         &mut reporters.errors,
     );
     reporters.add_recording(recording, || EventEncoder {
-        info: run_info(request, &request.selection.tests),
+        info: RunInfo::clone(&report_context.run),
         cases,
         build_matrix: None,
         find_failed_file: Box::new(|_| None),

@@ -128,11 +128,11 @@ pub fn replay(records: &RecordedRuns, args: &ReplayArgs) -> Result<ExitCode, Com
     }
     // Only write per-cause test lists if a command could rerun them. A merged run of several
     // configurations has no such command.
-    if !context.test_command.is_empty() {
+    if !context.run.test_command.is_empty() {
         context.cause_lists_dir = records.environment.cause_lists_dir();
     }
     // A log may come from anyone, so it can only choose among the project's existing lists.
-    let has_default_list = match &context.lists[..] {
+    let has_default_list = match &context.run.lists[..] {
         [] => true,
         [only] => is_generated_list(only, records),
         _ => false,
@@ -319,9 +319,13 @@ impl ReplayArgs {
     /// Returns the outputs of a run that would produce these reports.
     fn outputs(&self, context: &ReporterContext, records: &RecordedRuns) -> OutputOptions {
         let environment = records.environment;
-        let last_list = records
-            .root()
-            .join(context.lists.last().map_or(KNOWN_FAILURES, String::as_str));
+        let last_list = records.root().join(
+            context
+                .run
+                .lists
+                .last()
+                .map_or(KNOWN_FAILURES, String::as_str),
+        );
         let here = environment.here.clone().unwrap_or_default();
         let last_list = last_list.trim_prefix(here).to_owned();
         OutputOptions {

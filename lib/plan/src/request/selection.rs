@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flotilla_messages::OperatingSystem;
 use flotilla_options::{NonDefaultOptions, long_option_args};
-use flotilla_report::ReporterContext;
+use flotilla_report::record::RunInfo;
 use flotilla_report::record::RunRef;
 use flotilla_suites::{SelectOptions, Shard};
 
@@ -86,7 +86,7 @@ impl TestSelection {
 
         let mut tests: BTreeSet<String> = tests.iter().cloned().collect();
         if tests.is_empty() {
-            tests.insert(ReporterContext::ALL_TESTS.into());
+            tests.insert(RunInfo::ALL_TESTS.into());
         }
         let all: Vec<String> = tests.into_iter().chain(args).collect();
         all.join(" ")

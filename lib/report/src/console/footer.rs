@@ -48,7 +48,7 @@ pub struct FooterReporter {
     writes_list: bool,
     /// Whether the run updates the expected output of failing tests.
     updates_expected: bool,
-    /// See [`ReporterContext::update_commands`].
+    /// See [`RunInfo::update_commands`](crate::record::RunInfo::update_commands).
     update_commands: Vec<String>,
     /// Whether a test that is not marked SLOW may have failed for lack of time.
     suggests_slow: bool,
@@ -99,7 +99,7 @@ impl FooterReporter {
             shown_failures: context.shown_failures.clone(),
             writes_list: context.shows.blocks == FailureBlockLimit::None,
             updates_expected: context.updates_expected,
-            update_commands: context.update_commands.clone(),
+            update_commands: context.run.update_commands.clone(),
             suggests_slow: false,
             has_failed_timeout: false,
             has_flaky_crash: false,

@@ -8,7 +8,6 @@ use flotilla_messages::{Event, EventKind, TestCaseProvider, TestName, Verdict};
 use flotilla_suites::expectations::subtests::SEPARATOR;
 use serde::Serialize;
 
-use crate::ReporterContext;
 use crate::record::{EventLogReader, RecordError};
 
 /// A test or subtest, identified by its name.
@@ -115,7 +114,7 @@ impl RecordedResults {
         reader: &mut EventLogReader,
         watcher: &mut dyn FnMut(&Event),
     ) -> Result<Self, RecordError> {
-        let selection = ReporterContext::from_record(reader).selection_with_shard();
+        let selection = reader.info().selection_with_shard();
         let mut results = Self {
             selection,
             ..Self::default()

@@ -41,7 +41,7 @@ pub struct ExpectationListWriter {
     updater: ListUpdater,
     results: RunResults,
     slow_tests: SlowTests,
-    /// See [`ReporterContext::test_command`].
+    /// See [`RunInfo::test_command`](crate::record::RunInfo::test_command).
     test_command: String,
     /// `None` in a replay, which has no checkout to search.
     find_unmatched: Option<UnmatchedLineFinder>,
@@ -66,11 +66,11 @@ impl ExpectationListWriter {
         }
         let invalid = |source| ReportError::List(path.to_owned(), Box::new(source));
         let mut updater = ListUpdater {
-            variants: context.all_variants.clone(),
+            variants: context.run.all_variants.clone(),
             ..ListUpdater::default()
         };
         let mut is_read = false;
-        for list in &context.lists {
+        for list in &context.run.lists {
             if files.resolved_path(&files.root.join(list)) == files.resolved_path(path) {
                 is_read = true;
                 continue;
@@ -116,7 +116,7 @@ impl ExpectationListWriter {
             updater,
             results: RunResults::default(),
             slow_tests: SlowTests::default(),
-            test_command: context.test_command.clone(),
+            test_command: context.run.test_command.clone(),
             find_unmatched,
             is_read,
         })

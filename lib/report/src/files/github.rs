@@ -7,13 +7,14 @@ use std::path::PathBuf;
 use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, TestName, TestReport};
 use flotilla_os::PathExt;
 
+use crate::record::ShardForm;
 use crate::results::context::ReporterContext;
 use crate::results::failed_tests::FailedTests;
 use crate::results::failure;
 use crate::results::fixed_tests::FixedTests;
 use crate::results::source_place::SourceLocation;
 use crate::results::summary::summary_line;
-use crate::text::format::{and_more, sentence};
+use crate::text::format::{and_more, clause, sentence};
 use crate::text::printable::printable_text;
 use crate::text::stream::Console;
 
@@ -103,9 +104,9 @@ impl GithubReporter {
         if end.is_accepted {
             return text;
         }
-        let mut commands = self.context.update_commands.clone();
+        let mut commands = self.context.run.update_commands.clone();
         // No command selects the tests of merged shards, but their log has the results.
-        if commands.is_empty() && !self.context.lists.is_empty() {
+        if commands.is_empty() && !self.context.run.lists.is_empty() {
             commands.push("runner runs replay EVENT_LOG --write-expectations".into());
         }
         for hint in self
@@ -151,7 +152,8 @@ impl GithubReporter {
         let Some(path) = &self.step.summary else {
             return;
         };
-        let mut text = markdown(end, &self.failed, self.context.shard) + &self.fixed_markdown(end);
+        let mut text = markdown(end, &self.failed, self.context.run.shard.as_ref())
+            + &self.fixed_markdown(end);
         let warnings = self.warnings.iter().take(MAX_NAMED).cloned();
         for line in warnings.chain(and_more(self.warnings.len(), MAX_NAMED, " warnings")) {
             text.push_str(&format!("> {}\n\n", escape_markdown(&line, false)));
@@ -205,12 +207,8 @@ fn escape_property(text: &str) -> String {
 }
 
 /// Returns the summary: the counts, the conclusion, and a table of failures up to a limit.
-fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> String {
-    let shard = if shards > 1 {
-        format!(" (shard {} of {shards})", shard + 1)
-    } else {
-        String::new()
-    };
+fn markdown(end: &RunEnd, failed: &FailedTests, shard: Option<&ShardForm>) -> String {
+    let shard = clause(" (", shard, ")");
     let mut text = format!(
         "### Tests{shard}\n\n{}\n\n",
         escape_markdown(&summary_line(&end.summary), false)

@@ -268,7 +268,7 @@ impl JsonReporter {
             counts: JsonCounts::from(&end.summary),
             stopped: end.summary.stopped.map(|reason| format!("{reason}{cause}")),
             conclusion: end.conclusion(),
-            selection: self.context.selection_with_shard(),
+            selection: self.context.run.selection_with_shard(),
             verdicts: &self.verdicts,
             skipped: skipped(&*self.cases, self.skips.clone()),
             uncounted: &self.uncounted,
@@ -479,7 +479,10 @@ impl JsonTestRun {
             .map(|word| word.to_string_lossy().into_owned())
             .collect();
         let first_flag_index = case.map_or(0, |case| argv.len() - case.args.len());
-        let (shard_id, shard_count) = context.shard;
+        let shard = context.run.shard.as_ref();
+        let (shard_id, shard_count) = shard.map_or((0, 1), |shard| {
+            (shard.number.saturating_sub(1), shard.count)
+        });
         Self {
             expected: case
                 .map(|case| case.expectation.outcome_names())

@@ -33,7 +33,7 @@ impl WptReporter {
     /// Creates a reporter that writes to `file`.
     pub fn new(file: ReportFile, context: &ReporterContext) -> Self {
         Self {
-            versions: context.versions.clone(),
+            versions: context.run.versions.clone(),
             os: context.system().v8_name(),
             file,
             begun: UNIX_EPOCH,

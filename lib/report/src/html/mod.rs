@@ -151,7 +151,7 @@ impl HtmlReporter {
             "facts": facts.map(|(name, value)| (name, shown(&value))).collect::<Vec<_>>(),
             "evidence": evidence.collect::<BTreeMap<_, _>>(),
             "scores": self.scores.into_data(cases),
-            "partial": self.context.partial_because().as_deref().map(shown),
+            "partial": self.context.run.partial_because().as_deref().map(shown),
             "changes": about.changes.map(|changes| rows.changes(&changes)),
         });
         if let Some(matrix) = &about.matrix {

@@ -1,7 +1,7 @@
 //! The information about a run that reporters need besides its events.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -11,9 +11,7 @@ use flotilla_messages::{
 };
 use flotilla_os::{PathExt, ReadRoot};
 
-use crate::record::{
-    EventLogReader, RunInfo, ShardForm, Versions, os_string, split_label, text_of,
-};
+use crate::record::{EventLogReader, RunInfo, os_string, split_label};
 use crate::results::compiled::{SavedCompiledFiles, kept_path};
 use crate::text::format::command_line;
 
@@ -57,152 +55,78 @@ impl Default for OutputDisplayPolicy {
     }
 }
 
-/// The data that reporters need to show failures.
+/// What reporters know about a run, and how they show it.
 #[derive(Clone, Debug, Default)]
 pub struct ReporterContext {
-    /// The root of the tree on this machine.
+    /// How and where the run was started. In a replay, its paths are untrusted and must only be
+    /// displayed.
+    pub run: Arc<RunInfo>,
+    /// The root of the tree, through which its files are read.
     pub root: ReadRoot,
     /// The directory that locations are relative to, unless it is the root.
     pub here: Option<PathBuf>,
-    /// The arguments that start the built-in shell.
-    pub builtin: Vec<OsString>,
     /// Which tests' output is shown.
     pub shows: OutputDisplayPolicy,
     /// Which failures were already reported in full.
     pub shown_failures: ShownFailures,
-    /// The directory for the tests' generated files, if all of them are saved.
-    pub kept: Option<PathBuf>,
     /// The assembled files of tests that failed.
     pub failed_files: SavedCompiledFiles,
-    /// The arguments that, when followed by test names, rerun tests of this tree with the same
-    /// engine.
-    pub again: Vec<OsString>,
-    /// The environment variables with settings that those arguments need.
-    pub again_env: BTreeMap<String, String>,
-    /// The shortest command that, when followed by a test name, reruns that test from the run's
-    /// working directory. Empty if unknown.
-    pub test_command: String,
-    /// The same command with the run's machines and exclusions, for runs that may use peers.
+    /// [`RunInfo::test_command`] with the run's machines and exclusions, for runs that may use peers.
     pub run_command: String,
-    /// For each of `lists`, the command that updates it for the same tests. May be empty.
-    pub update_commands: Vec<String>,
-    /// The run's plain lists: [`RunInfo::lists`].
-    pub lists: Vec<String>,
-    /// The project's variants, whether selected or not.
-    pub all_variants: Vec<String>,
     /// Whether a test's name alone would select it in several variants.
     pub has_several_variants: bool,
     /// The directory for the per-cause test lists, if they are written.
     pub cause_lists_dir: Option<PathBuf>,
     /// Whether the run updates the files of expected output.
     pub updates_expected: bool,
-    /// The test selection, excluding the shard: [`RunInfo::selection`].
-    pub selection: String,
-    /// The shard that the run executes, from 0, and the number of shards.
-    pub shard: (u32, u32),
-    /// The name of the project, if it defines its own suites.
-    pub project: Option<String>,
-    /// The versions of the engine and the suite, for the scores.
-    pub versions: Versions,
-    /// Whether the selection, apart from the shard, may omit tests that count towards the score.
-    pub selects_part: bool,
-    /// Whether the whole scored suite was selected, but a sparse checkout omits some of its tests.
-    pub is_sparse: bool,
-    /// The labels of a matrix: [`RunInfo::matrix`].
-    pub matrix: Vec<String>,
-    /// For each label, the context that builds its tests' commands. Empty if the log doesn't say.
+    /// For each of [`RunInfo::origins`], the context that builds its tests' commands.
     pub origins: Vec<Self>,
 }
 
 impl ReporterContext {
-    /// The [selection](Self::selection) of a run without TESTS and filters.
-    pub const ALL_TESTS: &str = "all tests";
-
-    /// Returns a minimal context for this tree, for a run without tests.
-    pub fn new(root: ReadRoot) -> Self {
+    /// Returns the context of a run, with the default display.
+    pub fn new(run: RunInfo) -> Self {
         Self {
-            root,
-            shard: (0, 1),
+            root: ReadRoot::new(os_string(&run.root)),
+            run: Arc::new(run),
             ..Self::default()
         }
     }
 
-    /// Returns `info` with the fields that [`Self::from_record`] needs filled in.
-    pub fn fill_run_info(&self, info: RunInfo) -> RunInfo {
-        let (index, count) = self.shard;
-        RunInfo {
-            root: text_of(self.root.as_os_str()),
-            builtin_argv: self.builtin.iter().map(text_of).collect(),
-            compiled_dir: self.kept.as_ref().map(text_of),
-            again_argv: self.again.iter().map(text_of).collect(),
-            again_env: self.again_env.clone(),
-            test_command: self.test_command.clone(),
-            update_commands: self.update_commands.clone(),
-            lists: self.lists.clone(),
-            all_variants: self.all_variants.clone(),
-            shard: (count > 1).then_some(ShardForm {
-                number: index + 1,
-                count,
-                divided: None,
-            }),
-            selection: self.selection.clone(),
-            project: self.project.clone(),
-            versions: self.versions.clone(),
-            selects_part: self.selects_part,
-            is_sparse: self.is_sparse,
-            ..info
-        }
-    }
-
-    /// Returns the context of a recorded run. Its paths are untrusted and must only be displayed.
+    /// Returns the context of a recorded run.
     pub fn from_record(reader: &EventLogReader) -> Self {
         let info = reader.info();
-        let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
-        let origins = info.origins.iter().map(|origin| Self {
-            builtin: words(&origin.builtin_argv),
+        let context_of = |run: RunInfo| Self {
             shown_failures: ShownFailures::new(reader.repeats().is_several(), usize::MAX),
-            kept: origin
-                .compiled_dir
-                .as_ref()
-                .map(|dir| os_string(dir).into()),
-            again: words(&origin.again_argv),
-            again_env: origin.again_env.clone(),
-            ..Self::new(ReadRoot::new(os_string(&origin.root)))
-        });
+            ..Self::new(run)
+        };
+        let origins = info.origins.iter().cloned().map(RunInfo::from);
         Self {
-            matrix: info.matrix.clone(),
-            origins: origins.collect(),
-            root: ReadRoot::new(os_string(&info.root)),
-            here: None,
-            builtin: words(&info.builtin_argv),
-            shows: OutputDisplayPolicy::default(),
-            shown_failures: ShownFailures::new(reader.repeats().is_several(), usize::MAX),
-            kept: info.compiled_dir.as_ref().map(|dir| os_string(dir).into()),
+            origins: origins.map(context_of).collect(),
             failed_files: SavedCompiledFiles::recorded(reader.cases()),
-            selection: info.selection.clone(),
-            project: info.project.clone(),
-            versions: info.versions.clone(),
-            selects_part: info.selects_part,
-            is_sparse: info.is_sparse,
-            again: words(&info.again_argv),
-            again_env: info.again_env.clone(),
-            test_command: info.test_command.clone(),
             // A record doesn't have the run's exclusions.
             run_command: format!("{} --no-network", info.test_command),
-            update_commands: info.update_commands.clone(),
-            lists: info.lists.clone(),
-            all_variants: info.all_variants.clone(),
             has_several_variants: reader
                 .header()
                 .builds
                 .iter()
                 .any(|build| build.variants.len() > 1),
-            cause_lists_dir: None,
-            updates_expected: false,
-            shard: info.shard.as_ref().map_or((0, 1), |shard| {
-                (shard.number.saturating_sub(1), shard.count)
-            }),
+            ..context_of(info.clone())
         }
+    }
+
+    /// Returns the arguments that start the built-in shell.
+    pub fn builtin(&self) -> Vec<OsString> {
+        words(&self.run.builtin_argv)
+    }
+
+    /// Returns the directory for the tests' generated files, if all of them are saved.
+    pub fn compiled_dir(&self) -> Option<PathBuf> {
+        self.run
+            .compiled_dir
+            .as_deref()
+            .map(os_string)
+            .map(PathBuf::from)
     }
 
     /// Returns the system that the run executed on, whose shell syntax commands use.
@@ -226,38 +150,14 @@ impl ReporterContext {
             .into()
     }
 
-    /// Returns why the score is partial even if all selected tests have run.
-    pub fn partial_because(&self) -> Option<String> {
-        if self.selects_part || self.shard.1 > 1 {
-            return Some(format!(
-                "the selection was: {}",
-                self.selection_with_shard()
-            ));
-        }
-        self.is_sparse
-            .then(|| "a sparse checkout omits some tests".into())
-    }
-
-    /// Returns the test selection including the shard. Runs with equal selections only differ in
-    /// their tests if the tree changed.
-    pub fn selection_with_shard(&self) -> String {
-        match self.shard {
-            (_, 0 | 1) => self.selection.clone(),
-            (index, count) if self.selection == Self::ALL_TESTS => {
-                format!("shard {} of {count}", index + 1)
-            }
-            (index, count) => format!("{} (shard {} of {count})", self.selection, index + 1),
-        }
-    }
-
     /// Returns the context in which a test ran, and the test as it was known there. In a matrix,
     /// that is its configuration. Returns `None` if the log doesn't describe the configuration,
     /// since the command of another one could pass.
     fn origin<'a>(&self, case: &'a TestCase) -> Option<(&Self, Cow<'a, TestCase>)> {
-        if self.matrix.is_empty() {
+        if self.run.matrix.is_empty() {
             return Some((self, Cow::Borrowed(case)));
         }
-        let (index, name) = split_label(&self.matrix, &case.name)?;
+        let (index, name) = split_label(&self.run.matrix, &case.name)?;
         let case = TestCase {
             name,
             ..case.clone()
@@ -269,12 +169,12 @@ impl ReporterContext {
     /// that `--keep-compiled` would give them.
     pub fn argv(&self, case: &TestCase) -> Vec<OsString> {
         let (origin, case) = self.origin(case).unwrap_or((self, Cow::Borrowed(case)));
-        let dir = origin.kept.as_deref().unwrap_or(Path::new(""));
-        origin.argv_with(&case, &kept_path(dir, &case))
+        let dir = origin.compiled_dir().unwrap_or_default();
+        origin.argv_with(&case, &kept_path(&dir, &case))
     }
 
     fn argv_with(&self, case: &TestCase, compiled: &Path) -> Vec<OsString> {
-        case.argv(&self.root, &self.builtin, Some(compiled))
+        case.argv(&self.root, &self.builtin(), Some(compiled))
     }
 
     /// Returns a test's command, ready to paste into a shell. If the test's generated file was not
@@ -287,7 +187,7 @@ impl ReporterContext {
                 .process
                 .as_deref()
                 .is_some_and(ProcessSetup::needs_runner);
-        if !needs_runner && (case.recipe.is_none() || origin.kept.is_some()) {
+        if !needs_runner && (case.recipe.is_none() || origin.run.compiled_dir.is_some()) {
             return Some(origin.direct(&own, &origin.argv(&own)));
         }
         self.runner_command(case, &[])
@@ -297,15 +197,15 @@ impl ReporterContext {
     /// with these `options`.
     pub fn runner_command(&self, case: &TestCase, options: &[&str]) -> Option<Vec<u8>> {
         let (origin, case) = self.origin(case)?;
-        if origin.again.is_empty() {
+        if origin.run.again_argv.is_empty() {
             return None;
         }
-        let mut argv = origin.again.clone();
+        let mut argv = words(&origin.run.again_argv);
         let seed = seed_option(&command_line(argv.clone()), case.random_seed);
         argv.extend(options.iter().map(OsString::from));
         argv.extend(seed.map(OsString::from));
         argv.push(origin.typed_name(&case.name).into());
-        let mut env = origin.again_env.clone();
+        let mut env = origin.run.again_env.clone();
         // A rerun gives a test the zone of its failure. test262 has UTC anyway.
         if let Some(zone) = case.env.get("TZ").filter(|zone| *zone != "UTC") {
             env.entry("TZ".into()).or_insert_with(|| zone.clone());
@@ -327,8 +227,8 @@ impl ReporterContext {
     /// back to [`Self::command`] if there is no file to save, or it cannot be saved.
     pub fn save_file_for_command(&self, case: &TestCase) -> Option<Vec<u8>> {
         // Files are recorded by test ID, which the configurations of a matrix share.
-        if self.kept.is_none()
-            && self.matrix.is_empty()
+        if self.run.compiled_dir.is_none()
+            && self.run.matrix.is_empty()
             && let Some(recipe) = &case.recipe
             && let Some(path) = self.failed_files.save(&self.root, case, recipe)
         {
@@ -339,7 +239,7 @@ impl ReporterContext {
 
     fn direct(&self, case: &TestCase, argv: &[OsString]) -> Vec<u8> {
         let mut env = case.env_at(&self.root);
-        if let Some((name, zone)) = self.again_env.get_key_value("TZ")
+        if let Some((name, zone)) = self.run.again_env.get_key_value("TZ")
             && !case.unset_env.contains(name)
         {
             env.entry(name.clone()).or_insert_with(|| zone.clone());
@@ -353,6 +253,10 @@ impl ReporterContext {
         });
         shell_words::command_in(&dir, &env, &case.unset_env, argv)
     }
+}
+
+fn words(recorded: &[String]) -> Vec<OsString> {
+    recorded.iter().map(|word| os_string(word)).collect()
 }
 
 /// Returns the option that passes a failed test's seed to `command`, unless the command already

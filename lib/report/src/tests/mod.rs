@@ -15,20 +15,23 @@ use flotilla_messages::{
 };
 
 use crate::ReporterContext;
+use crate::record::RunInfo;
 
 /// The run's start: 2023-11-14 22:13:20 UTC.
 const START: Duration = Duration::from_secs(1_700_000_000);
 
 impl ReporterContext {
     pub(crate) fn for_tests() -> Self {
-        Self {
+        let run = RunInfo {
             root: "/root-of-tree".into(),
-            builtin: vec!["runner".into(), "shell".into()],
-            again: vec!["runner".into()],
+            builtin_argv: vec!["runner".into(), "shell".into()],
+            again_argv: vec!["runner".into()],
             test_command: "runner".into(),
+            ..RunInfo::default()
+        };
+        Self {
             run_command: "runner".into(),
-            shard: (0, 1),
-            ..Self::default()
+            ..Self::new(run)
         }
     }
 }

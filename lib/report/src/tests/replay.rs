@@ -31,9 +31,8 @@ fn log_of(events: &[Event]) -> String {
         version,
         machine,
         argv: vec!["runner".into(), "mjsunit".into()],
-        ..RunInfo::default()
+        ..Arc::unwrap_or_clone(ReporterContext::for_tests().run)
     };
-    let info = ReporterContext::for_tests().fill_run_info(info);
     let encoder = EventEncoder {
         info,
         cases: Arc::new(Known),

@@ -329,11 +329,11 @@ impl FailureBlock {
             return None;
         }
         // In a matrix, no short command selects the right configuration.
-        if !context.matrix.is_empty() && !attempt.as_expected {
+        if !context.run.matrix.is_empty() && !attempt.as_expected {
             let command = context.runner_command(case, &[])?;
             return Some(("Rerun:", with_bytes_shown(&command).into_owned()));
         }
-        if context.test_command.is_empty() {
+        if context.run.test_command.is_empty() {
             return None;
         }
         let (label, options) = match attempt.outcome {
@@ -370,9 +370,9 @@ impl FailureBlock {
         };
         let mut words = vec![name];
         words.extend(options.iter().copied().map(String::from));
-        words.extend(seed_option(&context.test_command, case.random_seed));
+        words.extend(seed_option(&context.run.test_command, case.random_seed));
         let words = command_line(words);
-        Some((label, format!("{} {words}", context.test_command)))
+        Some((label, format!("{} {words}", context.run.test_command)))
     }
 }
 

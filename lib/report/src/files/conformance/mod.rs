@@ -33,7 +33,7 @@ pub struct ConformanceReporter {
     files: Vec<ReportFile>,
     scorer: ScoreAccumulator,
     cases: Arc<dyn TestCaseProvider>,
-    /// See [`ReporterContext::partial_because`].
+    /// See [`RunInfo::partial_because`](crate::record::RunInfo::partial_because).
     partial_because: Option<String>,
     /// The file name of the engine.
     engine: String,
@@ -63,10 +63,10 @@ impl ConformanceReporter {
             files,
             scorer,
             cases,
-            partial_because: context.partial_because(),
+            partial_because: context.run.partial_because(),
             engine: String::new(),
             started: SystemTime::now(),
-            versions: context.versions.clone(),
+            versions: context.run.versions.clone(),
             has_results: false,
             has_ended: false,
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::identity;
+use std::fmt;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -252,6 +253,52 @@ forms! {
         may_crash: u64,
         /// The tests that may pass or fail.
         either: u64,
+    }
+}
+
+impl RunInfo {
+    /// The [selection](Self::selection) of a run without TESTS and filters.
+    pub const ALL_TESTS: &str = "all tests";
+
+    /// Returns why the score is partial even if all selected tests have run.
+    pub fn partial_because(&self) -> Option<String> {
+        if self.selects_part || self.shard.is_some() {
+            return Some(format!(
+                "the selection was: {}",
+                self.selection_with_shard()
+            ));
+        }
+        self.is_sparse
+            .then(|| "a sparse checkout omits some tests".into())
+    }
+
+    /// Returns the test selection including the shard. Runs with equal selections only differ in
+    /// their tests if the tree changed.
+    pub fn selection_with_shard(&self) -> String {
+        match &self.shard {
+            None => self.selection.clone(),
+            Some(shard) if self.selection == Self::ALL_TESTS => shard.to_string(),
+            Some(shard) => format!("{} ({shard})", self.selection),
+        }
+    }
+}
+
+impl fmt::Display for ShardForm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "shard {} of {}", self.number, self.count)
+    }
+}
+
+impl From<OriginForm> for RunInfo {
+    fn from(origin: OriginForm) -> Self {
+        Self {
+            root: origin.root,
+            builtin_argv: origin.builtin_argv,
+            again_argv: origin.again_argv,
+            again_env: origin.again_env,
+            compiled_dir: origin.compiled_dir,
+            ..Self::default()
+        }
     }
 }
 
