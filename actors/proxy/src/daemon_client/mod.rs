@@ -4,6 +4,8 @@
 //! passes its client to a [`DaemonSession`], which talks to the daemon in the background while
 //! tests run.
 
+mod known_peers;
+mod progress;
 mod session;
 
 use std::rc::Rc;
@@ -23,7 +25,9 @@ use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-pub use session::{DaemonSession, KnownPeers, PeerChange, ProgressReporter};
+pub use known_peers::{KnownPeers, PeerChange};
+pub use progress::ProgressReporter;
+pub use session::DaemonSession;
 
 /// How long to wait for a response. The daemon may have to write trust changes to disk first.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
