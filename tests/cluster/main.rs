@@ -19,6 +19,7 @@ mod hostile;
 mod inputs;
 mod liars;
 mod local;
+mod own_restart;
 mod redial;
 mod run;
 mod strangers;

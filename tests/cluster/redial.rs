@@ -119,7 +119,7 @@ async fn a_peer_that_is_restarted_is_used_again_even_if_it_is_the_only_one() {
 async fn liaison(cluster: &Cluster) -> DaemonSession {
     let mut client = cluster.client(0).await;
     let peers = client.peers().await.unwrap();
-    DaemonSession::start(client, &peers).0
+    DaemonSession::start(client, cluster.peers[0].identity().into(), 0, &peers).0
 }
 
 /// Starts a peer during a run, on other ports than before.

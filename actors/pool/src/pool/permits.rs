@@ -89,22 +89,28 @@ impl DaemonPermits {
         state.claimed.keys().any(|number| !state.allows(*number))
     }
 
-    /// Waits until the daemon should be polled, and returns all claims.
-    pub async fn next_poll(&self) -> Vec<(u64, ConcurrencyLimits)> {
+    /// Waits until the daemon should be polled.
+    pub async fn next_poll(&self) {
         tokio::select! {
             () = self.changed.notified() => {}
             () = tokio::time::sleep(Self::POLL_INTERVAL), if self.is_awaited() => {}
         }
+    }
+
+    /// Returns the requests of all tests that run or wait.
+    pub fn claims(&self) -> Vec<(u64, ConcurrencyLimits)> {
         self.state().claimed.clone().into_iter().collect()
     }
 
     /// Records the permits that the daemon granted.
     pub fn grant(&self, granted: Vec<u64>) {
-        self.state().granted = granted;
+        let mut state = self.state();
+        state.granted = granted;
+        state.waived = false;
         self.granted.notify_all();
     }
 
-    /// Lets all tests run from now on.
+    /// Lets all tests run, until the next [grant](Self::grant).
     pub fn waive(&self) {
         self.state().waived = true;
         self.granted.notify_all();

@@ -102,6 +102,7 @@ pub enum DaemonRequestError {
 /// A connection to the local daemon. Dropping it closes the link and releases the slots claimed
 /// through it.
 pub struct DaemonClient {
+    address: Endpoint,
     link: Addr<Link<LocalMessage>>,
     open: OpenConnections,
     events: Receiver<LinkEvent<LocalMessage>>,
@@ -181,7 +182,12 @@ impl DaemonClient {
         loop {
             match events.recv().await {
                 Some(LinkEvent::Up(_)) => {
-                    return Ok(Self { link, open, events });
+                    return Ok(Self {
+                        address,
+                        link,
+                        open,
+                        events,
+                    });
                 }
                 Some(LinkEvent::Ended(end)) => return Err(connect_error(address, end)),
                 Some(_) => {}

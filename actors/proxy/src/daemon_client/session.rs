@@ -1,23 +1,32 @@
 //! Communication between a run and the local daemon while tests are running.
+//!
+//! A run that loses its daemon keeps its peers and needs no permits. When the daemon is back, the
+//! run claims its slots and permits again, and applies the daemon's current trust.
 
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix::Recipient;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::activity::RunProgress;
-use flotilla_messages::port::local::{
-    ConcurrencyLimits, DaemonRequest, DaemonResponse, MAX_TEXT_LENGTH, PeerView,
-};
+use flotilla_messages::port::local::{DaemonRequest, DaemonResponse, MAX_TEXT_LENGTH, PeerView};
 use flotilla_messages::untrusted::untrusted_text;
+use flotilla_net::Endpoint;
+use flotilla_net::trust::identity::Identity;
 use flotilla_pool::pool::DaemonPermits;
+use flotilla_scheduler::aggregator::AggregatorMsg;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
 
-use super::{DaemonClient, DaemonRequestError, KnownPeers, PeerChange};
+use super::{DaemonClient, DaemonConnectError, DaemonRequestError, KnownPeers, PeerChange};
 
 /// How often the daemon's peer list is polled.
 const PEERS_INTERVAL: Duration = Duration::from_secs(2);
+/// How long to wait between attempts to reach a daemon that was lost.
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the daemon may be away before the user is told. A restart takes less.
+const SILENT_ABSENCE: Duration = Duration::from_secs(5);
 /// Maximum number of queued requests. Requests are best-effort, so any beyond this are dropped.
 const MAX_REQUESTS: usize = 256;
 
@@ -31,65 +40,38 @@ pub struct DaemonSession {
 #[derive(Debug)]
 enum Request {
     Inform(DaemonRequest),
-    Watch(Recipient<PeerChange>),
-    Permits(PermitSource),
+    Watch(PeerWatcher),
+    Permits(Arc<DaemonPermits>),
 }
 
-/// Fetches a run's permits from the daemon. Once this is dropped, tests no longer need permits.
-#[derive(Debug, Default)]
-struct PermitSource {
-    permits: Arc<DaemonPermits>,
-    /// Whether the user has been warned that tests are waiting for permits.
-    reported: bool,
-    /// The number of slots that was last claimed through this source.
-    slots: Option<u16>,
-}
-
-impl PermitSource {
-    async fn ask(
-        &mut self,
-        client: &mut DaemonClient,
-        tests: Vec<(u64, ConcurrencyLimits)>,
-    ) -> Result<(), DaemonRequestError> {
-        if let Some(slots) = self.permits.reserved_slots()
-            && self.slots != Some(slots)
-        {
-            self.slots = Some(slots);
-            client.ask(DaemonRequest::ClaimSlots { slots }).await?;
-        }
-        let requested = tests.len();
-        let DaemonResponse::Permits(granted) =
-            client.ask(DaemonRequest::ClaimPermits { tests }).await?
-        else {
-            return Err(DaemonRequestError::UnexpectedAnswer);
-        };
-        if granted.len() < requested && !self.reported {
-            self.reported = true;
-            log::info!(
-                "HEAVY tests and groups take turns with those of another run on this machine"
-            );
-        }
-        self.permits.grant(granted);
-        Ok(())
-    }
-}
-
-impl Drop for PermitSource {
-    fn drop(&mut self) {
-        self.permits.waive();
-    }
+/// The part of a run that follows the daemon's peers.
+#[derive(Debug)]
+struct PeerWatcher {
+    changes: Recipient<PeerChange>,
+    notices: Recipient<AggregatorMsg>,
 }
 
 impl DaemonSession {
-    /// Starts a session over `client`; `peers` is the daemon's current list of peers. Must be
-    /// called in an actix `System`. The task ends when the link has been closed.
-    pub fn start(client: DaemonClient, peers: &[PeerView]) -> (Self, JoinHandle<()>) {
+    /// Starts a session over `client`, through which `slots` are claimed. `peers` is the daemon's
+    /// current list of peers. Must be called in an actix `System`. The task ends when the link has
+    /// been closed.
+    pub fn start(
+        client: DaemonClient,
+        identity: Arc<Identity>,
+        slots: u16,
+        peers: &[PeerView],
+    ) -> (Self, JoinHandle<()>) {
         let (requests, received) = channel(MAX_REQUESTS);
-        let known = KnownPeers::new(peers);
-        (
-            Self { requests },
-            actix_rt::spawn(serve(client, received, known)),
-        )
+        let task = SessionTask {
+            requests: received,
+            identity,
+            known: KnownPeers::new(peers),
+            watcher: None,
+            permits: Arc::default(),
+            slots,
+            has_reported_waiting: false,
+        };
+        (Self { requests }, actix_rt::spawn(task.run(client)))
     }
 
     /// Reports that this peer rejected the run (`refusal` is the reason), or that it ran a test
@@ -111,21 +93,19 @@ impl DaemonSession {
         self.inform(DaemonRequest::Unresponsive { peer, reason });
     }
 
-    /// Subscribes `to` to all peer changes since the session started. Each is delivered within
-    /// about two seconds.
-    pub fn watch(&self, to: Recipient<PeerChange>) {
-        self.request(Request::Watch(to));
+    /// Sends all peer changes since the session started to `changes`, each within about two
+    /// seconds. If the daemon stays away, `notices` is told once for each absence.
+    pub fn watch(&self, changes: Recipient<PeerChange>, notices: Recipient<AggregatorMsg>) {
+        self.request(Request::Watch(PeerWatcher { changes, notices }));
     }
 
-    /// Returns the permits for a run that allows `max_heavy` concurrent HEAVY tests. If the
-    /// connection to the daemon is lost, all permits are granted.
+    /// Returns the permits for a run that allows `max_heavy` concurrent HEAVY tests. While the
+    /// daemon is away, all permits are granted.
     pub fn permits(&self, max_heavy: usize) -> Arc<DaemonPermits> {
         let permits = Arc::new(DaemonPermits::new(max_heavy));
-        self.request(Request::Permits(PermitSource {
-            permits: Arc::clone(&permits),
-            reported: false,
-            slots: None,
-        }));
+        if !self.request(Request::Permits(Arc::clone(&permits))) {
+            permits.waive();
+        }
         permits
     }
 
@@ -134,53 +114,187 @@ impl DaemonSession {
         self.request(Request::Inform(question));
     }
 
-    fn request(&self, request: Request) {
-        if self.requests.try_send(request).is_err() {
-            log::info!("the local peerd cannot keep up, so some updates from this run are dropped");
+    /// Returns whether the request was queued.
+    fn request(&self, request: Request) -> bool {
+        let queued = self.requests.try_send(request);
+        queued
+            .inspect_err(|error| log::debug!("an update for the local peerd is dropped: {error}"))
+            .is_ok()
+    }
+}
+
+/// The task behind a [`DaemonSession`], with the state that outlives a link.
+struct SessionTask {
+    requests: Receiver<Request>,
+    identity: Arc<Identity>,
+    known: KnownPeers,
+    watcher: Option<PeerWatcher>,
+    permits: Arc<DaemonPermits>,
+    /// The number of slots that was claimed last.
+    slots: u16,
+    has_reported_waiting: bool,
+}
+
+impl SessionTask {
+    async fn run(mut self, mut client: DaemonClient) {
+        let mut served = self.serve(&mut client).await;
+        while let Err(error) = served {
+            log::info!("lost the local peerd: {error}");
+            let address = client.address.clone();
+            drop(client);
+            let Some(new) = self.reconnect(address).await else {
+                return;
+            };
+            client = new;
+            served = match survivable(self.claim_again(&mut client).await) {
+                Ok(()) => self.serve(&mut client).await,
+                lost => lost,
+            };
+        }
+        client.close().await;
+    }
+
+    /// Serves the run until it ends, or the link is lost.
+    async fn serve(&mut self, client: &mut DaemonClient) -> Result<(), DaemonRequestError> {
+        let mut polls = actix_rt::time::interval(PEERS_INTERVAL);
+        loop {
+            survivable(tokio::select! {
+                biased;
+                request = self.requests.recv() => match request.map(|request| self.accept(request)) {
+                    None => return Ok(()),
+                    Some(None) => Ok(()),
+                    Some(Some(question)) => client.ask(question).await.map(drop),
+                },
+                _ = polls.tick(), if self.watcher.is_some() => self.poll_peers(client).await,
+                () = self.permits.next_poll() => self.claim_permits(client).await,
+            })?;
+        }
+    }
+
+    /// Takes a request of the run. Returns what to tell the daemon, if anything.
+    fn accept(&mut self, request: Request) -> Option<DaemonRequest> {
+        match request {
+            Request::Inform(question) => return Some(question),
+            Request::Watch(watcher) => self.watcher = Some(watcher),
+            Request::Permits(permits) => self.permits = permits,
+        }
+        None
+    }
+
+    async fn poll_peers(&mut self, client: &mut DaemonClient) -> Result<(), DaemonRequestError> {
+        let peers = client.peers().await?;
+        if let Some(watcher) = &self.watcher {
+            for change in self.known.update(&peers) {
+                watcher.changes.do_send(change);
+            }
+        }
+        Ok(())
+    }
+
+    async fn claim_permits(&mut self, client: &mut DaemonClient) -> Result<(), DaemonRequestError> {
+        if let Some(slots) = self.permits.reserved_slots()
+            && self.slots != slots
+        {
+            self.slots = slots;
+            client.ask(DaemonRequest::ClaimSlots { slots }).await?;
+        }
+        let tests = self.permits.claims();
+        let requested = tests.len();
+        let DaemonResponse::Permits(granted) =
+            client.ask(DaemonRequest::ClaimPermits { tests }).await?
+        else {
+            return Err(DaemonRequestError::UnexpectedAnswer);
+        };
+        if granted.len() < requested && !std::mem::replace(&mut self.has_reported_waiting, true) {
+            log::info!(
+                "HEAVY tests and groups take turns with those of another run on this machine"
+            );
+        }
+        self.permits.grant(granted);
+        Ok(())
+    }
+
+    /// Tells a new daemon what the run had claimed from the old one.
+    async fn claim_again(&mut self, client: &mut DaemonClient) -> Result<(), DaemonRequestError> {
+        let slots = self.slots;
+        client.ask(DaemonRequest::ClaimSlots { slots }).await?;
+        self.claim_permits(client).await
+    }
+
+    /// Waits for the daemon to return. Returns `None` if the run ends first, or if the daemon
+    /// returns as one that this run cannot talk to.
+    async fn reconnect(&mut self, address: Endpoint) -> Option<DaemonClient> {
+        let lost = Instant::now();
+        let mut is_reported = false;
+        let identity = Arc::clone(&self.identity);
+        loop {
+            let attempt = async {
+                actix_rt::time::sleep(RECONNECT_INTERVAL).await;
+                DaemonClient::connect(address.clone(), &identity).await
+            };
+            let error = match self.without_daemon(attempt).await? {
+                Ok(client) => return Some(client),
+                Err(error) => error,
+            };
+            let is_final = matches!(
+                error,
+                DaemonConnectError::OtherIdentity { .. } | DaemonConnectError::OtherProtocol(_)
+            );
+            // A run that has not begun to use peers has no trust to keep current.
+            let Some(watcher) = &self.watcher else {
+                continue;
+            };
+            if (is_final || lost.elapsed() > SILENT_ABSENCE)
+                && !std::mem::replace(&mut is_reported, true)
+            {
+                watcher
+                    .notices
+                    .do_send(AggregatorMsg::notice(absence_notice(&error)));
+            }
+            if is_final {
+                return None;
+            }
+        }
+    }
+
+    /// Waits for `future`, and meanwhile lets tests run without permits. Returns `None` if the run
+    /// ends first.
+    async fn without_daemon<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
+        let mut future = pin!(future);
+        loop {
+            self.permits.waive();
+            tokio::select! {
+                output = &mut future => return Some(output),
+                request = self.requests.recv() => drop(self.accept(request?)),
+            }
         }
     }
 }
 
-async fn serve(mut client: DaemonClient, mut received: Receiver<Request>, mut known: KnownPeers) {
-    let mut watcher = None;
-    let mut source = PermitSource::default();
-    let mut polls = actix_rt::time::interval(PEERS_INTERVAL);
-    loop {
-        let asked = tokio::select! {
-            biased;
-            request = received.recv() => match request {
-                None => break,
-                Some(Request::Watch(to)) => {
-                    watcher = Some(to);
-                    Ok(())
-                }
-                Some(Request::Permits(new)) => {
-                    source = new;
-                    Ok(())
-                }
-                Some(Request::Inform(question)) => client.ask(question).await.map(drop),
-            },
-            _ = polls.tick(), if watcher.is_some() => client.peers().await.map(|peers| {
-                for change in known.update(&peers) {
-                    if let Some(watcher) = &watcher {
-                        watcher.do_send(change);
-                    }
-                }
-            }),
-            tests = source.permits.next_poll() => source.ask(&mut client, tests).await,
-        };
-        match asked {
-            Ok(()) => {}
-            Err(DaemonRequestError::Refused(reason)) => {
-                log::info!("the local peerd rejected a request: {reason}");
-            }
-            // Keep using the peer list from the last poll, which is now fixed, as in a run without
-            // a daemon.
-            Err(error) => {
-                log::info!("lost the local peerd: {error}");
-                return;
-            }
+impl Drop for SessionTask {
+    fn drop(&mut self) {
+        self.requests.close();
+        while let Ok(request) = self.requests.try_recv() {
+            self.accept(request);
         }
+        self.permits.waive();
     }
-    client.close().await;
+}
+
+/// Ignores a refusal, after which the link is still usable.
+fn survivable(result: Result<(), DaemonRequestError>) -> Result<(), DaemonRequestError> {
+    if let Err(DaemonRequestError::Refused(reason)) = &result {
+        log::info!("the local peerd rejected a request: {reason}");
+        return Ok(());
+    }
+    result
+}
+
+fn absence_notice(error: &DaemonConnectError) -> String {
+    let reason = match error {
+        DaemonConnectError::OtherIdentity { .. } => "now has another key",
+        DaemonConnectError::OtherProtocol(_) => "now speaks another protocol version",
+        _ => "has stopped; they will again when it is back",
+    };
+    format!("revocations no longer reach this run, because this machine's peerd {reason}")
 }

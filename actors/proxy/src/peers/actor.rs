@@ -205,7 +205,10 @@ impl Peers {
         if !self.over
             && let Some(daemon) = &self.options.daemon
         {
-            daemon.watch(context.address().recipient());
+            daemon.watch(
+                context.address().recipient(),
+                self.aggregator.clone().recipient(),
+            );
         }
         // Submit the pilots now, so that their queue time overlaps with the input scan.
         let launchers = Rc::clone(&self.launchers);

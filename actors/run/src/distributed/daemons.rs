@@ -201,14 +201,14 @@ impl DaemonSearch {
     async fn claim_slots_and_get_peers(
         &mut self,
         home: &HomeDir,
-        identity: &Identity,
+        identity: &Arc<Identity>,
         jobs: usize,
         timeout: Duration,
     ) -> Result<Vec<PeerView>, PeersError> {
         let address = home.local_endpoint();
+        let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
         let query = async {
             let mut client = DaemonClient::connect(address.clone(), identity).await?;
-            let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
             if let Err(error) = client.ask(DaemonRequest::ClaimSlots { slots }).await {
                 log::info!("no slots claimed: {error}");
             }
@@ -218,7 +218,8 @@ impl DaemonSearch {
         match tokio::time::timeout(timeout, query).await {
             Ok(Ok((client, peers))) => {
                 let known = peers.as_deref().unwrap_or_default();
-                let (session, closed) = DaemonSession::start(client, known);
+                let (session, closed) =
+                    DaemonSession::start(client, Arc::clone(identity), slots, known);
                 self.daemon = Some(LocalDaemonSession { session, closed });
                 Ok(peers?)
             }
