@@ -116,10 +116,24 @@ impl FailureReason {
     /// Returns a key for grouping failures by cause: the first line of the message, without paths,
     /// numbers or compared values. Names are kept, so `"Temporal" is not defined` and `"Atomics" is
     /// not defined` remain distinct.
-    ///
-    /// Causes also [name harness errors](crate::SubtestResult::harness_error) in users' lists of known
-    /// failures, so a change to these rules can fail their runs.
     pub fn cause(&self) -> String {
+        without_paths_and_numbers(&self.without_values(), |word, placeholder| {
+            let (before, after) = punctuation_around(word);
+            let is_url = word.contains("://") && !word.contains("file://");
+            let placeholder = if is_url { "URL" } else { placeholder };
+            format!("{before}{placeholder}{after}")
+        })
+    }
+
+    /// Returns the [cause](Self::cause) without the punctuation around what was removed.
+    ///
+    /// This [names harness errors](crate::SubtestResult::harness_error) in users' lists of known
+    /// failures, so a change to the rules of either function can fail their runs.
+    pub(crate) fn listed_cause(&self) -> String {
+        without_paths_and_numbers(&self.without_values(), |_, placeholder| placeholder.into())
+    }
+
+    fn without_values(&self) -> String {
         let line = plain_message(self.message.lines().next().unwrap_or_default());
         // test262 puts a test-specific message before the assertion's. Drop it, so that failures of
         // the same assertion are grouped.
@@ -130,7 +144,7 @@ impl FailureReason {
             }
             None => line.clone(),
         };
-        without_paths_and_numbers(&without_values(&line, self.kind))
+        without_values(&line, self.kind)
     }
 }
 
@@ -203,8 +217,8 @@ fn find_unescaped(text: &str, wanted: char) -> Option<usize> {
 }
 
 /// Replaces each path with `FILE`, and each number, address and UUID with `N`. Exit codes and
-/// signal numbers are kept, because they are the cause.
-fn without_paths_and_numbers(text: &str) -> String {
+/// signal numbers are kept, because they are the cause. `replace` gets the word and its placeholder.
+fn without_paths_and_numbers(text: &str, replace: impl Fn(&str, &str) -> String) -> String {
     let mut words = Vec::new();
     let mut previous = "";
     for word in text.split(' ') {
@@ -213,15 +227,33 @@ fn without_paths_and_numbers(text: &str) -> String {
             || word.contains("0x")
             || has_uuid(word);
         words.push(if is_path(bare) && !is_regex_literal(bare) {
-            "FILE"
+            replace(word, "FILE")
         } else if is_number && !matches!(previous, "code" | "signal") {
-            "N"
+            replace(word, "N")
         } else {
-            word
+            word.into()
         });
         previous = word;
     }
     words.join(" ")
+}
+
+/// Returns the punctuation before and after a word. Brackets and quotes that close within the
+/// word, as in `f(0x1)`, belong to it.
+fn punctuation_around(word: &str) -> (&str, &str) {
+    let rest = word.trim_start_matches(['(', '[', '\'', '`']);
+    let count = |wanted: char| rest.matches(wanted).count();
+    let mut unopened = [
+        (')', count(')').saturating_sub(count('('))),
+        (']', count(']').saturating_sub(count('['))),
+        ('\'', count('\'') % 2),
+        ('`', count('`') % 2),
+    ];
+    let core = rest.trim_end_matches(|last: char| {
+        let closing = unopened.iter_mut().find(|(closing, left)| *closing == last && *left > 0);
+        closing.map(|(_, left)| *left -= 1).is_some() || ",.:;".contains(last)
+    });
+    (&word[..word.len() - rest.len()], &rest[core.len()..])
 }
 
 fn has_uuid(word: &str) -> bool {
@@ -306,7 +338,7 @@ mod tests {
     #[test]
     fn a_bare_file_name_with_a_line_is_not_part_of_the_cause() {
         let reason = FailureReason::from("error: a.js:3: index 1 is out of range");
-        assert_eq!(reason.cause(), "error: FILE index N is out of range");
+        assert_eq!(reason.cause(), "error: FILE: index N is out of range");
     }
 
     #[test]
@@ -346,7 +378,7 @@ mod tests {
             ),
             (
                 "Check failed: a < b->c (1 vs. 2).",
-                "Check failed: a < b->c N vs. N",
+                "Check failed: a < b->c (N vs. N).",
             ),
             (
                 r#"SyntaxError: Token "class" not supported in /a/b.js:3"#,
@@ -354,7 +386,15 @@ mod tests {
             ),
             (
                 "cannot open '$TMPDIR/1/a' at pc=0x7f12 (a.c:12)",
-                "cannot open FILE at N FILE",
+                "cannot open 'FILE' at N (FILE)",
+            ),
+            (
+                "SyntaxError: parse error (line 3)",
+                "SyntaxError: parse error (line N)",
+            ),
+            (
+                "f(0x1), see https://a.example/b.js, please",
+                "N, see URL, please",
             ),
             ("bad token=a3078534-b840-4c1d-9e2f-0123456789ab", "bad N"),
             ("exited with code 3\nmore", "exited with code 3"),
@@ -362,6 +402,12 @@ mod tests {
         for (text, cause) in cases {
             assert_eq!(FailureReason::from_printed(text).cause(), cause);
         }
+    }
+
+    #[test]
+    fn the_names_in_stored_lists_have_no_punctuation() {
+        let reason = FailureReason::from("a.js:3: parse error (line 3) in https://a.example/b.js");
+        assert_eq!(reason.listed_cause(), "FILE parse error (line N in FILE");
     }
 
     proptest! {

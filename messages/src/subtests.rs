@@ -143,7 +143,7 @@ impl SubtestResult {
             kind,
             ..FailureReason::from_printed(&message)
         };
-        let cause = untrusted_text(reason.cause(), SHORT);
+        let cause = untrusted_text(reason.listed_cause(), SHORT);
         let name = format!("{ERROR_PREFIX}{cause}");
         Self::new(Some(name), SubtestStatus::Error, message)
     }

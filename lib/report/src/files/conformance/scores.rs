@@ -154,14 +154,16 @@ impl FailureCause {
 pub fn without_paths(text: &str) -> String {
     static PATH: LazyLock<Regex> = LazyLock::new(|| {
         constant_regex(
-            r#"(?-u:(?:\B|\\[nt]|-[IL])/(?:\w/)?[\w.-]{2,}/|\b[A-Z]:\\)[\w.@](?:.*[/\\])?[^\s'"»)]*"#,
+            r#"(?<url>(?:http|ws)s?://[\w.:/%~@-]*)|(?-u:(?:\B|\\[nt]|-[IL])/(?:\w/)?[\w.-]{2,}/|\b[A-Z]:\\)[\w.@](?:.*[/\\])?[^\s'"»)]*"#,
         )
     });
     let replacement = |found: &Captures<'_>| {
         let mut with_slashes = found[0]
             .split(' ')
             .filter(|word| word.contains(['/', '\\']));
-        if with_slashes.all(|word| is_regex_literal(word.trim_start_matches(['(', '\'', '"', '«'])))
+        if found.name("url").is_some()
+            || with_slashes
+                .all(|word| is_regex_literal(word.trim_start_matches(['(', '\'', '"', '«'])))
         {
             found[0].to_owned()
         } else {
@@ -629,6 +631,14 @@ pub mod tests {
             ),
             (r"--exclude=C:\Users\ada b\a", "--exclude=FILE"),
             ("file:///src/a", "file://FILE"),
+            (
+                "see https://a.example/b/c and/or /home/ada/a.js",
+                "see https://a.example/b/c and/or FILE",
+            ),
+            (
+                "http://localhost:80/?f=/home/ada/a.js",
+                "http://localhost:80/?f=FILE",
+            ),
             (r"got 'a \n/ada/@scope'", "got 'a FILE'"),
             ("/foo/g and /bar/i differ", "/foo/g and /bar/i differ"),
             (
