@@ -250,7 +250,9 @@ fn punctuation_around(word: &str) -> (&str, &str) {
         ('`', count('`') % 2),
     ];
     let core = rest.trim_end_matches(|last: char| {
-        let closing = unopened.iter_mut().find(|(closing, left)| *closing == last && *left > 0);
+        let closing = unopened
+            .iter_mut()
+            .find(|(closing, left)| *closing == last && *left > 0);
         closing.map(|(_, left)| *left -= 1).is_some() || ",.:;".contains(last)
     });
     (&word[..word.len() - rest.len()], &rest[core.len()..])

@@ -167,3 +167,33 @@ fn small_runs_do_not_evict_the_last_full_run() {
         21
     );
 }
+
+#[test]
+fn the_warnings_of_merged_runs_name_their_run() {
+    let tree = Fixture::with(&[("a", "true"), ("b", "true")]);
+    let runs = [
+        ("1.ndjson", "--label=x", "--shard=1/2"),
+        ("2.ndjson", "--label=x", "--shard=2/2"),
+        ("3.ndjson", "--label=y", "--shard=1/1"),
+    ];
+    for (log, label, shard) in runs {
+        let log = tree.path(log);
+        tree.run(&[label, shard, "--events", log.to_str().unwrap()]);
+        let text = fs::read_to_string(&log).unwrap();
+        let (first, rest) = text.split_once('\n').unwrap();
+        let mut warning: serde_json::Value = serde_json::from_str(first).unwrap();
+        warning["type"] = "warning".into();
+        warning["text"] = "warning: the same".into();
+        fs::write(log, format!("{first}\n{warning}\n{rest}")).unwrap();
+    }
+    let output = |args| Ran(support::runs::command(&tree, args).output().unwrap());
+    assert_output(&output("runs merge 1.ndjson 2.ndjson 3.ndjson"), 0, &[]);
+    assert_output(&output("runs replay --html=page.html"), 0, &[]);
+    let page = fs::read_to_string(tree.path("page.html")).unwrap();
+    for run in ["x, shard 1 of 2", "x, shard 2 of 2", "y"] {
+        assert!(
+            page.contains(&format!("\"{run}: warning: the same")),
+            "{run}"
+        );
+    }
+}

@@ -64,17 +64,19 @@ function conformanceView(view) {
       ` (files that pass: ${number(passed)} of ${number(files)}). `,
       h("span.muted", score.rule),
     ),
-    data.partial && h("p.note.warn", `The scores are partial: ${data.partial}.`),
+    score.partial && h("p.note.warn", `The score is partial: ${score.partial}.`),
   );
-  showScore({ ...view, remember: (state, gesture) => view.remember({ of: score.label, ...state }, gesture) }, score, link);
+  showScore({ ...view, remember: (state, gesture) => view.remember({ of: wanted, ...state }, gesture) }, score, link);
   if (wanted && wanted !== score.label) view.note(`This report has no configuration “${wanted}”.`);
 }
 
 /** Returns the table of the configurations' scores, with a link to the details of each other one. */
 function configurationScores(current) {
-  const rows = scores.map((score) => scoreRow(score.total.with(0, score.label)));
-  const cell = ({ name }) =>
-    name === current.label ? h("strong", name) : h("a", { href: address("score", { of: name }) }, name);
+  const rows = scores.map(({ total, label, partial }) => ({ ...scoreRow(total.with(0, label)), partial }));
+  const cell = ({ name, partial }) => [
+    name === current.label ? h("strong", name) : h("a", { href: address("score", { of: name }) }, name),
+    partial && h("span.muted", { title: partial }, " (partial)"),
+  ];
   const columns = [{ title: "Configuration", cell }, ...scoreColumns(current.hasSubtests)];
   return h("div.scores", tableCard("Configurations", columns, rows, { note: "Choose one to see its details below." }));
 }

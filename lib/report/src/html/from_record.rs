@@ -70,6 +70,7 @@ pub fn page_of(
         is_cut: reader.state() != RunState::Finished,
         changes,
         matrix,
+        partial_scores: reader.partial_scores().clone(),
     };
     // Playing a log always produces an end event, even if the log is truncated.
     Ok(report

@@ -67,6 +67,8 @@ pub struct RunMetadata {
     pub changes: Option<PageChanges>,
     /// The verdicts by configuration, if the run has several.
     pub matrix: Option<VerdictMatrix>,
+    /// For each configuration whose score is partial, the reason.
+    pub partial_scores: BTreeMap<String, String>,
 }
 
 /// A reporter that collects what the page shows.
@@ -135,6 +137,9 @@ impl HtmlReporter {
             .filter_map(|(test, attempts)| Some((rows.by_id.get(test)?, attempts)));
         let (tone, text) = headline(&end, &about);
         let warning = warning(&end, &about);
+        let partial = end
+            .why_score_is_partial()
+            .or_else(|| self.context.run.partial_because());
         let facts = builds(&self.header)
             .chain(about.facts)
             .filter(|(_, value)| !value.is_empty());
@@ -150,8 +155,7 @@ impl HtmlReporter {
             "counts": counts(&end.summary),
             "facts": facts.map(|(name, value)| (name, shown(&value))).collect::<Vec<_>>(),
             "evidence": evidence.collect::<BTreeMap<_, _>>(),
-            "scores": self.scores.into_data(cases),
-            "partial": self.context.run.partial_because().as_deref().map(shown),
+            "scores": self.scores.into_data(cases, &about.partial_scores, partial.as_deref()),
             "changes": about.changes.map(|changes| rows.changes(&changes)),
         });
         if let Some(matrix) = &about.matrix {

@@ -1,5 +1,7 @@
 //! The conformance scores of a report: one for each configuration.
 
+use std::collections::BTreeMap;
+
 use flotilla_messages::{TestCaseProvider, TestName, TestReport};
 use serde_json::Value;
 
@@ -37,7 +39,15 @@ impl PageScores {
     }
 
     /// Returns the data of each score view. `cases` provides the skipped tests.
-    pub fn into_data(mut self, cases: &dyn TestCaseProvider) -> Value {
+    ///
+    /// `partial` has the reason for each label whose score is partial. If it is empty, the reason
+    /// of the whole run applies to every score.
+    pub fn into_data(
+        mut self,
+        cases: &dyn TestCaseProvider,
+        partial: &BTreeMap<String, String>,
+        whole_run: Option<&str>,
+    ) -> Value {
         for test in cases.skipped_tests() {
             if let Some((scorer, name)) = self.scorer_of(&test.name) {
                 scorer.note_skipped_test(&name, test.labels);
@@ -45,7 +55,13 @@ impl PageScores {
         }
         let data = |(index, scorer): (usize, &ScoreAccumulator)| {
             let mut data = view_data(scorer.scores());
-            data["label"] = self.labels.get(index).map(|label| shown(label)).into();
+            let label = self.labels.get(index);
+            let reason = match label {
+                Some(label) if !partial.is_empty() => partial.get(label).map(String::as_str),
+                _ => whole_run,
+            };
+            data["label"] = label.map(|label| shown(label)).into();
+            data["partial"] = reason.map(shown).into();
             data
         };
         self.scorers.iter().enumerate().map(data).collect()

@@ -29,6 +29,7 @@ fn the_data_of_a_page() {
     let title = "run 1".into();
     let about = RunMetadata {
         matrix: None,
+        partial_scores: std::collections::BTreeMap::new(),
         title,
         project: String::new(),
         failing_since: [].into(),

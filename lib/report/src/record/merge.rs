@@ -89,19 +89,34 @@ pub fn merge(store: &RecordStore, mut parts: Vec<EventLogReader>) -> Result<u64,
         }
         merger.heads.push(next_line_of_finished_run(part)?);
     }
-    if let Some(start) = &mut merger.start
-        && matrix.len() > 1
-    {
-        // The history must not attribute all results to the first part's configuration.
-        start.run.configuration = matrix.join(" | ");
-        start.run.label = None;
-        // The first part's commands would run the wrong configuration for tests from other parts.
-        start.run.test_command.clear();
-        start.run.update_commands.clear();
-        let first_part = |label| merger.labels.iter().position(|of_part| of_part == label);
-        let first_parts = matrix.iter().filter_map(first_part);
-        start.run.origins = first_parts.map(|part| origin(parts[part].info())).collect();
-        start.run.matrix = matrix;
+    let is_matrix = matrix.len() > 1;
+    if let Some(start) = &mut merger.start {
+        let run = &mut start.run;
+        let has_other_settings = |part: &EventLogReader| {
+            let command = &part.info().test_command;
+            !command.is_empty() && *command != run.test_command
+        };
+        // The first part's commands would run tests from other parts with the wrong settings.
+        if is_matrix || parts.iter().any(has_other_settings) {
+            run.test_command.clear();
+            run.update_commands.clear();
+            // Readers before version 1.8 only know each label's first part, by its position.
+            let first_part = |label| merger.labels.iter().position(|of_part| of_part == label);
+            let first_parts = matrix.iter().filter_map(first_part);
+            run.origins = first_parts.map(|part| origin(parts[part].info())).collect();
+            for part in &parts {
+                let own = origin(part.info());
+                let known = run.origins.iter().position(|known| *known == own);
+                merger.origins.push(known.unwrap_or(run.origins.len()));
+                run.origins.extend(known.is_none().then_some(own));
+            }
+        }
+        if is_matrix {
+            // The history must not attribute all results to the first part's configuration.
+            run.configuration = matrix.join(" | ");
+            run.label = None;
+            run.matrix = matrix;
+        }
     }
     merger.parts = parts;
     let merged = write_record(store, &mut merger);
@@ -210,6 +225,8 @@ struct Merger {
     parts: Vec<EventLogReader>,
     /// In a matrix, the label of each part; otherwise empty.
     labels: Vec<String>,
+    /// The position of each part in [`RunInfo::origins`], if there are any.
+    origins: Vec<usize>,
     /// The next line of each part.
     heads: Vec<Option<EventLine>>,
     /// The counts of each part so far.
@@ -321,6 +338,7 @@ impl Merger {
             LineBody::TestHeld(form) | LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
                 self.claim(part, form.test.clone().into())?;
                 self.renumber(part, &mut form.key);
+                form.origin = self.origins.get(part).copied();
                 for attempt in form.earlier.iter_mut().chain(&mut form.uncounted) {
                     attempt.key = form.key;
                 }
@@ -340,8 +358,24 @@ impl Merger {
                 for error in &mut end.infrastructure_errors {
                     self.renumber(part, &mut error.key);
                 }
+                if let Some(label) = self.labels.get(part) {
+                    // All shards are there, so being one makes no score partial.
+                    let whole = RunInfo {
+                        shard: None,
+                        ..self.parts[part].info().clone()
+                    };
+                    let reason =
+                        end.why_score_is_partial(CountsForm::sum(&self.counts[part..=part]).counts);
+                    let reason = reason.or_else(|| whole.partial_because());
+                    end.partial_scores
+                        .extend(reason.map(|reason| (label.clone(), reason)));
+                }
                 self.add_end(std::mem::take(end));
                 return Ok(None);
+            }
+            LineBody::Warning(form) => {
+                form.text
+                    .insert_str(0, &clause("", self.part_name(part), ": "));
             }
             LineBody::RunStarted(_)
             | LineBody::TestsListed(_)
@@ -349,11 +383,23 @@ impl Merger {
             | LineBody::PeerChanged(_)
             | LineBody::InputsSent(_)
             | LineBody::Notice(_)
-            | LineBody::Warning(_)
             | LineBody::RunPaused(_)
             | LineBody::RunStopping(_) => {}
         }
         Ok(Some(body))
+    }
+
+    /// Returns what tells a part from the others, such as `asan, shard 2 of 3`.
+    fn part_name(&self, part: usize) -> Option<String> {
+        let label = self.labels.get(part);
+        let alike = (0..self.parts.len()).filter(|other| self.labels.get(*other) == label);
+        let reader = &self.parts[part];
+        let within_label = (alike.count() > 1).then(|| {
+            let shard = reader.info().shard.as_ref();
+            shard.map_or_else(|| reader.name(), ToString::to_string)
+        });
+        let names = Vec::from_iter(label.cloned().into_iter().chain(within_label));
+        (!names.is_empty()).then(|| names.join(", "))
     }
 
     fn renumber(&mut self, part: usize, key: &mut TestKey) {
@@ -395,6 +441,15 @@ impl Merger {
         let mut seen = HashSet::new();
         all.omissions
             .retain(|omission| seen.insert((omission.reason.clone(), omission.exit_code)));
+        for (label, reason) in end.partial_scores {
+            let known = all
+                .partial_scores
+                .entry(label)
+                .or_insert_with(|| reason.clone());
+            if !known.contains(&reason) {
+                *known = format!("{known}; {reason}");
+            }
+        }
         all.not_understood = all.not_understood.max(end.not_understood);
     }
 }

@@ -1,6 +1,6 @@
 //! Reads a log back as events, and provides its tests to reporters in place of the tree.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -212,6 +212,12 @@ impl EventLogReader {
     /// has finished.
     pub fn not_understood(&self) -> usize {
         self.end.not_understood
+    }
+
+    /// For each label of a matrix whose score is partial, the reason. Available once the run has
+    /// finished.
+    pub fn partial_scores(&self) -> &BTreeMap<String, String> {
+        &self.end.partial_scores
     }
 
     /// The error that aborted the run or prevented it from starting. Available once the run has
@@ -448,6 +454,7 @@ struct KnownTests {
     labels: HashMap<CaseId, TestLabels>,
     stable_ids: HashMap<CaseId, String>,
     compiled_files: HashMap<String, PathBuf>,
+    origins: HashMap<TestName, usize>,
     skipped: Vec<SkippedTest>,
 }
 
@@ -464,6 +471,9 @@ impl RecordedCases {
             LineBody::TestHeld(form) | LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
                 if let Some(labels) = form.labels.clone() {
                     known.labels.insert(form.key.into(), labels.into());
+                }
+                if let Some(origin) = form.origin {
+                    known.origins.insert(form.test.clone().into(), origin);
                 }
                 if let Some(case) = &form.case
                     && let Some(file) = &case.compiled_file
@@ -504,6 +514,11 @@ impl RecordedCases {
     /// Returns the stable ID of a test that did not run.
     pub fn stable_id(&self, test: CaseId) -> Option<String> {
         self.known().stable_ids.get(&test).cloned()
+    }
+
+    /// Returns the position of a merged test's run in [`RunInfo::origins`], if its result says so.
+    pub fn origin(&self, test: &TestName) -> Option<usize> {
+        self.known().origins.get(test).copied()
     }
 
     /// Returns where the run saved the generated file for the test with this stable ID.

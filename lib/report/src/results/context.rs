@@ -11,7 +11,7 @@ use flotilla_messages::{
 };
 use flotilla_os::{PathExt, ReadRoot};
 
-use crate::record::{EventLogReader, RunInfo, os_string, split_label};
+use crate::record::{EventLogReader, RecordedCases, RunInfo, os_string, split_label};
 use crate::results::compiled::{SavedCompiledFiles, kept_path};
 use crate::text::format::command_line;
 
@@ -81,6 +81,8 @@ pub struct ReporterContext {
     pub updates_expected: bool,
     /// For each of [`RunInfo::origins`], the context that builds its tests' commands.
     pub origins: Vec<Self>,
+    /// In a replay, the tests that were read so far.
+    pub recorded: Arc<RecordedCases>,
 }
 
 impl ReporterContext {
@@ -103,6 +105,7 @@ impl ReporterContext {
         let origins = info.origins.iter().cloned().map(RunInfo::from);
         Self {
             origins: origins.map(context_of).collect(),
+            recorded: reader.cases(),
             failed_files: SavedCompiledFiles::recorded(reader.cases()),
             // A record doesn't have the run's exclusions.
             run_command: format!("{} --no-network", info.test_command),
@@ -150,19 +153,21 @@ impl ReporterContext {
             .into()
     }
 
-    /// Returns the context in which a test ran, and the test as it was known there. In a matrix,
-    /// that is its configuration. Returns `None` if the log doesn't describe the configuration,
-    /// since the command of another one could pass.
+    /// Returns the context in which a test ran, and the test as it was known there. In a merged
+    /// run, that is the run that had it. Returns `None` if the log doesn't describe that run, since
+    /// the command of another one could pass.
     fn origin<'a>(&self, case: &'a TestCase) -> Option<(&Self, Cow<'a, TestCase>)> {
+        let named = self.recorded.origin(&case.name);
         if self.run.matrix.is_empty() {
-            return Some((self, Cow::Borrowed(case)));
+            let origin = named.map_or(Some(self), |index| self.origins.get(index))?;
+            return Some((origin, Cow::Borrowed(case)));
         }
-        let (index, name) = split_label(&self.run.matrix, &case.name)?;
+        let (label, name) = split_label(&self.run.matrix, &case.name)?;
         let case = TestCase {
             name,
             ..case.clone()
         };
-        Some((self.origins.get(index)?, Cow::Owned(case)))
+        Some((self.origins.get(named.unwrap_or(label))?, Cow::Owned(case)))
     }
 
     /// Returns the arguments of a test's process. Generated files that are not saved use the names
@@ -229,6 +234,7 @@ impl ReporterContext {
         // Files are recorded by test ID, which the configurations of a matrix share.
         if self.run.compiled_dir.is_none()
             && self.run.matrix.is_empty()
+            && self.origins.is_empty()
             && let Some(recipe) = &case.recipe
             && let Some(path) = self.failed_files.save(&self.root, case, recipe)
         {

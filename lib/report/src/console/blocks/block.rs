@@ -328,8 +328,8 @@ impl FailureBlock {
         if !self.counts {
             return None;
         }
-        // In a matrix, no short command selects the right configuration.
-        if !context.run.matrix.is_empty() && !attempt.as_expected {
+        // If merged runs differ, no short command has the right settings for all tests.
+        if !context.origins.is_empty() && !attempt.as_expected {
             let command = context.runner_command(case, &[])?;
             return Some(("Rerun:", with_bytes_shown(&command).into_owned()));
         }

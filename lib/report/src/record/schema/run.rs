@@ -23,7 +23,7 @@ pub const MAJOR_VERSION: u32 = 1;
 
 /// The minor version that this program writes. It can read any minor version. Raise it with each new
 /// field, event or value, so that an older `runner` warns that it ignores them.
-pub const MINOR_VERSION: u32 = 7;
+pub const MINOR_VERSION: u32 = 8;
 
 /// Options and their values: `true`, a number, a string, or a list of strings.
 pub type OptionValues = BTreeMap<String, serde_json::Value>;
@@ -137,11 +137,12 @@ forms! {
         /// If the merged runs cover several configurations, their labels. Each test's `detail` then
         /// ends with one of them.
         matrix: Vec<String>,
-        /// For each label of `matrix`, how the tests of that configuration were started.
+        /// How the merged runs started their tests, if they differ. A test's is the one that its
+        /// result names, or else the one at the position of its label in `matrix`.
         origins: Vec<OriginForm>,
     }
 
-    /// How the tests of one configuration of a matrix were started.
+    /// How one of several merged runs started its tests.
     struct OriginForm {
         /// The root of the project, where tests run.
         root: String,
@@ -446,6 +447,8 @@ forms! {
         omissions: Vec<OmissionForm>,
         /// The number of constructs in the checkout that the runner did not recognize.
         not_understood: usize,
+        /// For each label of `matrix` whose score is partial, the reason.
+        partial_scores: BTreeMap<String, String>,
     }
 
     /// Tests that were selected but never listed, or a report that could not be written.
@@ -531,6 +534,14 @@ impl EndForm {
         self.exit_code = exit_code.into();
         self.failures = failures;
         self.gaps = gaps;
+    }
+
+    /// Returns why the run's end makes its score partial, given the counts of its line.
+    pub fn why_score_is_partial(&self, counts: VerdictCounts) -> Option<String> {
+        let mut omissions: Vec<RunOmission> = each(self.omissions.clone());
+        omissions.retain(|omission| !omission.keeps_score_whole);
+        RunConclusion::new(&self.summary(counts), self.reason.as_deref(), &omissions)
+            .incomplete_because()
     }
 
     fn concluded(&self, counts: VerdictCounts) -> RunConclusion {

@@ -220,6 +220,8 @@ forms! {
         changed_source: Option<String>,
         /// The test's labels, in a test262 checkout.
         labels: Option<LabelsForm>,
+        /// In a merged run, the position in `origins` of the run that had the test.
+        origin: Option<usize>,
         /// The earlier valid attempts. If there are any and this attempt is as expected, the test
         /// is flaky.
         earlier: Vec<ResultForm>,
@@ -468,6 +470,7 @@ impl From<TestReport> for ResultForm {
             queued_ns: nanos(queued),
             transfer_ns: nanos(transfer),
             differs_on,
+            origin: None,
             cross_check: cross_check
                 .as_ref()
                 .map(|check| check.finding.word().into()),
