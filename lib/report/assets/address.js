@@ -7,62 +7,102 @@ function address(view, state) {
   return `#${view}?${new URLSearchParams(pairs.filter(([, value]) => (value ?? "") !== ""))}`;
 }
 
-/** Returns a function that puts a view's state in the address. `closed` signals that the view is gone. */
-function addressWriter(key, closed) {
-  let previousGesture, pending, timer;
-  function flush() {
-    if (pending && !closed.aborted && location.hash === pending.before) history.replaceState(null, "", pending.hash);
-    pending = null;
-  }
-  // `gesture` names what the user did. The back button undoes one "click", or a whole series of another gesture.
-  return (state, gesture) => {
-    const hash = address(key, state);
-    const isStep = gesture && (gesture === "click" || gesture !== previousGesture);
-    clearTimeout(timer);
-    if (isStep) {
-      flush();
-      if (hash === location.hash) return;
-      history.pushState(null, "", hash);
-    } else {
-      // Browsers throttle pages that change the address on every key repeat.
-      pending = { before: location.hash, hash };
-      timer = setTimeout(flush, 150);
-    }
-    previousGesture = gesture;
-  };
-}
+/** How many views are kept for the back and forward buttons. Older ones are built again from their address. */
+const MAX_KEPT_VIEWS = 20;
 
 /**
  * Shows the view that the address names in `main`, now and whenever the address changes.
  *
- * `views` are [{key, show}], and the first one is the default. `onshow` receives the current one.
+ * `views` are [{key, show}], and the first one is the default. A link to a test in a view that is gone leads to the
+ * one that `hasEveryTest`. `onshow` receives the current view.
  */
 function route(main, views, onshow = () => {}) {
-  let closing = new AbortController();
-  function show() {
-    const [, wanted, query] = location.hash.match(/^#?([^?]*)(.*)$/s);
-    const known = views.find((view) => view.key === wanted);
-    const current = known ?? views[0];
-    const state = new URLSearchParams(query);
-    const note = (...text) => main.prepend(h("p.note.warn", { role: "alert" }, text));
+  /** The views that the user has left, by the `history.state` of their entry. */
+  const kept = new Map();
+  /** The view in `main`, with its entry. */
+  let current;
+  let previousGesture, pending, timer;
+
+  function flush() {
+    if (pending && history.state === current.entry) history.replaceState(current.entry, "", pending);
+    pending = null;
+  }
+
+  /** `gesture` names what the user did. The back button undoes one "click", or a whole series of another gesture. */
+  function remember(state, gesture) {
+    const hash = address(current.view.key, state);
+    clearTimeout(timer);
+    if (gesture === "click" || gesture !== previousGesture) {
+      flush();
+      if (hash === location.hash) return;
+      // The view goes on changing, so the earlier entry only keeps its position.
+      keep({ entry: current.entry, top: scrollY });
+      current.entry = Math.random();
+      history.pushState(current.entry, "", hash);
+    } else {
+      // Browsers throttle pages that change the address on every key repeat.
+      pending = hash;
+      timer = setTimeout(flush, 150);
+    }
+    previousGesture = gesture;
+  }
+
+  function keep(left) {
+    kept.set(left.entry, left);
+    if (kept.size <= MAX_KEPT_VIEWS) return;
+    const [oldest] = kept.values();
+    oldest.closing?.abort();
+    kept.delete(oldest.entry);
+  }
+
+  function leave() {
     // The focused link is about to be removed, so move the focus.
     if (main.contains(document.activeElement)) main.focus({ preventScroll: true });
-    closing.abort();
-    closing = new AbortController();
-    main.dataset.view = current.key;
-    onshow(current);
-    current.show({
+    const lists = [...main.querySelectorAll(".list")].map((list) => [list, list.scrollTop]);
+    keep({ ...current, nodes: [...main.childNodes], top: scrollY, lists });
+    previousGesture = pending = null;
+  }
+
+  function enter(view, closing) {
+    current = { entry: history.state, view, closing };
+    main.dataset.view = view.key;
+    onshow(view);
+  }
+
+  function build() {
+    const [, wanted, query] = location.hash.match(/^#?([^?]*)(.*)$/s);
+    const known = views.find((view) => view.key === wanted);
+    const state = new URLSearchParams(query);
+    const test = state.get("test");
+    const substitute = test ? views.find((view) => view.hasEveryTest) : undefined;
+    const note = (...text) => main.prepend(h("p.note.warn", { role: "alert" }, text));
+    enter(known ?? substitute ?? views[0], new AbortController());
+    current.view.show({
       element: fill(main),
-      state: known ? state : new URLSearchParams(),
-      remember: addressWriter(current.key, closing.signal),
+      state: known ? state : new URLSearchParams(substitute && { test }),
+      remember,
       note,
-      closed: closing.signal,
+      closed: current.closing.signal,
     });
     if (known || !wanted) return;
-    const subject = state.has("test") ? `${state.get("test")} in the view “${wanted}”` : `the view “${wanted}”`;
-    note(`The link leads to ${subject}, but this page has no such view. This is its overview.`);
+    const instead = substitute ? `This is “${substitute.title}”.` : "This is its overview.";
+    note(`The link leads to the view “${wanted}”, but this page has no such view. ${instead}`);
   }
-  // Views scroll to what the address names.
+
+  function show() {
+    if (current) leave();
+    if (history.state === null) history.replaceState(Math.random(), "");
+    const earlier = kept.get(history.state);
+    kept.delete(history.state);
+    if (earlier?.nodes) {
+      enter(earlier.view, earlier.closing);
+      fill(main, earlier.nodes);
+      for (const [list, top] of earlier.lists) list.scrollTop = top;
+    } else build();
+    if (earlier) scrollTo(0, earlier.top);
+  }
+
+  // A new view scrolls to what the address names.
   history.scrollRestoration = "manual";
   addEventListener("hashchange", show);
   show();

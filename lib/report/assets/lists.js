@@ -82,7 +82,6 @@ class VirtualList {
 }
 
 const withOthers = (row) => [row, ...(row.others ?? [])];
-const countOf = (rows) => sum(rows, (row) => withOthers(row).length);
 
 function testRow(test) {
   const variants = withOthers(test).map((one) => one.variant).filter(Boolean).join(" | ");
@@ -94,28 +93,34 @@ function testRow(test) {
   ];
 }
 
-/** Adds a list to a view. `groups` are [{key, label, tests}]; the user chooses one of them, or all. */
-function explorer(view, groups) {
-  const all = groups.flatMap((group) => group.tests);
+/**
+ * Adds a list to a view. `groups` are [{key, label, tests}]; the user chooses one of them, or all. `rowsOf` turns a
+ * group's matching tests into rows.
+ */
+function explorer(view, groups, rowsOf = (tests) => tests) {
   const search = searchField(view.state.get("q") ?? "", () => update("typing"));
-  const option = ({ key, label, tests }) => h("option", { value: key }, `${label} (${number(countOf(tests))})`);
   const choices = [
-    { key: "", label: "all", tests: all },
-    ...groups.filter((group) => group.tests.length > 0),
+    { key: "", label: "all", groups },
+    ...groups.filter((group) => group.tests.length > 0).map((group) => ({ ...group, groups: [group] })),
   ];
-  const choice = h("select", { "aria-label": "Which tests", onchange: () => update("click") }, choices.map(option));
+  const options = choices.map(({ key }) => h("option", { value: key }));
+  const choice = h("select", { "aria-label": "Which tests", onchange: () => update("click") }, options);
   const chosen = choices.findIndex((group) => group.key === (view.state.get("only") ?? ""));
   choice.selectedIndex = Math.max(0, chosen);
   const status = h("p.status", { role: "status" });
   const pane = h("section.card", { "aria-label": "The selected test" });
   const list = new VirtualList(testRow, (row, gesture) => {
-    select(row, gesture);
+    showDetails(row);
+    remember(gesture, row && fullName(row));
     revealPane();
   });
 
-  function select(row, gesture) {
+  function showDetails(row) {
     fill(pane, row ? withOthers(row).map((one) => details(one)) : h("p.empty", "No test matches."));
-    view.remember({ q: search.value, only: choice.value, test: row && fullName(row) }, gesture);
+  }
+
+  function remember(gesture, test) {
+    view.remember({ q: search.value, only: choice.value, test }, gesture);
   }
 
   /** In a narrow window the details are below the list, and may start below the screen. */
@@ -125,22 +130,24 @@ function explorer(view, groups) {
 
   /** Lists the tests that match, and selects the one with the `wanted` name or else the first. */
   function update(gesture, wanted) {
-    let found = choices[choice.selectedIndex].tests;
-    if (search.value) {
-      const isMatch = testMatcher(search.value);
-      found = found.filter((row) => withOthers(row).some(isMatch));
-    }
+    const isMatch = testMatcher(search.value);
+    const matching = ({ tests }) => (search.value ? tests.filter(isMatch) : tests);
+    const matches = new Map(groups.map((group) => [group.tests, matching(group)]));
+    const testsOf = ({ groups }) => groups.map(({ tests }) => matches.get(tests));
+    const countOf = (option) => sum(testsOf(option), (tests) => tests.length);
+    choices.forEach((option, at) => fill(options[at], `${option.label} (${number(countOf(option))})`));
+    const found = testsOf(choices[choice.selectedIndex]).flatMap((tests) => rowsOf(tests));
     fill(
       status,
       found.length > MAX_ROWS && `The first ${number(MAX_ROWS)} of `,
-      counted(countOf(found), "test"),
+      counted(countOf(choices[choice.selectedIndex]), "test"),
     );
-    const index = wanted ? found.findIndex((row) => withOthers(row).some((test) => fullName(test) === wanted)) : 0;
+    const target = testNamed(wanted);
+    const index = wanted ? found.findIndex((row) => withOthers(row).some((test) => test.index === target?.index)) : 0;
     list.show(found.slice(0, MAX_ROWS), index);
-    if (index < 0) fill(pane, missingTestNote(wanted));
-    else if (gesture || chosen >= 0) select(found[index], gesture);
-    // The address of a group that is gone stays as it is, so that a reload shows the note again.
-    else fill(pane, found[index] && withOthers(found[index]).map((one) => details(one)));
+    if (index < 0) fill(pane, testElsewhere(wanted));
+    else showDetails(found[index]);
+    if (gesture) remember(gesture);
   }
 
   search.addEventListener(
@@ -154,14 +161,13 @@ function explorer(view, groups) {
   if (view.state.has("test")) revealPane();
 }
 
-/** Explains that a view lacks the test of a link. */
-function missingTestNote(name) {
+/** Shows the test of a link that a view lacks, or explains that the report lacks it too. */
+function testElsewhere(name) {
   const row = testNamed(name);
   // A row without a category only records that an earlier run had the test.
   const test = row?.category ? row : undefined;
-  const link = test && h("a", { href: address("tests", { test: name }) }, "Show it");
-  const text = test ? [`is no longer in this view. Its result is ${test.verdict || "unknown"}. `, link] : "is not in this report.";
-  return h("p.note.warn", { role: "alert" }, `${name} `, text);
+  const text = test ? `is no longer in this view. Its result is ${test.verdict || "unknown"}.` : "is not in this report.";
+  return [h("p.note.warn", { role: "alert" }, `${name} ${text}`), test && details(test)];
 }
 
 /** The number of causes that are listed above the failures at first. */
@@ -172,13 +178,13 @@ function causesView(viewKey) {
   const causes = data.causes[viewKey].map(([label, indices]) => [label, indices.map((index) => tests[index])]);
   if (viewKey === "failures" && data.counts.infra_error > 0)
     causes.push([CATEGORIES.infra_error.label, tests.filter((test) => test.category === "infra_error")]);
-  const groups = causes.map(([label, tests]) => ({ key: label, label, tests: inRows(tests) }));
+  const groups = causes.map(([label, tests]) => ({ key: label, label, tests }));
   const link = ({ key, label, tests }) =>
-    h("a", { href: address(viewKey, { only: key }) }, h("strong.number", number(countOf(tests))), h("span", label));
+    h("a", { href: address(viewKey, { only: key }) }, h("strong.number", number(tests.length)), h("span", label));
   return (view) => {
     if (causes.some(([, tests]) => tests.length > 1))
       view.element.append(h("section.card", h("h2", "Causes"), paged(h("div.causes"), groups, MAX_CAUSES, link)));
-    explorer(view, groups);
+    explorer(view, groups, inRows);
   };
 }
 

@@ -39,7 +39,7 @@ const VIEWS = [
     tone: "neutral",
     show: changesView,
   },
-  { key: "tests", title: "All tests", show: testsView(Object.keys(CATEGORIES)) },
+  { key: "tests", title: "All tests", hasEveryTest: true, show: testsView(Object.keys(CATEGORIES)) },
 ].filter(Boolean);
 
 function overview() {

@@ -80,12 +80,21 @@ for (const [cause, indices] of Object.values(data.causes).flat()) {
 }
 
 /** Returns the test that an address names, if this run has it. */
-const testNamed = (name) => (name ? tests.find((test) => fullName(test) === name) : undefined);
+function testNamed(name) {
+  if (!name) return undefined;
+  // A skipped test has one row for all of its variants, which in a matrix only names the configuration.
+  const covers = ({ category, directory, file, variant }) =>
+    category === "skipped" &&
+    name.startsWith(`${directory}${file} (`) &&
+    (!variant || name.endsWith(`, ${variant})`));
+  return tests.find((test) => fullName(test) === name) ?? tests.find(covers);
+}
 
 /** Returns a predicate for the tests that match every word of a query: by name, file, verdict, message or cause. */
 function testMatcher(query) {
+  // The console names several modes of a file as "a [sloppy, strict]".
   // Without its parentheses, "a (strict)" also finds "a (strict, linux)".
-  const words = query.toLowerCase().split(/[\s()]+/);
+  const words = query.toLowerCase().replace(/^(\s*\S+\/\S+) \[.*\]\s*$/, "$1").split(/[\s()]+/);
   // A file's path differs from its test's name by the extension, and by what precedes the suite's directories.
   const stems = words.map((word) => word.replace(/\.\w+(:\d+)*$/, ""));
   return (test) => {

@@ -145,9 +145,19 @@ function setDepth(row, depth) {
   row.style.setProperty("--depth", depth);
 }
 
+/** Turns a test's name on the console, or a path to its file, into its name on this page. Other queries stay as they are. */
+function withinSuite(query, topDirectories) {
+  const [, path] = query.match(/^(\S*\/\S*?)(?::\d+)*(?: [([].*[)\]])?$/) ?? [];
+  const parts = path?.replace(/\.[cm]js$/, ".js").split("/") ?? [];
+  const top = parts.findIndex((part) => topDirectories.has(part));
+  return top < 0 ? query : parts.slice(top).join("/");
+}
+
 /** Adds the search field and the tables to a view. `showName` renders the name of a failing file. */
 function showScore(view, score, showName) {
   const files = failingFiles(score);
+  const topDirectories = new Set(score.directories.map(([name]) => name));
+  for (const { name } of files) topDirectories.add(name.split("/")[0]);
   const open = new Set(view.state.getAll("open"));
   const remember = (gesture) => view.remember({ q: search.value, open: [...open] }, gesture);
   const search = searchField(view.state.get("q") ?? "", () => {
@@ -158,7 +168,7 @@ function showScore(view, score, showName) {
   const cards = h("div.stack.scores");
 
   function update() {
-    const query = search.value.trim();
+    const query = withinSuite(search.value.trim(), topDirectories);
     const matches = matcher(query);
     fill(cards);
     for (const table of scoreTables(score)) {

@@ -44,7 +44,7 @@ class Timeline {
     const name = view.state.get("test");
     const spans = testNamed(name)?.spans ?? [];
     this.#zoomTo(spans.find((span) => span.start === Number(view.state.get("at"))) ?? spans[0]);
-    if (name && spans.length === 0) view.element.prepend(missingTestNote(name));
+    if (name && spans.length === 0) view.element.prepend(h("section.card", testElsewhere(name)));
     this.#gesture = "select";
   }
 
@@ -235,7 +235,7 @@ class Timeline {
       this.#spoken,
       span && `${fullName(span.test)}: ${span.verdict} on ${span.machine}, slot ${span.slot + 1}`,
     );
-    this.#view.remember({ test: span && fullName(span.test), at: span?.start }, this.#gesture);
+    if (this.#gesture) this.#view.remember({ test: span && fullName(span.test), at: span?.start }, this.#gesture);
     this.#repaint();
   }
 
@@ -269,7 +269,7 @@ class Timeline {
   #repaint() {
     cancelAnimationFrame(this.#frame);
     this.#frame = requestAnimationFrame(() => {
-      if (this.#view.closed.aborted) return;
+      if (!this.#axis.isConnected) return;
       paintAxis(this.#axis, this.#scene);
       for (const [canvas, machine] of this.#canvases) paintMachine(canvas, machine, this.#scene);
     });

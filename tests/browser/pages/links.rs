@@ -37,6 +37,8 @@ fn a_link_leads_to_the_same_failure_in_a_later_report_or_to_a_note() {
     let (tree, mut browser) = two_failures();
     let browser = &mut browser;
     browser.click(".causes a:nth-child(2)");
+    wait_for_details(browser, "mjsunit/z");
+    browser.click("#row-0");
     browser.wait_for("location.hash.includes('test=mjsunit%2Fz')");
     for name in ["a", "b", "c"] {
         tree.test(name, "echo 'SyntaxError: first'; false");
@@ -48,10 +50,7 @@ fn a_link_leads_to_the_same_failure_in_a_later_report_or_to_a_note() {
     tree.test("z", "true");
     run_again_and_reload(&tree, browser);
     assert_shows(browser, "main", &["no such tests", "Its result is PASS"]);
-    assert_eq!(
-        browser.eval("document.querySelector('.details') === null"),
-        true
-    );
+    assert_shows(browser, ".details h2", &["mjsunit/z"]);
     fs::remove_file(tree.path("test/mjsunit/z.js")).unwrap();
     run_again_and_reload(&tree, browser);
     assert_shows(browser, "main", &["is not in this report"]);
@@ -106,6 +105,7 @@ fn a_test_is_found_by_its_file_and_by_its_cause() {
         ("test/mjsunit/n.js", "mjsunit/n"),
         ("only N left", "mjsunit/z"),
         ("m.js", "mjsunit/m"),
+        ("mjsunit/n [default, stress]", "mjsunit/n"),
         ("test/mjsunit/z.js:1", "mjsunit/z"),
     ] {
         browser.eval("document.querySelector('input').select()");
@@ -113,4 +113,67 @@ fn a_test_is_found_by_its_file_and_by_its_cause() {
         assert_eq!(browser.text(".status"), "1 test", "{query}");
         assert_shows(browser, ".details h2", &[name]);
     }
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_link_follows_a_failure_that_became_known_or_was_skipped() {
+    let (tree, mut browser) = two_failures();
+    let browser = &mut browser;
+    browser.click("#row-2");
+    // With `m` and `n` failing the view remains; without them it is gone.
+    for (others, status, verdict) in [
+        ("false", "FAIL", "XFAIL"),
+        ("true", "FAIL", "XFAIL"),
+        ("true", "SKIP", "SKIP"),
+    ] {
+        tree.test("m", others);
+        tree.test("n", others);
+        tree.file(
+            "test/mjsunit/mjsunit.status",
+            format!("[[ALWAYS, {{'z': [{status}]}}]]"),
+        );
+        run_again_and_reload(&tree, browser);
+        assert_shows(browser, ".details header", &["mjsunit/z", verdict]);
+    }
+    assert_eq!(browser.errors(), [""; 0]);
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn the_address_holds_only_what_the_user_chose() {
+    let (_tree, mut browser) = two_failures();
+    let browser = &mut browser;
+    assert_eq!(browser.eval("location.hash"), "");
+    browser.press("/");
+    browser.type_text("unit");
+    browser.wait_for("location.hash == '#failures?q=unit'");
+    browser.click("#row-1");
+    browser.wait_for("location.hash.startsWith('#failures?q=unit&test=mjsunit%2Fn')");
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn the_back_button_restores_the_rows_and_the_position() {
+    let tree = Fixture::new();
+    for number in 0..60 {
+        tree.test(&format!("t{number}"), "true");
+    }
+    tree.run(&["--variants=default"]);
+    let browser = &mut Browser::start();
+    open_report(browser, &tree, "");
+    go_to(browser, "slowest");
+    browser.click("button.more");
+    let link = "[aria-label='Slowest tests'] tr:nth-child(50) a";
+    browser.eval(&format!(
+        "document.querySelector(\"{link}\").scrollIntoView({{block: 'center'}})"
+    ));
+    let position = browser.eval("scrollY");
+    assert!(position.as_f64().unwrap() > 500.0);
+    browser.eval(&format!("document.querySelector(\"{link}\").click()"));
+    browser.wait_for("document.querySelector('main').dataset.view == 'tests'");
+    browser.eval("history.back()");
+    browser.wait_for("document.querySelector('main').dataset.view == 'slowest'");
+    assert_shows(browser, link, &["mjsunit/t"]);
+    assert_eq!(browser.eval("scrollY"), position);
 }

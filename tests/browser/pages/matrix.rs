@@ -87,3 +87,79 @@ fn wrong_output_has_a_command_that_fails_and_flaky_tests_are_listed() {
     new.file("test/s/a.sh", "echo right");
     assert_output(&paste_command(browser, &new), 0, &["1 passed"]);
 }
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_search_counts_and_opens_only_the_tests_that_match() {
+    let project = || Fixture::with(&[("a", "false"), ("b", "false")]);
+    let (old, new) = (project(), project());
+    let browser = &mut open_merged(&old, &new, &["--variants=default"]);
+    go_to(browser, "failures");
+    assert_eq!(browser.text(".status"), "4 tests");
+    browser.press("/");
+    browser.type_text("new");
+    assert_eq!(browser.text(".status"), "2 tests");
+    assert_eq!(
+        browser.eval("document.querySelectorAll('.details').length"),
+        1
+    );
+    assert_shows(browser, ".details h2", &["new"]);
+}
+
+/// Runs a project once for each list of arguments, and opens the merged report.
+fn open_merged_runs(tree: &Fixture, runs: &[&str]) -> Browser {
+    let mut merge = "runs merge".to_owned();
+    for (number, args) in runs.iter().enumerate() {
+        command(tree, &format!("{args} --events={number}.ndjson"))
+            .output()
+            .unwrap();
+        merge.push_str(&format!(" {number}.ndjson"));
+    }
+    let merged = Ran(command(tree, &merge).output().unwrap());
+    assert!(merged.all().contains("Merged into"), "{}", merged.all());
+    let mut browser = Browser::start();
+    open_report(&mut browser, tree, "");
+    browser
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn only_the_scores_of_partial_runs_are_marked() {
+    let tree = test262::checkout();
+    let runs = [
+        "--label=whole --shard=1/2",
+        "--label=whole --shard=2/2",
+        "--label=some built-ins/Array",
+        "--label=stopped --max-fail=1 -j1",
+    ];
+    let browser = &mut open_merged_runs(&tree, &runs);
+    go_to(browser, "score");
+    let rows = ["whole\t", "some (partial)\t", "stopped (partial)\t"];
+    assert_shows(browser, "[aria-label=Configurations]", &rows);
+    assert!(!browser.text("main").contains("score is partial"));
+    browser.click("[aria-label=Configurations] a");
+    browser.wait_for("/score is partial.*built-ins.Array/.test(document.body.innerText)");
+}
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_copied_command_has_the_settings_of_its_own_run() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "files = '*.sh'\ncommand = 'sh {file}'\n[judge]\nexpected = '{dir}/{name}.out'",
+    );
+    for (name, script) in [("a", "true"), ("b", "echo wrong")] {
+        tree.file(&format!("test/s/{name}.sh"), script);
+        tree.file(&format!("test/s/{name}.out"), "");
+    }
+    let runs = ["s/a", "s/b --timeout=77 --env=SHELL"];
+    let browser = &mut open_merged_runs(&tree, &runs);
+    go_to(browser, "failures");
+    assert_shows(
+        browser,
+        ".details .block:last-child pre",
+        &["--timeout 77", "--env SHELL"],
+    );
+    assert_output(&paste_command(browser, &tree), 1, &["+wrong"]);
+}

@@ -114,3 +114,28 @@ fn the_address_keeps_the_open_rows_and_causes_are_plain_text() {
     browser.open_file(&tree.path("score.htm"));
     assert_eq!(browser.text("h2"), "Whole suite");
 }
+
+#[test]
+#[ignore = "drives Chromium: .ci/full browser"]
+fn a_failing_file_is_found_by_each_of_its_names() {
+    let tree = test262::checkout();
+    tree.file(
+        "test/annexB/deep/a.js",
+        "/*---\ndescription: d\n---*/\nthrow new Error('no (yet)');",
+    );
+    let browser = &mut open_page(&tree);
+    browser.press("/");
+    for query in [
+        "annexB/deep/a",
+        "test262/annexB/deep/a (strict)",
+        "test262/annexB/deep/a [sloppy, strict]",
+        "test/annexB/deep/a.js:4",
+        "test262/annexB/",
+        "no (yet)",
+    ] {
+        browser.eval("document.querySelector('input').select()");
+        browser.type_text(query);
+        let found = browser.text("[aria-label=Files]");
+        assert!(found.contains("1 failing file"), "{query}: {found}");
+    }
+}
