@@ -253,7 +253,14 @@ fn reporters<'a>(
     if let Some(matrix) = matrix {
         reporters.add_matrix(matrix);
     }
-    reporters.add_summary(reader.info().rerun.clone());
+    let mut rerun = reader.info().rerun.clone();
+    // The recorded command opens the page of the last run in the store, which a file is not.
+    if let Some(rerun) = &mut rerun
+        && reader.number().is_none()
+    {
+        rerun.page = None;
+    }
+    reporters.add_summary(rerun);
     reporters.add_expectations(None);
     reporters.add_reports();
     if let Some(error) = reporters.errors.drain(..).next() {

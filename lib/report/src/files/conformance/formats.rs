@@ -38,6 +38,8 @@ pub struct ScoreCard<'a> {
     pub versions: &'a Versions,
     /// The reason why the scores may not cover all tests, if any.
     pub partial_because: Option<String>,
+    /// Whether the score is partial because selected tests have no result.
+    pub lacks_results: bool,
     /// How the run ended.
     pub conclusion: RunConclusion,
 }
@@ -87,9 +89,7 @@ impl ScoreCard<'_> {
     fn warning(&self) -> Option<String> {
         let ending = || sentence(&on_one_line(&self.conclusion.to_string()));
         match &self.partial_because {
-            Some(_) if !self.conclusion.gaps.is_empty() => {
-                Some(format!("The scores are partial. {}", ending()))
-            }
+            Some(_) if self.lacks_results => Some(format!("The scores are partial. {}", ending())),
             Some(why) => Some(format!("The scores are partial: {}.", on_one_line(why))),
             None if self.scores.total().failed() == 0 && !self.conclusion.is_passed() => {
                 Some(ending())
@@ -138,7 +138,7 @@ impl ScoreCard<'_> {
     /// details of the run's conclusion, which may name machines.
     pub fn page(&self) -> String {
         let mut warning = self.warning();
-        let is_about_selection = self.partial_because.is_some() && self.conclusion.gaps.is_empty();
+        let is_about_selection = self.partial_because.is_some() && !self.lacks_results;
         if warning.is_some() && !is_about_selection {
             warning = Some(format!(
                 "{}. Tests without a result are not counted.",
@@ -319,6 +319,7 @@ mod tests {
                 suite: None,
             },
             partial_because: partial.map(String::from),
+            lacks_results: true,
             conclusion: end.conclusion(),
         }
     }
@@ -326,6 +327,18 @@ mod tests {
     #[test]
     fn markdown_has_the_score_in_its_title() {
         assert_snapshot!(card(&sample(), Some("the selection was: built-ins")).markdown());
+    }
+
+    #[test]
+    fn a_selection_is_the_reason_if_every_selected_test_has_a_result() {
+        let scores = sample();
+        let card = ScoreCard {
+            lacks_results: false,
+            ..card(&scores, Some("the selection was: a"))
+        };
+        for text in [card.markdown(), card.page()] {
+            assert!(text.contains("The scores are partial: the selection was: a."));
+        }
     }
 
     #[test]

@@ -87,6 +87,7 @@ impl ConformanceReporter {
             started: self.started,
             versions: &self.versions,
             partial_because: end.why_score_is_partial().or(self.partial_because.clone()),
+            lacks_results: end.why_score_is_partial().is_some(),
             conclusion,
         };
         let count = scores.total().tests;
