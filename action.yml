@@ -1,4 +1,4 @@
-# Puts `runner` into the PATH of a job on GitHub Actions. docs/how-to/ci-github.md describes it, and the test of that page runs
+# Puts `runner` into the PATH of a job on GitHub Actions. conf/ci/github.md describes it, and the test of that page runs
 # the script below. The action has not run on GitHub yet.
 name: Install Flotilla
 description: Downloads a release of Flotilla, verifies its checksum and installs it

@@ -6,3 +6,4 @@ PATH=$PATH:$logs/actionlint/bin
 has actionlint || conda_install "$logs/actionlint" actionlint shellcheck ||
   skip "actionlint, or micromamba to install it"
 actionlint
+actionlint conf/ci/github.yml

@@ -13,7 +13,7 @@
 //! - **Work** accepts tests from a trusted `runner`, and runs them in a pool of processes.
 //!
 //! `runner` has such a pool too, and a proxy actor for each peer. Its scheduler sends the same
-//! messages to both, and one aggregator collects all results. See docs/design/architecture.md.
+//! messages to both, and one aggregator collects all results. See ARCHITECTURE.md.
 
 mod machine;
 mod role;

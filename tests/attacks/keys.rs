@@ -160,7 +160,7 @@ fn pair(one: &Machine, other: &Machine) {
     }
 }
 
-/// Follows "Replace a stolen key" in docs/how-to/revoke-a-machine.md, while the thief's daemon
+/// Follows "Replace a stolen key" in docs/design/trust.md, while the thief's daemon
 /// runs.
 #[actix_rt::test]
 async fn revoking_and_pairing_again_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {

@@ -1,4 +1,4 @@
-//! Runs the attacks from the threat table in docs/design/security.md against the real binaries. If
+//! Runs the attacks from the threat table in SECURITY.md against the real binaries. If
 //! the tests run as root, the daemons run as a different user.
 
 #![cfg(target_os = "linux")]

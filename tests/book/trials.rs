@@ -31,7 +31,8 @@ pub fn run() -> ExitCode {
 fn names_of_pages() -> Vec<String> {
     // Without the `./`, a filter for this page would also match docs/README.md.
     let mut names = vec!["./README.md".to_owned()];
-    for entry in WalkDir::new(repository("docs")).sort_by_file_name() {
+    let walk = |dir| WalkDir::new(repository(dir)).sort_by_file_name();
+    for entry in ["docs", "conf/ci"].into_iter().flat_map(walk) {
         let path = entry.unwrap().into_path();
         if path.extension().is_some_and(|extension| extension == "md") {
             let name = path.strip_prefix(repository("")).unwrap();

@@ -4,20 +4,18 @@
 usage: consumers.py RUNNER     .ci/parts/consumers.sh installs the programs
 """
 
-import hashlib
 import os
 import re
 import signal
 import subprocess
 import sys
-import tarfile
 import tempfile
 from pathlib import Path
 
 import junitparser
 import test_results_parser as codecov
 
-GITLAB_GUIDE = Path(__file__).resolve().parents[2] / "docs/how-to/ci-gitlab.md"
+GITLAB_PIPELINE = Path(__file__).resolve().parents[2] / "conf/ci/gitlab.yml"
 FAILURE = {"test/s/t0.js": "throw new Error('planted')"}
 
 # The files that each run changes, and its exit code.
@@ -75,9 +73,9 @@ def check_readers(runner, root, changes, code):
     return process.returncode == code and set(passes.values()) == {code == 0}
 
 
-def check_merge_request(archive, root, changes, should_pass):
+def check_merge_request(root, changes, should_pass):
     """Returns whether the book's pipeline has the right result, and reports all tests."""
-    pipeline = re.search(r"```yaml\n(.*?)```", GITLAB_GUIDE.read_text(), re.DOTALL)[1]
+    pipeline = GITLAB_PIPELINE.read_text()
     # Without an image, jobs need no container runtime.
     create_project(root, {**changes, ".gitlab-ci.yml": re.sub(r"  image: .*\n", "", pipeline)})
     for words in ["init -q -b topic", "add .", "-c user.name=A -c user.email=a@example.org commit -qm all"]:
@@ -87,8 +85,6 @@ def check_merge_request(archive, root, changes, should_pass):
         "--shell-isolation",
         "--unset-variable=CI_COMMIT_BRANCH",
         "--variable=CI_PIPELINE_SOURCE=merge_request_event",
-        f"--variable=FLOTILLA_URL={archive.as_uri()}",
-        f"--variable=FLOTILLA_SHA256={hashlib.sha256(archive.read_bytes()).hexdigest()}",
     ]
     code = subprocess.run(command, cwd=root).returncode
     report = root / ".gitlab-ci-local/artifacts/report/report.html"
@@ -104,11 +100,13 @@ def main():
         scratch = Path(scratch)
         os.environ["XDG_CACHE_HOME"] = str(scratch / "cache")
         results = [check_readers(runner, scratch / name, *run) for name, run in RUNS.items()]
-        archive = scratch / "flotilla.tar.gz"
-        with tarfile.open(archive, "w:gz", compresslevel=1) as tar:
-            tar.add(runner, "flotilla/bin/runner")
-        results.append(check_merge_request(archive, scratch / "healthy-request", {}, True))
-        results.append(check_merge_request(archive, scratch / "broken-request", FAILURE, False))
+        # A stand-in for `cargo install` copies the runner under test to the directory after --root.
+        cargo = scratch / "cargo"
+        cargo.write_text(f'#!/bin/sh\ninstall -D "{runner}" "$5/bin/runner"\n')
+        cargo.chmod(0o755)
+        os.environ["PATH"] = f"{scratch}:{os.environ['PATH']}"
+        results.append(check_merge_request(scratch / "healthy-request", {}, True))
+        results.append(check_merge_request(scratch / "broken-request", FAILURE, False))
     return 0 if all(results) else 1
 
 

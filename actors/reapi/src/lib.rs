@@ -15,6 +15,18 @@
 //! a plan, and `action` packages the plan, the tree and `runner` as an action. `server` and `blobs`
 //! make the RPCs. On the server's worker, the [`wrapper`] executes the plan and writes a report,
 //! which `attempt` judges.
+//!
+//! # Errors and queues
+//!
+//! Transient errors, including a proxy's error pages, are retried for about five seconds. After
+//! that, the server counts as a lost peer, and `runner` reconnects. If the server asks for a delay
+//! (`RetryInfo`), `runner` waits that long, for up to a minute per request, and otherwise goes on
+//! without the server. An action that the service loses is executed up to three times, but not once
+//! it has a result or has reached its timeout. Authentication and argument errors are final.
+//!
+//! While the server reports that actions are queued, `runner` waits for up to 30 × `peer-timeout`,
+//! which is an hour. Idle slots on this machine take such tests over within ten seconds, except for
+//! the repeats of a cross-check.
 
 mod action;
 mod attempt;

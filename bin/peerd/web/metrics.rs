@@ -183,7 +183,7 @@ fn counters(label: &'static str, values: &[(&str, u64)]) -> ByLabel<Counter> {
     family
 }
 
-/// The table in `docs/reference/metrics.md`, generated from a scrape.
+/// The table in `docs/how-to/monitoring.md`, generated from a scrape.
 #[cfg(test)]
 pub fn table_of_metrics() -> String {
     let text = text(&crate::peerd::snapshots::cluster("v8"));

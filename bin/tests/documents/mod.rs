@@ -47,14 +47,24 @@ fn assert_section_up_to_date(file: &str, mark: &str, wanted: &str) {
 }
 
 #[test]
-fn the_workflows_in_the_book_use_the_repository_from_cargo_toml() {
-    let repository = env!("CARGO_PKG_REPOSITORY").trim_start_matches("https://github.com/");
-    let action = regex::Regex::new(r"uses: \S+@(v\d+\.\d+\.\d+|COMMIT)").unwrap();
-    for page in ["ci-github", "joining-workers"] {
-        assert_up_to_date(&format!("docs/how-to/{page}.md"), |text| {
-            assert!(action.is_match(text), "{page} does not use the action");
-            let wanted = format!("uses: {repository}@$1");
-            action.replace_all(text, wanted).into_owned()
+fn the_ci_recipes_use_the_repository_from_cargo_toml() {
+    let url = env!("CARGO_PKG_REPOSITORY");
+    let variable = (r"FLOTILLA_GIT: \S+", format!("FLOTILLA_GIT: {url}"));
+    let name = url.trim_start_matches("https://github.com/");
+    let action = (r"uses: \S+@(v\d+\.\d+\.\d+)", format!("uses: {name}@$1"));
+    for (file, (pattern, wanted)) in [
+        ("docs/how-to/ci.md", &variable),
+        ("conf/ci/github.yml", &variable),
+        ("conf/ci/gitlab.yml", &variable),
+        ("conf/ci/github.md", &action),
+    ] {
+        let pattern = regex::Regex::new(pattern).unwrap();
+        assert_up_to_date(file, |text| {
+            assert!(
+                pattern.is_match(text),
+                "{file} does not name the repository"
+            );
+            pattern.replace_all(text, wanted).into_owned()
         });
     }
 }
@@ -64,7 +74,10 @@ fn the_reference_has_every_option_and_command() {
     let mut runner = runner::args::Args::command();
     runner.build();
     for (page, text) in [
-        ("runner-options", reference::options(&runner)),
+        (
+            "runner-options",
+            reference::options_and_keys(&runner, &stored_schema("runner")),
+        ),
         (
             "runner-commands",
             reference::subcommands(runner::commands::whole()),
@@ -87,7 +100,7 @@ fn stored_schema(name: &str) -> Value {
 
 #[test]
 fn the_reference_has_every_key_of_the_settings_files() {
-    for (name, level) in [("runner", "###"), ("peerd", "##"), ("suite", "###")] {
+    for (name, level) in [("peerd", "##"), ("suite", "###")] {
         let keys = reference::keys(&stored_schema(name), level);
         assert_section_up_to_date(&format!("docs/reference/{name}-toml.md"), "keys", &keys);
     }
@@ -96,7 +109,7 @@ fn the_reference_has_every_key_of_the_settings_files() {
 #[test]
 fn the_table_of_metrics_has_every_metric_of_a_scrape() {
     assert_section_up_to_date(
-        "docs/reference/metrics.md",
+        "docs/how-to/monitoring.md",
         "metrics",
         &peerd::web::table_of_metrics(),
     );

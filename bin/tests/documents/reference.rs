@@ -18,20 +18,48 @@ static OPTION: LazyLock<Regex> =
 /// Matches single-quoted text, capturing what is between the quotes.
 static QUOTATION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\B'([^'`]+)'\B").unwrap());
 
-/// Renders a command's options, with one section per help heading.
-pub fn options(command: &Command) -> String {
+/// Renders a command's options, with one section per help heading, and then the keys of its settings
+/// file that are not options. `schema` describes that file.
+pub fn options_and_keys(command: &Command, schema: &Value) -> String {
+    let mut schema = schema.clone();
     let mut sections: Vec<(&str, String)> = Vec::new();
     for arg in visible_arguments(command) {
+        let name = arg.get_long().unwrap_or(arg.get_id().as_str());
+        let key = schema["properties"].get(name);
+        // A table such as `[remote]` only shares its name with the option.
+        let kind = key
+            .map(|key| kind(resolve(&schema, key)))
+            .filter(|kind| kind != "table");
+        if kind.is_some() {
+            schema["properties"].as_object_mut().unwrap().remove(name);
+        }
+        let kind = kind.map(|kind| format!("key: {kind}"));
+        let item = linked_item(
+            &format!("--{name}"),
+            &spelling(arg),
+            kind,
+            &description(arg),
+        );
         let heading = arg.get_help_heading().unwrap_or("Arguments");
         match sections.iter_mut().find(|(known, _)| *known == heading) {
-            Some((_, items)) => items.push_str(&option(arg)),
-            None => sections.push((heading, option(arg))),
+            Some((_, items)) => items.push_str(&item),
+            None => sections.push((heading, item)),
         }
     }
-    sections
+    let options: String = sections
         .iter()
         .map(|(heading, items)| format!("\n## {heading}\n\n{items}"))
-        .collect()
+        .collect();
+    format!(
+        "{options}\n## Keys without an option\n{}",
+        keys(&schema, "###")
+    )
+}
+
+/// Renders a list item that links to itself, so that readers can share it.
+fn linked_item(anchor: &str, name: &str, kind: Option<String>, text: &str) -> String {
+    let kind = kind.map(|kind| format!(" ({kind})")).unwrap_or_default();
+    format!("- <a id=\"{anchor}\"></a>[`{name}`](#{anchor}){kind}: {text}\n")
 }
 
 /// Renders a section for each subcommand, recursively. Options shared with a parent command are
@@ -66,11 +94,22 @@ fn add_subcommands(
         let own: String = visible_arguments(command)
             .map(option)
             .filter(|item| !common.contains(item))
+            .map(|item| without_known_values(&item, &common))
             .collect();
         if !own.is_empty() {
             write!(text, "\n{own}").unwrap();
         }
         add_subcommands(text, command, &name, common.clone());
+    }
+}
+
+/// Removes the list of an option's values if one of the `known` items has the same list.
+fn without_known_values(item: &str, known: &[String]) -> String {
+    match item.split_once('\n') {
+        Some((first, values)) if known.iter().any(|known| known.ends_with(values)) => {
+            format!("{first}\n")
+        }
+        _ => item.to_owned(),
     }
 }
 
@@ -91,14 +130,22 @@ fn visible_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
         .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help")
 }
 
-/// Renders an option as a list item, with its possible values nested below it.
+/// Renders an option of a subcommand as a list item.
 fn option(arg: &Arg) -> String {
+    format!("- `{}`: {}\n", spelling(arg), description(arg))
+}
+
+fn spelling(arg: &Arg) -> String {
     // `Arg`'s `Display` already prints the short name if there is no long one.
     let short = arg.get_long().and(arg.get_short());
     let short = short.map(|short| format!("-{short}, "));
-    let spelling = format!("{}{arg}", short.unwrap_or_default());
+    format!("{}{arg}", short.unwrap_or_default())
+}
+
+/// Renders an option's help, with its possible values as a nested list.
+fn description(arg: &Arg) -> String {
     let help = arg.get_long_help().or(arg.get_help()).unwrap_or_default();
-    let mut item = format!("- `{spelling}`: {}", prose(&help.to_string()));
+    let mut item = prose(&help.to_string());
     if arg.get_action().takes_values()
         && let [default] = arg.get_default_values()
     {
@@ -116,7 +163,7 @@ fn option(arg: &Arg) -> String {
             write!(item, "\n  - `{}`: {help}", value.get_name()).unwrap();
         }
     }
-    item + "\n"
+    item
 }
 
 /// Renders the keys in a JSON schema: top-level keys first, then a section for each table. `level`
@@ -139,11 +186,10 @@ fn keys_of_table(schema: &Value, table: &Value, prefix: &str, level: &str) -> St
         } else if element["properties"].is_object() {
             (format!("[[{prefix}{name}]]"), element)
         } else {
-            write!(items, "- `{name}` ({}): {description}", kind(form)).unwrap();
-            if let Some(default) = notable_default(key) {
-                write!(items, " Default: `{default}`.").unwrap();
-            }
-            items.push('\n');
+            let default = notable_default(key).map(|default| format!(" Default: `{default}`."));
+            let text = description + &default.unwrap_or_default();
+            let anchor = format!("key-{prefix}{name}").replace('.', "-");
+            items.push_str(&linked_item(&anchor, name, Some(kind(form)), &text));
             continue;
         };
         let inner = keys_of_table(schema, inner, &format!("{prefix}{name}."), level);
@@ -177,7 +223,7 @@ fn kind(form: &Value) -> String {
         .into_iter()
         .find_map(Value::as_str);
     match word.unwrap_or("object") {
-        "boolean" => "`true` or `false`".into(),
+        "boolean" => "boolean".into(),
         "array" => "list".into(),
         "object" => "table".into(),
         name @ ("string" | "integer" | "number") => name.into(),

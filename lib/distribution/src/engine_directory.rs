@@ -3,6 +3,22 @@
 //! An engine may load any file relative to itself, and may silently fall back to an installed copy
 //! if that file is missing. So everything is sent, except for what is known to belong to a build
 //! tool or to another build. A wrong guess then costs bytes instead of a verdict.
+//!
+//! The directories that the engine's symlinks lead to are sent too. That includes a hidden
+//! directory, but for a `setup` or `service` only if it is a Python virtual environment. A script
+//! counts as an engine if it comes before `{file}` in a command, and is executable or has the
+//! extension of a scripting language.
+//!
+//! V8's and Node's checkouts leave out their builds. Elsewhere, if the engine is a native program,
+//! these are left out:
+//!
+//! - Builds beside the engine's, such as `out/debug` beside `out/release`. They have a program of
+//!   the same name, or both have a `CMakeCache.txt`, `build.ninja` or `config.status`.
+//! - `CMakeFiles` in the engine's top-level directory.
+//! - Cargo's `deps`, `build`, `incremental` and `.fingerprint`, and its other profiles.
+//!
+//! From an omitted directory, peers still get the engine's libraries, the targets of symlinks in
+//! its directory, and the paths that a suite mentions.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,8 @@
 //! Decides which environment variables tests get on other machines. The environment contains
 //! secrets, so only well-known variables and those of `--env` are sent, and values are never printed.
+//!
+//! An unsent variable that starts with the engine's name keeps discovered peers out, unless the
+//! engine is the shell of a shipped host, whose variables are known.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,8 @@
 //! Finds the files that git ignores. That is where people keep their keys.
+//!
+//! Without git's answer, as in an unpacked archive, this reads `.gitignore` files,
+//! `.git/info/exclude` and the user's global ignore file itself. It then can't tell which files are
+//! tracked, so it leaves out all that match, and all hidden top-level entries.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,8 @@
 //! Decides what a run's settings mean for other machines: whether they may get the project, and when
 //! discovered peers are left out.
+//!
+//! A peer that is left out for its libraries or locales still gets the builds that this machine
+//! cannot run, but no others. A machine that lacks a library altogether is never used.
 
 use crate::environment::PeerEnvironment;
 

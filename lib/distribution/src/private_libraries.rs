@@ -4,6 +4,45 @@
 //! needs others gets them in a directory beside it, which is searched first. If it still would not load
 //! what it loads here, peers get a stub in its place, and the tests that start it run here. Only a peer
 //! knows whether it has the system libraries, so it checks the remaining programs itself.
+//!
+//! # What stays here, and what goes unnoticed
+//!
+//! **A suite stays here** if its program:
+//!
+//! - Would load another program's library. Libraries share one directory on peers, unless they are
+//!   beside a program that is linked with `-Wl,-rpath,'$ORIGIN'`.
+//! - Bundles its own C library, or is a script while `LD_LIBRARY_PATH` is set.
+//! - Is a script that contains the project's absolute path, outside `node_modules/.bin`. For
+//!   libtool, use `LD_LIBRARY_PATH=.libs runner --shell .libs/myjs`.
+//!
+//! **A single test runs here** if it, its setup or its service starts one of the following
+//! programs. On peers, the program is replaced by a stub. A test that starts the stub is rerun
+//! here, and its result on the peer is discarded. Without local slots, that's an infrastructure
+//! error.
+//!
+//! - A program in the project that wouldn't load the same libraries there, or whose loader or
+//!   system libraries the peer lacks.
+//! - A program in the project's `PATH` entries that wasn't sent, contains the project's path, or
+//!   lacks its interpreter or a system library. Being in `PATH` doesn't send a program, so you may
+//!   need to add it to `inputs`.
+//!
+//! These cases aren't noticed, so a test may pass with the peer's own program or library, or
+//! because one is missing:
+//!
+//! - Libraries that are opened with `dlopen`, or found through `$ORIGIN` in an omitted directory.
+//! - Programs that use musl, that a setup builds, or that Node's or V8's checkouts start by path.
+//!   The system's programs may load the engine's libraries.
+//! - Libraries that only a system library needs, and the symbol versions of system libraries other
+//!   than the C and C++ runtimes.
+//! - On Remote Execution servers, the missing system libraries of a program that a test starts by
+//!   its path.
+//! - A link from outside the project, as `npm link` creates, or a test that changes `PATH` or
+//!   `LD_LIBRARY_PATH`.
+//! - A test that reads or copies a program, and gets its stub.
+//! - Valgrind only follows a stub with `--trace-children=yes`.
+//!
+//! If a test starts a stub with an empty environment, all later tests on that peer lose their
+//! verdicts too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

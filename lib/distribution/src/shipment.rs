@@ -1,4 +1,11 @@
 //! Selects the files and libraries for the suites that run on peers.
+//!
+//! A packaged engine may be a small program that loads a system library, which isn't sent. A native
+//! `--shell` is therefore compared by its `--version`, like a wrapper script, provided that on this
+//! machine it exits with code 0, and prints the same text twice, without its own path. So is a
+//! command's program from a directory in `PATH` that is neither the project's nor the system's,
+//! such as a version manager's shim. `jsc` has no `--version`, so only the file name of its library
+//! is compared.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,17 @@
 //!
 //! The `fancy-regex` crate has nearly the same syntax, including backreferences and look-around. A
 //! small translation handles the constructs that it would silently interpret differently.
-//! docs/reference/v8.md lists the remaining differences.
+//! These differences remain:
+//!
+//! | Syntax | In `runner` |
+//! |---|---|
+//! | `(?a)`, octal escapes, `\N{NAME}`, repeated look-arounds or empty groups, over 63 nested groups | The test fails |
+//! | Some syntax that Python rejects, such as `(?i)` mid-pattern | Accepted |
+//! | `(a*)*` | May capture a different repetition |
+//! | `(?-m:$)` | Doesn't match before a final newline |
+//! | `\s`, `\w`, `\b`, `(?i)` | Follow Unicode's definitions |
+//! | Numbers in `[[#NAME:]]` | ASCII digits, up to 127 bits |
+//! | Excessive backtracking | The test fails |
 
 use fancy_regex::{Captures, CompileError, ParseError, Regex, RegexBuilder, RegexInput};
 
@@ -299,7 +309,7 @@ mod tests {
         assert_eq!(unclosed.to_string(), "missing ), unterminated subpattern");
     }
 
-    /// docs/reference/v8.md names these.
+    /// The module's documentation names these.
     #[test]
     fn rare_syntax_is_refused_and_not_misread() {
         for pattern in [r"\N{BULLET}", r"\141", r"(?a)\d", r"(?=a)*a"] {

@@ -2,6 +2,16 @@
 //!
 //! A history is the user's data and cannot be rebuilt, so anything doubtful is kept. Cleaning is
 //! best-effort, and only logs its errors.
+//!
+//! The first run in a checkout adds a history to the cache. After such a run, `runner` removes the
+//! cached history and records of each checkout that meets all of these conditions:
+//!
+//! - None of these files has changed for 90 days.
+//! - Its newest record was made in that checkout, on a machine with this host name.
+//! - The checkout was deleted or moved, but its parent directory exists and isn't empty. Otherwise
+//!   it might be on a disk that isn't mounted.
+//!
+//! It also removes cached frontmatter that was written more than 90 days ago.
 
 use std::hash::Hasher;
 use std::path::{Path, PathBuf};

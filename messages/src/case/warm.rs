@@ -4,6 +4,13 @@
 //! The engine reads `NUMBER PATH` lines from stdin. For each one, it runs that file and then prints
 //! the answer `Flotilla:Done:NUMBER:CODE` to stdout. CODE is the exit code that the test would have
 //! produced in a separate process. See `docs/reference/warm-engines.md` for the specification.
+//!
+//! A warm timeout only counts if the cold run is at least four times as fast, because otherwise the
+//! test may just be slow.
+//!
+//! The last engines shut down after the last test, so their exit isn't checked if the run stops
+//! early. A peer that drains shuts its engines down first. If a peer is lost instead, `runner`
+//! reports that its engines weren't checked.
 
 use std::num::NonZeroU32;
 

@@ -1,11 +1,17 @@
-# Plays GitHub for the page's workflow and for action.yml. Only their scripts run; `cp` does the work of other actions.
+# Plays GitHub for the workflows and for action.yml. Only their scripts run; `cp` does the work of other actions.
 # shellcheck shell=bash
 setup ci
 export RUNNER_TEMP=$SCRATCH/temp RUNNER_OS=Linux RUNNER_ARCH=X64 GITHUB_ACTION_PATH=$SCRATCH/action
 export GITHUB_PATH=$SCRATCH/path GITHUB_STEP_SUMMARY=$SCRATCH/summary
-mkdir "$RUNNER_TEMP" "$GITHUB_ACTION_PATH"
+mkdir -p "$RUNNER_TEMP" "$GITHUB_ACTION_PATH" .github/workflows
 
 step() { github_step ~/myjs/.github/workflows/tests.yml "$1"; }
+
+# Runs the step that installs Flotilla twice. The second time stands for a job with a cache, and must not compile.
+installs_once() {
+  step 'Install Flotilla' && step 'Install Flotilla' && "$(tail -n 1 "$GITHUB_PATH")/runner" --version &&
+    [ "$(wc -l <"$SCRATCH/installations")" = 1 ]
+}
 
 # Runs the jobs of $1 shards, and starts the job `report` with their logs. Sets $red to the number of jobs that failed.
 shards() {
@@ -64,4 +70,14 @@ pack_zip() {
 # Removes curl from the PATH, as in a minimal container.
 without_curl() {
   mkdir "$SCRATCH/programs" && ln -s /usr/bin/* "$SCRATCH/programs" && rm -f "$SCRATCH/programs/curl" && PATH=$SCRATCH/programs
+}
+
+# Packs an archive with the layout of .ci/dist for the system $1 into $SCRATCH/$1.tar.gz.
+# The programs are links, as a debug build is too large to compress quickly.
+pack() {
+  local name=flotilla-runner-0.1.0-x86_64-$1 bin=
+  [ "$1" != linux ] || bin=bin
+  mkdir -p "$SCRATCH/$name/$bin"
+  ln -s "$PROGRAMS/runner" "$SCRATCH/$name/$bin"
+  tar -czf "$SCRATCH/$1.tar.gz" -C "$SCRATCH" "$name"
 }

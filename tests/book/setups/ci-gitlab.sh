@@ -1,10 +1,7 @@
-# Plays GitLab for the page's .gitlab-ci.yml. Only its scripts run; `cp` does the work of artifacts and caches.
+# Plays GitLab for conf/ci/gitlab.yml. Only its scripts run; `cp` does the work of artifacts and caches.
 # shellcheck shell=bash
 setup ci
-pack linux
-export FLOTILLA_URL=file://$SCRATCH/linux.tar.gz CI_PROJECT_DIR=~/work
-FLOTILLA_SHA256=$(sha256sum "$SCRATCH/linux.tar.gz" | cut -d' ' -f1)
-export FLOTILLA_SHA256
+export CI_PROJECT_DIR=~/work
 
 # Starts a job in a fresh clone.
 checkout() { new_job && git clone --quiet ~/myjs .; }

@@ -8,6 +8,16 @@ git commit --quiet --message 'Set up Flotilla'
 printf '#!/bin/sh\ncp -R ~/myjs/build .\n' >"$SCRATCH/bin/make"
 chmod +x "$SCRATCH/bin/make"
 
+# A stand-in for `cargo install` links the program under test into --root. `.ci/full ci-recipe` runs the real one.
+export FLOTILLA_GIT=file://$REPOSITORY FLOTILLA_REV=pinned
+cat >"$SCRATCH/bin/cargo" <<END
+#!/bin/bash
+[[ \$* =~ ^install\\ .*--root\\ ([^ ]+)\\ --git\\ file:.*--rev\\ pinned\\ flotilla-runner\$ ]] || exit 1
+echo >>"$SCRATCH/installations"
+mkdir -p "\${BASH_REMATCH[1]}/bin" && ln -s "$PROGRAMS/runner" "\${BASH_REMATCH[1]}/bin"
+END
+chmod +x "$SCRATCH/bin/cargo"
+
 # Prints the lines of YAML that belong to the line $1: those after it that are indented further.
 below() {
   awk -v head="$1" '
@@ -37,14 +47,4 @@ new_job() {
 break_a_test() {
   echo 'throw new Error("wrong order");' >>~/myjs/third_party/test262/test/built-ins/Map/order.js
   git -C ~/myjs commit --quiet --all --message 'Break a test'
-}
-
-# Packs an archive with the layout of .ci/dist for the system $1 into $SCRATCH/$1.tar.gz.
-# The programs are links, as a debug build is too large to compress quickly.
-pack() {
-  local name=flotilla-runner-0.1.0-x86_64-$1 bin=
-  [ "$1" != linux ] || bin=bin
-  mkdir -p "$SCRATCH/$name/$bin"
-  ln -s "$PROGRAMS/runner" "$SCRATCH/$name/$bin"
-  tar -czf "$SCRATCH/$1.tar.gz" -C "$SCRATCH" "$name"
 }

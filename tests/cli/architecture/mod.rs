@@ -1,4 +1,4 @@
-//! Enforces the rules in docs/design/architecture.md that Cargo cannot.
+//! Enforces the rules in ARCHITECTURE.md that Cargo cannot.
 
 use std::fs;
 use std::path::Path;

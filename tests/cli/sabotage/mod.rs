@@ -1,7 +1,7 @@
 //! Guards against false passes by injecting faults into an engine, a tree or a machine, and
 //! checking that the run fails.
 //!
-//! docs/design/sabotage.md describes the matrix for users.
+//! tests/README.md describes the matrix.
 
 mod builds;
 mod engines;

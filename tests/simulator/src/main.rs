@@ -1,5 +1,5 @@
 //! Simulations of a cluster over its real cores, without processes, sockets or clocks: see
-//! `docs/design/fault-testing.md`.
+//! `tests/README.md`.
 //!
 //! [`histories`] plays runs with faults and checks invariants. `cargo test` plays a few; this
 //! program plays any number.

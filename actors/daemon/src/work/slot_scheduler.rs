@@ -11,6 +11,32 @@
 //!
 //! A job that has the machine to itself may queue leases in its job process, because short tests
 //! must cross the pipes in batches. That queue is reclaimed as soon as anyone else needs a slot.
+//!
+//! # Rules and limits
+//!
+//! - **An owner reserves the slots that its run can use.** That is `-j` until all tests are listed,
+//!   and then the number of running and queued local tests, up to `-j`. Guests share the rest,
+//!   which may be none. A run with local slots only sends its files to a full peer once that has a
+//!   free slot.
+//! - **Repeats share one extra slot per machine.** Only the peer that reported a failure can repeat
+//!   it, so without that slot, a guest would wait for the owner's whole run. Repeats still obey
+//!   HEAVY limits, groups and draining. A retry that only full peers may take uses the same slot.
+//! - **An owner's HEAVY test ignores those of guests**, while guests wait for the owner's. So the
+//!   owner's may start beside a guest's that is already running. If memory runs out, the kernel
+//!   kills the guest's first.
+//! - A run with `--local-jobs 0` waits while all owners are using all of their slots. If only full
+//!   peers could check a failure, it counts without a check, and the run says so. The failures of a
+//!   peer that has passed no test still wait.
+//! - A full peer runs one repeat at a time. If many of a guest's tests have failed only there when
+//!   its owner starts a run, each adds up to two repeats to the guest's time, which exceeds
+//!   the promise in docs/design/cross-checks.md.
+//! - A repeat may also wait for other guests' repeats, or for another suite's setup on that peer. A
+//!   HEAVY one waits for a gap between the owner's HEAVY tests, which two local runs may never
+//!   leave.
+//! - A run that is suspended for more than about ten seconds loses its reservation for good.
+//! - If guests have no network namespaces, the owner's test of a group waits for a guest's running
+//!   test of that group.
+//! - A test that starts its own session, as one with a terminal does, leaves the autogroup.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;

@@ -1,5 +1,13 @@
 //! What a run claims from this machine's daemon: the slots that it uses, and permits that make HEAVY
 //! tests and grouped tests wait for those of other runs.
+//!
+//! Limits on memory-intensive (HEAVY) tests and on test groups apply across all runs on a machine:
+//!
+//! - If runs specify different values for `--max-heavy-tests`, the lowest applies.
+//! - Groups in different runs are matched by name.
+//! - Groups don't apply across network namespaces. With full confinement, each run has its own
+//!   namespace by default.
+//! - Runs with `--no-network` are exempt.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

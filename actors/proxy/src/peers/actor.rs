@@ -42,7 +42,7 @@ use crate::proxy::{
 const MAX_REFUSED_HOSTS: usize = 8;
 
 /// The timeout for notifying peers that the run is over. A vanished peer costs this in addition to the
-/// three seconds until it is suspected, and docs/design/sharing.md promises four in all.
+/// three seconds until it is suspected, and docs/design/cross-checks.md promises four in all.
 const GOODBYE_TIMEOUT: Duration = Duration::from_millis(700);
 /// How often the scheduler is polled for whether it needs more peers.
 const DEMAND_EVERY: Duration = Duration::from_millis(200);

@@ -7,6 +7,13 @@
 //! Namespaces hide the machine's processes and network, and `mounts` builds a root directory
 //! containing only the `visible` paths. Landlock restricts tests to the same paths, even where
 //! namespaces are unavailable. Finally, `syscalls` blocks the system calls that could bypass both.
+//!
+//! Before Linux 5.19, Landlock would forbid moving files, so full confinement relies on its
+//! read-only mounts instead, and tests can write to their own files in `/proc`.
+//!
+//! Seccomp blocks io_uring, keyrings, System V IPC, message queues, BPF, performance counters,
+//! `fallocate`, new user namespaces, unusual socket families, and changing limits or scheduling by
+//! process ID.
 
 mod mounts;
 mod syscalls;

@@ -18,6 +18,13 @@
 //!
 //! This file defines the frames exchanged between a job process and its owner. Both are the same
 //! program, so the format is unversioned.
+//!
+//! Before the first test, a job checks that the engine starts, with the variables that its tests
+//! get. It runs the shell (`d8` or `--shell`) on `/dev/null`, Node's binary with `--version`, and
+//! the binary of a project's own GoogleTest suite with `--gtest_list_tests`. If one crashes, exits
+//! with code 126 or 127, or takes a minute, the peer isn't used for any suite. Other programs, such
+//! as V8's `cctest` and `inspector-test`, are only started by their tests, so a broken one fails
+//! only those.
 
 mod handle;
 mod probes;

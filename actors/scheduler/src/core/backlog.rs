@@ -2,8 +2,22 @@
 //! behind.
 //!
 //! Once *n* checks in a row, at least four, have reproduced a cause, up to *n* failures with that cause may go
-//! unchecked. A result that nothing vouches for is *doubtful*: it goes first, and throttles its peer. Any other
+//! unchecked. A *doubtful* result is always checked, goes first, and throttles its peer. Any other
 //! check is *routine*, and no peer waits for it.
+//!
+//! Failures only go unchecked while this machine has as many checks waiting or running as it has
+//! slots. Each further check renews the allowance, or ends it. A cause is a message without its
+//! values, a timeout, or an unexpected pass.
+//!
+//! A failure is doubtful if the last check of its cause didn't reproduce it, or there was none,
+//! or its peer has passed nothing since it joined or had a difference.
+//!
+//! A broken machine tends to fail fast, and would attract most of the tests. So a peer gets no new
+//! tests while it has as many doubtful failures waiting as it has slots. After a difference, or a
+//! failure before its first pass, it only gets one test per slot until it passes a test.
+//!
+//! Checks wait for a local slot. While all are running long tests, peers with many failures stay
+//! idle, and `--max-fail` takes effect later.
 
 use flotilla_messages::{CrossCheckFinding, Outcome, history_key};
 

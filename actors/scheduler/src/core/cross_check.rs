@@ -10,6 +10,24 @@
 //!
 //! [`backlog`](super::backlog) decides which failures go unchecked when there are too many.
 //! docs/design/cross-checks.md explains the rule and its limits.
+//!
+//! Without local slots, another peer checks once it has passed a test, and only overrules a machine
+//! that has never passed one. Otherwise the failure stands, and both results are shown. It also
+//! stands if there is no other peer, if nothing else can run, or if its peer has passed a test and
+//! only full peers could check it.
+//!
+//! Checks and repeats are not retries. `--retries`, `--flaky` and `--max-fail` apply afterwards, to
+//! a failure that stands. A retry runs here, or on a machine where the test failed. For a list or a
+//! baseline, and for a failure that was not checked, it always runs here.
+//!
+//! A test that skips itself, or fails with an error typical of confinement (EACCES, EPERM, EROFS or
+//! ENETUNREACH), is simply run here, unless it prints the same error when it passes. `--stress` and
+//! `--until-fail` check nothing else, because they look for rare failures. Neither does `runner
+//! bisect` when it repeats a flaky test.
+//!
+//! A test that fails half of the time is taken for a difference in 1 of 8 remote failures, and one
+//! that fails a tenth of the time in under 1 of 100. A busy peer can still fail a run if it is over
+//! twenty times slower for a while, or if this machine does not do the check.
 
 use std::time::Instant;
 

@@ -4,6 +4,14 @@
 //! An early check only starts in an idle local slot, and then runs to its end, because a killed test may
 //! leave files in the checkout. It stays out of the run's events until it becomes the test's next attempt,
 //! which is usually when the peer has answered.
+//!
+//! A check starts early once the peer has taken twice the test's recorded duration and a tenth of
+//! its timeout. There is none without a recorded duration, or for serial, HEAVY or grouped tests
+//! and expected timeouts.
+//!
+//! If the check is long and has the expected result, that counts at once. Otherwise the peer's
+//! result is awaited, so that the check cannot hide a hang. A failure here counts even if the peer
+//! passes.
 
 use std::time::{Duration, Instant};
 

@@ -3,6 +3,19 @@
 //! A test that loses its executor twice is a *suspect*: it may be what kills them. It then runs on
 //! this machine, as it would without peers. If it cannot, it gets one more attempt with a peer to
 //! itself, which clears the tests that only ran beside the culprit.
+//!
+//! **An idle slot doesn't wait for a silent peer.** After three seconds of silence, the run gives
+//! up on a peer if an idle local slot could do its work, or none remains. The peer can rejoin.
+//! Otherwise, and for workers, the limit is ten seconds.
+//!
+//! - While all local slots are busy, a silent peer blocks the group of its test for ten seconds. If
+//!   that group is the longest part of the run, this exceeds the promise in
+//!   docs/design/cross-checks.md.
+//! - TCP's retransmissions can stretch an outage of two seconds into three of silence, which may
+//!   restart a long test.
+//!
+//! Peers that go down together count as one loss. So do peers that a test takes down before they
+//! can report its start, which takes about 60 ms.
 
 use std::time::Instant;
 

@@ -3,6 +3,22 @@
 //! There are two sources. A binary may replace the printer of `[       OK ]` lines, so the JSON report
 //! is needed. That is not always written, and lacks the reasons for skips and, in some versions,
 //! the failures of a suite's teardown, so the printed text is needed too.
+//!
+//! - The `[ OK ]` line is required if there is no valid report of at most 16 MiB. There is none if
+//!   the binary wrote no JSON listing, or if the suite sets `GTEST_OUTPUT` or `--gtest_output`, or
+//!   has `unset-env = ["GTEST_OUTPUT"]`.
+//! - If a test dies only because it can't write the report, as after `setuid`, it runs again
+//!   without one.
+//! - A report only has the last of several repetitions, and before GoogleTest 1.16, no failures of
+//!   a suite's setup or teardown. Before 1.12, it also lacks those of a global environment. With a
+//!   custom printer, only the exit code shows these, so `main` must return the result of
+//!   `RUN_ALL_TESTS()`.
+//!
+//! `runner` lists the tests with the suite's flags and `--gtest_list_tests
+//! --gtest_output=json:FILE`. If that file is missing or damaged, the binary's output is read
+//! instead. A filter can't express `-`, `:` or `*` in a name, so `runner` puts `?` there, and
+//! excludes the other tests that match. A test may still run together with another whose name only
+//! has `:`, `*` or `?` in their place.
 
 mod json;
 

@@ -1,5 +1,31 @@
-//! Derives a test's [`FailureSignature`] from its output, so that two failures can be compared. The rules
-//! are documented in docs/reference/failure-reasons.md.
+//! Derives a test's [`FailureSignature`] from its output, so that two failures can be compared.
+//!
+//! `--baseline` and `runner bisect` check whether a test fails in the same way on two builds. Both
+//! failures must have the same outcome, the same exit code or signal, and the same stack frames in
+//! the test file. If they do, `runner` compares the first of the following that applies:
+//!
+//! 1. The full messages of all errors and failed assertions, or the full diff against the expected
+//!    output.
+//! 2. For a crash or fatal error without a location, the top of the stack trace, up to and
+//!    including the third named function.
+//! 3. The last ten lines of each output stream. Two failures with no output therefore match if they
+//!    have the same exit code.
+//!
+//! The comparison ignores addresses, process IDs, durations, colors and temporary paths. It also
+//! ignores locations in the engine's source code and JavaScript stack frames outside the test file.
+//! All other values are significant, so `expected 4, got 5` differs from `expected 4, got 6`.
+//!
+//! When a comparison is inconclusive, `--baseline` reports the test as "not compared", and
+//! **`bisect` assumes the failures are the same**. A comparison is inconclusive if:
+//!
+//! - the test timed out on both builds;
+//! - the test crashed (or hit a fatal error with no location), and the stack traces aren't detailed
+//!   enough to compare;
+//! - `--max-output` cut off output that could affect the comparison;
+//! - the values that differ look like addresses or temporary paths;
+//! - a compiled test failed the same assertion, but at a different line number;
+//! - the messages match, but other output differs in a way that could matter, such as an earlier
+//!   `not ok` line.
 
 use std::sync::LazyLock;
 

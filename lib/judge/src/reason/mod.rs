@@ -3,6 +3,37 @@
 //! A judge only knows that a process "exited with code 1". The patterns in conf/reasons.toml
 //! describe what test frameworks, engines and sanitizers print before exiting. Reasons are purely
 //! informational, and never change an outcome.
+//!
+//! # The message
+//!
+//! `runner` looks for the following, in order, and uses the first match:
+//!
+//! 1. Text that matches one of the suite's own patterns.
+//! 2. The error that ended the test: an uncaught exception, a sanitizer report, a failed `CHECK` or
+//!    `assert`, or a Rust panic.
+//! 3. The first non-fatal assertion failure (from GoogleTest or `node:test`, for example), or a
+//!    compiler error of the form `FILE:LINE: error:`.
+//! 4. The top two functions of a native stack trace.
+//! 5. A description of how the test failed, such as `exited with code 1`. In test262 and custom
+//!    suites, it is followed by the first line of output that mentions an error, or else by the
+//!    first line.
+//!
+//! If the test failed a more specific check, `runner` usually reports that instead of items 2 to 4.
+//! If its output differs from the expected output, the reason is the first error among the added
+//! lines, such as `TypeError: ...`, or else the first difference. In both cases, the diff is shown
+//! and `--update` accepts it.
+//!
+//! Messages are truncated to 300 characters.
+//!
+//! # The location
+//!
+//! The location is the file and line shown with the message. `runner` tries these sources in order:
+//!
+//! 1. The file and line in the assertion or top stack frame.
+//! 2. The first place where the output refers to a line in the test file.
+//! 3. The line of the test that contains the assertion's message as a string literal, if exactly
+//!    one does.
+//! 4. The first differing line of the expected output.
 
 use std::borrow::Cow;
 use std::slice;

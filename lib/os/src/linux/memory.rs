@@ -1,4 +1,17 @@
 //! The memory that trees of processes use, from `/proc`.
+//!
+//! - When a crash is rerun for its stack, the debugger's own process doesn't count. A
+//!   `--command-prefix` does.
+//! - A warm engine is measured as a whole. If it exceeds the limit, it's replaced, and the test
+//!   runs again in a new process. Only that result counts.
+//!
+//! There is no limit:
+//!
+//! - On macOS and Windows, or on a Linux machine without `/proc`. If one is set there, `runner`
+//!   warns.
+//! - For `--debugger`, or a printed engine command that the user runs.
+//! - For setup commands, services and smoke tests.
+//! - While a warm engine exits, or replays the finished tests of one that was replaced.
 
 use std::fmt::Display;
 use std::fs;

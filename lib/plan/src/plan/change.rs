@@ -3,6 +3,11 @@
 //! Unless `--changes` specifies one, the change is the diff between the working tree and HEAD, or
 //! the last commit if the working tree is clean. It only affects the order of tests, so a git
 //! failure is treated as an empty change. It is an error only if the user specified the change.
+//!
+//! The change is the uncommitted diff, or the last commit if the working tree is clean. It comes
+//! from the engine's repository if there is one, and otherwise from the one that contains the
+//! tests. Diffs that touch more than 200 files or exceed 8 MiB are ignored. A test looks related if
+//! its name or source contains uncommon words that are also in the diff.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

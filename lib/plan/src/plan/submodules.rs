@@ -1,5 +1,14 @@
 //! Detects suites in submodules that are not at their pinned commit, as after a `git pull`. An update
 //! of the known failures would then delete the lines of the newer tests.
+//!
+//! In a shallow clone, a commit counts as newer than the pinned one if its whole history is newer
+//! than that, or than the user's last change of the pin. An update is also rejected in the replay
+//! of a run that tested another commit. An empty submodule does not fail a run that selects tests
+//! by a word, or by a glob across suites.
+//!
+//! These checks skip V8 and Node.js checkouts. They follow symlinks, except those inside test262,
+//! WPT and suites with a `list` command. A replay only checks a nested submodule if its parent is
+//! checked out.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,7 @@
 //! Converts a request back to command-line options, for suggested commands and for the run record.
+//!
+//! Suggested commands keep exclusions, but never show the `launch` and `remote` variables. If a run
+//! with `--local-jobs 0` has those, they use `--no-network`.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};

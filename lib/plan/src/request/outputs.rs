@@ -52,7 +52,7 @@ option_group! {
         pub no_quiet: bool [clears "quiet", command_line_only],
 
         /// When to show a test's full output. By default, only the relevant part is shown, for up
-        /// to 10 failures in a terminal or 100 in a log.
+        /// to 10 failures in a terminal or 20 in a log.
         #[arg(long, value_name = "failed|all|passed|none")]
         pub show_output: Option<ShowOutputOption>,
 

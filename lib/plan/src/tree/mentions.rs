@@ -1,5 +1,12 @@
 //! Guesses which files a test needs beyond those that it declares. The resulting paths may not
 //! exist.
+//!
+//! # Limits
+//!
+//! - A test is only checked against the files in its command, its expected output file, and any
+//!   files that those reference.
+//! - `runner` follows references recursively, but only finds literal paths in the first 64 KiB of a
+//!   file. It misses computed paths and new files.
 
 use std::collections::BTreeSet;
 use std::io::Read;

@@ -4,6 +4,13 @@
 //! such a bomb from a real record whose tests all print the same output. Instead, each log has a
 //! *cost*, and its file must be large enough for that cost. The records in the user's own store are
 //! exempt.
+//!
+//! A record is rejected if:
+//!
+//! - a line exceeds the limits on its bytes or values;
+//! - its decompressed size exceeds 512 MiB plus 50 times its compressed size;
+//! - the estimated amount of data to store or print for its reports exceeds 1 MiB plus 100 times
+//!   its compressed size.
 
 use std::collections::HashMap;
 use std::fmt::Display;

@@ -1,5 +1,12 @@
 //! Merges logs into a new record. Every line is parsed and reserialized, so that a store
 //! only contains valid lines.
+//!
+//! A set of shards is rejected if:
+//!
+//! - a shard is missing, was killed or couldn't start;
+//! - a test appears twice;
+//! - the shards used different configurations, GoogleTest binaries, variants or test selections, or
+//!   discovered different tests.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 

@@ -7,6 +7,11 @@
 //!
 //! Everything here blocks on disk I/O or uses all cores, so it must not be called on an arbiter
 //! thread.
+//!
+//! Permissions are preserved, except for the setuid, setgid and sticky bits, and directories get
+//! mode 755. A file that is deleted during the scan, such as a test's temporary file, is left out
+//! unless something names it. Files between 1 and 256 MiB are sent as deltas if the peer has one of
+//! the last eight versions.
 
 mod bases;
 mod file;

@@ -29,6 +29,9 @@
 //! [suspect](Workspace::mark_suspect) workspace.
 //!
 //! Everything here blocks, so it must not be called on an arbiter thread.
+//!
+//! Each client has a workspace for each order of magnitude of its number of files, so a small run
+//! does not replace the files of a full one.
 
 mod confined;
 mod name;

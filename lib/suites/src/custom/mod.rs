@@ -5,6 +5,10 @@
 //! [templates](template) with `{placeholders}`. Opening the suite finds its tests, either on disk
 //! or by running a list command. Each test case is then built by expanding the templates, using the
 //! [`directives`] in the test's source.
+//!
+//! So that no test is silently omitted, a run does not start if a `suite.toml` is invalid, a
+//! directory is unreadable, `files` or an `[[override]]` matches nothing, or the `list` command
+//! fails or lists no tests. An `[[expect]]` table that matches nothing is only a warning.
 
 mod case;
 pub mod config;

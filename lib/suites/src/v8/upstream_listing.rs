@@ -1,4 +1,15 @@
 //! Queries V8's upstream runner for the tests that it would run with this run's options.
+//!
+//! To start sooner, the query patches V8's loader to read only the selected tests, and only once.
+//! `runner verify` uses the unpatched loader, so it also checks the query.
+//!
+//! `runner` also splits a large query among several Python processes: as many as `-j` specifies, up
+//! to 16 and at most one per processor. This applies to all of mjsunit or test262, to one of their
+//! top-level directories, and to a list of more than 500 names.
+//!
+//! A named test that exists, but that the upstream runner does not list, is reported as skipped. A
+//! compiled suite is rejected if the upstream runner lists none of the tests that its program
+//! lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

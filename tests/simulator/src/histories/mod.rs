@@ -1,5 +1,5 @@
 //! Runs all pure cores together in simulated rooms with faults, and checks invariants: see
-//! `docs/design/fault-testing.md`.
+//! `tests/README.md`.
 //!
 //! A seed generates a [`plan`]: machines, runs, tests and faults. A [`world`] plays it step by step
 //! in a [`room`] with simulated time, where daemons and runners are the real cores, wired as their

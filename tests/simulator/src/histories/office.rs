@@ -1,4 +1,4 @@
-//! Checks the promise of `docs/design/sharing.md`: other owners hardly slow a run down, and neither
+//! Checks the promise of `docs/design/cross-checks.md`: other owners hardly slow a run down, and neither
 //! do machines that vanish.
 
 use std::collections::BTreeMap;

@@ -4,6 +4,11 @@
 //! Each test point is a subtest. Nested test points are indented by four spaces, come before their
 //! parent, and are named `parent > child`. Lines that are not TAP are ignored, unless they follow a
 //! failure.
+//!
+//! The lines after `not ok` are the failure's message, whether they are YAML, comments or plain
+//! text. A parent that fails only because a child did is not a subtest of its own. Durations at the
+//! end of a name, such as `# time=3ms` or `in 3ms`, are not part of it. tape's unnamed assertions
+//! are known only by their position, so adding one can shift the entries of a list.
 
 mod diagnostics;
 

@@ -4,6 +4,34 @@
 //! What people wrote is kept, and so is the expectation of anything that did not run, except that
 //! unselected variants follow `default`. Nothing here reads a file or a tree, so live runs and
 //! replays give the same list.
+//!
+//! # The rules
+//!
+//! - Each test that ran gets the fewest lines that describe it. What didn't or couldn't run keeps
+//!   its expectation, and so does what a later list covers.
+//! - A *flaky* line has `PASS` and another outcome besides `MISSING`, or is a harness's `ERROR
+//!   MISSING`. It can only grow. A flaky test only gets such a line if it would otherwise fail the
+//!   run.
+//! - On other lines, a pass removes all failures, but a slow one keeps timeouts. A failure replaces
+//!   the line's outcome if there is only one, not counting a `TIMEOUT` beside another failure.
+//!   Otherwise it is added.
+//! - Below a flaky pattern, a new line gets the pattern's outcomes, but only gets `PASS` if the
+//!   test passed.
+//! - An unexpected OOM kill isn't recorded, and without `--stress`, neither is a crash that passed
+//!   on a retry. `runner` records the rest, prints the line to add by hand, and exits with code 1.
+//! - A fixed test in a list that `runner` can't write, such as `test262_errors.txt`, gets a `PASS`
+//!   line, and that list is named.
+//! - Comments, patterns, markers and `SKIP` are kept. If any line changes, lines are sorted, but
+//!   not past a comment, a pattern or a blank line.
+//! - An unselected variant follows `default` if both had the same expectation, and no status file
+//!   or table tells them apart.
+//! - In wholly selected suites and directories, a complete live run removes the generated lines of
+//!   deleted files and WPT variants. It reports other lines that match no test, such as those
+//!   outside a sparse checkout or in an empty submodule.
+//! - Merge conflicts are repaired if the run has results for their generated lines, and flaky and
+//!   `SKIP` lines are on both sides.
+//! - A run of several builds, or with a stale submodule, is rejected. An interrupted or empty run,
+//!   or a truncated log, changes nothing.
 
 mod cover;
 mod document;

@@ -50,7 +50,7 @@ fn the_prelude_for_d8_needs_no_more_than_es2015() {
     }
 }
 
-/// Reports that the shells themselves printed (docs/design/exactness.md has their versions); those
+/// Reports that the shells themselves printed (tests/conformance/README.md has their versions); those
 /// of d8 are put together from its source.
 const REPORTS: [(&str, ErrorPhase, &str, &str); 26] = [
     (

@@ -1,4 +1,19 @@
 //! The rules of V8 5.0 to 6.5, whose runner has no test processors.
+//!
+//! The classic runner has faults that are not reproduced. In `runner`:
+//!
+//! - `--slow-tests=run` and `--pass-fail-tests=run` select the matching tests instead of nothing.
+//! - A test that is selected both by a prefix and by its name runs only once.
+//! - An expectation that has only a marker, such as `[SLOW]`, implies PASS. Upstream, it can never
+//!   be met.
+//! - Each build has its own timeout factor. Upstream, the factors of several architectures
+//!   accumulate.
+//! - In V8 5.6 to 5.9, inspector tests don't get a variant's flags, so they don't get its longer
+//!   timeout either.
+//! - In V8 5.0, the engine receives each file of the preparser suite once rather than twice. In
+//!   templates, longer names are substituted first.
+//! - A missing expected file fails only its test, and a program that can't list its tests causes
+//!   exit code 5.
 
 use super::v6_6::{DEBUGGER_7_6, INSPECTOR_7_6, INTL_7_1, MESSAGE_7_6, PREPARSER, V6_9};
 use super::v9_2::{

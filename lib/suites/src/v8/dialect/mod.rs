@@ -10,6 +10,18 @@
 //! Whatever a tree defines as data is read from the tree ([`crate::v8::tables`],
 //! [`crate::v8::runner_source`]). This module contains the rules that trees implement in code, and
 //! the defaults for trees that lack the data.
+//!
+//! # Quirks that are kept
+//!
+//! V8's tests rely on these behaviors, so `runner` reproduces them:
+//!
+//! - In the webkit and inspector suites, only the output between the first two `==` lines is
+//!   compared. If there is only one, nothing is compared.
+//! - If a FAIL_PHASE_ONLY test should run in both strict and sloppy mode, it runs twice in sloppy
+//!   mode, and neither run reverses the phase check.
+//! - Before V8 9.9, two of the five flags that disable SIMD don't set the status file variable
+//!   `no_simd_hardware`, because of a missing comma upstream.
+//! - test262 frontmatter parsing matches V8's minimal YAML reader.
 
 mod builtin;
 
