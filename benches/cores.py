@@ -52,7 +52,7 @@ def real_cores(options: argparse.Namespace, work: Path) -> Iterator[Row]:
 
         what = f"Duktape, {len(expected):,} test262 runs with a list, on two machines"
         yield ratio(f"{what}, whose peer starts empty, against one", 1, with_list(with_peer), with_list(alone))
-        yield ratio(f"{what}, against one", options.runs(3), with_list(with_peer), with_list(alone), target=0.6)
+        yield ratio(f"{what}, against one", options.runs(7), with_list(with_peer), with_list(alone), target=0.6)
         yield ratio(f"{what}, against both cores in one machine", options.runs(7), with_list(with_peer), with_list(both_cores),
                     target=1.07)
 
