@@ -126,7 +126,7 @@ async fn restart_at_random(seed: u64) {
         match event {
             EventKind::Finished(_) => finished.send_modify(|count| *count += 1),
             EventKind::Started { place, .. } if place.peer() == Some("peer1") => {
-                last.set(Instant::now())
+                last.set(Instant::now());
             }
             _ => {}
         }
