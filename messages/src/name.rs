@@ -72,7 +72,7 @@ impl TestName {
 
     /// Whether the text in the parentheses of an argument selects this test. Beside the printed
     /// [variation](Self::variation), that can be `MODE`, `VARIANT` or `VARIANT, MODE` as in a list of known
-    /// failures, where `*` is any variant. One of the run's `variants` is never taken for a mode.
+    /// failures, where `*` is any variant. One of the run's `variants` is never read as a mode.
     pub fn has_variation(&self, wanted: &str, variants: &[impl AsRef<str>]) -> bool {
         let (variant, mode) = match wanted.split_once(',') {
             Some((variant, mode)) => (variant.trim(), mode.trim()),

@@ -381,9 +381,11 @@ impl RunEnd {
 
     /// Returns why a conformance score lacks selected tests, if it does.
     pub fn why_score_is_partial(&self) -> Option<String> {
-        let mut omissions = self.omissions.clone();
-        omissions.retain(|omission| !omission.keeps_score_whole);
-        RunConclusion::new(&self.summary, self.cause.as_deref(), &omissions).incomplete_because()
+        RunConclusion::why_score_is_partial(
+            &self.summary,
+            self.cause.as_deref(),
+            self.omissions.clone(),
+        )
     }
 
     /// Whether some of the run's verdicts may be wrong, so that they must not become expectations.
@@ -605,6 +607,16 @@ pub struct RunConclusion {
 }
 
 impl RunConclusion {
+    /// Returns why a run with this end has a partial score.
+    pub fn why_score_is_partial(
+        summary: &RunSummary,
+        cause: Option<&str>,
+        mut omissions: Vec<RunOmission>,
+    ) -> Option<String> {
+        omissions.retain(|omission| !omission.keeps_score_whole);
+        Self::new(summary, cause, &omissions).incomplete_because()
+    }
+
     /// Computes the conclusion from a run's summary, the error that aborted it (if any), and its
     /// omissions.
     pub fn new(summary: &RunSummary, cause: Option<&str>, omissions: &[RunOmission]) -> Self {

@@ -48,8 +48,12 @@ impl<'de> Visitor<'de> for ValidatedTable {
                     self.has_profiles = !profiles.is_empty();
                 }
                 // Reading the tables directly keeps the locations of their keys.
-                "launch" => drop(map.next_value::<LaunchTable>()?),
-                "remote" => drop(map.next_value::<RemoteTable>()?),
+                "launch" => {
+                    map.next_value::<LaunchTable>()?;
+                }
+                "remote" => {
+                    map.next_value::<RemoteTable>()?;
+                }
                 _ => map.next_value_seed(key)?,
             }
         }

@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::with_bytes_shown;
 use flotilla_options::{
-    DeclaredOption, NonDefaultOptions, OptionGroup, Origin, Origins, Sourced, all, variable_name,
+    DeclaredOption, NonDefaultOptions, OptionGroup, Origin, Origins, SourcedValue, all,
+    variable_name,
 };
 use flotilla_os::PathExt;
 use flotilla_plan::request::{RemoteUrl, expanded};
@@ -68,7 +69,7 @@ pub struct RunnerConfig {
 }
 
 /// The keys that one source sets.
-type Layer = Sourced<Table>;
+type Layer = SourcedValue<Table>;
 
 /// The settings as the section `runner`.
 #[derive(Debug, Deserialize)]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Arg;
 use flotilla_messages::case::normalize;
 use flotilla_messages::with_bytes_shown;
-use flotilla_options::{OptionGroup, Origin, Origins, Sourced, all};
+use flotilla_options::{OptionGroup, Origin, Origins, SourcedValue, all};
 use flotilla_os::PathExt;
 use flotilla_plan::request::{BUILTIN, expanded};
 use flotilla_suites::{HostConfig, NodeRuntime};
@@ -18,7 +18,7 @@ use crate::options::ConfigError;
 use crate::runner::args::settings::Settings;
 
 /// Creates a layer of the command line or the environment, whose paths it makes absolute.
-pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<Sourced<Table>, ConfigError> {
+pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<SourcedValue<Table>, ConfigError> {
     expand_home(&mut layer)?;
     let here = Path::new(".");
     for option in all(Settings::OPTIONS) {
@@ -36,7 +36,7 @@ pub fn from_cwd(mut layer: Table, origin: Origin) -> Result<Sourced<Table>, Conf
             }
         }
     }
-    Ok(Sourced {
+    Ok(SourcedValue {
         value: layer,
         origin,
     })

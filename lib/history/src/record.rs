@@ -27,7 +27,7 @@ pub(crate) struct NewVerdict {
 /// A failure that a rerun should repeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
-    /// Its seed and zone.
+    /// The seed and zone with which the test failed.
     pub conditions: FailureConditions,
     /// Whether it makes the run fail.
     pub is_red: bool,
@@ -36,7 +36,7 @@ pub(crate) struct Failure {
 /// A run without `--rerun-failed`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrdinaryRun {
-    /// Its start in nanoseconds since 1970, which orders the runs of different history files.
+    /// The run's start in nanoseconds since 1970, which orders the runs of different history files.
     pub id: i64,
     /// The command that reruns its failures. A history may come from a cache, so it is only ever printed.
     pub command: String,

@@ -47,14 +47,14 @@ pub fn variable_name(key: &str) -> String {
 
 /// A value with its origin.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sourced<T> {
+pub struct SourcedValue<T> {
     /// The value.
     pub value: T,
     /// Where it came from.
     pub origin: Origin,
 }
 
-impl<T> Sourced<T> {
+impl<T> SourcedValue<T> {
     /// Creates a value from the command line.
     pub fn typed(value: T) -> Self {
         let origin = Origin::CommandLine;
@@ -84,9 +84,9 @@ impl Origins {
     }
 
     /// Attaches an option's origin to its value.
-    pub fn sourced<T>(&self, key: &str, value: T) -> Sourced<T> {
+    pub fn sourced<T>(&self, key: &str, value: T) -> SourcedValue<T> {
         let origin = self.of(key);
-        Sourced { value, origin }
+        SourcedValue { value, origin }
     }
 
     /// Returns the options on the command line.
@@ -102,12 +102,13 @@ impl Origins {
     }
 
     /// Returns all values of an option, weakest first. Each element of a list is a value.
-    pub fn values<'a>(&'a self, key: &'a str) -> impl Iterator<Item = Sourced<&'a Value>> {
-        self.settings(key).flat_map(|Sourced { value, origin }| {
-            each(value)
-                .iter()
-                .map(move |value| Sourced { value, origin })
-        })
+    pub fn values<'a>(&'a self, key: &'a str) -> impl Iterator<Item = SourcedValue<&'a Value>> {
+        self.settings(key)
+            .flat_map(|SourcedValue { value, origin }| {
+                each(value)
+                    .iter()
+                    .map(move |value| SourcedValue { value, origin })
+            })
     }
 
     /// Returns the keys that a source sets, unless a stronger one does too. A flag that is turned off and
@@ -121,13 +122,13 @@ impl Origins {
         values.into_keys().collect()
     }
 
-    fn settings<'a>(&'a self, key: &'a str) -> impl Iterator<Item = Sourced<&'a Value>> {
+    fn settings<'a>(&'a self, key: &'a str) -> impl Iterator<Item = SourcedValue<&'a Value>> {
         self.0.iter().flat_map(move |(&origin, values)| {
             let of_key = values
                 .0
                 .iter()
                 .filter(move |(option, _)| option.key() == key);
-            of_key.map(move |(_, value)| Sourced { value, origin })
+            of_key.map(move |(_, value)| SourcedValue { value, origin })
         })
     }
 }

@@ -11,7 +11,7 @@
 //! - The checkout was deleted or moved, but its parent directory exists and isn't empty. Otherwise
 //!   it might be on a disk that isn't mounted.
 //!
-//! It also removes cached frontmatter that was written more than 90 days ago.
+//! The same cleanup removes cached frontmatter that was written more than 90 days ago.
 
 use std::hash::Hasher;
 use std::path::{Path, PathBuf};

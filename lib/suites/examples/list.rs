@@ -26,7 +26,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let tree = TestTree::open(TreeOptions {
         v8: V8Options::with_build_flags(&Vec::from_iter(build_with.split_whitespace())),
         root: root.into(),
-        outdir: Some(flotilla_options::Sourced::typed(outdir.into())),
+        outdir: Some(flotilla_options::SourcedValue::typed(outdir.into())),
         tests: tests.to_vec(),
         random_seed: 42,
         listings: ListingContext {

@@ -265,7 +265,10 @@ impl SessionTask {
             self.permits.waive();
             tokio::select! {
                 output = &mut future => return Some(output),
-                request = self.requests.recv() => drop(self.accept(request?)),
+                request = self.requests.recv() => {
+                    // Reports for the daemon are lost while it is away.
+                    self.accept(request?);
+                }
             }
         }
     }

@@ -25,7 +25,7 @@
 //! `--until-fail` check nothing else, because they look for rare failures. Neither does `runner
 //! bisect` when it repeats a flaky test.
 //!
-//! A test that fails half of the time is taken for a difference in 1 of 8 remote failures, and one
+//! A test that fails half of the time is reported as a difference in 1 of 8 remote failures, and one
 //! that fails a tenth of the time in under 1 of 100. A busy peer can still fail a run if it is over
 //! twenty times slower for a while, or if this machine does not do the check.
 

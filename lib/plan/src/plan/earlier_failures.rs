@@ -51,8 +51,12 @@ pub fn in_history(
                 has_run |=
                     suites.is_empty() || suites.contains(&id.split('/').next().unwrap_or_default());
                 match test.failure {
-                    Some(conditions) => drop(last.failed.insert(id, conditions)),
-                    None => drop(last.unrun.insert(id)),
+                    Some(conditions) => {
+                        last.failed.insert(id, conditions);
+                    }
+                    None => {
+                        last.unrun.insert(id);
+                    }
                 }
             }
             has_run = has_run || suites.is_empty() && reader.has_results(configuration, "")?;

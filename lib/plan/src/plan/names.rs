@@ -117,7 +117,9 @@ impl VariantSelectors {
         let mut unknown = None;
         for (text, is_found) in is_found {
             match (is_found, literal.contains(&*text)) {
-                (true, true) if !text.contains('*') => drop(self.shadowed.insert(text)),
+                (true, true) if !text.contains('*') => {
+                    self.shadowed.insert(text);
+                }
                 (false, false) => unknown = unknown.or(Some(text)),
                 _ => {}
             }

@@ -28,7 +28,7 @@ mod warnings;
 
 use std::path::{Path, PathBuf};
 
-use flotilla_options::{Origins, Sourced};
+use flotilla_options::{Origins, SourcedValue};
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{SecretRedactor, text_of};
 
@@ -115,9 +115,9 @@ impl RunRequest {
     }
 
     /// Returns the pattern of each exclusion in `inputs`.
-    pub fn excluded_inputs(&self) -> impl Iterator<Item = Sourced<&str>> {
+    pub fn excluded_inputs(&self) -> impl Iterator<Item = SourcedValue<&str>> {
         self.origins.values("inputs").filter_map(|input| {
-            Some(Sourced {
+            Some(SourcedValue {
                 value: machines::exclusion(input.value.as_str()?.as_ref())?,
                 origin: input.origin,
             })

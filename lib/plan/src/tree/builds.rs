@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
-use flotilla_options::{Origin, Sourced};
+use flotilla_options::{Origin, SourcedValue};
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
     OpenError, ShellChoice, TestTree, TreeDescription, TreeLayout, TreeOptions, classic_builds,
@@ -74,7 +74,7 @@ impl BuildsError {
 pub struct BuildChoice {
     arch: Option<String>,
     mode: Option<String>,
-    outdir: Option<Sourced<PathBuf>>,
+    outdir: Option<SourcedValue<PathBuf>>,
     shell_dir: Option<PathBuf>,
 }
 
@@ -112,7 +112,7 @@ impl BuildChoice {
             return self;
         }
         let usual = [OUT, OUT_GN].map(|dir| Self {
-            outdir: Some(Sourced::typed(dir.into())),
+            outdir: Some(SourcedValue::typed(dir.into())),
             ..self.clone()
         });
         let has_build = |choice: &Self| read(choice).is_ok_and(|tree| tree.build_dir.is_some());
@@ -178,7 +178,7 @@ pub fn choose(
             let mut choice = BuildChoice {
                 arch: arch.clone().map(resolved_arch),
                 mode: mode.as_deref().map(plain_mode),
-                outdir: outdir.clone().map(|value| Sourced { value, origin }),
+                outdir: outdir.clone().map(|value| SourcedValue { value, origin }),
                 shell_dir: None,
             };
             if !builds.gn
@@ -187,7 +187,7 @@ pub fn choose(
                 let dir = outdir.as_deref().unwrap_or(Path::new(OUT)).join(folder);
                 // A configured build is found without --buildbot (as in V8 7.0 to 8).
                 if root.join(&dir).join(CONFIG).is_file() {
-                    choice.outdir = Some(Sourced { value: dir, origin });
+                    choice.outdir = Some(SourcedValue { value: dir, origin });
                 } else if builds.buildbot {
                     choice.shell_dir = Some(dir);
                 }

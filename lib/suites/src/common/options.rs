@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::{
     FailureConditions, ListCommand, ListCommandRunner, ListOutput, OperatingSystem,
 };
-use flotilla_options::{Origins, Sourced};
+use flotilla_options::{Origins, SourcedValue};
 use flotilla_os::ReadRoot;
 
 use super::error::{ListError, OpenError};
@@ -47,7 +47,7 @@ pub struct TreeOptions {
     pub sent_variables: Vec<String>,
     /// The build directory (`--outdir`), relative to the root, if one is named. Either it or its `build`
     /// subdirectory contains `v8_build_config.json`.
-    pub outdir: Option<Sourced<PathBuf>>,
+    pub outdir: Option<SourcedValue<PathBuf>>,
     /// Where each setting came from.
     pub origins: Origins,
     /// The architecture (`--arch`). It must agree with the build's configuration, and is used if

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::OperatingSystem;
 use flotilla_messages::case::normalize;
-use flotilla_options::{Origin, Origins, Sourced};
+use flotilla_options::{Origin, Origins, SourcedValue};
 use flotilla_os::PathExt;
 
 use super::project::GoogleTestSuite;
@@ -76,7 +76,7 @@ impl BuildUnderTest {
                 PathSetting::new(
                     root,
                     "outdir",
-                    Sourced {
+                    SourcedValue {
                         value: &dir.value,
                         origin: dir.origin,
                     },
@@ -102,7 +102,7 @@ impl BuildUnderTest {
             build.narrow_to_v8_build(dir, origins);
         }
         let named = named_binaries(root, &options.origins);
-        for Sourced { value, origin } in chosen_binaries(root, &options.origins) {
+        for SourcedValue { value, origin } in chosen_binaries(root, &options.origins) {
             if !named
                 .iter()
                 .any(|other| other.value == value && other.origin < Origin::Profile)
@@ -114,7 +114,7 @@ impl BuildUnderTest {
             let binary = PathSetting::new(
                 root,
                 "gtest",
-                Sourced {
+                SourcedValue {
                     value: &value.path,
                     origin,
                 },
@@ -234,7 +234,7 @@ impl BuildUnderTest {
 
 impl PathSetting {
     /// Creates the setting that is `written` for a key, and stands for `path`.
-    fn new(root: &Path, key: &str, written: Sourced<&Path>, path: &Path) -> Self {
+    fn new(root: &Path, key: &str, written: SourcedValue<&Path>, path: &Path) -> Self {
         Self {
             text: written
                 .origin
@@ -251,9 +251,9 @@ impl PathSetting {
 }
 
 /// Returns the values of `gtest`, weakest first.
-fn named_binaries(root: &Path, origins: &Origins) -> Vec<Sourced<GoogleTestSuite>> {
+fn named_binaries(root: &Path, origins: &Origins) -> Vec<SourcedValue<GoogleTestSuite>> {
     let binaries = origins.values("gtest").filter_map(|path| {
-        Some(Sourced {
+        Some(SourcedValue {
             value: GoogleTestSuite::new(root, path.value.as_str()?.as_ref()),
             origin: path.origin,
         })
@@ -263,7 +263,7 @@ fn named_binaries(root: &Path, origins: &Origins) -> Vec<Sourced<GoogleTestSuite
 
 /// Returns the GoogleTest binaries that are tested. One from a stronger origin replaces those of the same
 /// name, so that another build of it can be tested.
-pub fn chosen_binaries(root: &Path, origins: &Origins) -> Vec<Sourced<GoogleTestSuite>> {
+pub fn chosen_binaries(root: &Path, origins: &Origins) -> Vec<SourcedValue<GoogleTestSuite>> {
     let mut binaries = named_binaries(root, origins);
     let strongest = BTreeMap::from_iter(
         binaries

@@ -158,7 +158,7 @@ fn options_that_make_no_sense_are_refused() {
         5
     );
     assert_eq!(
-        with(&|o| o.outdir = Some(flotilla_options::Sourced::typed("elsewhere".into())))
+        with(&|o| o.outdir = Some(flotilla_options::SourcedValue::typed("elsewhere".into())))
             .exit_code(),
         5
     );

@@ -81,13 +81,14 @@ impl ConformanceReporter {
         }
         let scores = self.scorer.scores();
         let conclusion = end.conclusion();
+        let incomplete_because = end.why_score_is_partial();
         let card = ScoreCard {
             scores,
             engine: &self.engine,
             started: self.started,
             versions: &self.versions,
-            partial_because: end.why_score_is_partial().or(self.partial_because.clone()),
-            lacks_results: end.why_score_is_partial().is_some(),
+            lacks_results: incomplete_because.is_some(),
+            partial_because: incomplete_because.or(self.partial_because.clone()),
             conclusion,
         };
         let count = scores.total().tests;

@@ -538,10 +538,12 @@ impl EndForm {
 
     /// Returns why the run's end makes its score partial, given the counts of its line.
     pub fn why_score_is_partial(&self, counts: VerdictCounts) -> Option<String> {
-        let mut omissions: Vec<RunOmission> = each(self.omissions.clone());
-        omissions.retain(|omission| !omission.keeps_score_whole);
-        RunConclusion::new(&self.summary(counts), self.reason.as_deref(), &omissions)
-            .incomplete_because()
+        let omissions = each(self.omissions.clone());
+        RunConclusion::why_score_is_partial(
+            &self.summary(counts),
+            self.reason.as_deref(),
+            omissions,
+        )
     }
 
     fn concluded(&self, counts: VerdictCounts) -> RunConclusion {

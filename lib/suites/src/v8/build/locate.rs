@@ -211,13 +211,14 @@ mod tests {
         assert!(found(&builds, |options| options.arch = Some("x64".into())).is_err());
         is(
             found(&builds, |options| {
-                options.outdir = Some(flotilla_options::Sourced::typed("out.gn/mine".into()));
+                options.outdir = Some(flotilla_options::SourcedValue::typed("out.gn/mine".into()));
             }),
             "out.gn/mine",
         );
         assert_eq!(
-            found(&builds, |options| options.outdir =
-                Some(flotilla_options::Sourced::typed("elsewhere".into()))),
+            found(&builds, |options| options.outdir = Some(
+                flotilla_options::SourcedValue::typed("elsewhere".into())
+            )),
             Ok(None)
         );
         let both = |options: &mut TreeOptions| {

@@ -421,7 +421,7 @@ fn without_a_build_this_host_counts() {
     options.arch = Some("arm".into());
     let build = V8Build::read(&options, &V9_2, false).unwrap();
     assert_eq!((build.arch.as_str(), build.mode), ("arm", BuildMode::Debug));
-    options.outdir = Some(flotilla_options::Sourced::typed("elsewhere".into()));
+    options.outdir = Some(flotilla_options::SourcedValue::typed("elsewhere".into()));
     assert_matches!(
         V8Build::read(&options, &V9_2, false),
         Err(OpenError::NoBuild { .. })
