@@ -20,6 +20,7 @@ mod ci_jobs;
 mod classic;
 mod console;
 mod costs;
+mod ctest;
 mod diff;
 mod expectations;
 mod failures;

@@ -9,6 +9,10 @@ from typing import Any
 IGNORED = {"COST", "LABELS", "PROCESSORS", "DEF_SOURCE_LINE", "_BACKTRACE_TRIPLES", "ATTACHED_FILES", "ATTACHED_FILES_ON_FAIL"}
 # ctest's default, in seconds.
 TIMEOUT = 1500
+# GoogleTest prints this for a skipped test, and exits with 0.
+GOOGLETEST_SKIP = [r"\[  SKIPPED \]"]
+# Runs its arguments, and prints a failing exit code instead of exiting with it. A crash remains a failure.
+PRINT_EXIT_CODE = ["sh", "-c", '"$@" || { code=$?; [ $((code / 32)) = 4 ] && exit $code; echo "[exit code $code]"; }', "sh"]
 
 
 def regex(pattern: str) -> str:
@@ -39,6 +43,13 @@ def record(test: dict[str, Any]) -> dict[str, Any]:
     if properties.pop("WILL_FAIL", False):
         judge["exit-code"] = "failure"
     else:
+        # ctest skips a test whatever its exit code, and runner only if that is a passing one.
+        can_skip = properties.get("SKIP_REGULAR_EXPRESSION", GOOGLETEST_SKIP) != GOOGLETEST_SKIP
+        if can_skip and "PASS_REGULAR_EXPRESSION" not in properties:
+            fields["command"] = PRINT_EXIT_CODE + test["command"]
+            properties.setdefault("FAIL_REGULAR_EXPRESSION", []).append(r"\[exit code [0-9]+\]")
+            if "skip-exit-code" in judge:
+                properties["SKIP_REGULAR_EXPRESSION"].append(rf"\[exit code {judge['skip-exit-code']}\]")
         for key, check in ("PASS", "stdout"), ("FAIL", "stdout-not"), ("SKIP", "skip-stdout"):
             if patterns := properties.pop(f"{key}_REGULAR_EXPRESSION", None):
                 # CMake's patterns see both streams as one line.
