@@ -6,20 +6,45 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::EventKind;
+use flotilla_messages::wire::{PROTOCOL_VERSION, ProtocolVersion};
 use flotilla_proxy::daemon_client::{DaemonClient, DaemonSession};
+use support::Fixture;
 use tokio::sync::{Notify, watch};
 
 use crate::harness::{Cluster, Polls};
-use crate::run::{Ran, cluster, gated_tree, open, options, peers};
+use crate::run::{Gate, Ran, cluster, gated_tree, open, options, peers};
 
 const TESTS: usize = 400;
+/// The number of further tests, which fail.
+const FAILURES: usize = 4;
 const SLOTS: u16 = 3;
 const ABSENCE: &str = "revocations no longer reach this run";
+
+/// Creates a [`gated_tree`] with failing tests spread among the others.
+fn tree_with_failures() -> (Fixture, Gate) {
+    let (fixture, gate) = gated_tree(TESTS);
+    for number in (0..TESTS).step_by(TESTS / FAILURES) {
+        fixture.test(&format!("pass{number}-not"), "exit 1");
+    }
+    (fixture, gate)
+}
+
+/// Asserts that every test has a verdict, and that only the failing ones made the run red.
+#[track_caller]
+fn assert_verdicts(ran: &Ran) {
+    let notices = ran.notices();
+    let totals = (ran.exit_code(), ran.verdicts().len());
+    assert_eq!(totals, (1, TESTS + FAILURES), "{notices:?}");
+    for report in ran.reports() {
+        let name = report.name.to_string();
+        assert_eq!(report.as_expected, !name.contains("-not"), "{name}");
+    }
+}
 
 /// Runs tests with two peers. Once a test has finished, `meanwhile` gets the cluster. The run can
 /// finish after a notice that contains `until`.
 async fn run_while(until: &'static str, meanwhile: impl AsyncFnOnce(&mut Cluster)) -> Ran {
-    let (fixture, gate) = gated_tree(TESTS);
+    let (fixture, gate) = tree_with_failures();
     let tree = open(&fixture, 60);
     let mut cluster = cluster(3).await;
     let mut client = cluster.client(0).await;
@@ -40,12 +65,7 @@ async fn run_while(until: &'static str, meanwhile: impl AsyncFnOnce(&mut Cluster
         has_begun.notified().await;
         meanwhile(&mut cluster).await;
     });
-    assert_eq!(
-        (ran.exit_code(), ran.verdicts().len()),
-        (0, TESTS),
-        "{:?}",
-        ran.notices()
-    );
+    assert_verdicts(&ran);
     cluster.end().await;
     ran
 }
@@ -97,11 +117,24 @@ async fn a_daemon_that_returns_with_another_key_is_not_believed() {
     assert_eq!(notices_with(&ran, "lost peer"), [""; 0]);
 }
 
+#[actix_rt::test]
+async fn a_daemon_that_returns_with_another_protocol_is_reported_once() {
+    let ran = run_while(ABSENCE, async |cluster| {
+        cluster.down(0).await;
+        cluster.peers[0].settings.protocol = ProtocolVersion(PROTOCOL_VERSION.0 + 1);
+        cluster.up(0).await;
+    })
+    .await;
+    assert_eq!(notices_with(&ran, ABSENCE).len(), 1);
+    assert_eq!(notices_with(&ran, "lost peer"), [""; 0]);
+}
+
 /// Stops or kills the daemon after a random number of tests, starts it after some more, and revokes
 /// a peer.
 async fn restart_at_random(seed: u64) {
+    eprintln!("seed {seed}");
     let mut dice = fastrand::Rng::with_seed(seed);
-    let (fixture, gate) = gated_tree(TESTS);
+    let (fixture, gate) = tree_with_failures();
     let tree = open(&fixture, 60);
     let mut cluster = cluster(3).await;
     cluster.down(0).await;
@@ -144,12 +177,7 @@ async fn restart_at_random(seed: u64) {
         cluster.revoke(0, 1).await;
         Instant::now()
     });
-    let notices = ran.notices();
-    assert_eq!(
-        (ran.exit_code(), ran.verdicts().len()),
-        (0, TESTS),
-        "{seed}: {notices:?}"
-    );
+    assert_verdicts(&ran);
     assert_eq!(notices_with(&ran, "lost peer2"), [""; 0], "{seed}");
     let late = last_on_revoked.get().saturating_duration_since(revoked);
     assert!(late < Duration::from_secs(3), "{seed}: {late:?}");
