@@ -1,6 +1,6 @@
 //! Reads a log back as events, and provides its tests to reporters in place of the tree.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -143,13 +143,12 @@ impl EventLogReader {
         if self.number.is_none() {
             return self;
         }
+        // Not every version has escaped the same characters. Most names have none of them.
+        let escaped = printable_json(json);
+        let texts = BTreeSet::from([json, &escaped, "\"run_finished\""]);
+        let finder = |text| Finder::new(text).into_owned();
         Self {
-            line_filters: vec![
-                Finder::new(json).into_owned(),
-                // Not every version has escaped the same characters.
-                Finder::new(&*printable_json(json)).into_owned(),
-                Finder::new("\"run_finished\""),
-            ],
+            line_filters: texts.into_iter().map(finder).collect(),
             ..self
         }
     }
