@@ -39,7 +39,7 @@ def listings(options, what, root, selections):
             different.append("`" + " ".join(map(str, words)) + "`")
     detail = ", ".join(different) or f"all {len(all_words)} are the same bytes: {lines:,} lines"
     yield Row(f"{what}: listings that differ", len(different), target=0, detail=detail)
-    yield side_by_side(options, f"{what}: listing", 9, lambda runner: on_tree(runner, root, *all_words[0]))
+    yield side_by_side(options, f"{what}: listing", 31, lambda runner: on_tree(runner, root, *all_words[0]))
 
 
 def list_v8(options, work):
@@ -70,7 +70,7 @@ def query(options, work):
     def delay(runner, tests):
         return until_marked(on_tree(runner, tree, "--outdir", out, "--no-history", tests), mark)
 
-    for tests, runs in [("mjsunit/array-sort", 11), ("mjsunit", 5), ("test262", 2)]:
+    for tests, runs in [("mjsunit/array-sort", 11), ("mjsunit", 15), ("test262", 2)]:
         if tests == "test262":
             link_test262(options, tree)
         yield ratio(f"{v8_name(tree)}, queried: until the first test of {tests} starts: new against old", options.runs(runs),

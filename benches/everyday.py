@@ -57,6 +57,7 @@ class Project:
         self.root = work / "test262"
         self.cache = cache
         self.events = work / "events.ndjson"
+        self.page = cache / "report.html"
         self.peak = work / "peak"
         self.runner = [shutil.which("env"), f"XDG_CACHE_HOME={cache}", runner]
         engine = ["--shell", work / "engine", "--host", work / "host.toml", "--expectations", work / "known.txt"]
@@ -83,6 +84,11 @@ class Project:
     def seconds(self, *words, exit_code=0):
         self.forget_later_records()
         return seconds(self.command(*words), good=(exit_code,))
+
+    def report(self):
+        """Writes the HTML report of a full run. Returns the seconds that it takes."""
+        self.forget_later_records()
+        return seconds([*self.runner, "runs", "replay", "1", "--root", self.root, "--html", self.page])
 
     def interrupt(self, *words):
         """Interrupts a full run that is well under way. Returns the seconds until it exits."""
@@ -151,7 +157,14 @@ def everyday(options, work):
         return Row(what, median(options.runs(runs), lambda: measure(new)), "s", target)
 
     yield row("one test", lambda project: project.seconds(PASSING), runs=15)
-    yield row("`why`", lambda project: project.seconds("why", PASSING), runs=3, target=1)
+    yield row("`why`", lambda project: project.seconds("why", PASSING), runs=7, target=1)
+    yield row("the HTML report of a full run", Project.report)
+    size = new.page.stat().st_size / 1e6
+    if old:
+        old_size = old.page.stat().st_size / 1e6
+        yield Row("its size: new against old", size / old_size, detail=f"{size:.3f} MB against {old_size:.3f} MB")
+    else:
+        yield Row("its size", size, "MB")
     append(new.root, FAILING, "// BROKEN")
     yield row("one failing test with `--html`", lambda project: project.seconds(FAILING, "--html", work / "page.html", exit_code=1), runs=3, target=1)
     yield row("`--rerun-failed` with one failing file", lambda project: project.seconds("--rerun-failed", exit_code=1))
@@ -160,7 +173,7 @@ def everyday(options, work):
     shutil.copy(options.test262 / "test" / f"{FAILING}.js", new.root / "test" / f"{FAILING}.js")
     for project in filter(None, [new, old]):
         project.seconds(FAILING)
-    yield row("until the first test of a full run starts", Project.until_first_start, runs=3)
+    yield row("until the first test of a full run starts", Project.until_first_start, runs=11)
     yield row("from Ctrl-C to the exit", Project.interrupt)
     append(new.root, EDITED, "// Edited.")
     names = [start["test"]["name"] for start in new.first_starts()]

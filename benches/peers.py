@@ -166,7 +166,7 @@ def overhead(options, work):
     with Cluster(options, work) as cluster:
         cluster.add_peers(1)
         cluster.send_inputs(root, tests[0])
-        yield ratio(f"{len(tests):,} tests on a peer, against this machine", options.runs(3),
+        yield ratio(f"{len(tests):,} tests on a peer, against this machine", options.runs(11),
                     lambda: seconds(cluster.on_peers(root)),
                     lambda: seconds(cluster.command(root, "--no-network", "-j2")), target=1.3)
 
