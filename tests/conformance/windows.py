@@ -51,6 +51,8 @@ def outcomes(runner, engine, files):
 def main():
     runner, runner_exe, test262, *engines = (Path(arg).absolute() for arg in sys.argv[1:])
     os.environ["NODE_SKIP_PLATFORM_CHECK"] = "1"
+    # A test that takes a few seconds on Linux can exceed the default under Wine.
+    os.environ["FLOTILLA_RUNNER__TIMEOUT"] = "60"
     suite = {Path("test262", path.relative_to(test262)): path.read_bytes() for path in sample(test262)}
     with_lf = {name: text.encode() for name, text in tutorial_files().items()}
     with_crlf = {name: text.replace(b"\n", b"\r\n") for name, text in with_lf.items()}
