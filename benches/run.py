@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a release build and prints one table. It takes about half an hour, on a machine that should be idle.
+"""Measures a release build and prints one table. It takes about an hour, on a machine that should be idle.
 
 The exit code is 1 if a target is missed or a benchmark fails. A benchmark that lacks a tree or a program is listed below the table.
 """
