@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the examples in conf/suites/engines with the projects' own runners, on this machine and on a worker.
 
-usage: harnesses.py RUNNER jit-test CHECKOUT JS    a checkout of SpiderMonkey with the example in js/src/jit-test/tests
+usage: harnesses.py RUNNER jit-test CHECKOUT JS    a checkout of SpiderMonkey with the example in place
        harnesses.py RUNNER ctest CHECKOUT          a CMake project with the example in test/ctest, and its build in build
        harnesses.py RUNNER wast CHECKOUT           WebAssembly/testsuite with the example in test/wast; needs wabt
        harnesses.py RUNNER filecheck CHECKOUT      a checkout of Hermes 0.12, built in build/bin: compares compare = "filecheck" with LLVM's
@@ -156,8 +156,8 @@ def compare(own_runner, suite, files, result, *options):
 
 
 if kind == "jit-test":
-    jit_root = checkout / "js/src/jit-test"
-    sys.exit(compare(jit_test, "tests", files_in(jit_root / "tests", "*.js"), is_expected, "--root", jit_root, "--shell", *rest))
+    source = checkout / "js/src"
+    sys.exit(compare(jit_test, "tests", files_in(source / "jit-test/tests", "*.js"), is_expected, "--root", source, "--shell", *rest))
 elif kind == "ctest":
     # Each name gets an extension, which `ours` removes again.
     sys.exit(compare(ctest, "ctest", [Path(f"{name}.x") for name in ctest([])], is_expected))
