@@ -122,7 +122,7 @@ def describe(case, flaky_tests):
   name = '/'.join(case.path)
   is_tolerated = flaky_tests == 'dontcare' and 'flaky' in case.outcomes
   return {
-      'name': os.path.splitext(name)[0] if case.file.endswith(name) else name,
+      'name': os.path.splitext(name)[0] if case.file.replace(os.sep, '/').endswith(name) else name,
       'variant': 'default',
       'file': os.path.abspath(case.file),
       'judge': judge(case),
