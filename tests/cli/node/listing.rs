@@ -279,7 +279,7 @@ fn verify_compares_with_test_py() {
     tree.file("tools/test.py", include_str!("test.py"));
     let verify = |args: &[&str]| tree.subcommand(&[&["verify"], args].concat());
     let same = [
-        "Intended difference in 3 tests: runner always sets NODE_TEST_DIR",
+        "Intended difference in 3 tests: runner sets NODE_TEST_DIR",
         "3 tests: the same as tools/test.py",
     ];
     assert_output(&verify(&["--node-args=--more"]), 0, &same);

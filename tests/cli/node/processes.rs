@@ -44,6 +44,15 @@ fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its
 }
 
 #[test]
+fn the_test_whose_snapshot_needs_nodes_own_temporary_directory_gets_no_other() {
+    let tree = Fixture::node(&[(
+        "parallel/test-output-test-runner-watch-spec.js",
+        r#"test -z "$NODE_TEST_DIR" && test -n "$TEST_SERIAL_ID""#,
+    )]);
+    assert_output(&tree.run(&[]), 0, &["1 passed"]);
+}
+
+#[test]
 fn limits_and_the_umask_are_those_of_nodes_runner() {
     let tree = Fixture::node(&[
         ("abort/test-core.js", "test $(ulimit -Hc) = 0"),

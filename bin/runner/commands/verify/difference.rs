@@ -310,7 +310,7 @@ pub fn intended_reason(
             ours,
             theirs,
         } => match variable.as_str() {
-            "NODE_TEST_DIR" => Some("runner always sets NODE_TEST_DIR"),
+            "NODE_TEST_DIR" => Some("runner sets NODE_TEST_DIR"),
             "LC_ALL" if theirs.is_none() && !name.starts_with("intl/") => {
                 Some("only intl tests lose LC_ALL")
             }

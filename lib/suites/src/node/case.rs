@@ -29,6 +29,10 @@ use crate::interface::{
     TestError, TestFileError, UpstreamProperty, UpstreamTest, portable_arg,
 };
 
+/// The test of Node 26 that gets no `NODE_TEST_DIR`. Its snapshot has the relative path of a temporary
+/// file, which `common/assertSnapshot.js` garbles if that leads through the file system's root.
+const NEEDS_DEFAULT_TEST_DIR: &str = "test-output-test-runner-watch-spec";
+
 const ERROR_REPORTER: [&str; 2] = [
     "--test-reporter=./test/common/test-error-reporter.js",
     "--test-reporter-destination=stdout",
@@ -222,7 +226,7 @@ impl PreparedNodeTest {
             input,
             address_space,
             no_core: has_core_files && (class == NodeSuiteClass::Abort || address_space.is_some()),
-            ..base_process(suite)
+            ..base_process(suite, self.test.name())
         }
     }
 
@@ -248,18 +252,20 @@ impl PreparedNodeTest {
 }
 
 /// Returns the process setup for an ordinary test.
-fn base_process(suite: &NodeSuite) -> ProcessSetup {
-    let supplied = [
-        ("TEST_SERIAL_ID", ExecutorValue::LeaseNumber),
-        ("TEST_THREAD_ID", ExecutorValue::SlotNumber),
-        ("NODE_TEST_DIR", ExecutorValue::Directory),
+fn base_process(suite: &NodeSuite, name: &str) -> ProcessSetup {
+    let mut supplied = vec![
+        ("TEST_SERIAL_ID".into(), ExecutorValue::LeaseNumber),
+        ("TEST_THREAD_ID".into(), ExecutorValue::SlotNumber),
     ];
+    if name != NEEDS_DEFAULT_TEST_DIR {
+        supplied.push(("NODE_TEST_DIR".into(), ExecutorValue::Directory));
+    }
     ProcessSetup {
         streams: StreamSetup::Files,
         umask: Some(0o022),
         abort_on_timeout: suite.checkout.run.options.node.abort_on_timeout,
         needs_network: suite.needs_network(),
-        supplied: supplied.map(|(name, value)| (name.into(), value)).into(),
+        supplied: supplied.into_iter().collect(),
         ..ProcessSetup::default()
     }
 }
@@ -417,7 +423,7 @@ pub fn case_from_upstream(
             .get(&UpstreamProperty::AddressSpace)
             .and_then(Value::as_u64),
         no_core: upstream.is_true(UpstreamProperty::NoCore),
-        ..base_process(suite)
+        ..base_process(suite, &context.name.name)
     };
     let mut case = base_case(
         suite,
