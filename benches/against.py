@@ -70,7 +70,7 @@ def query(options, work):
     def delay(runner, tests):
         return until_marked(on_tree(runner, tree, "--outdir", out, "--no-history", tests), mark)
 
-    for tests, runs in [("mjsunit/array-sort", 11), ("mjsunit", 15), ("test262", 2)]:
+    for tests, runs in [("mjsunit/array-sort", 11), ("mjsunit", 15), ("test262", 9)]:
         if tests == "test262":
             link_test262(options, tree)
         yield ratio(f"{v8_name(tree)}, queried: until the first test of {tests} starts: new against old", options.runs(runs),

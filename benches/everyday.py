@@ -166,7 +166,7 @@ def everyday(options, work):
     else:
         yield Row("its size", size, "MB")
     append(new.root, FAILING, "// BROKEN")
-    yield row("one failing test with `--html`", lambda project: project.seconds(FAILING, "--html", work / "page.html", exit_code=1), runs=3, target=1)
+    yield row("one failing test with `--html`", lambda project: project.seconds(FAILING, "--html", work / "page.html", exit_code=1), runs=31, target=1)
     yield row("`--rerun-failed` with one failing file", lambda project: project.seconds("--rerun-failed", exit_code=1))
 
     # A test that has just failed would start before the listing is complete.
@@ -174,7 +174,7 @@ def everyday(options, work):
     for project in filter(None, [new, old]):
         project.seconds(FAILING)
     yield row("until the first test of a full run starts", Project.until_first_start, runs=11)
-    yield row("from Ctrl-C to the exit", Project.interrupt)
+    yield row("from Ctrl-C to the exit", Project.interrupt, runs=21)
     append(new.root, EDITED, "// Edited.")
     names = [start["test"]["name"] for start in new.first_starts()]
     yield Row("tests that start before an edited one in `language/`", [*names, EDITED].index(EDITED), target=99)
