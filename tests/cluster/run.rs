@@ -103,6 +103,7 @@ pub fn peers(cluster: &Cluster, tree: &TestTree, of: &[usize]) -> PeersOptions {
         }
     }
     let selection = InputSelection {
+        admitted: None,
         optional: BTreeSet::new(),
         linked: Vec::new(),
         withheld: Vec::new(),

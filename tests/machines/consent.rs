@@ -255,7 +255,7 @@ fn the_reports_of_an_earlier_run_are_not_sent() {
 }
 
 #[test]
-fn a_checkout_of_node_leaves_out_the_ignored_files_that_it_does_not_name() {
+fn a_checkout_of_node_sends_no_untracked_file_from_outside_its_tests() {
     let tree = Fixture::node(&[("test/parallel/test-a.js", "")]);
     tree.file(".gitignore", "*.pem\n*.node\nconfig.gypi\n/cache\n/out\n");
     for file in [
@@ -267,11 +267,30 @@ fn a_checkout_of_node_leaves_out_the_ignored_files_that_it_does_not_name() {
         tree.file(file, "");
     }
     tree.git(&["init"]);
+    tree.git(&["add", "--all"]);
+    for file in [
+        "test/parallel/test-new.js",
+        "lib/report.md",
+        "repro/report.js",
+    ] {
+        tree.file(file, "");
+    }
+    // A repository of its own is no more published than any other untracked directory.
+    tree.git_in(&tree.path("repro"), &["init"]);
+    tree.git_in(&tree.path("repro"), &["add", "--all"]);
     let listing = listing(&tree, &[]);
-    for file in ["deps/uv/uv.c", "config.gypi", "test/addons/a.node"] {
+    for file in [
+        "deps/uv/uv.c",
+        "config.gypi",
+        "test/addons/a.node",
+        "test-new.js",
+    ] {
         assert_sent(&listing, file);
     }
-    assert!(!listing.contains("deploy.pem"), "{listing}");
+    assert!(
+        !listing.contains("deploy.pem") && !listing.contains("/report."),
+        "{listing}"
+    );
 }
 
 #[test]
@@ -284,4 +303,91 @@ fn a_link_that_is_not_sent_is_only_named_if_it_could_explain_a_failure() {
     assert!(!ran.all().contains("test/s/tools"), "{}", ran.all());
     tree.file("test/s/a.sh", "test -e test/s/tools");
     assert_output(&on_worker(&tree, &[]), 1, &["test/s/tools"]);
+}
+
+#[test]
+fn peers_lists_the_ignored_files_that_leave_without_the_verbose_option() {
+    let tree = project("distribute = true\n");
+    tree.file(".gitignore", "*.pem\n/cache\ngenerated/\n");
+    for file in ["net/key.pem", "excluded.pem", "generated/table"] {
+        tree.file(&format!("test/s/{file}"), "");
+    }
+    let ran = tree.subcommand(&["peers", "--inputs=!excluded.pem"]);
+    let words = Vec::from_iter(ran.stdout().split_whitespace().map(String::from)).join(" ");
+    assert!(
+        words.contains("would get them: test/s/net/key.pem help:"),
+        "{words}"
+    );
+}
+
+#[test]
+fn a_file_that_a_nested_repository_tracks_is_sent_although_it_is_hidden() {
+    let tree = project("distribute = true\n");
+    tree.file("test/s/vendor/.tracked", "");
+    tree.git_in(&tree.path("test/s/vendor"), &["init"]);
+    tree.git_in(&tree.path("test/s/vendor"), &["add", "--all"]);
+    tree.file("test/s/vendor/.env", "");
+    let listing = listing(&tree, &[]);
+    assert_sent(&listing, "vendor/.tracked");
+    assert_left_out(&listing, "vendor/.env");
+}
+
+#[test]
+fn a_suite_that_refers_to_a_private_file_stays_until_that_is_an_input() {
+    let tree = project("distribute = true\nenv = { KEY = '{suite}/id' }\n");
+    write_settings(&tree, "test/s/id", "", 0o600);
+    tree.file("test/s/a.sh", "cat \"$KEY\"");
+    let stays = "test/s/id, which is readable only by its owner";
+    assert_output(&on_worker(&tree, &[]), 5, &[stays, r#"add "test/s/id" to"#]);
+    assert_output(&on_worker(&tree, &["--inputs=test/s/id"]), 0, &["1 passed"]);
+}
+
+#[test]
+fn each_setting_that_holds_a_path_sends_an_ignored_file() {
+    for setting in [
+        "flags = ['--table={root}/gen/a.txt']\ncommand = 'sh {file} {flags}'",
+        "command = 'sh {file} gen/{name}.txt'",
+        "command = 'gen/{name}.txt'",
+        "command = 'sh {file}'\nenv = { TABLE = 'gen/a.txt' }",
+        "command = 'sh {file}'\nstdin = '{root}/gen/{name}.txt'",
+        "command = 'sh {file}'\nsetup = 'cat gen/a.txt'",
+        "command = 'sh {file}'\nservice = 'cat gen/a.txt {port}'",
+        "command = 'sh {file}'\njudge.expected = '{root}/gen/{name}.txt'",
+        "command = 'sh {file} {flags}'\n[[expect]]\ntests = 'a'\nflags = ['gen/a.txt']",
+        "command = 'sh {file}'\n[[expect]]\ntests = 'a'\nsetup = 'cat gen/a.txt'",
+        "command = 'sh {file}'\n[[override]]\nfiles = 'a.sh'\ncommand = 'sh {file} gen/a.txt'",
+    ] {
+        let tree = project("");
+        tree.file(".gitignore", "/cache\n/gen\n");
+        tree.file("gen/a.txt", "");
+        tree.file(
+            "test/s/suite.toml",
+            format!("files = '*.sh'\ndistribute = true\n{setting}"),
+        );
+        let listing = listing(&tree, &[]);
+        assert!(listing.contains("  gen/a.txt\n"), "{setting}\n{listing}");
+    }
+}
+
+#[test]
+fn no_config_keeps_the_exclusions_or_needs_consent_on_the_command_line() {
+    let tree = project("distribute = true\n");
+    tree.file("test/s/fixture.pem", "");
+    tree.file(
+        "runner.toml",
+        "unknown-key = 1\ninputs = ['keys', '!fixture.pem']",
+    );
+    assert_left_out(&listing(&tree, &["--no-config"]), ".pem");
+
+    for damaged in ["inputs = ['!fixture.pem'", "inputs = '!fixture.pem'"] {
+        tree.file("runner.toml", damaged);
+        let message = listing(&tree, &["--no-config"]);
+        assert!(
+            message.contains("stay on this machine") && !message.contains("a.sh"),
+            "{message}"
+        );
+        for consent in ["--network", "--launch=exit 1"] {
+            assert_sent(&listing(&tree, &["--no-config", consent]), "a.sh");
+        }
+    }
 }

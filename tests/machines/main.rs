@@ -16,5 +16,6 @@ mod faults;
 mod healthy;
 mod pairing;
 mod peerd;
+mod planted_files;
 mod runs;
 mod unlike_peers;

@@ -15,7 +15,8 @@ options! {
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         pub root: Option<PathBuf>,
 
-        /// Ignore both the project and user runner.toml files.
+        /// Ignore both the project and user runner.toml files, apart from the exclusions in the
+        /// project's `inputs`.
         #[arg(long, help_heading = heading::TREE)]
         pub no_config: bool,
 

@@ -12,6 +12,7 @@ use flotilla_options::{OptionGroup, OptionRule, all};
 use flotilla_os::files::{is_private, other_owner};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::is_protected;
+use flotilla_store::exclusion::ExclusionPattern;
 use serde::Deserialize;
 use toml::{Table, Value};
 
@@ -101,6 +102,25 @@ impl ConfigFile {
             private: false,
         })
     }
+}
+
+/// Returns the exclusions among the `inputs` of the file at `path`, without checking its other settings. They can
+/// only withhold files, so the file's owner doesn't matter. Returns `None` if the file is too damaged to tell.
+pub fn read_exclusions(path: &Path) -> Option<Vec<String>> {
+    #[derive(Deserialize)]
+    struct Inputs {
+        #[serde(default)]
+        inputs: Vec<String>,
+    }
+
+    let Some((file, _)) = open(path).ok()? else {
+        return Some(Vec::new());
+    };
+    let text = io::read_to_string(text_reader(file.take(MAX_BYTES))).ok()?;
+    let Inputs { mut inputs } = toml::from_str(&text).ok()?;
+    inputs.retain(|input| input.starts_with('!'));
+    let is_valid = |input: &String| ExclusionPattern::check(&input[1..]).is_ok();
+    inputs.iter().all(is_valid).then_some(inputs)
 }
 
 /// Returns the owner's uid if the file, or the symlink at `path`, belongs to neither the user nor

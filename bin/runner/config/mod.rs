@@ -22,7 +22,7 @@ use serde::de::Error as _;
 use toml::{Table, Value};
 
 pub use self::file::{ConfigFile, other_owner_of_path};
-use self::file::{ProjectFilePermissions, without_values};
+use self::file::{ProjectFilePermissions, read_exclusions, without_values};
 use self::paths::{absolute, from_cwd, resolve_programs_and_checkouts, text};
 use self::values::normalize_all;
 use super::args::Args;
@@ -66,6 +66,8 @@ pub struct RunnerConfig {
     pub origins: Origins,
     /// One warning per ignored environment variable.
     pub warnings: Vec<String>,
+    /// Whether `--no-config` could not keep the exclusions of the project's file.
+    pub has_unreadable_exclusions: bool,
 }
 
 /// The keys that one source sets.
@@ -88,6 +90,18 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
     // Settings are text, and many of them are relative to the root.
     text("root", sources.root.into())?;
     let mut layers = file_layers(sources)?;
+    let mut has_unreadable_exclusions = false;
+    // A `suite.toml` may still consent to sending the project, so its secrets must stay excluded.
+    if sources.args.tree.no_config {
+        match read_exclusions(&sources.root.join(SETTINGS_FILE)) {
+            Some(exclusions) if exclusions.is_empty() => {}
+            Some(exclusions) => layers.push(Layer {
+                value: Table::from_iter([("inputs".into(), exclusions.into())]),
+                origin: Origin::ProjectFile,
+            }),
+            None => has_unreadable_exclusions = true,
+        }
+    }
     // The variables are one layer, so that none of them clears another.
     let Sections {
         runner: mut variables,
@@ -117,6 +131,7 @@ pub fn load(sources: &SettingsSources<'_>) -> Result<RunnerConfig, ConfigError> 
         settings,
         origins,
         warnings,
+        has_unreadable_exclusions,
     })
 }
 

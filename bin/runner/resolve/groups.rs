@@ -31,6 +31,8 @@ pub struct ResolveInputs<'a> {
     /// The merged settings. `args` only contains those from the command line.
     pub settings: &'a Settings,
     pub origins: &'a Origins,
+    /// Whether `--no-config` could not keep the exclusions of the project's file.
+    pub has_unreadable_exclusions: bool,
     pub located: &'a LocatedCheckout,
     pub mode: &'a CommandMode,
     pub environment: &'a CallerEnvironment,
@@ -65,6 +67,7 @@ impl ResolveInputs<'_> {
             layout,
             is_root_named: located.is_named,
             no_config: args.tree.no_config,
+            has_unreadable_exclusions: self.has_unreadable_exclusions,
             profile: args
                 .tree
                 .profile
@@ -318,7 +321,7 @@ impl ResolveInputs<'_> {
             machines.executors.remote_cache = machines.remote.cache;
         }
         // An option that specifies a machine overrides `network = false`.
-        if self.specifies_machines() {
+        if self.args.executors.specifies_machines() {
             machines.no_network = false;
         }
         // Only this machine can stream output, whatever else is configured or typed.
@@ -329,15 +332,6 @@ impl ResolveInputs<'_> {
         }
         machines.network &= !machines.no_network;
         machines
-    }
-
-    fn specifies_machines(&self) -> bool {
-        let given = &self.args.executors;
-        !given.ssh.is_empty()
-            || !given.launch.is_empty()
-            || given.slurm > Some(0)
-            || given.listen.is_some()
-            || given.remote.is_some()
     }
 
     /// Returns the `[launch]` table with command-line overrides applied. sbatch arguments are

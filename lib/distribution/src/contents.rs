@@ -1,6 +1,6 @@
 //! The files that peers need for some suites: those that something names, and how much of the rest.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 
 use flotilla_os::PathExt;
@@ -8,9 +8,12 @@ use flotilla_store::exclusion::{ExclusionPattern, is_excluded};
 use flotilla_suites::{InputScope, PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout};
 
 use crate::mentions::mentioned_places;
-use crate::places::{follow_links, is_hidden, is_within, link_chain, real_place};
+use crate::places::{
+    follow_links, has_hidden_name, is_hidden, is_part_of, is_within, link_chain, real_place,
+};
 use crate::project::ProjectSettings;
 use crate::scripts::is_script;
+use crate::sent_files::PrivateFileRule;
 
 /// What V8's tests load from outside their suites.
 const V8_HELPERS: [&str; 1] = ["tools"];
@@ -42,8 +45,14 @@ pub struct ShipmentContents {
     pub linked: BTreeSet<PathBuf>,
     /// The other files and directories, which may vanish before they are read.
     pub listed: BTreeSet<PathBuf>,
-    /// The hidden files that one suite mentions. A mention is not enough to send those.
-    pub hidden_mentions: Vec<PathBuf>,
+    /// The suites, each as the number of its build and its name.
+    pub suites: Vec<(u32, String)>,
+    /// The real paths of the `inputs`, whose hidden and private files are sent.
+    pub declared: BTreeSet<PathBuf>,
+    /// The hidden and private files that one suite refers to. The suite can only leave if they are sent.
+    pub doubtful_files: BTreeSet<PathBuf>,
+    /// Every file, symlink and directory that is sent. Empty until the project has been listed.
+    pub files: HashSet<PathBuf>,
 }
 
 impl ShipmentContents {
@@ -52,6 +61,7 @@ impl ShipmentContents {
         project: &ProjectSettings,
         mut inputs: PeerInputs,
         exclusions: &[ExclusionPattern],
+        privacy: PrivateFileRule,
     ) -> Self {
         let root = &project.root;
         let mut scope = inputs.scope;
@@ -80,7 +90,11 @@ impl ShipmentContents {
         paths.extend(data_links);
         paths.extend(project.included.iter().flat_map(|path| path.path_in(root)));
 
+        let declared = inputs.declared.iter().chain(&project.included);
+        let declared = declared.flat_map(|path| root.join(path).real_path());
         let mut contents = Self {
+            // Like any other path that names the root, such an input only stands for the project.
+            declared: declared.filter(|real| !root.starts_with(real)).collect(),
             inputs,
             extent,
             ..Self::default()
@@ -88,27 +102,44 @@ impl ShipmentContents {
         for path in paths {
             contents.name(root, &path, exclusions);
         }
-        if contents.extent == SendScope::Whole {
-            contents.add_mentions(root, exclusions);
+        let mentions = contents.add_mentions(root, exclusions);
+        // A setup would create the mentioned files on peers too.
+        let mentions = mentions.iter().filter(|_| !contents.inputs.has_setup);
+        for place in contents.named.iter().chain(mentions) {
+            let path = root.join(place);
+            if (is_hidden(place) || has_hidden_name(place) || privacy.is_private(&path))
+                && path.is_file()
+            {
+                contents.doubtful_files.extend(link_chain(root, place));
+            }
         }
         contents
     }
 
-    /// Lists the paths that the suite mentions. They aren't required to last, since some are outputs.
-    fn add_mentions(&mut self, root: &Path, exclusions: &[ExclusionPattern]) {
+    /// Lists the paths that the suite mentions, unless they are hidden. They aren't required to last, since some
+    /// are outputs. Returns the mentions that peers depend on.
+    fn add_mentions(&mut self, root: &Path, exclusions: &[ExclusionPattern]) -> BTreeSet<PathBuf> {
+        let mut mentions = mentioned_places(&self.inputs.mentions, root);
+        if self.extent != SendScope::Whole {
+            mentions.retain(|place| is_within(place, &self.named));
+            return mentions;
+        }
         let named = std::mem::take(&mut self.named);
         // Programs are sent in another way, also from outside the project.
         let programs = self.inputs.programs.keys();
         let programs = BTreeSet::from_iter(programs.flat_map(|path| path.real_path()));
-        for place in mentioned_places(&self.inputs.mentions, &named, root) {
-            let real = root.join(&place).real_path();
-            if is_hidden(&place) || place.file_name().is_some_and(is_hidden) {
-                self.hidden_mentions.push(place);
-            } else if real.is_ok_and(|real| !programs.contains(&real)) {
-                self.name(root, &place, exclusions);
+        for place in &mentions {
+            if !is_hidden(place)
+                && !has_hidden_name(place)
+                && !is_part_of(root, place, &named)
+                && (root.join(place).real_path()).is_ok_and(|real| !programs.contains(&real))
+            {
+                self.name(root, place, exclusions);
             }
         }
         self.listed = std::mem::replace(&mut self.named, named);
+        // A visible link may lead to a hidden file.
+        &mentions | &self.listed
     }
 
     /// Adds what it takes for a path to open by that name on a peer, unless it is excluded.
@@ -142,12 +173,8 @@ impl ShipmentContents {
         self.named.extend(other.named);
         self.linked.extend(other.linked);
         self.listed.extend(other.listed);
-    }
-
-    /// Whether a place is among the named or listed ones, or below one.
-    pub fn covers(&self, place: &Path) -> bool {
-        let mut sets = [&self.named, &self.linked, &self.listed].into_iter();
-        sets.any(|places| is_within(place, places))
+        self.suites.extend(other.suites);
+        self.declared.extend(other.declared);
     }
 
     /// Returns the engines' files in the project, and the symlinks that lead to them.

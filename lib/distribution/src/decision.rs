@@ -10,12 +10,13 @@ use flotilla_store::exclusion::{ExclusionError, ExclusionPattern};
 
 use crate::contents::ShipmentContents;
 use crate::environment::PeerEnvironment;
-use crate::listing::{ProjectFileLister, mentioned_hidden_files};
+use crate::listing::ProjectFileLister;
 use crate::local_suites::{LocalSuite, LocalSuiteReason, check_sendable, needs_request};
 use crate::notice::UserNotice;
 use crate::outside_files::OutsideFileError;
 use crate::platforms::{PlatformContents, merge_by_platform};
 use crate::project::{CandidateSuite, CheckoutQueries, ExcludedPattern, ProjectSettings};
+use crate::sent_files::PrivateFileRule;
 
 /// Which suites of a run may leave this machine. [`shipments`](Self::shipments) selects their files.
 #[derive(Default)]
@@ -70,12 +71,15 @@ impl DistributionPlan {
         let project = &settings;
         let mut distribution = Self::default();
         let exclusions = distribution.exclusions(project)?;
+        let privacy = PrivateFileRule::new(project);
         let mut sent = Vec::new();
         for CandidateSuite { id, name, inputs } in suites {
             match inputs {
                 Ok(mut inputs) => {
                     variables.add_suppressions(&mut inputs, &project.root);
-                    let contents = ShipmentContents::of_suite(project, inputs, &exclusions);
+                    let mut contents =
+                        ShipmentContents::of_suite(project, inputs, &exclusions, privacy);
+                    contents.suites.push((id.0, name.clone()));
                     sent.push(SentSuite { id, name, contents });
                 }
                 Err(reason) => distribution.local_suites.push(LocalSuite {
@@ -100,6 +104,7 @@ impl DistributionPlan {
             project,
             checkout,
             exclusions: &exclusions,
+            privacy,
         };
         distribution.keep_incomplete_suites_here(lister, &mut sent);
         distribution.platforms = platforms_of(&sent);
@@ -147,27 +152,25 @@ impl DistributionPlan {
         }
     }
 
-    /// Removes the suites that mention a hidden file which is not sent. The project is only listed if
-    /// a suite mentions such a file at all.
+    /// Removes the suites that refer to a hidden or private file which is not sent. The project is only
+    /// listed if a suite refers to such a file at all.
     fn keep_incomplete_suites_here(
         &mut self,
         lister: ProjectFileLister<'_>,
         suites: &mut Vec<SentSuite>,
     ) {
-        let root = &lister.project.root;
-        let is_in_doubt =
-            |suite: &SentSuite| !mentioned_hidden_files(root, &suite.contents).is_empty();
+        let is_in_doubt = |suite: &SentSuite| !suite.contents.doubtful_files.is_empty();
         while suites.iter().any(is_in_doubt) {
             let count = suites.len();
             for mut platform in platforms_of(suites) {
                 lister.list(&mut platform.contents);
                 self.keep_here(suites, |suite| {
-                    let file = lister.unsent_hidden_file(&suite.contents, &platform.contents)?;
+                    let file = lister.unsent_reference(&suite.contents, &platform.contents)?;
                     let is_affected = !platform.lacks.contains(&suite.id.0);
-                    is_affected.then_some(LocalSuiteReason::HiddenFile(file))
+                    is_affected.then_some(LocalSuiteReason::PersonalFile(file))
                 });
             }
-            // The remaining suites need less, and also name less.
+            // Dropping a suite drops its inputs, which another suite may have relied on, so check again.
             if suites.len() == count {
                 break;
             }
@@ -246,7 +249,8 @@ fn excluded_test(
 ) -> Option<PathBuf> {
     exclusions.iter().find_map(|exclusion| {
         let is_excluded = |test: &Path| exclusion.matches(test, false);
-        checkout.find_test_file(suite.id.0, &suite.name, &is_excluded)
+        let tests = checkout.test_files(suite.id.0, &suite.name, &is_excluded);
+        tests.into_iter().next()
     })
 }
 

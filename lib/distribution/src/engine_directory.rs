@@ -64,11 +64,12 @@ fn is_intermediate(dir: &Path, parent: &Path, engines: &[PathBuf]) -> bool {
 
 /// Whether `dir` is like `target/release` or `target/TRIPLE/release`.
 fn is_cargo_profile(dir: &Path) -> bool {
-    // Every version of Cargo creates the lock, but a copy of a build may have only the directories.
-    contains_any(dir, &[".cargo-lock", "deps", ".fingerprint"])
-        // Cargo tags the directory of each triple too. Meson tags its builds as well.
-        && dir.with_file_name("CACHEDIR.TAG").exists()
-        && !dir.with_file_name("build.ninja").exists()
+    // A copy of a build may have only `deps`, which is a common name. Cargo tags the directory around it, but only
+    // if Cargo has created that directory. Meson tags its builds as well.
+    contains_any(dir, &[".cargo-lock", ".cargo-build-lock", ".fingerprint"])
+        || dir.join("deps").exists()
+            && dir.with_file_name("CACHEDIR.TAG").exists()
+            && !dir.with_file_name("build.ninja").exists()
 }
 
 /// Whether `dir` is another build beside that of `engine`, like `out/debug` beside `out/release`.

@@ -10,7 +10,8 @@
 //! | `contents`, `mentions` | What a suite names or mentions, also through links, and how much else of the project it needs |
 //! | `local_suites` | Whether a suite may be sent at all |
 //! | `platforms` | Which builds go to the same peers |
-//! | `listing`, `ignored_files` | Which files make up the project |
+//! | `listing` | Which parts of the project are sent |
+//! | `sent_files`, `git_status` | Which files in those parts are sent |
 //! | `engine_directory` | Which parts of an engine's build are left out |
 //! | `outside_files` | Which files outside the project may be sent |
 //! | `project_path`, `path_programs` | What the project's programs in `PATH` need |
@@ -24,11 +25,12 @@ mod contents;
 mod decision;
 mod engine_directory;
 mod environment;
-mod ignored_files;
+mod git_status;
 mod listing;
 mod local_suites;
 mod mentions;
 mod notice;
+mod omitted_paths;
 mod outside_files;
 mod path_programs;
 mod places;
@@ -38,6 +40,7 @@ mod private_libraries;
 mod project;
 mod project_path;
 mod scripts;
+mod sent_files;
 mod shipment;
 #[cfg(test)]
 mod tests;
@@ -46,6 +49,7 @@ pub use decision::{DistributionError, DistributionPlan};
 pub use environment::PeerEnvironment;
 pub use local_suites::{LocalSuite, LocalSuiteReason, explain};
 pub use notice::UserNotice;
+pub use omitted_paths::OmittedPaths;
 pub use outside_files::OutsideFileError;
 pub use policy::{LocalCapacity, MachineSettings, PeerOptOut, PeerPolicy, PeerRequirement};
 pub use project::{CandidateSuite, CheckoutQueries, ExcludedPattern, GitFailure, ProjectSettings};

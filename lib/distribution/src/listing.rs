@@ -1,4 +1,4 @@
-//! Decides which files make up the project, for the suites that need more than they name.
+//! Decides which parts of the project some suites need, and lists their files.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,14 +9,16 @@ use flotilla_suites::{PeerInputs, ProgramRole, is_node_checkout, is_v8_checkout}
 
 use crate::contents::{SendScope, ShipmentContents, main_programs};
 use crate::engine_directory::intermediates;
-use crate::ignored_files::IgnoredPlaces;
+use crate::git_status::{GitAnswer, GitStatus, GitStatuses};
 use crate::mentions::mentioned_places;
 use crate::notice::UserNotice;
 use crate::places::{
-    children, is_hidden, is_never_sent, is_within, link_chain, real_place, top_level, without,
+    children, has_hidden_name, has_more_than, is_hidden, is_never_sent, is_part_of, is_within,
+    link_chain, real_place, top_level,
 };
-use crate::project::{CheckoutQueries, GitFailure, ProjectSettings};
+use crate::project::{CheckoutQueries, ProjectSettings};
 use crate::scripts::{is_script, looks_runnable};
+use crate::sent_files::{FileWalk, PrivateFileRule, WalkedFiles};
 
 /// What Node's tests don't read in its checkout. Each is larger than all the rest.
 const NODE_OMISSIONS: [&str; 2] = ["deps/v8", "out"];
@@ -27,6 +29,7 @@ pub struct ProjectFileLister<'a> {
     pub project: &'a ProjectSettings,
     pub checkout: &'a dyn CheckoutQueries,
     pub exclusions: &'a [ExclusionPattern],
+    pub privacy: PrivateFileRule,
 }
 
 /// What a listing has found, besides the files to send. Paths are places.
@@ -34,62 +37,158 @@ pub struct ProjectFileLister<'a> {
 pub struct ListingReport {
     /// What is left out, and might be needed.
     pub omitted: BTreeSet<PathBuf>,
+    /// The sent files that git ignores, apart from those in wholly ignored directories.
+    pub sent_although_ignored: BTreeSet<PathBuf>,
     /// What the user should know if the files are sent.
     pub notices: BTreeSet<UserNotice>,
+    /// Whether a query of git has failed.
+    pub has_git_failed: bool,
+}
+
+/// The parts of the project that are sent without being named. Paths are places.
+#[derive(Default)]
+struct ProjectParts {
+    /// The files and directories, each with the lowest status that is sent of it, in ascending order of that.
+    starts: Vec<(PathBuf, GitStatus)>,
+    /// The directories in those that only build tools need.
+    intermediates: BTreeSet<PathBuf>,
+}
+
+impl ProjectParts {
+    fn add(&mut self, places: BTreeSet<PathBuf>, lowest: GitStatus) {
+        self.starts
+            .extend(places.into_iter().map(|place| (place, lowest)));
+    }
 }
 
 impl ProjectFileLister<'_> {
-    /// Adds as much of the project to `contents` as their extent requires.
+    /// Adds as much of the project to `contents` as their extent requires, and lists all of their files.
     pub fn list(self, contents: &mut ShipmentContents) -> ListingReport {
         let root = &self.project.root;
         let mut report = ListingReport::default();
-        let entries = match contents.extent {
-            SendScope::Named => return report,
-            SendScope::NodeSources => node_sources(root, &contents.inputs),
-            SendScope::Whole => self.project_entries(contents, &mut report),
-        };
-        let mut ignored = IgnoredPlaces::find(root, self.checkout, &entries, &contents.named);
-        let failure = ignored.git_failure.take();
-        report.notices.extend(failure.map(UserNotice::GitFailed));
-        let mut omitted = ignored.places.clone();
-        if contents.extent == SendScope::Whole {
-            let dirs = program_dirs(root, contents, &ignored);
-            omitted.retain(|place| !is_within(place, &dirs));
-            if has_native_engine(root, &contents.inputs) {
-                self.omit_intermediates(contents, &dirs, &mut omitted);
+        let mut statuses = GitStatuses::new(root, self.checkout);
+        let mut parts = ProjectParts::default();
+        match contents.extent {
+            SendScope::Named => {}
+            // Only what git tracks is published, and so needs no consent.
+            SendScope::NodeSources => {
+                let lowest = match statuses.directory(Path::new("")).answer {
+                    GitAnswer::Listed => GitStatus::Tracked,
+                    GitAnswer::NoRepository | GitAnswer::Failed => GitStatus::Untracked,
+                };
+                parts.add(node_sources(root, &contents.inputs), lowest);
             }
+            SendScope::Whole => parts = self.whole_project(contents, &mut statuses, &mut report),
         }
-        for entry in entries {
-            contents.listed.extend(without(root, entry, &omitted));
-        }
-        omitted.append(&mut report.omitted);
-        // A directory may only exist for the files that this run writes, such as its cache.
-        let mut unmissed = contents.named.clone();
-        unmissed.extend(
-            self.project
-                .withheld
-                .iter()
-                .flat_map(|path| path.path_in(root)),
-        );
-        let is_worth_naming = |place: &&PathBuf| {
-            !place.parent().is_some_and(|dir| is_within(dir, &omitted))
-                && !contents.covers(place)
-                && !without(root, place.into(), &unmissed).is_empty()
+
+        let mut walk = FileWalk {
+            root,
+            statuses,
+            privacy: self.privacy,
+            exclusions: self.exclusions,
+            inputs: &contents.declared,
+            linked: &contents.linked,
+            found: WalkedFiles::default(),
         };
-        report.omitted = omitted.iter().filter(is_worth_naming).cloned().collect();
+        let engine_files = BTreeSet::from_iter(contents.engine_files(root));
+        let named = [
+            &contents.named,
+            &contents.linked,
+            &contents.listed,
+            &engine_files,
+        ];
+        for place in named.into_iter().flatten() {
+            walk.add(place, GitStatus::Ignored, &BTreeSet::new());
+        }
+        for (place, lowest) in &parts.starts {
+            walk.add(place, *lowest, &parts.intermediates);
+        }
+        let (mut found, failure) = (walk.found, walk.statuses.failure);
+        self.exempt_tests_and_engines(contents, &mut found);
+
+        report.has_git_failed = failure.is_some();
+        // In named directories, git's answer only matters for hidden and private files.
+        if contents.extent != SendScope::Named || !found.withheld.is_empty() {
+            report.notices.extend(failure.map(UserNotice::GitFailed));
+        }
+        report.omitted = &found.omitted | &found.withheld;
+        // A directory may only exist for named files, or for those that this run writes, such as its cache.
+        let mut unmissed = &contents.named - &found.withheld;
+        let written = self.project.withheld.iter();
+        unmissed.extend(written.flat_map(|path| path.path_in(root)));
+        report
+            .omitted
+            .retain(|place| !found.sent.contains(place) && has_more_than(root, place, &unmissed));
+        report.sent_although_ignored = found.sent_although_ignored;
+        for program in contents.inputs.programs.values_mut() {
+            program.files.retain(|file| {
+                let chain = link_chain(root, file.trim_prefix(root));
+                !chain.iter().any(|place| found.withheld.contains(place))
+            });
+        }
+        let starts = parts.starts.into_iter().map(|(place, _)| place);
+        contents.listed.extend(starts);
+        contents.files = found.sent;
         report
     }
 
-    /// Returns the root's entries that belong to the project. Of the hidden ones, only lists the files that
-    /// git tracks, unless they have an engine.
-    fn project_entries(
+    /// Sends the selected tests and the engines, even if they are hidden or private.
+    fn exempt_tests_and_engines(self, contents: &ShipmentContents, found: &mut WalkedFiles) {
+        let root = &self.project.root;
+        let mut files = Vec::new();
+        for (path, program) in &contents.inputs.programs {
+            files.extend(program.essential_files(path).cloned());
+        }
+        let names = BTreeSet::from_iter(found.withheld.iter().flat_map(|place| place.file_name()));
+        if !names.is_empty() {
+            let may_be_withheld =
+                |test: &Path| test.file_name().is_some_and(|name| names.contains(name));
+            for (build, suite) in &contents.suites {
+                files.extend(self.checkout.test_files(*build, suite, &may_be_withheld));
+            }
+        }
+        for place in files
+            .iter()
+            .flat_map(|file| link_chain(root, file.trim_prefix(root)))
+        {
+            found.sent.extend(found.withheld.take(&place));
+        }
+    }
+
+    /// Returns the parts that a suite gets if it needs the project.
+    fn whole_project(
         self,
         contents: &mut ShipmentContents,
+        statuses: &mut GitStatuses<'_>,
+        report: &mut ListingReport,
+    ) -> ProjectParts {
+        let root = &self.project.root;
+        let mut parts = ProjectParts::default();
+        let entries = self.project_entries(contents, report);
+        let mut dirs = program_dirs(root, contents, statuses);
+        dirs.retain(|dir| is_within(dir, &entries) && real_place(root, dir).as_ref() == Some(dir));
+        if has_native_engine(root, &contents.inputs) {
+            parts.intermediates = self.find_intermediates(contents, &dirs, statuses);
+        }
+        let hidden =
+            entries_of(root, "").filter(|entry| is_hidden(entry) && !entries.contains(entry));
+        let hidden = hidden.collect();
+        parts.add(dirs, GitStatus::Ignored);
+        parts.add(entries, GitStatus::Untracked);
+        parts.add(hidden, GitStatus::Tracked);
+        parts
+    }
+
+    /// Returns the root's entries whose untracked files belong to the project. A hidden entry is only among
+    /// them if it has an engine.
+    fn project_entries(
+        self,
+        contents: &ShipmentContents,
         report: &mut ListingReport,
     ) -> BTreeSet<PathBuf> {
         let root = &self.project.root;
-        let (hidden, mut entries): (BTreeSet<_>, BTreeSet<_>) =
-            entries_of(root, "").partition(|entry| is_hidden(entry));
+        let mut entries =
+            BTreeSet::from_iter(entries_of(root, "").filter(|entry| !is_hidden(entry)));
         if is_v8_checkout(root) || is_node_checkout(root) {
             for dir in contents
                 .inputs
@@ -107,7 +206,6 @@ impl ProjectFileLister<'_> {
             };
             if is_hidden(&dir) && !is_engine {
                 // A directory such as `.ci` has secrets beside its scripts.
-                report.omitted.insert(dir);
                 continue;
             }
             if is_hidden(&dir) && !contents.named.contains(&dir) {
@@ -117,27 +215,21 @@ impl ProjectFileLister<'_> {
             }
             entries.insert(dir);
         }
-        let tracked = self.tracked_files(&hidden).unwrap_or_else(|failure| {
-            report.notices.insert(UserNotice::GitFailed(failure));
-            Vec::new()
-        });
-        let partly_sent = BTreeSet::from_iter(tracked.iter().filter_map(|file| top_level(file)));
-        report.omitted.extend(&(&hidden - &partly_sent) - &entries);
-        contents.listed.extend(tracked);
         entries
     }
 
-    /// Adds what the engines don't need of their top-level directories to `omitted`. A build may share
-    /// files with one that is left out, so the links in `program_dirs` to such files are named.
-    fn omit_intermediates(
+    /// Returns what the engines don't need of their top-level directories. A build may share files with one
+    /// that is left out, so the links in `program_dirs` to such files are named.
+    fn find_intermediates(
         self,
         contents: &mut ShipmentContents,
         program_dirs: &BTreeSet<PathBuf>,
-        omitted: &mut BTreeSet<PathBuf>,
-    ) {
+        statuses: &mut GitStatuses<'_>,
+    ) -> BTreeSet<PathBuf> {
         let root = &self.project.root;
         let places = Vec::from_iter(program_places(root, &contents.inputs).map(|(place, _)| place));
         let engines = Vec::from_iter(places.iter().map(|place| root.join(place)));
+        let mut omitted = BTreeSet::new();
         let mut links = Vec::new();
         for dir in BTreeSet::from_iter(places.iter().filter_map(|place| top_level(place))) {
             if dir != *"node_modules" && !root.join(&dir).is_symlink() {
@@ -145,56 +237,33 @@ impl ProjectFileLister<'_> {
                 omitted.extend(found.iter().map(|path| path.trim_prefix(root).into()));
             }
         }
-        let is_shared = |target: PathBuf| is_within(&target, omitted) && !is_hidden(&target);
+        let mut is_shared = |target: PathBuf| {
+            let is_ignored =
+                !is_within(&target, program_dirs) && statuses.ignored_around(&target).is_some();
+            (is_ignored || is_within(&target, &omitted)) && !is_hidden(&target)
+        };
         for link in links.iter().map(|link| link.trim_prefix(root)) {
-            if is_within(link, program_dirs) && real_place(root, link).is_some_and(is_shared) {
+            if is_within(link, program_dirs) && real_place(root, link).is_some_and(&mut is_shared) {
                 contents.name(root, link, self.exclusions);
             }
         }
+        omitted
     }
 
-    /// Returns the files that git tracks in these entries of the root, as far as they exist.
-    fn tracked_files(self, entries: &BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, GitFailure> {
-        let root = &self.project.root;
-        let names = Vec::from_iter(entries.iter().filter_map(|entry| entry.to_str()));
-        if names.is_empty() {
-            return Ok(Vec::new());
-        }
-        let mut files = self.checkout.tracked(&names)?;
-        // What has replaced a tracked file or its directory may contain anything.
-        files.retain(|file| {
-            (file.is_symlink() || !file.is_dir())
-                && file.with_real_parent() == *file
-                && can_be_sent(root, file)
-        });
-        Ok(files.iter().filter_map(|file| file.path_in(root)).collect())
-    }
-
-    /// Returns a hidden file that a suite mentions, and that is neither in the listing of `all` suites nor
-    /// excluded. Sending it alone would not do: it may be a script that loads its neighbors, or a secret.
-    pub fn unsent_hidden_file(
+    /// Returns a hidden or private file that a suite refers to, and that is neither in the listing of `all` suites
+    /// nor excluded. Sending it alone would not do: it may be a script that loads its neighbors, or a secret.
+    pub fn unsent_reference(
         self,
         suite: &ShipmentContents,
         all: &ShipmentContents,
     ) -> Option<PathBuf> {
         let root = &self.project.root;
-        let mut places = mentioned_hidden_files(root, suite).into_iter();
-        places.find(|place| {
-            !all.covers(place)
-                && !all.engine_files(root).any(|file| file == *place)
-                && !is_excluded(&root.join(place), self.exclusions)
-        })
+        let mut places = suite.doubtful_files.iter();
+        let is_unsent = |place: &&PathBuf| {
+            !all.files.contains(*place) && !is_excluded(&root.join(place), self.exclusions)
+        };
+        places.find(is_unsent).cloned()
     }
-}
-
-/// Returns the hidden files that a suite mentions, and that peers would need.
-pub fn mentioned_hidden_files(root: &Path, suite: &ShipmentContents) -> Vec<PathBuf> {
-    // A setup would create such a file on peers too.
-    if suite.inputs.has_setup {
-        return Vec::new();
-    }
-    let places = suite.hidden_mentions.iter().cloned();
-    places.filter(|place| root.join(place).is_file()).collect()
 }
 
 /// Returns the entries of Node's checkout, and of its `deps`, that its tests may read.
@@ -203,7 +272,7 @@ fn node_sources(root: &Path, inputs: &PeerInputs) -> BTreeSet<PathBuf> {
     entries.retain(|place| {
         let outdirs = inputs.outdirs.iter().map(PathBuf::as_path);
         let mut unread = outdirs.chain(NODE_OMISSIONS.map(Path::new));
-        !place.file_name().is_some_and(is_hidden)
+        !has_hidden_name(place)
             && !root.join(place).is_symlink()
             && !unread.any(|dir| dir.starts_with(place))
     });
@@ -215,12 +284,12 @@ fn node_sources(root: &Path, inputs: &PeerInputs) -> BTreeSet<PathBuf> {
 fn program_dirs(
     root: &Path,
     contents: &ShipmentContents,
-    ignored: &IgnoredPlaces,
+    statuses: &mut GitStatuses<'_>,
 ) -> BTreeSet<PathBuf> {
     let inputs = &contents.inputs;
     let mut programs = Vec::from_iter(program_places(root, inputs));
-    for script in mentioned_places(&inputs.leading_args, &contents.named, root) {
-        if looks_runnable(&root.join(&script)) {
+    for script in mentioned_places(&inputs.leading_args, root) {
+        if !is_part_of(root, &script, &contents.named) && looks_runnable(&root.join(&script)) {
             for place in link_chain(root, &script) {
                 programs.push((place, false));
             }
@@ -228,7 +297,7 @@ fn program_dirs(
     }
     let mut dirs = BTreeSet::new();
     for (place, is_engine) in programs {
-        let around = ignored.around(&place);
+        let around = statuses.ignored_around(&place);
         if is_engine || around.is_some() {
             dirs.extend(around.into_iter().chain(place.parent()).map(PathBuf::from));
         }

@@ -12,7 +12,7 @@ use flotilla_suites::{LocalOnlyReason, is_root};
 use crate::contents::{SendScope, ShipmentContents, main_programs};
 use crate::notice::toml_string;
 use crate::outside_files::{OutsideFileError, outside_files, shown};
-use crate::places::{is_hidden, link_chain, top_level};
+use crate::places::{has_hidden_name, is_hidden, link_chain, top_level};
 use crate::project::ProjectSettings;
 use crate::scripts::is_tied_to;
 
@@ -22,21 +22,28 @@ use crate::scripts::is_tied_to;
 pub enum LocalSuiteReason {
     #[error(
         "peers would need your whole project\n\
-         help: to send it without ignored files, set `distribute = true` in runner.toml, or pass --network; to keep it here, set `distribute = false`"
+         help: to send it, set `distribute = true` in runner.toml, or pass --network; to keep it here, set `distribute = false`\n\
+         help: ignored files are only sent if they are beside the tests or the engine, or your settings refer to them; `runner peers --network` shows them"
     )]
     NoConsent,
+    #[error(
+        "peers would need your whole project, and the exclusions in runner.toml cannot be read\n\
+         help: correct that file, or pass --network to send the project without those exclusions"
+    )]
+    UnreadableExclusions,
     #[error("runner.toml has `distribute = false`")]
     Forbidden,
     #[error("`inputs` excludes {}, which other machines would need", shown(.0))]
     Excluded(PathBuf),
     #[error(
-        "the suite mentions {}, which is hidden and which git does not track\n\
+        "the suite mentions {}, which is {} and which git does not track\n\
          help: to send it, add {} to the `inputs` of suite.toml; if no test needs it, add {} to those of runner.toml",
         shown(.0),
+        if is_hidden(.0) || has_hidden_name(.0) { "hidden" } else { "readable only by its owner" },
         toml_string(hidden_part(.0)),
         toml_string(format!("!{}", pattern_for(.0)))
     )]
-    HiddenFile(PathBuf),
+    PersonalFile(PathBuf),
     #[error(
         "other machines would get all of {}, which does not look like a project\n\
          help: run from the project's directory, or pass --root to send this one",
@@ -117,8 +124,8 @@ pub fn explain(suites: &[LocalSuite], is_shown: impl Fn(&LocalSuiteReason) -> bo
 /// Whether a suite may only leave if the run asks for other machines.
 pub fn needs_request(project: &ProjectSettings, contents: &ShipmentContents) -> bool {
     contents.extent == SendScope::Whole
-        && !contents.inputs.allows_distribution
-        && project.distribute != Some(true)
+        && (project.has_unreadable_exclusions
+            || !contents.inputs.allows_distribution && project.distribute != Some(true))
 }
 
 /// Checks whether the contents of a suite may be sent, as far as that is known before a listing.
@@ -132,9 +139,12 @@ pub fn check_sendable(
     let inputs = &contents.inputs;
     match project.distribute {
         _ if !needs_request(project, contents) => {}
-        Some(_) => return Err(LocalSuiteReason::Forbidden),
-        None if project.asks_for_machines => {}
-        None => return Err(LocalSuiteReason::NoConsent),
+        Some(false) => return Err(LocalSuiteReason::Forbidden),
+        _ if project.asks_for_machines => {}
+        _ if project.has_unreadable_exclusions => {
+            return Err(LocalSuiteReason::UnreadableExclusions);
+        }
+        _ => return Err(LocalSuiteReason::NoConsent),
     }
     if contents.extent == SendScope::Whole && !project.is_root_named {
         check_is_project(root, project.user_home.as_deref())?;

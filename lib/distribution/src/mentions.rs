@@ -8,17 +8,12 @@ use flotilla_messages::case::normalize;
 use crate::places::{children, is_within};
 
 /// What separates a path from the rest of an option, of a search path or of a shell command.
-const SEPARATORS: [char; 15] = [
+pub const SEPARATORS: [char; 15] = [
     '=', ':', ',', ' ', '"', '\'', '<', '>', '|', ';', '&', '(', ')', '[', ']',
 ];
 
-/// Returns the existing places that these texts seem to mention, apart from those that are sent as part of a
-/// `named` one.
-pub fn mentioned_places(
-    texts: &BTreeSet<String>,
-    named: &BTreeSet<PathBuf>,
-    root: &Path,
-) -> BTreeSet<PathBuf> {
+/// Returns the places that these texts seem to mention. Only their top-level entries are known to exist.
+pub fn mentioned_places(texts: &BTreeSet<String>, root: &Path) -> BTreeSet<PathBuf> {
     let entries = BTreeSet::from_iter(children(root, Path::new("")));
     let root_prefix = format!("{}/", root.display());
     let mut places = BTreeSet::new();
@@ -27,22 +22,7 @@ pub fn mentioned_places(
         let words = text.split(SEPARATORS).chain([text.as_str()]);
         places.extend(words.filter_map(place_in));
     }
-    // Records may have millions of words, so the disk is asked last, and only once about each directory.
     places.retain(|place| is_within(place, &entries));
-    let dirs = places.iter().flat_map(|place| place.ancestors().skip(1));
-    let mut linked_dirs = BTreeSet::new();
-    for dir in BTreeSet::from_iter(dirs) {
-        if !dir.is_empty() && root.join(dir).is_symlink() {
-            linked_dirs.insert(dir.to_owned());
-        }
-    }
-    places.retain(|place| {
-        let path = root.join(place);
-        // A named directory brings its links, but not their targets.
-        let is_sent =
-            is_within(place, named) && !is_within(place, &linked_dirs) && !path.is_symlink();
-        !is_sent && path.exists()
-    });
     places
 }
 
@@ -70,20 +50,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mention_below_a_named_directory_counts_if_it_follows_a_link() {
-        let dir = tempfile::tempdir().unwrap();
-        let root = dir.path();
-        for dir in ["tests/own", "generated/tables"] {
-            std::fs::create_dir_all(root.join(dir)).unwrap();
-        }
-        std::os::unix::fs::symlink("../generated", root.join("tests/link")).unwrap();
-        let texts = ["tests/own tests/link tests/link/tables".into()].into();
-        let found = mentioned_places(&texts, &["tests".into()].into(), root);
-        let expected = ["tests/link", "tests/link/tables"].map(PathBuf::from);
-        assert_eq!(found, expected.into());
-    }
-
-    #[test]
     fn only_a_path_from_the_root_is_a_mention() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path();
@@ -100,10 +66,9 @@ mod tests {
             ("{dir}/tmp/{name}", None),
             ("mytmp/a", None),
             ("--tmp", None),
-            ("tmp/b", None),
             ("{root}/ .", None),
         ] {
-            let found = mentioned_places(&[text.into()].into(), &BTreeSet::new(), root);
+            let found = mentioned_places(&[text.into()].into(), root);
             assert_eq!(
                 found,
                 place.map(PathBuf::from).into_iter().collect(),

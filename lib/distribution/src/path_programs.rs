@@ -84,7 +84,7 @@ impl PathPrograms<'_> {
     }
 
     fn is_sent(&self, place: &Path) -> bool {
-        (self.contents.covers(place) || self.is_engine_file(place))
+        self.contents.files.contains(place)
             && !is_excluded(&self.project.root.join(place), self.exclusions)
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::fs::FileType;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
@@ -59,6 +60,12 @@ pub fn is_within(place: &Path, places: &BTreeSet<PathBuf>) -> bool {
     place.ancestors().any(|part| places.contains(part))
 }
 
+/// Whether sending the `named` places also sends what `place` opens. A directory brings its symlinks, but not
+/// their targets.
+pub fn is_part_of(root: &Path, place: &Path, named: &BTreeSet<PathBuf>) -> bool {
+    is_within(place, named) && !place.ancestors().any(|part| root.join(part).is_symlink())
+}
+
 /// Whether one of `places` is `dir`, or is below it.
 fn has_any_of(dir: &Path, places: &BTreeSet<PathBuf>) -> bool {
     // Paths are sorted by components, so everything in a directory comes right after it.
@@ -71,24 +78,23 @@ pub fn is_never_sent(place: &Path) -> bool {
     EXCLUDED.iter().any(|name| place.ends_with(name))
 }
 
-/// Returns the fewest places that cover `place` without the `omitted` ones.
-pub fn without(root: &Path, place: PathBuf, omitted: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
-    if is_within(&place, omitted) || is_never_sent(&place) {
-        return Vec::new();
-    }
-    if !has_any_of(&place, omitted) {
-        return vec![place];
-    }
-    let entries = children(root, &place);
-    entries
-        .flat_map(|entry| without(root, entry, omitted))
-        .collect()
+/// Whether anything at or below `place` is not among `others`, and could be sent.
+pub fn has_more_than(root: &Path, place: &Path, others: &BTreeSet<PathBuf>) -> bool {
+    !others.contains(place)
+        && !is_never_sent(place)
+        && (!has_any_of(place, others)
+            || children(root, place).any(|entry| has_more_than(root, &entry, others)))
 }
 
 /// Returns the places of a directory's entries, or none if it cannot be read.
 pub fn children(root: &Path, dir: &Path) -> impl Iterator<Item = PathBuf> {
+    typed_children(root, dir).map(|(place, _)| place)
+}
+
+/// Like [`children`], with the type of each entry. Symlinks are not followed.
+pub fn typed_children(root: &Path, dir: &Path) -> impl Iterator<Item = (PathBuf, FileType)> {
     let entries = root.join(dir).read_dir().into_iter().flatten().flatten();
-    entries.map(move |entry| dir.join(entry.file_name()))
+    entries.filter_map(move |entry| Some((dir.join(entry.file_name()), entry.file_type().ok()?)))
 }
 
 /// Returns the entry of the root that contains a relative path.
@@ -102,4 +108,27 @@ pub fn top_level(path: &Path) -> Option<PathBuf> {
 /// Whether a place starts with a hidden name.
 pub fn is_hidden(place: impl AsRef<OsStr>) -> bool {
     place.as_ref().as_encoded_bytes().starts_with(b".")
+}
+
+/// Whether a place ends with a hidden name.
+pub fn has_hidden_name(place: &Path) -> bool {
+    place.file_name().is_some_and(is_hidden)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_named_directory_does_not_bring_the_targets_of_its_links() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path();
+        for dir in ["tests/own", "generated/tables"] {
+            std::fs::create_dir_all(root.join(dir)).unwrap();
+        }
+        std::os::unix::fs::symlink("../generated", root.join("tests/link")).unwrap();
+        let is_sent = |place: &str| is_part_of(root, place.as_ref(), &["tests".into()].into());
+        assert!(is_sent("tests/own"));
+        assert!(!is_sent("tests/link") && !is_sent("tests/link/tables") && !is_sent("generated"));
+    }
 }

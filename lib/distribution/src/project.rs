@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::SuiteId;
+use flotilla_os::git::GitFile;
 use flotilla_suites::{LocalOnlyReason, PeerInputs};
 
 /// A project, and the user's settings for sending it. Paths are absolute.
@@ -21,6 +22,9 @@ pub struct ProjectSettings {
     pub included: Vec<PathBuf>,
     /// The exclusions in `inputs`.
     pub excluded: Vec<ExcludedPattern>,
+    /// Whether the project may have further exclusions, in a `runner.toml` that cannot be parsed. `distribute = true`
+    /// is then no consent, because its author relied on them.
+    pub has_unreadable_exclusions: bool,
     /// All paths that the settings name. The project may link to anything below them.
     pub named_paths: Vec<PathBuf>,
     /// The data directories of V8's suites, which may be links too.
@@ -31,6 +35,8 @@ pub struct ProjectSettings {
     pub key_dir: Option<PathBuf>,
     /// The user's canonical home directory.
     pub user_home: Option<PathBuf>,
+    /// The permission bits that the user's new files lack.
+    pub umask: u32,
     /// The value of `PATH`.
     pub search_path: Option<OsString>,
     /// The directories of `LD_LIBRARY_PATH`.
@@ -64,24 +70,17 @@ pub struct CandidateSuite {
 
 /// The facts that are costly to get, and that most decisions don't need.
 pub trait CheckoutQueries {
-    /// Returns the absolute paths that git ignores in `dir`, or `None` if no repository manages it. `dir` is
-    /// the root, or a repository below it. A directory stands for all that is in it.
+    /// Returns the files in `dir` that git does not ignore, or `None` if no repository manages that directory.
     ///
     /// # Errors
     /// [`GitFailure`].
-    fn ignored(&self, dir: &Path) -> Result<Option<Vec<PathBuf>>, GitFailure>;
+    fn files(&self, dir: &Path) -> Result<Option<Vec<GitFile>>, GitFailure>;
 
-    /// Returns the absolute paths of the files that git tracks in these entries of the root.
-    ///
-    /// # Errors
-    /// [`GitFailure`]. Without a repository, the list is empty instead.
-    fn tracked(&self, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure>;
-
-    /// Returns the absolute path of a test that would run, and that `is_wanted` accepts.
-    fn find_test_file(
+    /// Returns the absolute paths of the tests that would run, and that `is_wanted` accepts.
+    fn test_files(
         &self,
         build: u32,
         suite: &str,
         is_wanted: &dyn Fn(&Path) -> bool,
-    ) -> Option<PathBuf>;
+    ) -> Vec<PathBuf>;
 }

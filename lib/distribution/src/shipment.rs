@@ -21,7 +21,8 @@ use flotilla_suites::PeerInputs;
 use crate::contents::{SendScope, ShipmentContents};
 use crate::decision::{DistributionError, DistributionPlan};
 use crate::listing::ProjectFileLister;
-use crate::notice::{UserNotice, omission_hint};
+use crate::notice::UserNotice;
+use crate::omitted_paths::OmittedPaths;
 use crate::outside_files::{outside_files, outside_notice};
 use crate::path_programs::PathPrograms;
 use crate::places::follow_links;
@@ -29,14 +30,18 @@ use crate::platforms::PlatformContents;
 use crate::private_libraries::PrivateLibraries;
 use crate::project::{CheckoutQueries, ProjectSettings};
 use crate::project_path::project_path;
+use crate::sent_files::PrivateFileRule;
 
 /// What peers get of a run, and what they don't.
-#[derive(Default)]
 pub struct RunShipments {
     /// For each architecture among the builds, the inputs of the builds that run on it.
     pub shipments: Vec<Shipment>,
-    /// The message that names what is left out, for results that this could explain.
-    pub omission_hint: Option<String>,
+    /// What is left out.
+    pub omitted: OmittedPaths,
+    /// The places of the sent files that git ignores, apart from those in wholly ignored directories.
+    pub sent_although_ignored: BTreeSet<PathBuf>,
+    /// Whether a query of git has failed, so that the selection relies on the ignore files.
+    pub has_git_failed: bool,
     /// What the user should know if the files are sent.
     pub notices: BTreeSet<UserNotice>,
 }
@@ -54,7 +59,7 @@ pub struct Shipment {
 }
 
 impl DistributionPlan {
-    /// Selects the files of the suites that run on peers. This may walk the whole project.
+    /// Selects the files of the suites that run on peers, as they are now. This may walk the whole project.
     ///
     /// # Errors
     /// [`DistributionError`].
@@ -68,9 +73,26 @@ impl DistributionPlan {
             project,
             checkout,
             exclusions: &self.exclusions,
+            privacy: PrivateFileRule::new(project),
         };
-        let mut all = RunShipments::default();
-        let mut omitted = BTreeSet::new();
+        let mut all = RunShipments {
+            shipments: Vec::new(),
+            omitted: OmittedPaths {
+                root: project.root.clone(),
+                privacy: lister.privacy,
+                places: BTreeSet::new(),
+                sent: Vec::new(),
+                excluded: Vec::from_iter(
+                    project
+                        .excluded
+                        .iter()
+                        .map(|exclusion| exclusion.pattern.clone()),
+                ),
+            },
+            sent_although_ignored: BTreeSet::new(),
+            has_git_failed: false,
+            notices: BTreeSet::new(),
+        };
         for PlatformContents {
             arch,
             lacks,
@@ -78,12 +100,16 @@ impl DistributionPlan {
         } in self.platforms.clone()
         {
             let report = lister.list(&mut contents);
-            omitted.extend(report.omitted);
+            all.omitted.places.extend(report.omitted);
+            all.sent_although_ignored
+                .extend(report.sent_although_ignored);
+            all.has_git_failed |= report.has_git_failed;
             all.notices.extend(report.notices);
             let (engine, libraries) = engine(lister, &resolver, &mut contents, arch)?;
             let inputs = contents.inputs.clone();
             let excluded = self.exclusions.clone();
             let selection = selection(project, contents, libraries, excluded, &mut all.notices)?;
+            all.omitted.sent.extend(selection.admitted.clone());
             all.shipments.push(Shipment {
                 engine,
                 lacks,
@@ -91,7 +117,6 @@ impl DistributionPlan {
                 selection,
             });
         }
-        all.omission_hint = omission_hint(project, &omitted);
         Ok(all)
     }
 }
@@ -195,6 +220,7 @@ fn selection(
         named,
         linked,
         listed,
+        mut files,
         ..
     } = contents;
     let optional = &listed - &named;
@@ -221,7 +247,12 @@ fn selection(
     // Programs in one directory share their libraries, which may be large.
     placed.sort();
     placed.dedup();
+    // A scan may reach a chosen place through a directory that is otherwise left out.
+    for place in &chosen {
+        files.extend(place.ancestors().skip(1).map(PathBuf::from));
+    }
     Ok(InputSelection {
+        admitted: Some(Arc::new(files)),
         root: ReadRoot::restricted(root, allowed).map_err(DistributionError::Tree)?,
         chosen,
         optional,

@@ -84,3 +84,12 @@ pub fn records(listing: &[u8]) -> impl Iterator<Item = &[u8]> {
     let records = listing.split(|byte| *byte == 0);
     records.filter(|record| !record.is_empty())
 }
+
+/// A file that git does not ignore, or a nested repository.
+#[derive(Debug)]
+pub struct GitFile {
+    /// The path, relative to the directory that was listed.
+    pub path: PathBuf,
+    /// Whether it is in the index.
+    pub is_tracked: bool,
+}

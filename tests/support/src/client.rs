@@ -65,6 +65,7 @@ impl Files {
     pub fn tree(&self) -> MerkleTree {
         let chosen = vec!["".into()];
         let selection = InputSelection {
+            admitted: None,
             optional: BTreeSet::new(),
             linked: Vec::new(),
             root: self.root().into(),

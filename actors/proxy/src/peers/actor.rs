@@ -32,8 +32,8 @@ use super::core::{Effect, Input, PeersCore};
 use crate::daemon_client::PeerChange;
 use crate::launch::{JoinEvent, WorkerLaunchMethod, WorkerLaunchers};
 use crate::proxy::{
-    CaseBuilder, InputScan, JobInputs, JobSettings, KeyDistrusted, PeerLimits, PeerProxy,
-    PeerTarget, PeerTransport, PlatformBuilds, ProxyEvent, ProxyEventKind, StopProxy,
+    CaseBuilder, InputScan, JobInputs, JobSettings, KeyDistrusted, OmissionHint, PeerLimits,
+    PeerProxy, PeerTarget, PeerTransport, PlatformBuilds, ProxyEvent, ProxyEventKind, StopProxy,
     WaitingPeerQueue, WorkPortDialer,
 };
 
@@ -275,15 +275,7 @@ impl Peers {
         let is_rescan = self.stage.is_ready();
         let scan_all = move || {
             let mut cache = StatCache::load(cache_file);
-            let mut inputs = |(platform, mut selection): (PlatformBuilds, InputSelection)| {
-                if is_rescan {
-                    // On a rescan, a file that has since been deleted is not an error.
-                    let root = &selection.root;
-                    selection
-                        .chosen
-                        .retain(|path| root.join(path).symlink_metadata().is_ok());
-                    selection.linked.retain(|path| root.join(path).exists());
-                }
+            let mut inputs = |(platform, selection): (PlatformBuilds, InputSelection)| {
                 let mut tree = starting_threads(|| scan(&selection, &mut cache))??;
                 let changed = watch.record_scan(std::mem::take(&mut tree.scanned));
                 let bases = bases_dir
@@ -297,6 +289,11 @@ impl Peers {
                 ))
             };
             address.do_send(ScanFinished(match &**selected {
+                Ok(selected) if is_rescan => selected
+                    .current_platforms()
+                    .into_iter()
+                    .map(&mut inputs)
+                    .collect(),
                 Ok(selected) => selected
                     .platforms
                     .iter()
@@ -337,15 +334,18 @@ impl Peers {
             counts.bytes,
             counts.read
         );
-        let mut hints = Vec::from_iter(inputs.first.tree.unsent.notice());
+        let mut omission_hint = OmissionHint {
+            selector: None,
+            unsendable: inputs.first.tree.unsent.notice(),
+        };
         if let Ok(selected) = &**self.options.inputs {
             self.options.warnings.extend_from_slice(&selected.warnings);
             self.transfer_notices.clone_from(&selected.transfer_notices);
-            hints.extend(selected.omission_hint.clone());
+            omission_hint.selector.clone_from(&selected.selector);
         }
-        if !hints.is_empty() {
-            self.options.omission_hint.get_or_init(|| hints.join("\n"));
-        }
+        self.options
+            .omission_hint
+            .get_or_init(|| omission_hint.clone());
         let root = inputs.first.tree.on_disk.clone();
         let maker = match CaseBuilder::start(Arc::clone(&self.cases), Arc::clone(&self.watch), root)
         {
@@ -362,7 +362,7 @@ impl Peers {
             limits: self.limits,
             difference_policy: self.options.difference_policy.clone(),
             suite_locales: self.options.suite_locales.clone(),
-            omission_hint: self.options.omission_hint.get().cloned(),
+            omission_hint,
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),
             case_maker: maker,

@@ -8,6 +8,7 @@
 mod actor;
 mod core;
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -26,7 +27,8 @@ pub use self::core::{Effect, Input, PeersCore};
 use crate::daemon_client::DaemonSession;
 use crate::launch::LaunchOptions;
 use crate::proxy::{
-    DifferencePolicy, PeerTarget, PeerTransport, PlatformBuilds, ServiceGateway, SuiteLocales,
+    DifferencePolicy, InputSelector, OmissionHint, PeerTarget, PeerTransport, PlatformBuilds,
+    ServiceGateway, SuiteLocales,
 };
 
 /// The options for running tests on peers.
@@ -65,8 +67,8 @@ pub struct PeersOptions {
     pub conditions: SystemConditions,
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
-    /// Receives the message that names what peers don't get of the project, if there is anything.
-    pub omission_hint: Arc<OnceLock<String>>,
+    /// Receives what peers don't get of the project, once the inputs have been scanned.
+    pub omission_hint: Arc<OnceLock<OmissionHint>>,
     /// The warnings to report once a peer is contacted, besides those of `inputs`.
     pub warnings: Vec<String>,
     /// Whether to report the peers that confine tests less than fully.
@@ -93,15 +95,39 @@ type InputsResult = Result<SelectedInputs, Arc<dyn Error + Send + Sync>>;
 pub struct SelectedInputs {
     /// The platforms of the run's builds, each with the files that its tests need.
     pub platforms: Vec<(PlatformBuilds, InputSelection)>,
-    /// The message that names what is left out of the project, if there is anything.
-    pub omission_hint: Option<String>,
+    /// What has selected the files. Without it, every scan uses the same selection.
+    pub selector: Option<Arc<dyn InputSelector>>,
     /// The warnings to report once a peer is contacted.
     pub warnings: Vec<String>,
     /// The notices about files that the user may not expect to leave. They are only reported if a peer is sent anything.
     pub transfer_notices: Vec<String>,
+    /// The sent files that git ignores, relative to the root, apart from those in wholly ignored directories.
+    pub sent_although_ignored: BTreeSet<PathBuf>,
 }
 
 impl SelectedInputs {
+    /// Returns the platforms with their files as they are now, since files come and go during a run. If those
+    /// cannot be selected, the first selection stays in force, so that nothing new is sent.
+    fn current_platforms(&self) -> Vec<(PlatformBuilds, InputSelection)> {
+        let mut platforms = self.platforms.clone();
+        let latest = self
+            .selector
+            .as_ref()
+            .and_then(|selector| selector.select_again());
+        for ((_, selection), latest) in platforms.iter_mut().zip(latest.into_iter().flatten()) {
+            *selection = latest;
+        }
+        for (_, selection) in &mut platforms {
+            // A named file that has since been deleted is not an error.
+            let root = &selection.root;
+            selection
+                .chosen
+                .retain(|path| root.join(path).symlink_metadata().is_ok());
+            selection.linked.retain(|path| root.join(path).exists());
+        }
+        platforms
+    }
+
     /// Whether the run has a build for machines of this architecture.
     pub fn has_build_for(&self, arch: &str) -> bool {
         self.platforms

@@ -250,8 +250,8 @@ impl PeerProxy {
 
     /// Adds what only this machine knows about how to avoid a refusal.
     fn add_remedy(&self, reason: &mut CloseReason) {
-        if let (CloseReason::EngineFails(text), Some(hint)) =
-            (&mut *reason, &self.job.omission_hint)
+        if let CloseReason::EngineFails(text) = reason
+            && let Some(hint) = self.job.omission_hint.text(text)
         {
             *text += &format!("\n{hint}");
         }

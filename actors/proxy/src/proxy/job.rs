@@ -17,6 +17,7 @@ use super::gateway::ServiceGateway;
 use super::messages::ProxyEvent;
 use super::packing::PackCache;
 use super::platform::PlatformBuilds;
+use super::selector::OmissionHint;
 use super::system_differences::{DifferencePolicy, SuiteLocales};
 use super::waiting_peers::WaitingPeerQueue;
 use crate::launch::WorkerLaunchers;
@@ -34,7 +35,7 @@ pub struct JobSettings {
     /// The locales that the suites need.
     pub suite_locales: SuiteLocales,
     /// The message that names what peers don't get of the project, if there is anything.
-    pub omission_hint: Option<String>,
+    pub omission_hint: OmissionHint,
     /// Starts the peers that are workers.
     pub launchers: Rc<WorkerLaunchers>,
     /// The run's gateway, if it has one.

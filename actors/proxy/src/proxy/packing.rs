@@ -206,6 +206,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("text"), include_str!("packing.rs")).unwrap();
         let selection = InputSelection {
+            admitted: None,
             optional: BTreeSet::new(),
             linked: Vec::new(),
             root: dir.path().into(),

@@ -96,6 +96,7 @@ impl Site {
     async fn run(&mut self, case: TestCase) -> Result<RemoteLeaseResult, String> {
         let root = self.root.path().to_owned();
         let selection = InputSelection {
+            admitted: None,
             optional: BTreeSet::new(),
             linked: Vec::new(),
             root: root.clone().into(),

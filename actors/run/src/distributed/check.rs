@@ -1,12 +1,13 @@
 //! Checks whether the machines in a request are usable, for `runner peers`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use flotilla_distribution::{LocalCapacity, explain};
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::wording::counted;
 use flotilla_messages::{PeerRole, PeerRoleChange};
 use flotilla_proxy::launch::{WorkerLaunchMethod, WorkerLaunchers};
@@ -130,8 +131,17 @@ fn describe_inputs(
     report.notes.extend_from_slice(&selected.warnings);
     report.notes.extend_from_slice(&selected.transfer_notices);
     let mut cache = StatCache::load(FoundPeers::none(search_context.request).cache);
+    let mut ignored = BTreeSet::new();
     for (_, selection) in &selected.platforms {
         let tree = scan(selection, &mut cache)?;
+        // Only the scan applies the user's exclusions.
+        for file in &tree.scanned {
+            ignored.extend(
+                selected
+                    .sent_although_ignored
+                    .get(file.path.trim_prefix(&selection.root)),
+            );
+        }
         report.notes.extend(tree.unsent.notice());
         for place in tree.programs.stubs.keys() {
             report.notes.push(format!("tests that start {} run here: it would not load the same libraries on other machines", place.display()));
@@ -146,6 +156,16 @@ fn describe_inputs(
             let largest = report.sent.entry(name.into()).or_default();
             *largest = size.max(*largest);
         }
+    }
+    if !ignored.is_empty() {
+        let names = ignored
+            .iter()
+            .map(|path| untrusted_text(path.as_os_str().as_encoded_bytes(), LONG));
+        report.notes.push(format!(
+            "git ignores these files, but other machines would get them: {}\n\
+             help: withhold any secrets with --inputs '!PATTERN'",
+            Vec::from_iter(names).join(", ")
+        ));
     }
     Ok(())
 }

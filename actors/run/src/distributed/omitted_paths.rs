@@ -1,21 +1,35 @@
-//! Names the paths that peers did not get, after a result that they could explain.
+//! Lists the paths that peers did not get, after a result that they could explain.
 
 use std::sync::{Arc, OnceLock};
 
-use flotilla_messages::{CrossCheckFinding, Event, EventKind, Reporter};
+use flotilla_messages::{CrossCheckFinding, Event, EventKind, Reporter, TestReport};
+use flotilla_proxy::proxy::OmissionHint;
 
-/// A reporter that names the omitted and excluded paths, if they could explain a result.
+/// Once this many bytes of output have been collected, later failures are not searched for file names.
+const MAX_OUTPUT: usize = 1 << 20;
+
+/// A reporter that lists the omitted and excluded paths, if they could explain a result.
 pub struct OmittedPathsReporter {
-    /// Is set when the inputs have been scanned, if anything was left out.
-    hint: Arc<OnceLock<String>>,
-    may_be_needed: bool,
+    /// Is set when the inputs have been scanned.
+    hint: Arc<OnceLock<OmissionHint>>,
+    /// The output of the failures that only peers had, if there were any.
+    output: Option<String>,
 }
 
 impl OmittedPathsReporter {
-    pub fn new(hint: Arc<OnceLock<String>>) -> Self {
-        Self {
-            hint,
-            may_be_needed: false,
+    pub fn new(hint: Arc<OnceLock<OmissionHint>>) -> Self {
+        Self { hint, output: None }
+    }
+
+    fn add_failure(&mut self, attempt: &TestReport) {
+        let collected = self.output.get_or_insert_default();
+        if collected.len() < MAX_OUTPUT {
+            let streams = attempt
+                .output
+                .iter()
+                .flat_map(|output| [&output.stdout, &output.stderr]);
+            let texts = streams.map(|stream| String::from_utf8_lossy(&stream.bytes).into_owned());
+            collected.extend(texts.chain(attempt.explanation()).map(|text| text + "\n"));
         }
     }
 }
@@ -30,10 +44,18 @@ impl Reporter for OmittedPathsReporter {
                         report.finding(),
                         Some(CrossCheckFinding::Flaky | CrossCheckFinding::NotChecked)
                     );
-                self.may_be_needed |= failed_only_on_peers || report.overruled().is_some();
+                if let Some(attempt) = report
+                    .overruled()
+                    .or(failed_only_on_peers.then_some(report))
+                {
+                    self.add_failure(attempt);
+                }
             }
-            EventKind::RunFinished(end) if self.may_be_needed || !end.infra_errors.is_empty() => {
-                if let Some(hint) = self.hint.get() {
+            EventKind::RunFinished(end)
+                if self.output.is_some() || !end.infra_errors.is_empty() =>
+            {
+                let output = self.output.as_deref().unwrap_or_default();
+                if let Some(hint) = self.hint.get().and_then(|hint| hint.text(output)) {
                     notice!("runner: {hint}");
                 }
             }

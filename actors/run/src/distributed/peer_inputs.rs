@@ -1,10 +1,11 @@
 //! Connects a request to [`flotilla_distribution`], which decides what peers get.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_distribution::{
-    CandidateSuite, CheckoutQueries, DistributionPlan, ExcludedPattern, GitFailure,
+    CandidateSuite, CheckoutQueries, DistributionPlan, ExcludedPattern, GitFailure, OmittedPaths,
     PeerEnvironment, PeerPolicy, ProjectSettings, RunShipments, UserNotice,
 };
 use flotilla_messages::packet::EngineSpec;
@@ -12,11 +13,13 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::HomeDir;
 use flotilla_options::Origin;
 use flotilla_os::PathExt;
-use flotilla_plan::plan::{GitClient, GitError};
+use flotilla_os::git::GitFile;
+use flotilla_plan::plan::GitClient;
 use flotilla_plan::request::RunRequest;
 use flotilla_plan::tree::environment;
 use flotilla_proxy::peers::{LazyInputs, SelectedInputs};
-use flotilla_proxy::proxy::PlatformBuilds;
+use flotilla_proxy::proxy::{InputSelector, PlatformBuilds};
+use flotilla_store::inputs::InputSelection;
 use flotilla_suites::{BuildMatrix, SuiteInputs, v8_data_dirs};
 
 use super::executors::credential_files;
@@ -75,10 +78,41 @@ pub fn lazy_inputs(
     let distribution = Arc::clone(distribution);
     Arc::new(LazyInputs::new(Box::new(move || {
         match distribution.shipments(&checkout) {
-            Ok(shipments) => Ok(checkout.with_fingerprints(shipments)),
+            Ok(shipments) => Ok(checkout.with_fingerprints(distribution, shipments)),
             Err(error) => Err(Arc::new(error)),
         }
     })))
+}
+
+/// Selects a run's files again, and knows what the first selection has left out.
+struct RunSelector {
+    distribution: Arc<DistributionPlan>,
+    checkout: RunCheckout,
+    omitted: OmittedPaths,
+}
+
+impl InputSelector for RunSelector {
+    fn select_again(&self) -> Option<Vec<InputSelection>> {
+        let all = self.distribution.shipments(&self.checkout);
+        let all = all.inspect_err(|error| log::info!("cannot select the inputs again: {error}"));
+        let shipments = all.ok().filter(|all| !all.has_git_failed)?.shipments;
+        Some(
+            shipments
+                .into_iter()
+                .map(|shipment| shipment.selection)
+                .collect(),
+        )
+    }
+
+    fn omission_hint(&self, output: &str) -> Option<String> {
+        self.omitted.hint(output)
+    }
+}
+
+impl fmt::Debug for RunSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RunSelector").finish_non_exhaustive()
+    }
 }
 
 /// The checkout of a run, in a form that another thread can query.
@@ -96,9 +130,13 @@ impl RunCheckout {
     }
 
     /// Converts shipments for the proxies. Runs their engines to get the fingerprints.
-    fn with_fingerprints(&self, all: RunShipments) -> SelectedInputs {
+    fn with_fingerprints(
+        self,
+        distribution: Arc<DistributionPlan>,
+        all: RunShipments,
+    ) -> SelectedInputs {
         let mut selected = SelectedInputs {
-            omission_hint: all.omission_hint,
+            sent_although_ignored: all.sent_although_ignored,
             ..SelectedInputs::default()
         };
         for notice in all.notices {
@@ -128,6 +166,11 @@ impl RunCheckout {
             };
             selected.platforms.push((platform, shipment.selection));
         }
+        selected.selector = Some(Arc::new(RunSelector {
+            distribution,
+            checkout: self,
+            omitted: all.omitted,
+        }));
         selected
     }
 }
@@ -145,13 +188,20 @@ fn project(request: &RunRequest, policy: PeerPolicy) -> ProjectSettings {
     withheld.extend(["/dev/stdout", "/dev/stderr"].map(PathBuf::from));
     withheld.extend(request.environment.cache_directory.clone());
     withheld.extend(request.outputs.files().cloned());
+    let has_unreadable_exclusions = request.test_target.has_unreadable_exclusions;
+    let is_request_typed = machines.executors.specifies_machines()
+        || ["network", "peer", "local-jobs"]
+            .iter()
+            .any(|key| request.origins.is_typed(key));
+    let may_consent = is_request_typed || !has_unreadable_exclusions;
     ProjectSettings {
         root: root.clone(),
         is_root_named: request.test_target.is_root_named,
-        asks_for_machines: policy.asks_for_machines,
+        asks_for_machines: policy.asks_for_machines && may_consent,
         distribute: machines.distribute,
         included: machines.included().map(|path| root.join(path)).collect(),
         excluded: excluded.collect(),
+        has_unreadable_exclusions,
         named_paths: request.named_paths(),
         data_dirs: v8_data_dirs()
             .map(|dir| root.join("test").join(dir))
@@ -159,47 +209,31 @@ fn project(request: &RunRequest, policy: PeerPolicy) -> ProjectSettings {
         withheld,
         key_dir: home_with_key(machines.home.clone(), root),
         user_home: std::env::home_dir().and_then(|home| home.real_path().ok()),
+        umask: flotilla_os::machine::umask().unwrap_or_default(),
         search_path: request.environment.variable("PATH").map(Into::into),
         library_path: environment::library_path(request),
     }
 }
 
 impl CheckoutQueries for RunCheckout {
-    fn ignored(&self, dir: &Path) -> Result<Option<Vec<PathBuf>>, GitFailure> {
-        ask_git(&self.request, dir, |git| git.ignored(dir))
+    fn files(&self, dir: &Path) -> Result<Option<Vec<GitFile>>, GitFailure> {
+        let git = GitClient::new(&self.request);
+        let files = match git.manages(dir) {
+            Ok(true) => git.files(dir).map(Some),
+            other => other.map(|_| None),
+        };
+        files.map_err(|error| GitFailure(untrusted_text(error.to_string().as_bytes(), LONG)))
     }
 
-    fn tracked(&self, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure> {
-        let root = &self.request.test_target.root;
-        ask_git(&self.request, root, |git| git.tracked(root, entries))
-            .map(Option::unwrap_or_default)
-    }
-
-    fn find_test_file(
+    fn test_files(
         &self,
         build: u32,
         suite: &str,
         is_wanted: &dyn Fn(&Path) -> bool,
-    ) -> Option<PathBuf> {
-        self.build_matrix
-            .trees()
-            .nth(build as usize)?
-            .find_test_file(suite, is_wanted)
+    ) -> Vec<PathBuf> {
+        let tree = self.build_matrix.trees().nth(build as usize);
+        tree.map_or_default(|tree| tree.test_files(suite, is_wanted))
     }
-}
-
-/// Returns git's list of files in `dir`, or `None` if that has no repository.
-fn ask_git(
-    request: &RunRequest,
-    dir: &Path,
-    list: impl FnOnce(&GitClient<'_>) -> Result<Vec<PathBuf>, GitError>,
-) -> Result<Option<Vec<PathBuf>>, GitFailure> {
-    let git = GitClient::new(request);
-    let files = match git.manages(dir) {
-        Ok(true) => list(&git).map(Some),
-        other => other.map(|_| None),
-    };
-    files.map_err(|error| GitFailure(untrusted_text(error.to_string().as_bytes(), LONG)))
 }
 
 /// Returns the canonical path of the directory to protect because it contains this machine's key.

@@ -193,11 +193,26 @@ impl Sample {
             });
         }
         // A hidden file would keep its suite here, which the table of layouts covers.
+        let is_hidden_file = |path: &PathBuf| {
+            link_chain(&root, path)
+                .iter()
+                .any(|step| step.ends_with(".h"))
+                && root.join(path).is_file()
+        };
         let mut mentioned = Vec::from_iter(recipe.mentioned.iter().map(|at| at.get(&paths[1..])));
-        mentioned.retain(|path| !is_hidden(path) && !path.ends_with(".h") && !path.ends_with("js"));
+        mentioned.retain(|path| {
+            !is_hidden(path)
+                && !path.ends_with(".h")
+                && !path.ends_with("js")
+                && !is_hidden_file(path)
+        });
         let suite = |(scope, named): &(InputScope, Vec<Index>)| PeerInputs {
             scope: *scope,
-            named: named.iter().map(|at| at.get(&paths).clone()).collect(),
+            named: named
+                .iter()
+                .map(|at| at.get(&paths).clone())
+                .filter(|path| !is_hidden_file(path))
+                .collect(),
             mentions: mentioned
                 .iter()
                 .map(|it| it.display().to_string())
@@ -275,6 +290,23 @@ impl Sample {
             .any(|ignored| place.starts_with(ignored))
     }
 
+    /// Whether the file at an absolute path stays here because it is hidden and untracked.
+    fn withholds(&self, file: &Path) -> bool {
+        let real = file.real_path().unwrap();
+        let mut inputs = self
+            .project
+            .included
+            .iter()
+            .filter(|input| !self.is_root(input));
+        real.ends_with(".h")
+            && !self
+                .checkout
+                .tracked
+                .iter()
+                .any(|place| self.project.root.join(place) == real)
+            && !inputs.any(|input| input.real_path().is_ok_and(|input| real.starts_with(input)))
+    }
+
     /// Returns the absolute paths that a suite mentions.
     fn mentioned_by(&self, suite: &PeerInputs) -> Vec<PathBuf> {
         let texts = suite.mentions.iter();
@@ -337,7 +369,9 @@ impl Sample {
         named.retain(|path| !self.is_root(path));
         let arrives = |file: &Path| {
             let copy = peer.join(file.strip_prefix(root).unwrap());
-            fs::read(copy).ok() == fs::read(file).ok() || self.excludes_way_to(file)
+            fs::read(copy).ok() == fs::read(file).ok()
+                || self.excludes_way_to(file)
+                || self.withholds(file)
         };
 
         let named_files = Vec::from_iter(named.iter().flat_map(|path| files_in(path)));
@@ -371,6 +405,7 @@ impl Sample {
                 !origin.starts_with(root.with_file_name(SECRET)),
                 "{shown} arrives"
             );
+            assert!(!self.withholds(&origin), "the hidden {shown} arrives");
             if named_files.contains(&origin) {
                 continue;
             }

@@ -8,6 +8,7 @@ use super::*;
 
 /// The shell functions with which layouts are written. Each layout starts with `test/a.js`.
 const PRELUDE: &str = r#"
+umask 022
 files() { for file; do mkdir -p "$(dirname "$file")"; : >>"$file"; done; }
 script() { files $1; printf '#!/bin/sh\n%s\n' "$2" >$1; chmod +x $1; }
 native() { mkdir -p "$(dirname $1)"; cp /bin/sh $1; }
@@ -17,7 +18,8 @@ library() { mkdir -p $1; echo "char *name(void) { return \"$1\"; }" | cc -shared
 linked() { files $1; echo 'char *name(void); int main(void) { name(); }' | cc -xc - -L$2 -ljs -Wl,-rpath,$3 -o $1; }
 # build DIR: a program with an absolute run path, as CMake links it.
 build() { library $1; linked $1/js $1 "$PWD/$1"; }
-ignore() { printf '%s\n' "$@" >>../ignored; }
+ignore() { mkdir -p .git; printf '%s\n' "$@" >>../ignored; printf '/%s\n' "$@" >>.gitignore; track .gitignore; }
+private() { files "$@"; chmod go= "$@"; }
 track() { files "$@"; printf '%s\n' "$@" >>../tracked; }
 node_checkout() { native out/Release/node; files src/node_version.h; }
 files test/a.js runner.toml
@@ -44,9 +46,139 @@ const PLAIN: Layout = Layout {
 
 const LAYOUTS: &[Layout] = &[
     Layout {
-        name: "only hidden entries of the root are left out",
-        script: "native build/js; files .env web/.env",
-        expected: &["sends build/js", "sends web/.env", "not sends .env"],
+        name: "untracked hidden files at any depth, but not hidden directories below the top",
+        script: "native build/js; files .env web/.env test/.env build/.env build/.libs/a build/.libs/.env; track web/.babelrc",
+        adjust: |_, inputs| inputs.named.extend(["test".into()]),
+        expected: &[
+            "sends build/js",
+            "sends build/.libs/a",
+            "sends web/.babelrc",
+            "not sends .env",
+            "not sends web/.env",
+            "not sends test/.env",
+            "not sends build/.env",
+            "not sends build/.libs/.env",
+            "omits test/.env",
+        ],
+        ..PLAIN
+    },
+    Layout {
+        name: "private files, unless they are tracked, a test, the engine or its libraries",
+        script: "library build; linked build/js build '$ORIGIN'; track test/key; ignore build
+            private build/js build/libjs.so build/core build/wallet.dat test/a.js test/key test/id web/id",
+        adjust: |project, inputs| {
+            inputs.named.insert("test".into());
+            for program in inputs.programs.values_mut() {
+                program.files.extend(["build/libjs.so", "build/wallet.dat"].map(|file| project.root.join(file)));
+            }
+        },
+        expected: &[
+            "sends build/js",
+            "sends build/libjs.so",
+            "sends test/a.js",
+            "sends test/key",
+            "not sends build/core",
+            "not sends build/wallet.dat",
+            "not sends test/id",
+            "not sends web/id",
+            "not omits test/a.js",
+        ],
+        ..PLAIN
+    },
+    Layout {
+        name: "hidden and private files in a suite that does not need the project",
+        script: "native build/js; files test/.env; private test/id; track test/.tracked",
+        adjust: |project, inputs| {
+            unasked(project, inputs, InputScope::Named);
+            inputs.named.insert("test".into());
+        },
+        expected: &["sends test/.tracked", "not sends test/.env", "not sends test/id"],
+        ..PLAIN
+    },
+    Layout {
+        name: "hidden and private files that the inputs cover, also through a link",
+        script: "native build/js; files web/.env keys/.env; private keys/id test/id test/other; ln -s keys link",
+        adjust: |project, inputs| {
+            project.included.extend(["web/.env", "link", ""].map(|name| project.root.join(name)));
+            inputs.declared.insert("test/id".into());
+        },
+        expected: &["sends web/.env", "sends keys/.env", "sends keys/id", "sends test/id", "not sends test/other"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a umask that makes every file private",
+        script: "native build/js; private web/a; files web/.env",
+        adjust: |project, _| project.umask = 0o077,
+        expected: &["sends web/a", "not sends web/.env"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a file system that makes every file private",
+        script: "native build/js; files web/a; chmod -R go= .",
+        expected: &["sends web/a"],
+        ..PLAIN
+    },
+    Layout {
+        name: "hidden files in a wholly ignored directory, and in one that only has ignored files",
+        script: "native build/js; files build/.config build/sub/.config test/net/.env test/net/a.pem test/gen/.config
+            echo '*' >test/gen/.gitignore; ignore build test/net/.env test/net/a.pem; echo test/gen >>../ignored",
+        adjust: |_, inputs| inputs.named.extend(["test".into()]),
+        expected: &[
+            "sends build/.config",
+            "sends build/sub/.config",
+            "sends test/gen/.config",
+            "not sends test/net/.env",
+            "leaves test/net/a.pem",
+            "not leaves build",
+            "not leaves test/gen",
+        ],
+        ..PLAIN
+    },
+    Layout {
+        name: "a mention of a private file, also beside the tests",
+        script: "native build/js; private test/id",
+        adjust: |_, inputs| {
+            inputs.named.insert("test".into());
+            inputs.mentions.insert("--key=test/id".into());
+        },
+        expected: &["keeps build/js: PersonalFile"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a mention of a visible link to a hidden file",
+        script: "native build/js; files web/.env; ln -s .env web/settings",
+        adjust: |_, inputs| inputs.mentions = ["web/settings".into()].into(),
+        expected: &["keeps build/js: PersonalFile"],
+        ..PLAIN
+    },
+    Layout {
+        name: "empty directories, which git does not list",
+        script: "native build/js; mkdir -p tmp/a scratch; ignore scratch",
+        expected: &["omits scratch", "not omits tmp"],
+        ..PLAIN
+    },
+    Layout {
+        name: "a submodule that was copied without its repository",
+        script: "native build/js; files lib/vendor/a; echo lib/vendor >>../tracked; echo lib/vendor/a >>../ignored",
+        expected: &["sends lib/vendor/a"],
+        ..PLAIN
+    },
+    Layout {
+        name: "the hint starts with the files that a failure names, and offers no hidden or private one",
+        script: "native build/js; files 1.o lib/js.c lib/libjs.a gen/table gen/other web/.env; private id keys/id
+            ignore 1.o lib/libjs.a gen keys; echo \"no \\`libjs.a', $PWD/gen/table:1, .env or id.\" >../output",
+        expected: &[
+            "hints these paths were not sent to other machines: gen/table, id, lib/libjs.a, web/.env, gen, keys, 1.o\n",
+            r#"advises ["lib/libjs.a", "gen"]"#,
+        ],
+        ..PLAIN
+    },
+    Layout {
+        name: "Cargo's profiles without a tag",
+        script: "native target/release/js; ignore target
+            files target/release/.cargo-lock target/release/build/a target/work/release/.cargo-build-lock target/work/release/build/a target/lib/deps/a",
+        engines: &["target/release/js"],
+        expected: &["not sends target/release/build", "not sends target/work", "sends target/lib/deps/a"],
         ..PLAIN
     },
     Layout {
@@ -264,8 +396,8 @@ const LAYOUTS: &[Layout] = &[
     },
     Layout {
         name: "Node's own suites",
-        script: "node_checkout; files lib/a.js lib/a.pem deps/uv/a deps/v8/a out/a config.gypi test/build/a.node
-            track .github/a; ignore out lib/a.pem config.gypi test/build",
+        script: "node_checkout; files lib/a.pem lib/new.js notes.md out/a config.gypi test/build/a.node
+            track .github/a lib/a.js deps/uv/a deps/v8/a; ignore out lib/a.pem config.gypi test/build",
         engines: &["out/Release/node"],
         adjust: |project, inputs| unasked(project, inputs, InputScope::Sources),
         expected: &[
@@ -275,6 +407,9 @@ const LAYOUTS: &[Layout] = &[
             "sends test/build/a.node",
             "omits lib/a.pem",
             "not sends lib/a.pem",
+            "not sends lib/new.js",
+            "not sends notes.md",
+            "sends test/a.js",
             "not sends deps/v8",
             "not sends out/a",
             "not sends .github",
@@ -325,7 +460,7 @@ const LAYOUTS: &[Layout] = &[
         name: "a command with an untracked hidden script",
         script: "native build/js; files .build/cli.js",
         adjust: |_, inputs| inputs.mentions = [".build/cli.js".into()].into(),
-        expected: &["keeps build/js: HiddenFile"],
+        expected: &["keeps build/js: PersonalFile"],
         ..PLAIN
     },
     Layout {
@@ -452,7 +587,7 @@ const LAYOUTS: &[Layout] = &[
         name: "a mention of an ignored hidden file below the root",
         script: "native build/js; files web/.env; ignore web/.env",
         adjust: |_, inputs| inputs.mentions = ["--env-file=web/.env".into()].into(),
-        expected: &["keeps build/js: HiddenFile"],
+        expected: &["keeps build/js: PersonalFile"],
         ..PLAIN
     },
     Layout {
@@ -477,9 +612,10 @@ const LAYOUTS: &[Layout] = &[
     },
     Layout {
         name: "no repository",
-        script: "native build/js; files build/lib/a web/a.pem web/ok.pem; : >../no-git
-            printf '%s\\n' build '*.pem' '!ok.pem' >.gitignore",
-        expected: &["sends build/lib/a", "sends web/ok.pem", "not sends web/a.pem", "not notes"],
+        script: "native build/js; files build/lib/a build/.env web/a.pem web/ok.pem web/.babelrc test/.env; : >../no-git
+            private web/id; printf '%s\\n' build '*.pem' '!ok.pem' .env >.gitignore",
+        adjust: |_, inputs| inputs.named.extend(["test".into()]),
+        expected: &["sends build/lib/a", "sends build/.env", "sends web/ok.pem", "sends web/.babelrc", "not sends web/a.pem", "not sends web/id", "not sends test/.env", "not notes"],
         ..PLAIN
     },
 ];
@@ -590,7 +726,11 @@ fn describe(layout: &Layout) -> Vec<String> {
     if distribution.needs_request {
         lines.push("needs a request".into());
     }
-    if let Some(hint) = sent.omission_hint {
+    for place in &sent.sent_although_ignored {
+        lines.push(format!("leaves {}", place.display()));
+    }
+    let output = std::fs::read_to_string(root.with_file_name("output")).unwrap_or_default();
+    if let Some(hint) = sent.omitted.hint(&output) {
         let (_, names) = hint.lines().next().unwrap().split_once(": ").unwrap();
         lines.extend(names.split(", ").map(|name| format!("omits {name}")));
         let advice = hint.split_once("inputs = ");

@@ -5,9 +5,11 @@ mod layouts;
 
 use std::path::{Path, PathBuf};
 
+use flotilla_os::git::GitFile;
 use flotilla_suites::{InputScope, PeerInputs, PeerProgram, ProgramRole};
 
 use super::*;
+use crate::places::{is_never_sent, typed_children};
 
 /// Stands in for git and for the suites.
 #[derive(Default)]
@@ -23,36 +25,43 @@ struct FakeCheckout {
     test: Option<PathBuf>,
 }
 
-impl FakeCheckout {
-    fn list(&self, places: &[PathBuf], entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure> {
+impl CheckoutQueries for FakeCheckout {
+    fn files(&self, dir: &Path) -> Result<Option<Vec<GitFile>>, GitFailure> {
         if self.is_git_broken {
             return Err(GitFailure("git: broken".into()));
         }
-        let is_asked = |place: &&PathBuf| {
-            entries.is_empty() || entries.iter().any(|entry| place.starts_with(entry))
+        if self.has_no_repository || dir != self.root {
+            return Ok(None);
+        }
+        let file = |path: &PathBuf, is_tracked| GitFile {
+            path: path.clone(),
+            is_tracked,
         };
-        let places = places.iter().filter(is_asked);
-        Ok(places.map(|place| self.root.join(place)).collect())
+        let mut files = Vec::from_iter(self.tracked.iter().map(|path| file(path, true)));
+        let mut pending = vec![PathBuf::new()];
+        while let Some(dir) = pending.pop() {
+            for (place, kind) in typed_children(&self.root, &dir) {
+                if is_never_sent(&place)
+                    || self
+                        .ignored
+                        .iter()
+                        .any(|ignored| place.starts_with(ignored))
+                {
+                    continue;
+                }
+                if kind.is_dir() {
+                    pending.push(place);
+                } else if !self.tracked.contains(&place) {
+                    files.push(file(&place, false));
+                }
+            }
+        }
+        Ok(Some(files))
     }
-}
 
-impl CheckoutQueries for FakeCheckout {
-    fn ignored(&self, _: &Path) -> Result<Option<Vec<PathBuf>>, GitFailure> {
-        let paths = self.list(&self.ignored, &[])?;
-        Ok((!self.has_no_repository).then_some(paths))
-    }
-
-    fn tracked(&self, entries: &[&str]) -> Result<Vec<PathBuf>, GitFailure> {
-        self.list(&self.tracked, entries)
-    }
-
-    fn find_test_file(
-        &self,
-        _: u32,
-        _: &str,
-        is_wanted: &dyn Fn(&Path) -> bool,
-    ) -> Option<PathBuf> {
-        Some(self.root.join(self.test.as_ref()?)).filter(|test| is_wanted(test))
+    fn test_files(&self, _: u32, _: &str, is_wanted: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
+        let tests = self.test.iter().map(|test| self.root.join(test));
+        tests.filter(|test| is_wanted(test)).collect()
     }
 }
 

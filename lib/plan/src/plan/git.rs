@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::{ListCommand, ListOutput, ProcessExit};
-use flotilla_os::git::{GitCommand, GitLocation, records};
+use flotilla_os::git::{GitCommand, GitFile, GitLocation, records};
 use flotilla_os::{PathExt, is_repository, repository_of};
 use flotilla_suites::submodules;
 
@@ -241,28 +241,24 @@ impl<'a> GitClient<'a> {
 
     /// Returns the absolute paths of what git ignores in `dir`. A directory is only listed if it
     /// has no tracked files.
-    ///
-    /// # Errors
-    /// Fails if git fails.
-    pub fn ignored(&self, dir: &Path) -> Result<Vec<PathBuf>, GitError> {
+    fn ignored(&self, dir: &Path) -> Result<Vec<PathBuf>, GitError> {
         let args = [&UNTRACKED[..], &["--ignored", "--directory"]].concat();
         Ok(paths(dir, &self.run(dir, &args)?).collect())
     }
 
-    /// Returns the absolute paths of the files that git tracks in these entries of `dir`, including
-    /// those of submodules.
+    /// Returns the files in `dir` that git does not ignore. A nested repository is a single entry.
     ///
     /// # Errors
     /// Fails if git fails.
-    pub fn tracked(&self, dir: &Path, entries: &[&str]) -> Result<Vec<PathBuf>, GitError> {
-        let options = [
-            "--literal-pathspecs",
-            "ls-files",
-            "--recurse-submodules",
-            "-z",
-            "--",
-        ];
-        Ok(paths(dir, &self.run(dir, &[&options, entries].concat())?).collect())
+    pub fn files(&self, dir: &Path) -> Result<Vec<GitFile>, GitError> {
+        let listing = self.run(dir, &[&UNTRACKED[..], &["--cached", "-t"]].concat())?;
+        // Each record starts with a tag and a space.
+        let tagged = records(&listing).filter_map(|record| record.split_at_checked(2));
+        let files = tagged.map(|(tag, name)| GitFile {
+            path: flotilla_os::os_string(name.trim_suffix(b"/")).into(),
+            is_tracked: tag != b"? ",
+        });
+        Ok(files.collect())
     }
 
     /// Whether a repository has a say in the files of `dir`. One that ignores all of it does not, such as

@@ -60,7 +60,8 @@ option_group! {
         pub max_heavy_tests: Option<NonZeroUsize>,
 
         /// Distribute tests to peers (machines that run peerd and trust this one), even if that sends
-        /// them the project. Without this, peers only get the suites that need no consent.
+        /// them the project. Ignored files are only sent if they are beside the tests or the engine, or
+        /// your settings refer to them. Without this, peers only get the suites that need no consent.
         #[arg(long, overrides_with = "no_network")]
         pub network: bool [clears "no-network"],
 
@@ -68,9 +69,9 @@ option_group! {
         #[arg(long, alias = "nonetwork", conflicts_with = "peer")]
         pub no_network: bool [clears "network", command_line_only],
 
-        /// Whether suites that need the project may run on other machines, which then get it without
-        /// the files that git ignores. A suite.toml can override this [default: only if the run asks
-        /// for other machines].
+        /// Whether suites that need the project may run on other machines, which then get its files.
+        /// Ignored files are only sent if they are beside the tests or the engine, or your settings refer
+        /// to them. A suite.toml can override this [default: only if the run asks for other machines].
         #[arg(skip)]
         pub distribute: Option<bool> [key_only],
 
@@ -217,5 +218,16 @@ impl FromStr for SbatchArgs {
 
     fn from_str(text: &str) -> Result<Self, SplitError> {
         split_words(text).map(Self)
+    }
+}
+
+impl ExecutorOptions {
+    /// Whether these options name any worker or server.
+    pub fn specifies_machines(&self) -> bool {
+        !self.ssh.is_empty()
+            || !self.launch.is_empty()
+            || self.slurm > Some(0)
+            || self.listen.is_some()
+            || self.remote.is_some()
     }
 }

@@ -20,6 +20,8 @@ pub struct TestTarget {
     pub is_root_named: bool,
     /// Whether the settings files were ignored.
     pub no_config: bool,
+    /// Whether the project's `runner.toml` was ignored, and is too damaged to read its exclusions.
+    pub has_unreadable_exclusions: bool,
     /// The selected profile in the settings files.
     pub profile: Option<String>,
     /// The engine and the builds. The engine is a path, or [`BUILTIN`].

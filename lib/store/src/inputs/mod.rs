@@ -26,7 +26,7 @@ mod unreadable;
 mod walk;
 mod watched;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -65,6 +65,9 @@ pub struct InputSelection {
     /// Places at or below a symlink that leads out of the root. They are sent as the files and
     /// directories that they are there, in place of the link.
     pub linked: Vec<PathBuf>,
+    /// If set, the only entries at or below `chosen` and `linked` that may be sent. Others may have appeared since
+    /// the selection was made, and nothing has checked whether they are secrets.
+    pub admitted: Option<Arc<HashSet<PathBuf>>>,
     /// Additional files and directories, which may be outside the root.
     pub placed: Vec<MappedPath>,
     /// Credential files, and the files and directories that the run writes. They are matched by
@@ -105,6 +108,7 @@ pub fn scan(selection: &InputSelection, cache: &mut StatCache) -> Result<MerkleT
         root: root.clone(),
         tree_path: PathBuf::new(),
         is_placed: false,
+        admitted: selection.admitted.clone(),
     };
     let mut starts = Vec::new();
     for tree_path in outermost(&selection.chosen)? {
@@ -264,6 +268,7 @@ fn placed_starts(
             root: path.clone(),
             tree_path: tree_path.clone(),
             is_placed: true,
+            admitted: None,
         };
         unsent.placed.push(tree_path.clone());
         starts.push(WalkRoot {

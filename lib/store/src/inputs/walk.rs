@@ -1,12 +1,13 @@
 //! Walks directories and reads their files in parallel.
 
+use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, FileType};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Bytes, BytesMut};
 use flotilla_messages::file_times::is_settled;
@@ -55,6 +56,15 @@ pub(super) struct SymlinkBoundary {
     /// Whether it is [`MappedPath`](super::MappedPath), in which case all of it must be sent, because every
     /// test needs the engine.
     pub is_placed: bool,
+    /// See [`InputSelection::admitted`](super::InputSelection::admitted).
+    pub admitted: Option<Arc<HashSet<PathBuf>>>,
+}
+
+impl SymlinkBoundary {
+    fn admits(&self, tree_path: &Path) -> bool {
+        let admitted = self.admitted.as_ref();
+        admitted.is_none_or(|places| places.contains(tree_path))
+    }
 }
 
 /// Some or all of a directory's entries, excluding subdirectories.
@@ -184,6 +194,7 @@ impl<'a> Walk<'a> {
             fs::symlink_metadata(path),
             tree_path.parent().zip(tree_path.file_name()),
         ) {
+            (Ok(_), _) if !base.admits(tree_path) => return,
             (Ok(meta), _) if meta.is_dir() => {
                 self.directory(path, tree_path, start, scope);
                 return;
@@ -228,7 +239,10 @@ impl<'a> Walk<'a> {
             ..FoundDirectory::default()
         };
         let (directories, mut others): (Vec<_>, Vec<_>) = match list(path, self.excluded) {
-            Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
+            Ok(mut entries) => {
+                entries.retain(|(name, _)| start.base.admits(&tree_path.join(name)));
+                entries.into_iter().partition(|(_, kind)| kind.is_dir())
+            }
             Err(error) => {
                 self.push_error(ScanError::io(path)(error), tree_path, start);
                 return;
@@ -512,6 +526,7 @@ mod tests {
                 root: root.clone(),
                 tree_path: PathBuf::new(),
                 is_placed: false,
+                admitted: None,
             },
             is_named: true,
         };

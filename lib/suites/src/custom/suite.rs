@@ -122,6 +122,25 @@ impl CustomSuite {
         self.command_args().chain(of_setups)
     }
 
+    /// Returns the arguments and file names that may contain placeholders, apart from those of setups.
+    fn path_templates(&self) -> Vec<ArgsTemplate> {
+        let config = &self.config;
+        let mut templates = Vec::from_iter(config.stdin.clone());
+        templates.extend(config.judge.expected.iter().map(|(file, _)| file.clone()));
+        for command in self.commands() {
+            templates.push(command.args.clone());
+            if let ResolvedProgram::PerTest(program) = &command.program {
+                templates.push(program.clone());
+            }
+        }
+        // The lister only runs here, but its tests probably read the build or directory that it lists.
+        if let DiscoveryMethod::List { list, .. } = &config.kind {
+            let (_, args) = list.split_first();
+            templates.push(args);
+        }
+        templates
+    }
+
     /// Returns the arguments of all commands, up to a test's own file.
     fn leading_args(&self) -> BTreeSet<String> {
         let mut args = Vec::new();
@@ -439,7 +458,7 @@ impl OpenSuite for Arc<CustomSuite> {
             }
             paths.extend([dir, self.run.input_path(self.test_dir.path(), suite)?]);
         }
-        // The root does not stand for all that is below it, so tests there are named one by one.
+        // The root is never sent whole, so list its test files individually.
         let mut dirs = paths.clone();
         dirs.retain(|dir| dir.file_name().is_some());
         let mut named_files = BTreeSet::new();
@@ -487,6 +506,7 @@ impl OpenSuite for Arc<CustomSuite> {
             .filter(exists);
         Ok(SuiteRequirements {
             paths,
+            declared: self.config.inputs.clone(),
             scope,
             engines: programs.iter().copied().chain(setups).map(engine).collect(),
             companions: &[],
@@ -506,7 +526,14 @@ impl OpenSuite for Arc<CustomSuite> {
     }
 
     fn mentions(&self) -> Vec<String> {
-        let mut texts = self.config.flags.clone();
+        let of_tables = self
+            .config
+            .expect
+            .iter()
+            .map(|table| &table.get_ref().flags);
+        let flags = of_tables.flatten().chain(&self.config.flags);
+        let mut texts =
+            Vec::from_iter(flags.map(|flag| self.placeholder_values.with_directories(flag)));
         texts.extend(self.config.env.values().cloned());
         // The directory around a program is sent anyway, and without the build's intermediate files.
         let has_program = |dir: &String| {
@@ -523,26 +550,23 @@ impl OpenSuite for Arc<CustomSuite> {
                 .map(CommandArg::relative)
                 .filter(|dir| !has_program(dir)),
         );
-        texts.extend(self.shared_args().map(|arg| arg.relative()));
-        // Many other settings can have a path, such as `stdin` and the flags of `[[expect]]`.
-        let build = self
-            .placeholder_values
-            .build
-            .as_ref()
-            .map_or_default(CommandArg::relative);
-        let mut settings: toml::Table = self.text.parse().unwrap_or_default();
-        // The paths of these are named already, or are not wanted.
-        settings.retain(|key, _| !["cwd", "dir", "files", "exclude"].contains(&key));
-        let mut values = vec![toml::Value::Table(settings)];
-        while let Some(value) = values.pop() {
-            match value {
-                toml::Value::String(text) if text.contains('/') => {
-                    texts.push(text.replace("{build}", &build));
-                }
-                toml::Value::Array(items) => values.extend(items),
-                toml::Value::Table(table) => values.extend(table.into_iter().map(|(_, it)| it)),
-                _ => {}
-            }
+        for setup in &self.setup_and_service_commands {
+            texts.extend(setup.args.iter().map(CommandArg::relative));
+        }
+        // A path that varies by test keeps its placeholder, so that its whole directory is sent.
+        let values = PlaceholderValues {
+            name: "{name}".into(),
+            file: Some(CommandArg::Text("{file}".into())),
+            ..self.placeholder_values.clone()
+        };
+        for template in self.path_templates() {
+            texts.extend(
+                template
+                    .fill(&values)
+                    .iter()
+                    .flatten()
+                    .map(CommandArg::relative),
+            );
         }
         for record in self.listed.iter().flat_map(|test| &test.record) {
             if let Ok(record) = self.records.get(record) {

@@ -397,6 +397,8 @@ pub const EMPTY_SCRIPT: &str = "/dev/null";
 pub struct SuiteRequirements {
     /// Directories and files, relative to the root. A directory includes everything below it.
     pub paths: Vec<PathBuf>,
+    /// Those of `paths` that the suite lists in `inputs`.
+    pub declared: Vec<PathBuf>,
     /// What tests may read besides `paths`.
     pub scope: InputScope,
     /// The programs that tests run. Interpreters are not included: an interpreter is useless

@@ -20,6 +20,8 @@ const ENGINES: &str = "engine";
 pub struct PeerInputs {
     /// The directories and files that the suites name.
     pub named: BTreeSet<PathBuf>,
+    /// Those of them that the suites list in `inputs`.
+    pub declared: BTreeSet<PathBuf>,
     /// What tests may read besides those.
     pub scope: InputScope,
     /// The output directory, and the build directory if it is inside the root.
@@ -94,6 +96,7 @@ impl TestTree {
         let build = build.and_then(|dir| Some(dir.strip_prefix(root).ok()?.to_owned()));
         let mut inputs = PeerInputs {
             named: BTreeSet::from_iter(needs.paths),
+            declared: BTreeSet::from_iter(needs.declared),
             scope: needs.scope,
             outdirs: BTreeSet::from_iter(build.into_iter().chain([run.options.outdir().into()])),
             native: needs.native,
@@ -143,13 +146,10 @@ impl TestTree {
         Ok(inputs)
     }
 
-    /// Returns the first file of a test in `suite` that `is_wanted` accepts, unless that test is
-    /// skipped. Paths are absolute.
-    pub fn find_test_file(
-        &self,
-        suite: &str,
-        is_wanted: impl Fn(&Path) -> bool,
-    ) -> Option<PathBuf> {
+    /// Returns the files of the tests in `suite` that `is_wanted` accepts, apart from skipped tests. Paths are
+    /// absolute.
+    pub fn test_files(&self, suite: &str, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
+        let mut files = Vec::new();
         for test in self.tests().filter(|test| test.suite.name == suite) {
             if let SourceText::File(path) = test.source()
                 && is_wanted(&path)
@@ -158,10 +158,10 @@ impl TestTree {
                     .iter()
                     .any(|instance| instance.skip().is_none())
             {
-                return Some(path);
+                files.push(path);
             }
         }
-        None
+        files
     }
 }
 
@@ -177,6 +177,7 @@ impl PeerInputs {
     pub fn merge(&mut self, other: Self) {
         let Self {
             named,
+            declared,
             scope,
             outdirs,
             mentions,
@@ -191,6 +192,7 @@ impl PeerInputs {
             builds,
         } = other;
         self.named.extend(named);
+        self.declared.extend(declared);
         self.scope = self.scope.max(scope);
         self.outdirs.extend(outdirs);
         self.mentions.extend(mentions);

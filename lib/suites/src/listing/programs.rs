@@ -32,6 +32,14 @@ pub struct PeerProgram {
 }
 
 impl PeerProgram {
+    /// Returns those of its files that the program at `path` certainly needs: itself, libraries, and V8's data.
+    pub fn essential_files(&self, path: &Path) -> impl Iterator<Item = &PathBuf> {
+        self.files.iter().filter(move |file| {
+            *file == path
+                || is_library_or_v8_data(&file.file_name().unwrap_or_default().to_string_lossy())
+        })
+    }
+
     /// Adds another use of the same program.
     pub(super) fn merge(&mut self, mut other: Self) {
         if (other.probe.is_some(), other.role) > (self.probe.is_some(), self.role) {

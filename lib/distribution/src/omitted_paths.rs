@@ -1,0 +1,133 @@
+//! Tells the user which files other machines did not get, after a failure that this could explain.
+
+use std::collections::{BTreeSet, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_messages::case::normalize;
+
+use crate::mentions::SEPARATORS;
+use crate::notice::toml_string;
+use crate::outside_files::shown;
+use crate::places::{is_hidden, is_within, typed_children};
+use crate::sent_files::PrivateFileRule;
+
+/// The number of omitted paths that a hint names. A build in the source tree leaves hundreds.
+const MAX_NAMED: usize = 8;
+
+/// The kinds of omitted paths, in the order in which tests are likely to need them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum OmittedKind {
+    /// A file whose name is in the output of a failure.
+    FileInOutput,
+    Directory,
+    /// A hidden directory, or one of CMake's own.
+    ToolDirectory,
+    File,
+    ToolFile,
+}
+
+impl OmittedKind {
+    fn of(root: &Path, place: &Path) -> Self {
+        let is_of_tool = is_hidden(place) || place.ends_with("CMakeFiles");
+        match (root.join(place).is_dir(), is_of_tool) {
+            (true, false) => Self::Directory,
+            (true, true) => Self::ToolDirectory,
+            (false, false) => Self::File,
+            (false, true) => Self::ToolFile,
+        }
+    }
+}
+
+/// What other machines don't get of a project.
+#[derive(Debug)]
+pub struct OmittedPaths {
+    pub(crate) root: PathBuf,
+    pub(crate) privacy: PrivateFileRule,
+    /// The places that are left out. A directory may have some files that are sent.
+    pub(crate) places: BTreeSet<PathBuf>,
+    /// The places that are sent, for each platform.
+    pub(crate) sent: Vec<Arc<HashSet<PathBuf>>>,
+    /// The patterns of the user's exclusions.
+    pub(crate) excluded: Vec<String>,
+}
+
+impl OmittedPaths {
+    /// Returns the message that lists these paths, if there are any. It starts with the files that appear in
+    /// `output`, which is what the failed tests printed. May walk the omitted directories.
+    pub fn hint(&self, output: &str) -> Option<String> {
+        let in_output = self.files_in(output);
+        let mut ranked = BTreeSet::new();
+        for place in self.places.union(&in_output) {
+            let kind = match in_output.contains(place) {
+                true => OmittedKind::FileInOutput,
+                false => OmittedKind::of(&self.root, place),
+            };
+            ranked.insert((kind, place));
+        }
+        let mut names = Vec::new();
+        let mut offered = Vec::new();
+        for &(kind, place) in ranked.iter().take(MAX_NAMED) {
+            names.push(shown(place));
+            // People paste the `inputs` line, so it lacks the kinds of paths that are more often keys.
+            if kind <= OmittedKind::Directory
+                && !place.iter().any(is_hidden)
+                && !self.has_private_file(place)
+            {
+                offered.retain(|file: &&PathBuf| !file.starts_with(place));
+                offered.push(place);
+            }
+        }
+        if ranked.len() > MAX_NAMED {
+            names.push(format!("and {} more", ranked.len() - MAX_NAMED));
+        }
+        let mut help = String::new();
+        if !ranked.is_empty() {
+            help += "\nhelp: to send those that tests need, pass them to --inputs";
+        }
+        if !offered.is_empty() {
+            let offered = Vec::from_iter(offered.iter().map(toml_string)).join(", ");
+            help += &format!(
+                ", or add them at the top of runner.toml or suite.toml: inputs = [{offered}]"
+            );
+        }
+        if !self.excluded.is_empty() {
+            names.extend(self.excluded.iter().map(|pattern| format!("!{pattern}")));
+            help += "\nhelp: if tests need excluded files, remove their exclusion from `inputs`";
+        }
+        let names = names.join(", ");
+        (!help.is_empty())
+            .then(|| format!("these paths were not sent to other machines: {names}{help}"))
+    }
+
+    /// Returns the unsent files whose path appears in `output`. Outside omitted directories, the file name is enough.
+    fn files_in(&self, output: &str) -> BTreeSet<PathBuf> {
+        let output = output.replace(&format!("{}/", self.root.display()), "");
+        let words = output.split(|char: char| {
+            char.is_whitespace() || SEPARATORS.contains(&char) || "`‘’".contains(char)
+        });
+        let mut files =
+            BTreeSet::from_iter(words.map(|word| normalize(word.trim_end_matches('.').as_ref())));
+        let names = BTreeSet::from_iter(files.iter().flat_map(|word| word.file_name()));
+        let is_named =
+            |place: &&PathBuf| place.file_name().is_some_and(|name| names.contains(name));
+        files.extend(Vec::from_iter(self.places.iter().filter(is_named).cloned()));
+        files.retain(|place| {
+            is_within(place, &self.places)
+                && !self.sent.iter().any(|sent| sent.contains(place))
+                && self.root.join(place).is_file()
+        });
+        files
+    }
+
+    /// Whether the entry at `place` is a private file, or contains one.
+    fn has_private_file(&self, place: &Path) -> bool {
+        let path = self.root.join(place);
+        if !path.is_dir() {
+            return self.privacy.is_private(&path);
+        }
+        // `inputs` would not send the targets of the symlinks in a directory.
+        typed_children(&self.root, place)
+            .any(|(entry, kind)| !kind.is_symlink() && self.has_private_file(&entry))
+    }
+}
