@@ -58,9 +58,12 @@ def many_failures(options: argparse.Namespace, work: Path) -> Iterator[Row]:
         make_tree(directory, ("sleep 0.25" + f"; echo 'Error: no_{name} is missing' >&2; exit 1" * (number in failing)
                               for number, name in enumerate(names)))
         alone = count * 0.25 / slots
-        took = seconds(command(options, directory, 3, 3 * slots, slots), good=(1,))
-        yield Row(f"{count:,} tests of 0.25 s, 60 % failing with {what}: four machines, against the sleep of one", took / alone,
-                  detail=f"{took:.1f} s against {alone:.1f} s")
+        # The second run starts with the failures of the first.
+        words = [word for word in command(options, directory, 3, 3 * slots, slots) if word not in ("--no-history", "--order=listed")]
+        for run in "first", "second":
+            took = seconds(words, good=(1,))
+            yield Row(f"{count:,} tests of 0.25 s, 60 % failing with {what}: the {run} run on four machines, against the sleep of one",
+                      took / alone, detail=f"{took:.1f} s against {alone:.1f} s")
 
 
 def must_fail(options: argparse.Namespace, work: Path) -> Iterator[Row]:

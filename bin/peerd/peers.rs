@@ -313,7 +313,7 @@ pub fn describe_load(
         draining,
     }: MachineLoad,
 ) -> String {
-    let mut text = format!("{running} running");
+    let mut text = format!("{running} running for guests");
     if draining {
         text.push_str(", draining");
     }

@@ -291,6 +291,7 @@ pub fn cluster(tree: &str) -> ClusterSnapshot {
         finished: 1400,
         unexpected: 2,
         here: tests,
+        before_link: TestTally::default(),
     };
     let sample = |rate| {
         Some(ActivityTotals {

@@ -58,7 +58,7 @@ struct GuestRunJson<'a> {
     name: Option<&'a str>,
     /// The number of its tests that are running.
     slots: u32,
-    /// The run's checkout and latest suite.
+    /// The run's checkout and suites.
     subject: String,
 }
 

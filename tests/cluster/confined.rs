@@ -197,6 +197,43 @@ async fn a_test_cannot_reach_the_ports_of_its_daemon() {
     cluster.end().await;
 }
 
+#[actix_rt::test]
+#[ignore = "needs confinement"]
+async fn the_clients_root_leads_to_the_workspace_unless_it_would_expose_or_replace_something() {
+    let cluster = three().await;
+    let home = cluster.peers[0].home().path().display().to_string();
+    let key = cluster.peers[0].home().key_file();
+    for (root, is_linked) in [
+        ("/home/ada/v8", true),
+        ("/tmp/ada/v8", true),
+        ("/", false),
+        ("/usr", false),
+        ("/usr/src/v8", false),
+        (&home, false),
+        ("/home/ada/../../etc/v8", false),
+        ("/home/ada/../v8", false),
+    ] {
+        let script = format!(
+            "set -e; test {} -e '{root}/test/check.sh'; test ! -e '{}'; test -x /usr/bin/env; test -s /etc/passwd",
+            if is_linked { "" } else { "!" },
+            key.display()
+        );
+        let files = Files::new(&[("check", &script)]);
+        let mut client = connect(&cluster, 1).await;
+        let tree = files.tree();
+        let mut packet = client.packet(&files, tree.root);
+        packet.client_root = root.into();
+        client.turn().await;
+        client.say_packet(&packet);
+        client.ship(&tree).await;
+        client.say(WorkMessage::Assign(vec![lease(1, "check")]));
+        let endings = client.endings(1).await;
+        client.done().await;
+        assert_matches!(&endings[&0], RemoteLeaseResult::Judged(run) if run.judgement.outcome == Outcome::Pass, "{root}");
+    }
+    cluster.end().await;
+}
+
 /// Runs on any kernel.
 #[actix_rt::test]
 async fn a_test_can_fill_neither_the_disk_with_one_file_nor_leave_a_core() {

@@ -387,7 +387,9 @@ fn no_config_keeps_the_exclusions_or_needs_consent_on_the_command_line() {
             "{message}"
         );
         for consent in ["--network", "--launch=exit 1"] {
-            assert_sent(&listing(&tree, &["--no-config", consent]), "a.sh");
+            let listing = listing(&tree, &["--no-config", consent]);
+            assert_sent(&listing, "a.sh");
+            assert_sent(&listing, "the exclusions in runner.toml cannot be read");
         }
     }
 }

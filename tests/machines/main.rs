@@ -14,6 +14,7 @@ mod discovery;
 mod elsewhere;
 mod faults;
 mod healthy;
+mod late_daemon;
 mod pairing;
 mod peerd;
 mod planted_files;

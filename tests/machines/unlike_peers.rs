@@ -252,3 +252,27 @@ fn a_test_can_move_a_file_under_the_first_version_of_landlock() {
     let mut command = runner(&own, &tree.root(), &["--local-jobs=0", "--peer", &address]);
     assert_output(&Ran(command.output().unwrap()), 0, &["1 passed"]);
 }
+
+#[test]
+fn a_switch_in_the_environment_fails_a_test_on_a_peer_too() {
+    let (own, _peers) = with_discovered(&["spare"]);
+    let tree = project("sh");
+    tree.file("test/s/b.sh", r#"[ -z "$GC_STRESS" ]"#);
+    tree.file("test/s/c.sh", r#"[ -z "$REMOVED$SLURM_PROCID$TOKEN" ]"#);
+    tree.file(
+        "test/s/suite.toml",
+        "files = '*.sh'\ncommand = 'sh {file}'\nunset-env = ['REMOVED']",
+    );
+    let mut command = on_network(&own, &tree, &["--local-jobs=0", "s/b", "s/c"]);
+    command.envs([
+        ("GC_STRESS", "1"),
+        ("REMOVED", "1"),
+        ("SLURM_PROCID", "0"),
+        ("TOKEN", "10"),
+    ]);
+    assert_output(
+        &Ran(command.output().unwrap()),
+        1,
+        &["FAIL  s/b", "1 passed, 1 failed"],
+    );
+}

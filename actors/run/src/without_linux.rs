@@ -8,11 +8,11 @@
 )]
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::{PeerRoleChange, SuiteId};
+use flotilla_plan::plan::TestPlan;
 use flotilla_plan::request::MachineOptions;
 use flotilla_pool::pool::DaemonPermits;
 use flotilla_scheduler::peers::PeerSource;
@@ -108,7 +108,7 @@ impl AvailablePeers {
 
     pub fn explain_unused_peers(&self, _: &MachineOptions, _elapsed: Duration) {}
 
-    pub(crate) fn report_progress(&self, _: &ReporterSet<'_>, _root: &Path) {}
+    pub(crate) fn report_progress(&self, _: &ReporterSet<'_>, _: &TestPlan) {}
 
     pub fn expected_slots(&self) -> usize {
         0

@@ -34,6 +34,8 @@ pub struct SchedulerOptions {
     /// took in previous runs. The scheduler calls this for every listed test, and when a peer
     /// starts one, so it must not block on disk I/O.
     pub expected_duration: Box<dyn Fn(u64) -> Option<Duration>>,
+    /// Returns whether the test with a history key failed when it last ran.
+    pub failed_last: Box<dyn Fn(u64) -> bool>,
 }
 
 impl Default for SchedulerOptions {
@@ -49,6 +51,7 @@ impl Default for SchedulerOptions {
             unrunnable_suites: BTreeSet::new(),
             permits: None,
             expected_duration: Box::new(|_| None),
+            failed_last: Box::new(|_| false),
         }
     }
 }

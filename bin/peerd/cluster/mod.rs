@@ -298,7 +298,7 @@ impl MemberState {
         has_trouble: bool,
     ) -> Self {
         match activity {
-            Some(_) if load.is_some_and(|load| load.draining) => Self::Draining,
+            _ if load.is_some_and(|load| load.draining) => Self::Draining,
             _ if has_trouble => Self::Unusable,
             Some(activity) if activity.served > 0 || activity.own_runs > 0 => Self::Busy,
             _ => Self::Ready,

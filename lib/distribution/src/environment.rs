@@ -1,5 +1,5 @@
 //! Decides which environment variables tests get on other machines. The environment contains
-//! secrets, so only well-known variables and those of `--env` are sent, and values are never printed.
+//! secrets, so only well-known variables, switches and those of `--env` are sent, and values are never printed.
 //!
 //! An unsent variable that starts with the engine's name keeps discovered peers out, unless the
 //! engine is the shell of a shipped host, whose variables are known.
@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::TestProgram;
-use flotilla_messages::case::{ROOT, with_root};
+use flotilla_messages::case::{ROOT, is_passed_on, with_root};
 use flotilla_os::PathExt;
 use flotilla_os::linux::installed::is_installed;
 use flotilla_os::linux::time_zone::system_zone;
@@ -28,12 +28,14 @@ pub struct PeerEnvironment {
 }
 
 impl PeerEnvironment {
-    /// Sorts the variables that local tests get. `requested` are the names from `--env`.
+    /// Sorts the variables that local tests get. `requested` are the names from `--env`, and
+    /// `has_only_v8_suites` is whether all selected suites are V8's own.
     pub fn new(
         variables: Vec<(OsString, OsString)>,
         requested: &[String],
         engine: &TestProgram,
         root: &Path,
+        has_only_v8_suites: bool,
     ) -> Self {
         let prefix = variable_prefix(engine);
         let mut sorted = Self::default();
@@ -42,13 +44,16 @@ impl PeerEnvironment {
                 continue;
             };
             let is_local = refers_to_this_machine(&name, &value);
-            if is_local {
+            // Editors set NODE_OPTIONS in their terminals, and V8's programs never read it.
+            if is_local && !(has_only_v8_suites && name == "NODE_OPTIONS") {
                 sorted.local_only.push(name.clone());
             }
             if name.ends_with("SAN_OPTIONS") {
                 value = sorted.with_portable_suppressions(&name, value, root);
             }
-            if requested.contains(&name) || (is_well_known(&name) && !is_local) {
+            if requested.contains(&name)
+                || (!is_local && (is_well_known(&name) || is_switch(&name, &value)))
+            {
                 sorted.sent.push((name, value));
             } else if prefix
                 .as_ref()
@@ -64,7 +69,8 @@ impl PeerEnvironment {
         sorted
     }
 
-    /// Adds the project's suppressions files that these variables or a suite name to `inputs`.
+    /// Adds the project's suppressions files that these variables or a suite name to `inputs`. The
+    /// option says what such a file is for, so it is sent even if it is hidden.
     pub(crate) fn add_suppressions(&self, inputs: &mut PeerInputs, root: &Path) {
         let values = self.sent.iter().map(|(_, value)| value);
         for options in values.chain(&inputs.mentions) {
@@ -76,8 +82,10 @@ impl PeerEnvironment {
             for dir in beside.chain([root]) {
                 if let Ok(real) = dir.join(with_root(file, root)).real_path()
                     && let Ok(inside) = real.strip_prefix(root)
+                    && real.is_file()
                 {
                     inputs.named.insert(inside.into());
+                    inputs.declared.insert(inside.into());
                 }
             }
         }
@@ -152,6 +160,43 @@ fn is_well_known(name: &str) -> bool {
             "VALGRIND_OPTS",
         ]
         .contains(&name)
+}
+
+/// Whether a variable only turns something on or off. Such a value is no secret, and any engine may read it.
+fn is_switch(name: &str, value: &str) -> bool {
+    const VALUES: [&str; 8] = ["0", "1", "true", "false", "on", "off", "yes", "no"];
+    // These describe a login or a scheduler's job. They vary between otherwise identical runs, so Remote Execution's
+    // cache would miss.
+    const SESSION_PREFIXES: [&str; 20] = [
+        "XDG_",
+        "SSH_",
+        "TERM_",
+        "TMUX",
+        "WINDOW",
+        "KITTY_",
+        "WEZTERM_",
+        "ZELLIJ",
+        "VSCODE_",
+        "WSL",
+        "MAKELEVEL",
+        "SLURM",
+        "SBATCH_",
+        "SRUN_",
+        "PBS_",
+        "LSB_",
+        "SGE_",
+        "GITHUB_RUN_",
+        "CI_CONCURRENT_",
+        "CI_NODE_",
+    ];
+    VALUES
+        .iter()
+        .any(|switch| value.eq_ignore_ascii_case(switch))
+        && is_passed_on(name)
+        && !name.ends_with("SHLVL")
+        && !SESSION_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether a variable makes tests load code from this machine, or write coverage to it.
@@ -231,6 +276,50 @@ mod tests {
             let engine = TestProgram::Shell(flotilla_messages::CommandArg::Path(shell.into()));
             assert_eq!(variable_prefix(&engine).as_deref(), prefix);
         }
+    }
+
+    fn sorted(variables: &[(&str, &str)], has_only_v8_suites: bool) -> PeerEnvironment {
+        let variables = variables
+            .iter()
+            .map(|(name, value)| (name.into(), value.into()));
+        PeerEnvironment::new(
+            variables.collect(),
+            &[],
+            &TestProgram::Builtin,
+            "/p".as_ref(),
+            has_only_v8_suites,
+        )
+    }
+
+    #[test]
+    fn switches_are_sent_unless_they_describe_a_session_or_this_machine() {
+        let variables = [
+            ("GC_STRESS", "1"),
+            ("JIT", "OFF"),
+            ("PIN", "10"),
+            ("EMPTY", ""),
+            ("SHLVL", "1"),
+            ("XDG_VTNR", "1"),
+            ("SLURM_PROCID", "0"),
+            ("LD_DEBUG", "1"),
+            ("FLOTILLA_LOG", "off"),
+            ("NODE_V8_COVERAGE", "1"),
+        ];
+        let names = Vec::from_iter(
+            sorted(&variables, false)
+                .sent
+                .into_iter()
+                .map(|(name, _)| name),
+        );
+        assert_eq!(names, ["GC_STRESS", "JIT", "LANG"]);
+    }
+
+    #[test]
+    fn node_options_keep_every_suite_here_but_those_of_v8() {
+        let variables = [("NODE_OPTIONS", "--require /editor/hook.js")];
+        assert_eq!(sorted(&variables, false).local_only, ["NODE_OPTIONS"]);
+        let of_v8 = sorted(&variables, true);
+        assert!(of_v8.local_only.is_empty() && of_v8.sent.iter().all(|(name, _)| name == "LANG"));
     }
 
     #[test]

@@ -23,6 +23,11 @@ pub enum UserNotice {
         .0.display()
     )]
     HiddenDirectory(PathBuf),
+    /// The project is sent although some of its exclusions may be missing.
+    #[error(
+        "warning: the exclusions in runner.toml cannot be read, so other machines get those files too"
+    )]
+    UnreadableExclusions,
     /// Git has failed, so tracked files may be left out with the ignored ones.
     #[error(
         "warning: cannot tell which files git tracks ({0}), so other machines lack those that are hidden, private or match an ignore pattern\n\

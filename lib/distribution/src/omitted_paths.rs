@@ -9,7 +9,7 @@ use flotilla_messages::case::normalize;
 use crate::mentions::SEPARATORS;
 use crate::notice::toml_string;
 use crate::outside_files::shown;
-use crate::places::{is_hidden, is_within, typed_children};
+use crate::places::{has_hidden_name, is_hidden, is_within, typed_children};
 use crate::sent_files::PrivateFileRule;
 
 /// The number of omitted paths that a hint names. A build in the source tree leaves hundreds.
@@ -82,6 +82,12 @@ impl OmittedPaths {
             names.push(format!("and {} more", ranked.len() - MAX_NAMED));
         }
         let mut help = String::new();
+        if in_output
+            .iter()
+            .any(|file| has_hidden_name(file) || self.has_private_file(file))
+        {
+            help += "\nnote: a file that git doesn't track stays here if it is hidden, or if only you can read it";
+        }
         if !ranked.is_empty() {
             help += "\nhelp: to send those that tests need, pass them to --inputs";
         }

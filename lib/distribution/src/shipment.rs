@@ -91,7 +91,11 @@ impl DistributionPlan {
             },
             sent_although_ignored: BTreeSet::new(),
             has_git_failed: false,
-            notices: BTreeSet::new(),
+            notices: BTreeSet::from_iter(
+                project
+                    .has_unreadable_exclusions
+                    .then_some(UserNotice::UnreadableExclusions),
+            ),
         };
         for PlatformContents {
             arch,

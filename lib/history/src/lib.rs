@@ -18,6 +18,7 @@ mod configuration;
 mod database;
 mod history_db;
 mod history_file;
+mod machine_speeds;
 mod past_results;
 mod reader;
 mod record;

@@ -7,10 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestName};
+use flotilla_messages::{
+    Event, EventKind, ExecutionPlace, Outcome, Reporter, RunEnd, RunStatus, TestName, TestReport,
+    history_key,
+};
 
 use crate::configuration::BuildHistory;
 use crate::history_file::HistoryFile;
+use crate::machine_speeds::MachineSpeeds;
 use crate::past_results::{LastResults, PastResults};
 use crate::record::{Failure, NewVerdict, OrdinaryRun, UnrunTest};
 
@@ -18,6 +22,8 @@ use crate::record::{Failure, NewVerdict, OrdinaryRun, UnrunTest};
 const BATCH_SIZE: usize = 1024;
 /// How long a verdict may wait before its batch is sent anyway.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
+/// How long a batch without failures may wait for the results that show the speeds of its peers.
+const MAX_WAIT_FOR_SPEEDS: Duration = Duration::from_secs(30);
 /// How long to wait for the history thread's notices if no test ran.
 #[cfg(not(test))]
 const EMPTY_RUN_TIMEOUT: Duration = Duration::from_millis(10);
@@ -102,6 +108,8 @@ impl HistoryWriter {
             known: self.known.clone(),
             has_recorded: Arc::clone(&self.has_recorded),
             batch: Vec::new(),
+            speeds: MachineSpeeds::default(),
+            timed_on_peers: Vec::new(),
             from_peers: Vec::new(),
             find_unrun: Box::new(|_| None),
             since: None,
@@ -153,6 +161,9 @@ pub struct VerdictRecorder {
     known: PastResults,
     has_recorded: Arc<AtomicBool>,
     batch: Vec<NewVerdict>,
+    speeds: MachineSpeeds,
+    /// The positions in `batch` of the verdicts whose durations a peer has measured, each with that peer.
+    timed_on_peers: Vec<(usize, ExecutionPlace)>,
     /// The IDs of the tests whose verdicts came from other machines.
     from_peers: Vec<String>,
     find_unrun: Box<FindUnrun>,
@@ -170,8 +181,43 @@ impl VerdictRecorder {
         self
     }
 
+    /// Notes the duration of the report whose verdict is about to join the batch.
+    fn add_duration(&mut self, report: &TestReport) {
+        // A timeout takes equally long everywhere.
+        if report.output.is_none() || report.outcome == Outcome::Timeout {
+            return;
+        }
+        let recorded = self.known.expected_duration(history_key(&report.id));
+        let suite = history_key(&report.name.suite);
+        self.speeds
+            .add(&report.place, suite, report.duration(), recorded);
+        if report.place.peer().is_some() {
+            self.timed_on_peers
+                .push((self.batch.len(), report.place.clone()));
+        }
+    }
+
+    /// Whether the batch has waited long enough, at this time of the run.
+    fn is_batch_due(&self, now: Duration) -> bool {
+        let waited = self.since.map_or_default(|since| now.saturating_sub(since));
+        // Failures never wait for speeds, because a rerun needs them even if this run is killed.
+        waited >= FLUSH_INTERVAL
+            && (waited >= MAX_WAIT_FOR_SPEEDS
+                || self.timed_on_peers.is_empty()
+                || !self.speeds.needs_samples()
+                || self.batch.iter().any(|verdict| verdict.failure.is_some()))
+    }
+
     fn flush(&mut self) {
         self.since = None;
+        let slowdowns = self.speeds.slowdowns();
+        for (position, peer) in self.timed_on_peers.drain(..) {
+            if let (Some(millis), Some(slowdown)) =
+                (&mut self.batch[position].millis, slowdowns.get(&peer))
+            {
+                *millis = (f64::from(*millis) / slowdown).round() as u32;
+            }
+        }
         let batch = std::mem::take(&mut self.batch);
         // This fails only if the thread has died; `HistoryWriter::flush_and_stop` reports that.
         let _ = self.requests.send(WriterRequest::Record(batch));
@@ -206,11 +252,11 @@ impl Reporter for VerdictRecorder {
                 if report.place.peer().is_some() {
                     self.from_peers.push(verdict.id.clone());
                 }
+                self.add_duration(report);
                 self.batch.push(verdict);
-                let since = *self.since.get_or_insert(event.elapsed);
+                self.since.get_or_insert(event.elapsed);
                 if self.batch.len() >= BATCH_SIZE
-                    || (self.verdict_count.is_multiple_of(64)
-                        && event.elapsed.saturating_sub(since) >= FLUSH_INTERVAL)
+                    || (self.verdict_count.is_multiple_of(64) && self.is_batch_due(event.elapsed))
                 {
                     self.flush();
                 }
@@ -238,10 +284,7 @@ impl Reporter for VerdictRecorder {
     }
 
     fn tick(&mut self, status: &RunStatus) {
-        if self
-            .since
-            .is_some_and(|since| status.elapsed.saturating_sub(since) >= FLUSH_INTERVAL)
-        {
+        if self.is_batch_due(status.elapsed) {
             self.flush();
         }
     }

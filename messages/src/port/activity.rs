@@ -65,7 +65,7 @@ pub struct StoreSize {
 pub struct RunDescription {
     /// The last component of the tree's root.
     pub tree: String,
-    /// The suite of the test that started last.
+    /// The names of the suites, separated by commas.
     pub suite: String,
 }
 
@@ -110,6 +110,23 @@ pub struct RunProgress {
     pub unexpected: u64,
     /// The run's tests on its own machine.
     pub here: TestTally,
+    /// The part of `here` that had finished when the run connected to this daemon. The daemon doesn't add those
+    /// tests to its own totals, since an earlier daemon may have counted them.
+    pub before_link: TestTally,
+}
+
+impl RunProgress {
+    /// Returns the run's tests on its own machine since it connected to this daemon.
+    pub fn since_link(&self) -> TestTally {
+        TestTally {
+            ran: self.here.ran.saturating_sub(self.before_link.ran),
+            unexpected: self
+                .here
+                .unexpected
+                .saturating_sub(self.before_link.unexpected),
+            ..self.here
+        }
+    }
 }
 
 /// The activity of a daemon and its neighbors.
@@ -168,6 +185,11 @@ impl TestTally {
 }
 
 impl RunDescription {
+    /// Creates the subject for these suites in the tree at `root`. All may be untrusted.
+    pub fn of_suites<'a>(root: &str, suites: impl IntoIterator<Item = &'a str>) -> Self {
+        Self::new(root, &Vec::from_iter(suites).join(", "))
+    }
+
     /// Creates the subject for `suite` in the tree at `root`. Both may be untrusted.
     pub fn new(root: &str, suite: &str) -> Self {
         let tree = root

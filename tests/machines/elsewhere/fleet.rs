@@ -169,7 +169,10 @@ fn a_worker_in_a_container_runs_tests_unconfined_but_keeps_its_secret() {
     let tree = Fixture::with(&[
         ("chmod", r#"f=$(mktemp) && chmod +x "$f""#),
         ("user", r#"[ "$(id -u)" != 0 ]"#),
-        ("secret", "! grep -aqs CONTAINED=[y]es /proc/[0-9]*/environ"),
+        (
+            "secret",
+            "! grep -aqs CONTAINED=[s]ecret /proc/[0-9]*/environ",
+        ),
     ]);
     let home = Fixture::new();
     fs::set_permissions(home.root(), Permissions::from_mode(0o755)).unwrap();
@@ -186,7 +189,7 @@ fn a_worker_in_a_container_runs_tests_unconfined_but_keeps_its_secret() {
                 .get_envs()
                 .filter_map(|(name, value)| Some((name, value?))),
         );
-        Ran(python.env("CONTAINED", "yes").output().unwrap())
+        Ran(python.env("CONTAINED", "secret").output().unwrap())
     };
     assert_output(
         &contained(&["--set=work.confine=full"]),

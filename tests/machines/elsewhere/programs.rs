@@ -111,7 +111,7 @@ fn an_engine_is_probed_and_compared_with_the_variables_of_its_suite() {
     project.tree.program(project.engine, wrapper);
     assert_output(&run(&mut project.command("")), 0, &["1 passed"]);
     let mut patched = project.command("");
-    let ran = run(patched.arg("--infra-wait=1").env("LOCAL_PATCH", "1"));
+    let ran = run(patched.arg("--infra-wait=1").env("LOCAL_PATCH", "applied"));
     assert_output(&ran, 5, &["it has a different engine"]);
 }
 

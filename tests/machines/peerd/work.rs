@@ -249,7 +249,10 @@ async fn a_client_waits_from_drain_on_to_drain_off() {
     first.turn().await;
     peer.done(&["drain", "on"]);
     first.end().await;
-    assert!(peer.done(&["status"]).contains("0 running, draining"));
+    assert!(
+        peer.done(&["status"])
+            .contains("0 running for guests, draining")
+    );
     let mut client = Client::connect(first.identity, first.peer, peer.ports().unwrap().work)
         .await
         .unwrap();

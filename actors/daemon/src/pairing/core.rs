@@ -590,7 +590,9 @@ impl PairingSession {
 
     fn dial_failed(&mut self, target: &DialTarget, end: &LinkEnd) {
         let mut reason = end.to_string();
-        if end.is_no_answer() {
+        if *end == LinkEnd::PortClosed {
+            reason += "; is peerd running there?";
+        } else if end.is_no_answer() {
             reason += &format!(
                 "; a firewall may be blocking TCP port {} there",
                 target.address.port()

@@ -41,7 +41,7 @@ impl OwnActivityTracker {
         if let Some(progress) = progress {
             self.runs.insert(link, progress);
         } else if let Some(last) = self.runs.remove(&link) {
-            self.add_past(last.here);
+            self.add_past(last.since_link());
         }
     }
 
@@ -65,7 +65,7 @@ impl OwnActivityTracker {
             .jobs
             .values()
             .map(|job| job.tests)
-            .chain(self.runs.values().map(|run| run.here));
+            .chain(self.runs.values().map(RunProgress::since_link));
         let tests = current.fold(self.past, TestTally::plus);
         let per_second = self.readings.back().map_or(0.0, |(then, ran)| {
             tests.ran.saturating_sub(*ran) as f64 / now.duration_since(*then).as_secs_f64().max(1.0)
@@ -93,6 +93,35 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn the_tests_that_a_run_finished_before_a_restart_are_not_counted_again() {
+        let mut tracker = OwnActivityTracker::default();
+        let (start, link) = (Instant::now(), LinkId::Accepted(1));
+        let tally = |ran| TestTally {
+            ran,
+            ..TestTally::default()
+        };
+        tracker.take_reading(start, 0);
+        let progress = RunProgress {
+            here: tally(123),
+            before_link: tally(120),
+            ..RunProgress::default()
+        };
+        tracker.record_run(link, Some(progress));
+        let busy = tracker
+            .take_reading(start + Duration::from_secs(1), 0)
+            .unwrap();
+        assert_eq!(
+            (busy.tests.ran, busy.rate(), busy.runs[0].here.ran),
+            (3, 3.0, 123)
+        );
+        tracker.record_run(link, None);
+        let idle = tracker
+            .take_reading(start + Duration::from_secs(2), 0)
+            .unwrap();
+        assert_eq!(idle.tests.ran, 3);
+    }
 
     #[test]
     fn totals_outlast_their_runs_and_an_idle_machine_has_no_news() {

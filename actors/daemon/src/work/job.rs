@@ -2,6 +2,7 @@
 //! job process, and cleans up after both.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io;
 use std::num::NonZeroUsize;
@@ -16,7 +17,7 @@ use actix::{
 };
 use flotilla_messages::inputs::{BlobPack, DeltaPiece};
 use flotilla_messages::packet::{EngineSpec, NativeEngine, WorkPacket};
-use flotilla_messages::port::activity::{JobActivity, RunDescription};
+use flotilla_messages::port::activity::{JobActivity, MAX_LISTED, RunDescription};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
 use flotilla_messages::wire::CloseReason;
@@ -30,7 +31,7 @@ use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Leas
 use flotilla_pool::pool::ClientPathMap;
 use flotilla_runtime::{CoreActor, HasDeadline, Timer, has_runtime, reactor_now};
 use flotilla_sandbox::conditions;
-use flotilla_sandbox::confine::ConfinementPolicy;
+use flotilla_sandbox::confine::{ConfinementPolicy, PathAlias};
 use flotilla_sandbox::job_process::{
     BestConfinement, JobEventHandlers, JobProcess, JobSetup, detect,
 };
@@ -76,8 +77,8 @@ pub struct WorkSession {
     intake: Option<(PackSender, SpawnHandle)>,
     job: Option<JobProcess>,
     failures: Failures,
-    /// The suite of the test that started last.
-    suite: String,
+    /// The first [`MAX_LISTED`] suites whose tests have started.
+    suites: BTreeSet<String>,
     cleanup: Cleanup,
     since: Instant,
     timer: Timer,
@@ -116,7 +117,7 @@ impl WorkSession {
             intake: None,
             job: None,
             failures: Failures::default(),
-            suite: String::new(),
+            suites: BTreeSet::new(),
             cleanup: Cleanup::NotStarted,
             since: reactor_now(),
             timer: Timer::default(),
@@ -511,7 +512,7 @@ impl Handler<GetJobActivity> for WorkSession {
             .map_or("", |packet| &packet.client_root);
         MessageResult(JobActivity {
             client: self.client.key,
-            subject: RunDescription::new(root, &self.suite),
+            subject: RunDescription::of_suites(root, self.suites.iter().map(String::as_str)),
             stage: self.core.stage(),
             tests: self.core.tally(),
         })
@@ -529,7 +530,9 @@ impl Handler<ExecutorEvent> for WorkSession {
         self.failures.note(self.client.key, &what);
         let input = match what {
             ExecutorEventKind::Started { lease, name, .. } => {
-                self.suite.clone_from(&name.suite);
+                if self.suites.len() < MAX_LISTED && !self.suites.contains(&name.suite) {
+                    self.suites.insert(name.suite.clone());
+                }
                 Input::Started {
                     lease: lease.0,
                     name,
@@ -763,6 +766,11 @@ pub fn job_setup(
         native: native.cloned().unwrap_or_else(NativeEngine::here),
         ..JobSetup::bare(ConfinementPolicy {
             write,
+            // Build systems compile the project's path into tests.
+            workspace_alias: Some(PathAlias {
+                link: packet.client_root.clone().into(),
+                target: job_dirs.root.clone().into(),
+            }),
             ..confinement
         })
     }

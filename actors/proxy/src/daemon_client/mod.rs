@@ -73,6 +73,16 @@ pub enum DaemonConnectError {
     Tls(#[from] TlsError),
 }
 
+impl DaemonConnectError {
+    /// Whether trying again would not help, because the daemon is one that this program cannot talk to.
+    pub fn is_permanent(&self) -> bool {
+        matches!(
+            self,
+            Self::OtherIdentity { .. } | Self::OtherProtocol(_) | Self::Tls(_)
+        )
+    }
+}
+
 /// Says how to get the same version for this program and this machine's daemon.
 fn local_remedy(mismatch: ProtocolMismatch) -> &'static str {
     if mismatch.is_ours_older() {

@@ -16,9 +16,13 @@ pub struct ProgressReporter {
 }
 
 impl ProgressReporter {
-    /// Creates the reporter of a run in the tree at `root`.
-    pub fn new(daemon: DaemonSession, root: &Path) -> Self {
-        let subject = RunDescription::new(&root.to_string_lossy(), "");
+    /// Creates the reporter of a run of these suites in the tree at `root`.
+    pub fn new<'a>(
+        daemon: DaemonSession,
+        root: &Path,
+        suites: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        let subject = RunDescription::of_suites(&root.to_string_lossy(), suites);
         Self {
             daemon: Some(daemon),
             progress: RunProgress {
@@ -42,7 +46,6 @@ impl ProgressReporter {
 impl Reporter for ProgressReporter {
     fn event(&mut self, event: &Event) {
         match &event.kind {
-            EventKind::Started { name, .. } => self.progress.subject.suite.clone_from(&name.suite),
             EventKind::Finished(test) | EventKind::Rerun(test) | EventKind::Held(test)
                 if test.place == ExecutionPlace::Local && test.output.is_some() =>
             {

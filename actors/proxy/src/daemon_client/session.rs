@@ -1,15 +1,16 @@
 //! Communication between a run and the local daemon while tests are running.
 //!
-//! A run that loses its daemon keeps its peers and needs no permits. When the daemon is back, the
-//! run claims its slots and permits again, and applies the daemon's current trust.
+//! A run that has lost its daemon, or has not reached it yet, keeps its peers and needs no permits. When the daemon
+//! answers, the run claims its slots and permits, and applies the daemon's current trust.
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use actix::Recipient;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::activity::RunProgress;
+use flotilla_messages::port::activity::{RunProgress, TestTally};
 use flotilla_messages::port::local::{DaemonRequest, DaemonResponse, MAX_TEXT_LENGTH, PeerView};
 use flotilla_messages::untrusted::untrusted_text;
 use flotilla_net::Endpoint;
@@ -35,6 +36,7 @@ const MAX_REQUESTS: usize = 256;
 #[derive(Clone, Debug)]
 pub struct DaemonSession {
     requests: Sender<Request>,
+    has_answered: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
@@ -61,17 +63,52 @@ impl DaemonSession {
         slots: u16,
         peers: &[PeerView],
     ) -> (Self, JoinHandle<()>) {
+        Self::spawn(client.address.clone(), Some(client), identity, slots, peers)
+    }
+
+    /// Like [`Self::start`], for a daemon at `address` that has not answered yet. The session keeps trying to connect.
+    pub fn start_waiting(
+        address: Endpoint,
+        identity: Arc<Identity>,
+        slots: u16,
+    ) -> (Self, JoinHandle<()>) {
+        Self::spawn(address, None, identity, slots, &[])
+    }
+
+    fn spawn(
+        address: Endpoint,
+        client: Option<DaemonClient>,
+        identity: Arc<Identity>,
+        slots: u16,
+        peers: &[PeerView],
+    ) -> (Self, JoinHandle<()>) {
         let (requests, received) = channel(MAX_REQUESTS);
+        let has_answered = Arc::new(AtomicBool::new(client.is_some()));
         let task = SessionTask {
+            address,
             requests: received,
             identity,
             known: KnownPeers::new(peers),
             watcher: None,
             permits: Arc::default(),
             slots,
+            tests_here: TestTally::default(),
+            tests_before_link: TestTally::default(),
+            has_answered: Arc::clone(&has_answered),
             has_reported_waiting: false,
         };
-        (Self { requests }, actix_rt::spawn(task.run(client)))
+        (
+            Self {
+                requests,
+                has_answered,
+            },
+            actix_rt::spawn(task.run(client)),
+        )
+    }
+
+    /// Whether the session has been connected to the daemon at any time.
+    pub fn has_answered(&self) -> bool {
+        self.has_answered.load(Ordering::Relaxed)
     }
 
     /// Reports that this peer rejected the run (`refusal` is the reason), or that it ran a test
@@ -125,6 +162,7 @@ impl DaemonSession {
 
 /// The task behind a [`DaemonSession`], with the state that outlives a link.
 struct SessionTask {
+    address: Endpoint,
     requests: Receiver<Request>,
     identity: Arc<Identity>,
     known: KnownPeers,
@@ -132,26 +170,35 @@ struct SessionTask {
     permits: Arc<DaemonPermits>,
     /// The number of slots that was claimed last.
     slots: u16,
+    /// The run's latest count of its tests on this machine.
+    tests_here: TestTally,
+    /// That count when the current link was opened.
+    tests_before_link: TestTally,
+    has_answered: Arc<AtomicBool>,
     has_reported_waiting: bool,
 }
 
 impl SessionTask {
-    async fn run(mut self, mut client: DaemonClient) {
-        let mut served = self.serve(&mut client).await;
-        while let Err(error) = served {
-            log::info!("lost the local peerd: {error}");
-            let address = client.address.clone();
-            drop(client);
-            let Some(new) = self.reconnect(address).await else {
+    async fn run(mut self, mut connected: Option<DaemonClient>) {
+        loop {
+            let is_new = connected.is_none();
+            if is_new {
+                connected = self.reconnect().await;
+            }
+            let Some(mut client) = connected.take() else {
                 return;
             };
-            client = new;
-            served = match survivable(self.claim_again(&mut client).await) {
-                Ok(()) => self.serve(&mut client).await,
-                lost => lost,
+            let served = async {
+                if is_new {
+                    survivable(self.claim_again(&mut client).await)?;
+                }
+                self.serve(&mut client).await
             };
+            match served.await {
+                Ok(()) => return client.close().await,
+                Err(error) => log::info!("lost the local peerd: {error}"),
+            }
         }
-        client.close().await;
     }
 
     /// Serves the run until it ends, or the link is lost.
@@ -174,7 +221,13 @@ impl SessionTask {
     /// Takes a request of the run. Returns what to tell the daemon, if anything.
     fn accept(&mut self, request: Request) -> Option<DaemonRequest> {
         match request {
-            Request::Inform(question) => return Some(question),
+            Request::Inform(mut question) => {
+                if let DaemonRequest::InformProgress(progress) = &mut question {
+                    self.tests_here = progress.here;
+                    progress.before_link = self.tests_before_link;
+                }
+                return Some(question);
+            }
             Request::Watch(watcher) => self.watcher = Some(watcher),
             Request::Permits(permits) => self.permits = permits,
         }
@@ -221,27 +274,30 @@ impl SessionTask {
         self.claim_permits(client).await
     }
 
-    /// Waits for the daemon to return. Returns `None` if the run ends first, or if the daemon
-    /// returns as one that this run cannot talk to.
-    async fn reconnect(&mut self, address: Endpoint) -> Option<DaemonClient> {
+    /// Waits for the daemon to answer. Returns `None` if the run ends first, or if the daemon
+    /// is one that this run cannot talk to.
+    async fn reconnect(&mut self) -> Option<DaemonClient> {
         let lost = Instant::now();
         let mut is_reported = false;
-        let identity = Arc::clone(&self.identity);
+        let (address, identity) = (self.address.clone(), Arc::clone(&self.identity));
         loop {
             let attempt = async {
                 actix_rt::time::sleep(RECONNECT_INTERVAL).await;
                 DaemonClient::connect(address.clone(), &identity).await
             };
             let error = match self.without_daemon(attempt).await? {
-                Ok(client) => return Some(client),
+                Ok(client) => {
+                    self.has_answered.store(true, Ordering::Relaxed);
+                    self.tests_before_link = self.tests_here;
+                    return Some(client);
+                }
                 Err(error) => error,
             };
-            let is_final = matches!(
-                error,
-                DaemonConnectError::OtherIdentity { .. } | DaemonConnectError::OtherProtocol(_)
-            );
+            let is_final = error.is_permanent();
             // A run that has not begun to use peers has no trust to keep current.
-            let Some(watcher) = &self.watcher else {
+            let watcher = self.watcher.as_ref();
+            let Some(watcher) = watcher.filter(|_| self.has_answered.load(Ordering::Relaxed))
+            else {
                 continue;
             };
             if (is_final || lost.elapsed() > SILENT_ABSENCE)

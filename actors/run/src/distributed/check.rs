@@ -57,7 +57,7 @@ async fn check_network(
         [first, ..] => Ok(format!("{jobs}, but not for all builds: {first}")),
     };
     let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
-    let mut network = setup.find(search_context).await;
+    let mut network = setup.find(search_context, false).await;
     let peer_rows = match &network.peers {
         Ok(peers) => check_all(peers.clone()).await,
         Err(_) => Vec::new(),
@@ -120,7 +120,13 @@ fn describe_inputs(
     let setup = &network.setup;
     let distribution = match network.distribution.take() {
         Some(distribution) => distribution,
-        None => decide_distribution(search_context, &setup.environment, setup.policy)?,
+        None => {
+            let decided = decide_distribution(search_context, &setup.environment, setup.policy)?;
+            for notice in &decided.unused_inputs {
+                search_context.request.warn(notice);
+            }
+            decided
+        }
     };
     report.notes = explain(&distribution.local_suites, |_| true);
     let inputs = match &network.peers {

@@ -76,8 +76,10 @@ impl LocalDaemonSession {
 /// A search for peers, with what it yields even if none of them is usable.
 #[derive(Default)]
 pub struct DaemonSearch {
-    /// The local daemon, if it is reachable.
+    /// The local daemon, if it is reachable or the run keeps trying to reach it.
     pub daemon: Option<LocalDaemonSession>,
+    /// Why the daemon has not listed its peers, if the run starts without them and keeps trying.
+    pub absence: Option<PeersError>,
     /// Machines that were discovered or specified but that the run cannot use, with the reasons.
     pub unusable: Vec<PeerRoleChange>,
     /// Why the run starts without peers, if some may join later and the user would miss them.
@@ -85,12 +87,14 @@ pub struct DaemonSearch {
 }
 
 impl DaemonSearch {
-    /// Finds the usable peers that run a daemon. `can_start_alone` is whether this machine can run all tests until a peer joins.
+    /// Finds the usable peers that run a daemon. `can_start_alone` is whether this machine can run all tests until a peer joins,
+    /// and `keeps_trying` whether peers may also join if the local daemon only answers later.
     pub async fn find(
         &mut self,
         search_context: &PeerSearchContext<'_>,
         requirement: PeerRequirement,
         can_start_alone: bool,
+        keeps_trying: bool,
     ) -> Result<FoundPeers, PeersError> {
         let machines = &search_context.request.machines;
         let home = &HomeDir::find(machines.home.clone()).ok_or(PeersError::NoHome)?;
@@ -105,8 +109,9 @@ impl DaemonSearch {
         } else {
             DAEMON_TIMEOUT
         };
+        let slots = u16::try_from(search_context.slots).unwrap_or(u16::MAX);
         let response = self
-            .claim_slots_and_get_peers(home, &identity, search_context.slots, timeout)
+            .claim_slots_and_get_peers(home, &identity, slots, timeout)
             .await;
         let cache = home.path().join("data/inputs");
         if requirement == PeerRequirement::Named {
@@ -129,7 +134,21 @@ impl DaemonSearch {
                 cache,
             });
         }
-        let peers = response?;
+        let peers = match response {
+            Err(error) if can_start_alone && keeps_trying && error.is_temporary() => {
+                self.daemon.get_or_insert_with(|| {
+                    let (session, closed) = DaemonSession::start_waiting(
+                        home.local_endpoint(),
+                        Arc::clone(&identity),
+                        slots,
+                    );
+                    LocalDaemonSession { session, closed }
+                });
+                self.absence = Some(error);
+                Vec::new()
+            }
+            response => response?,
+        };
         let names = PeerNames::new(&peers);
         self.unusable = obstacles(&peers, &names);
         let targets: Vec<PeerTarget> = in_dialing_order(&peers)
@@ -145,13 +164,17 @@ impl DaemonSearch {
             }
         }
         // A trusted peer that is offline now may come back soon, so let peers join later.
-        let others_join = can_start_alone && peers.iter().any(PeerView::is_trusted);
+        let others_join =
+            self.absence.is_some() || can_start_alone && peers.iter().any(PeerView::is_trusted);
         if targets.is_empty() && !others_join {
             return Err(PeersError::NoneUsable(unusable));
         }
         // Peers that are simply switched off are not worth a message, unless the user asked for
         // peers.
-        if targets.is_empty() && (requirement.is_relied_on() || !unusable.is_empty()) {
+        if targets.is_empty()
+            && self.absence.is_none()
+            && (requirement.is_relied_on() || !unusable.is_empty())
+        {
             let reasons = list_obstacles(&unusable);
             self.waiting_notice = Some(format!(
                 "no usable peers yet{reasons}; peers join the run as soon as they are usable"
@@ -202,11 +225,10 @@ impl DaemonSearch {
         &mut self,
         home: &HomeDir,
         identity: &Arc<Identity>,
-        jobs: usize,
+        slots: u16,
         timeout: Duration,
     ) -> Result<Vec<PeerView>, PeersError> {
         let address = home.local_endpoint();
-        let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
         let query = async {
             let mut client = DaemonClient::connect(address.clone(), identity).await?;
             if let Err(error) = client.ask(DaemonRequest::ClaimSlots { slots }).await {

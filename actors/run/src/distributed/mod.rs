@@ -10,6 +10,7 @@
 mod check;
 mod daemons;
 mod executors;
+mod explanation;
 mod fingerprint;
 mod foreign;
 mod network;

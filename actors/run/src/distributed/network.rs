@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_distribution::{
-    DistributionError, DistributionPlan, LocalCapacity, LocalSuite, LocalSuiteReason,
-    MachineSettings, PeerEnvironment, PeerOptOut, PeerPolicy, PeerRequirement, explain,
+    DistributionError, DistributionPlan, LocalCapacity, LocalSuite, MachineSettings,
+    PeerEnvironment, PeerOptOut, PeerPolicy, PeerRequirement, explain,
 };
 use flotilla_messages::{PeerRole, PeerRoleChange, SuiteId};
 use flotilla_net::link::LinkTimeouts;
 use flotilla_options::Seconds;
 use flotilla_os::machine::raise_open_file_limit;
+use flotilla_plan::plan::TestPlan;
 use flotilla_plan::request::{ActionCacheMode, MachineOptions};
 use flotilla_plan::slots::descriptors_for;
 use flotilla_pool::pool::DaemonPermits;
@@ -26,6 +26,9 @@ use flotilla_scheduler::peers::PeerSource;
 
 use super::daemons::{DaemonSearch, FoundPeers, is_paired};
 use super::executors::{DaemonlessExecutors, ExecutorsError};
+use super::explanation::{
+    ExplanationContext, ExplanationTime, PeerInterest, PeerObstacle, explanation_time,
+};
 use super::foreign::{ForeignBuild, foreign_builds};
 use super::no_peers::{NoPeers, NoPeersReason, PeersError};
 use super::omitted_paths::OmittedPathsReporter;
@@ -150,7 +153,7 @@ impl PeerSearchSetup {
         {
             return Err(NoExecutorsError::Baseline(build.clone()));
         }
-        let network = self.find(search_context).await;
+        let network = self.find(search_context, true).await;
         if let Some(why) = &network.why_no_daemons
             && !why.is_expected
         {
@@ -160,12 +163,11 @@ impl PeerSearchSetup {
                 .warnings
                 .warn(format!("peers are not used: {why}"));
         }
-        let setup = &network.setup;
-        if setup.explains_at_once(&search_context.request.machines) {
-            for notice in network.obstacle_notices() {
-                notice!("runner: {notice}");
-            }
+        let machines = &search_context.request.machines;
+        for notice in network.explanations(machines, &[ExplanationTime::BeforeRun]) {
+            notice!("runner: {notice}");
         }
+        let setup = &network.setup;
         match network.peers {
             // Without local slots, the scheduler reports their tests as not run.
             Err(ref why)
@@ -204,8 +206,13 @@ impl PeerSearchSetup {
         Ok(network)
     }
 
-    /// Looks for peers, and claims slots from the local daemon.
-    pub(super) async fn find(self, search_context: &PeerSearchContext<'_>) -> AvailablePeers {
+    /// Looks for peers, and claims slots from the local daemon. With `keeps_trying`, a daemon that doesn't answer
+    /// now may still bring peers later.
+    pub(super) async fn find(
+        self,
+        search_context: &PeerSearchContext<'_>,
+        keeps_trying: bool,
+    ) -> AvailablePeers {
         let mut network = AvailablePeers {
             peers: Err(NoPeers::new(PeerOptOut::Off, self.policy.requirement)),
             why_no_daemons: None,
@@ -215,7 +222,20 @@ impl PeerSearchSetup {
             setup: self,
         };
         if !search_context.request.machines.no_network {
-            network.peers = network.choose(search_context).await;
+            network.peers = network.choose(search_context, keeps_trying).await;
+        }
+        // If no peer could join anyway, the absent daemon is the first reason for that.
+        let lost = match &mut network.peers {
+            Err(why) if network.setup.executors.is_empty() => Some(why),
+            _ => network.why_no_daemons.as_mut(),
+        };
+        if let Some(why) = lost
+            && let Some(absence) = network.search.absence.take()
+        {
+            *why = NoPeers::new(absence, network.setup.policy.requirement);
+            if network.setup.executors.is_empty() {
+                network.distribution = None;
+            }
         }
         network
     }
@@ -241,14 +261,6 @@ impl PeerSearchSetup {
             None if self.policy.starts_at_once => Duration::ZERO,
             None => DEFAULT_NETWORK_MIN_SECONDS.0,
         }
-    }
-
-    /// Whether to say before the run what keeps tests from peers. Otherwise that waits until peers would have
-    /// joined, since a shorter run has lost nothing.
-    fn explains_at_once(&self, machines: &MachineOptions) -> bool {
-        self.policy.starts_at_once
-            || self.policy.requirement.is_relied_on()
-            || self.delay(machines).is_zero()
     }
 
     /// Builds the options for a run on these peers, and raises the open file limit for them.
@@ -277,7 +289,13 @@ impl PeerSearchSetup {
         let (env, notice) = self
             .environment
             .with_time_zone(search_context.build_matrix.uses_system_time_zone());
-        let warnings = self.environment.warnings().chain(notice);
+        let is_waiting = search.absence.is_some() && self.executors.is_empty();
+        let postponed = distribution
+            .unused_inputs
+            .iter()
+            .filter(|_| is_waiting)
+            .cloned();
+        let warnings = self.environment.warnings().chain(notice).chain(postponed);
         let warnings = warnings.map(|warning| warning.to_string()).collect();
         Ok(PeersOptions {
             identity: found.identity,
@@ -336,6 +354,7 @@ impl AvailablePeers {
     async fn choose(
         &mut self,
         search_context: &PeerSearchContext<'_>,
+        keeps_trying: bool,
     ) -> Result<PeersOptions, NoPeers> {
         let Self { setup, search, .. } = self;
         let request = search_context.request;
@@ -350,7 +369,12 @@ impl AvailablePeers {
             Ok(FoundPeers::none(request))
         };
         let can_start_alone = policy.capacity == LocalCapacity::AllBuilds;
-        let found = search.find(search_context, policy.requirement, can_start_alone);
+        let found = search.find(
+            search_context,
+            policy.requirement,
+            can_start_alone,
+            keeps_trying,
+        );
         let mut found = found.await.or_else(|error| without_daemons(error.into()))?;
         self.is_wanted |= !found.targets.is_empty();
         if request.outputs.updates_expected {
@@ -363,6 +387,12 @@ impl AvailablePeers {
         };
         let decided = decide_distribution(search_context, &setup.environment, policy);
         let distribution = self.distribution.insert(decided.map_err(failed)?);
+        // Without the daemon, `inputs` may never matter. If a peer does join, these are reported then.
+        if search.absence.is_none() || !setup.executors.is_empty() {
+            for notice in &distribution.unused_inputs {
+                request.warn(notice);
+            }
+        }
         let opt_out = policy.opt_out(&setup.environment, distribution.needs_request);
         match opt_out {
             // No machine gets anything, which is reported below.
@@ -396,30 +426,78 @@ impl AvailablePeers {
         std::mem::take(&mut self.search.unusable)
     }
 
-    /// Returns what keeps trusted peers out for now, and why suites stay here.
-    fn obstacle_notices(&self) -> Vec<String> {
-        let needs_others = self.setup.policy.capacity != LocalCapacity::AllBuilds;
-        let mut notices = Vec::from_iter(self.search.waiting_notice.clone());
-        notices.extend(explain(self.local_suites(), |reason| {
-            needs_others || self.is_wanted && !reason.is_configured()
-        }));
-        notices
-    }
-
-    /// Returns when peers would have joined, and what keeps tests from them, unless that was printed before the run.
-    pub fn delayed_notice(&self, machines: &MachineOptions) -> Option<(Duration, String)> {
+    /// Returns the messages about what keeps tests from peers that are due at one of these times.
+    fn explanations(&self, machines: &MachineOptions, times: &[ExplanationTime]) -> Vec<String> {
+        use NoPeersReason::{Declined, Failed};
         use PeerOptOut::{LocalVariable, UnsentVariables};
 
-        let mut notices = Vec::new();
-        if !self.setup.explains_at_once(machines) {
-            notices = self.obstacle_notices();
-        }
-        if let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers())
-            && why.is_expected
-            && let NoPeersReason::Declined(LocalVariable(_) | UnsentVariables(_)) = *why.reason
+        let policy = self.setup.policy;
+        let relies_on_daemons = policy.requirement.is_relied_on();
+        let is_immediate =
+            policy.starts_at_once || relies_on_daemons || self.setup.delay(machines).is_zero();
+        let interest = match (self.is_wanted, is_immediate) {
+            _ if policy.capacity != LocalCapacity::AllBuilds => PeerInterest::Essential,
+            (false, _) => PeerInterest::Indifferent,
+            (true, false) => PeerInterest::Eventual,
+            (true, true) => PeerInterest::Immediate,
+        };
+        let run = ExplanationContext {
+            interest,
+            relies_on_daemons,
+        };
+        let is_due = |obstacle| times.contains(&explanation_time(obstacle, run));
+
+        let mut messages = Vec::new();
+        let has_answered = self
+            .search
+            .daemon
+            .as_ref()
+            .is_some_and(|daemon| daemon.session.has_answered());
+        let mut absence = self.search.absence.as_ref().filter(|_| !has_answered);
+        let is_waiting = absence.is_some() && self.setup.executors.is_empty();
+        // `connect` has warned about any reason that is not expected.
+        if let Some(why) = self
+            .why_no_daemons
+            .as_ref()
+            .or(self.why_no_peers())
+            .filter(|why| why.is_expected)
         {
-            notices.push(format!("paired machines are not used: {why}"));
+            match &*why.reason {
+                Declined(LocalVariable(_) | UnsentVariables(_))
+                    if is_due(PeerObstacle::Variable) =>
+                {
+                    messages.push(format!("paired machines are not used: {why}"));
+                }
+                Failed(error @ PeersError::NotRunning(_)) => absence = Some(error),
+                _ => {}
+            }
         }
+        if let Some(error) = absence {
+            let is_stopped = matches!(error, PeersError::NotRunning(_));
+            if is_due(if is_stopped {
+                PeerObstacle::DaemonStopped
+            } else {
+                PeerObstacle::DaemonSilent
+            }) {
+                messages.extend(absence_message(error, relies_on_daemons, machines));
+            }
+        }
+        messages.extend(
+            self.search
+                .waiting_notice
+                .clone()
+                .filter(|_| is_due(PeerObstacle::PeersUnusable)),
+        );
+        // Without any machine that they could go to, it doesn't matter which suites must stay.
+        messages.extend(explain(self.local_suites(), |reason| {
+            !is_waiting && is_due(reason.into())
+        }));
+        messages
+    }
+
+    /// Returns when peers would have joined, and what to say then about the obstacles to them.
+    pub fn delayed_notice(&self, machines: &MachineOptions) -> Option<(Duration, String)> {
+        let notices = self.explanations(machines, &[ExplanationTime::AtJoinTime]);
         (!notices.is_empty()).then(|| (self.setup.delay(machines), notices.join("\n")))
     }
 
@@ -462,10 +540,12 @@ impl AvailablePeers {
     }
 
     /// Adds the reporter that sends the run's progress to the local daemon, if it is reachable.
-    pub(crate) fn report_progress(&self, reporters: &ReporterSet<'_>, root: &Path) {
+    pub(crate) fn report_progress(&self, reporters: &ReporterSet<'_>, plan: &TestPlan) {
         if let Some(daemon) = &self.search.daemon {
             let session = daemon.session.clone();
-            reporters.add(FinalEventStage::Live, ProgressReporter::new(session, root));
+            let reporter =
+                ProgressReporter::new(session, &plan.root, plan.build_matrix.suite_names());
+            reporters.add(FinalEventStage::Live, reporter);
         }
     }
 
@@ -479,31 +559,15 @@ impl AvailablePeers {
 
     /// Says why paired machines did not help, after a run that was long enough to gain from them.
     pub fn explain_unused_peers(&self, machines: &MachineOptions, elapsed: Duration) {
-        use LocalSuiteReason::{Excluded, NoConsent};
-
-        let is_long = elapsed >= machines.network_min_seconds.unwrap_or(LONG_RUN).0;
-        // A run that depends on other machines has printed all reasons already.
-        if self.setup.policy.capacity == LocalCapacity::AllBuilds
-            && self.is_wanted
-            && (is_long || self.setup.explains_at_once(machines))
-        {
-            let needs_answer = |reason: &_| matches!(reason, NoConsent | Excluded(_));
-            for message in explain(self.local_suites(), needs_answer) {
-                notice!("runner: {message}");
-            }
+        let mut times = vec![ExplanationTime::AfterRun];
+        if elapsed >= self.setup.delay(machines) {
+            times.push(ExplanationTime::AfterJoinTime);
         }
-        // Any reason that is not expected was printed before the run.
-        if let Some(why) = self.why_no_daemons.as_ref().or(self.why_no_peers())
-            && why.is_expected
-            && matches!(
-                *why.reason,
-                NoPeersReason::Failed(PeersError::NotRunning(_))
-            )
-            && is_long
-            && io::stderr().is_terminal()
-            && is_paired(machines.home.clone())
-        {
-            notice!("runner: to use your paired machines, run `peerd start`");
+        if elapsed >= machines.network_min_seconds.unwrap_or(LONG_RUN).0 {
+            times.push(ExplanationTime::AfterLongRun);
+        }
+        for message in self.explanations(machines, &times) {
+            notice!("runner: {message}");
         }
     }
 
@@ -522,6 +586,22 @@ impl AvailablePeers {
         if let Some(daemon) = self.search.daemon {
             daemon.close().await;
         }
+    }
+}
+
+/// Returns what to say about a local daemon that has not answered, if anything.
+fn absence_message(
+    error: &PeersError,
+    is_relied_on: bool,
+    machines: &MachineOptions,
+) -> Option<String> {
+    match error {
+        _ if is_relied_on => Some(format!("no peers until your peerd answers: {error}")),
+        // People stop their daemon on purpose, so this is only a reminder for an interactive user.
+        PeersError::NotRunning(_) => (io::stderr().is_terminal()
+            && is_paired(machines.home.clone()))
+        .then(|| "to use your paired machines, run `peerd start`".into()),
+        _ => Some(format!("paired machines were not used: {error}")),
     }
 }
 

@@ -100,6 +100,17 @@ pub enum PeersError {
     Distribution(#[from] DistributionError),
 }
 
+impl PeersError {
+    /// Whether the local daemon is stopped, starting or busy, and so may answer later.
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::NotRunning(_) | Self::DaemonTimeout(..) | Self::Ask(_) => true,
+            Self::Connect(error) => !error.is_permanent(),
+            _ => false,
+        }
+    }
+}
+
 /// A trusted peer that is online, but cannot be used.
 #[derive(Debug)]
 pub struct UnusablePeer {

@@ -41,10 +41,11 @@ pub fn peer_environment(
         &request.machines.env,
         &build_matrix.main_engine(),
         &request.test_target.root,
+        build_matrix.has_only_v8_suites(),
     )
 }
 
-/// Decides which suites run on peers, and warns about `inputs` that have no effect.
+/// Decides which suites run on peers.
 pub fn decide_distribution(
     search_context: &PeerSearchContext<'_>,
     variables: &PeerEnvironment,
@@ -63,9 +64,6 @@ pub fn decide_distribution(
     let project = project(search_context.request, policy);
     let checkout = RunCheckout::new(search_context);
     let distribution = DistributionPlan::new(project, suites, variables, &checkout)?;
-    for notice in &distribution.unused_inputs {
-        search_context.request.warn(notice);
-    }
     Ok(Arc::new(distribution))
 }
 

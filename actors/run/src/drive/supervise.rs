@@ -236,7 +236,10 @@ fn start_actors(
         scheduling.by_build |= peers.has_several_platforms();
     }
     if let Some(history) = options.history.clone() {
+        let results = history.clone();
         scheduling.expected_duration = Box::new(move |key| history.expected_duration(key));
+        scheduling.failed_last =
+            Box::new(move |key| results.last(key).is_some_and(|last| last.has_failed));
     }
     let watch = DeathWatch::new("aggregator", events.clone());
     let begun = options.begun.unwrap_or_else(Instant::now);

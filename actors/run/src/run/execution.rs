@@ -117,9 +117,7 @@ impl PreparedRun<'_> {
             );
             reporters.add(FinalEventStage::History, recorder);
         }
-        executors
-            .network
-            .report_progress(&reporters, &self.plan.root);
+        executors.network.report_progress(&reporters, &self.plan);
         let options = self.options(&outputs, header, &reporter_context, program, &mut executors);
         let (mut end, error) = match drive(options, cases, reporters.relay(), stop).await {
             Ok(end) => (self.with_cut_off(end), None),

@@ -54,6 +54,8 @@ pub struct ConfinementPolicy {
     /// Directories to exclude from the installed system, even if they are under `/opt` or a similar
     /// directory.
     pub hide: Vec<OsString>,
+    /// A further name for the job's workspace. It only exists with full confinement.
+    pub workspace_alias: Option<PathAlias>,
     /// The user and group ID for the tests, which only root can change. `None` keeps this process's
     /// IDs.
     pub user: Option<u32>,
@@ -70,6 +72,7 @@ impl ConfinementPolicy {
             read: Vec::new(),
             write: Vec::new(),
             hide: Vec::new(),
+            workspace_alias: None,
             user: None,
         }
     }
@@ -135,6 +138,15 @@ impl ConfinementPolicy {
         }
         Ok(has_user_namespace)
     }
+}
+
+/// A symlink to create in a job's private root.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PathAlias {
+    /// The path of the link. It is untrusted, and is ignored if it would get in the way of anything else.
+    pub link: OsString,
+    /// The directory that the link leads to.
+    pub target: OsString,
 }
 
 /// The network of a job's tests.

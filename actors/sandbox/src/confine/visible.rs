@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use flotilla_messages::ConfinementLevel;
 use flotilla_os::PathExt;
@@ -81,7 +81,34 @@ impl VisiblePaths {
                 .context(format_args!("find {}", path.display()))?;
             visible.paths.insert(real, PathPermission::Write);
         }
+        if let Some(alias) = &confinement.workspace_alias
+            && visible.is_vacant(alias.link.as_ref(), &hidden)
+        {
+            // Collecting the components drops a trailing slash, with which no link can be created.
+            let link = Path::new(&alias.link).components().collect();
+            visible.aliases.insert(link, alias.target.clone().into());
+        }
         Ok(visible)
+    }
+
+    /// Whether a link at this untrusted path would neither replace anything that tests see, nor be created inside it.
+    /// Temporary and `hidden` directories may contain the link, since they are empty or absent in a private root.
+    fn is_vacant(&self, link: &Path, hidden: &[PathBuf]) -> bool {
+        let system = INSTALLED.iter().chain(&["/dev", "/proc"]).map(Path::new);
+        let mut occupied = system.chain(
+            self.paths
+                .keys()
+                .chain(self.aliases.keys())
+                .map(PathBuf::as_path),
+        );
+        let mut empty = TEMPORARY
+            .iter()
+            .map(Path::new)
+            .chain(hidden.iter().map(PathBuf::as_path));
+        link.is_absolute()
+            && link.components().all(|part| part != Component::ParentDir)
+            && !occupied.any(|path| path.starts_with(link) || link.starts_with(path))
+            && !empty.any(|dir| dir.starts_with(link))
     }
 
     /// Returns the tests' permission for a resolved path, or `None` if it is not visible.
@@ -197,6 +224,44 @@ fn can_handle(access: AccessFs) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_clients_root_only_gets_a_link_where_nothing_else_is() {
+        let mut visible = VisiblePaths::default();
+        visible
+            .paths
+            .insert("/home/bob/work/root".into(), PathPermission::Write);
+        visible
+            .aliases
+            .insert("/data".into(), "/home/bob/work/root".into());
+        let is_vacant = |link: &str| {
+            visible.is_vacant(link.as_ref(), &["/home/bob".into(), "/srv/home".into()])
+        };
+        for link in ["/home/anna/v8", "/home/bob/v8", "/tmp/project", "/src"] {
+            assert!(is_vacant(link), "{link}");
+        }
+        for link in [
+            "",
+            "v8",
+            "/",
+            "/usr",
+            "/usr/src/v8",
+            "/lib32",
+            "/proc/1",
+            "/dev/fd/3",
+            "/tmp",
+            "/var",
+            "/home",
+            "/home/bob",
+            "/srv/home",
+            "/home/bob/work/root/a",
+            "/data/a",
+            "/src/../etc/a",
+            "/src/..",
+        ] {
+            assert!(!is_vacant(link), "{link}");
+        }
+    }
 
     #[test]
     fn a_home_below_installed_software_is_left_out() {

@@ -10,11 +10,12 @@
 //! values, a timeout, or an unexpected pass.
 //!
 //! A failure is doubtful if the last check of its cause didn't reproduce it, or there was none,
-//! or its peer has passed nothing since it joined or had a difference.
+//! or its peer is *failing*. A peer is failing from a difference, or from a failure before its first
+//! pass, until it passes a test. The failure of a test that also failed in the last run doesn't make it so.
 //!
 //! A broken machine tends to fail fast, and would attract most of the tests. So a peer gets no new
-//! tests while it has as many doubtful failures waiting as it has slots. After a difference, or a
-//! failure before its first pass, it only gets one test per slot until it passes a test.
+//! tests while it has as many doubtful failures waiting as it has slots. A failing peer only
+//! gets one test per slot.
 //!
 //! Checks wait for a local slot. While all are running long tests, peers with many failures stay
 //! idle, and `--max-fail` takes effect later.

@@ -34,7 +34,7 @@ use std::time::Instant;
 use flotilla_messages::CrossCheckFinding::{
     self, Disputed, Flaky, InputsChanged, NotChecked, Overruled, Reproduced, Unconfirmed,
 };
-use flotilla_messages::{CrossCheck, ExecutionPlace, Outcome};
+use flotilla_messages::{CrossCheck, ExecutionPlace, Outcome, history_key};
 use flotilla_pool::executor::ExecutorId;
 
 use super::SchedulerCore;
@@ -115,7 +115,14 @@ impl SchedulerCore {
             self.accept_unchecked(index, attempt, attempt_history, effects);
             return;
         }
-        self.health.count_held(&attempt);
+        // Last run's failures start first, so a healthy peer may fail many tests before it can pass one.
+        if !attempt
+            .ending
+            .case()
+            .is_some_and(|case| (self.failed_last)(history_key(&case.id)))
+        {
+            self.health.count_held(&attempt);
+        }
         effects.push(self.held_effect(index, &attempt));
         let pending = PendingCrossCheck {
             stage,

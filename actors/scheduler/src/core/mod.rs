@@ -69,6 +69,7 @@ use crate::options::{CrossCheckPolicy, SchedulerOptions};
 /// The scheduler's state machine, without the actor that drives it.
 pub struct SchedulerCore {
     expected_duration: Box<dyn Fn(u64) -> Option<Duration>>,
+    failed_last: Box<dyn Fn(u64) -> bool>,
     /// The sum of the known durations of the tests found so far.
     recorded_work: Duration,
     table: TestStateTable,
@@ -108,6 +109,7 @@ impl SchedulerCore {
         }
         Self {
             expected_duration: options.expected_duration,
+            failed_last: options.failed_last,
             recorded_work: Duration::ZERO,
             table,
             all_found: false,

@@ -158,6 +158,8 @@ pub struct SuiteInfo {
     /// Whether a run continues after many unexpected outcomes by default, because no engine passes
     /// all tests.
     pub allows_many_failures: bool,
+    /// Whether the suite is one of V8's own, whose tests run V8's programs.
+    pub is_of_v8: bool,
     /// Whether results should be the same on every machine. Such tests ignore the system's time
     /// zone, and an update of a list warns of those that a slower machine may not finish.
     pub has_portable_results: bool,

@@ -53,6 +53,31 @@ fn each_check_from_the_fourth_on_covers_as_many_failures_as_the_streak_is_long()
 }
 
 #[test]
+fn failures_that_the_last_run_had_too_do_not_put_a_peer_in_doubt_before_its_first_pass() {
+    for (failed_last, expected) in [(true, 4), (false, 0)] {
+        let mut run = bob_is_busy(SchedulerOptions {
+            failed_last: Box::new(move |_| failed_last),
+            ..SchedulerOptions::default()
+        });
+        fail(&mut run, BOB, COMMON, 30);
+        assert_eq!(fail(&mut run, HERE, COMMON, 4), expected);
+    }
+}
+
+#[test]
+fn a_peer_that_fails_a_test_which_has_been_fixed_is_still_in_doubt() {
+    let mut run = bob_is_busy(SchedulerOptions {
+        failed_last: Box::new(|_| true),
+        ..SchedulerOptions::default()
+    });
+    fail(&mut run, BOB, COMMON, 40);
+    run.pass(HERE);
+    // Both repeats fail, which makes this a difference.
+    fail(&mut run, BOB, COMMON, 2);
+    assert_eq!(fail(&mut run, HERE, COMMON, 8), 0);
+}
+
+#[test]
 fn a_failure_is_checked_if_this_machine_has_room() {
     let mut run = with_allowance(SchedulerOptions::default());
     assert_eq!(fail(&mut run, BOB, COMMON, 1), 0);

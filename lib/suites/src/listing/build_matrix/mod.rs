@@ -284,6 +284,11 @@ impl BuildMatrix {
                 .is_some_and(|suite| !suite.info.is_listed_by_program)
     }
 
+    /// Returns whether all selected suites are V8's own.
+    pub fn has_only_v8_suites(&self) -> bool {
+        self.suites().all(|suite| suite.info.is_of_v8)
+    }
+
     /// Returns whether any test runs in the system's time zone if `TZ` is unset.
     pub fn uses_system_time_zone(&self) -> bool {
         !self.suites().all(|suite| suite.info.has_portable_results)

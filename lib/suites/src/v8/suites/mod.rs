@@ -244,6 +244,7 @@ impl OpenSuite for Arc<V8Suite> {
             // A test262 test can be listed twice: for its two phases, or in its two directories.
             may_be_listed_twice: self.has_frontmatter(),
             may_lack_data: true,
+            is_of_v8: true,
             ..SuiteInfo::default()
         }
     }
