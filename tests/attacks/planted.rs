@@ -288,7 +288,7 @@ impl HostilePeer {
             output,
             judgement,
             difference: None,
-            warm_attempt: None,
+            persistent_attempt: None,
         });
         Some(LeaseUpdate::Finished {
             lease,

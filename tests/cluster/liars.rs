@@ -320,7 +320,7 @@ fn ended(lease: u64, outcome: Outcome) -> LeaseUpdate {
             output,
             judgement,
             difference: None,
-            warm_attempt: None,
+            persistent_attempt: None,
         }),
         queued: Duration::ZERO,
     }

@@ -449,7 +449,7 @@ impl JudgedResult {
                 output,
                 judgement,
                 difference: None,
-                warm_attempt: None,
+                persistent_attempt: None,
             },
         )
     }

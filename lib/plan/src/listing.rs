@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fmt, thread};
 
 use flotilla_messages::listing::WarmFiles;
-use flotilla_messages::warm::WarmEngineError;
+use flotilla_messages::warm::PersistentProcessError;
 use flotilla_messages::{
     LeaseId, ListCommand, ListCommandError, ListCommandRunner, ListOutput, ProcessOutput,
 };
@@ -69,7 +69,7 @@ impl GuardedListRunner {
         let launch = launch_of(command, &marker);
         let (mut slot, switch) = new_slot()?;
         let mut engine = PersistentProcess::start(&self.launcher, launch, &switch)
-            .map_err(WarmEngineError::from)?;
+            .map_err(PersistentProcessError::from)?;
         let mut outputs = Vec::new();
         for file in files {
             outputs.push(slot.run_warm(&mut engine, &file?, limits, &switch)?);

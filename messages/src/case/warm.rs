@@ -36,10 +36,10 @@ pub struct WarmRunSpec {
     pub checked: bool,
 }
 
-/// Why a warm engine produced no result for a test. The engine must not be reused. The message is
-/// worded to follow "the warm engine ".
+/// Why a persistent process, such as a warm engine, produced no result for a test. The process must
+/// not be reused. The message is worded to follow "the warm engine ".
 #[derive(Debug, thiserror::Error)]
-pub enum WarmEngineError {
+pub enum PersistentProcessError {
     /// The run was stopped.
     #[error("was stopped")]
     Stopped,
@@ -68,7 +68,7 @@ pub enum WarmEngineError {
     System(#[from] std::io::Error),
 }
 
-impl WarmEngineError {
+impl PersistentProcessError {
     /// Whether the error is caused by the engine's protocol implementation rather than by a single
     /// test.
     pub fn breaks_protocol(&self) -> bool {
@@ -80,8 +80,11 @@ impl WarmEngineError {
 /// the answer is incomplete.
 ///
 /// # Errors
-/// [`WarmEngineError::WrongAnswer`] if the answer is for a different test, or if anything follows it.
-pub fn parse_answer(stdout: &[u8], number: u32) -> Result<Option<(&[u8], i32)>, WarmEngineError> {
+/// [`PersistentProcessError::WrongAnswer`] if the answer is for a different test, or if anything follows it.
+pub fn parse_answer(
+    stdout: &[u8],
+    number: u32,
+) -> Result<Option<(&[u8], i32)>, PersistentProcessError> {
     let Some(start) = answer_start(stdout) else {
         return Ok(None);
     };
@@ -92,7 +95,7 @@ pub fn parse_answer(stdout: &[u8], number: u32) -> Result<Option<(&[u8], i32)>, 
     let answer = answer.trim_ascii_end();
     match exit_code(&answer[ANSWER.len()..], number) {
         Some(code) => Ok(Some((output, code))),
-        None => Err(WarmEngineError::WrongAnswer {
+        None => Err(PersistentProcessError::WrongAnswer {
             number,
             printed: untrusted_text(answer, SHORT),
         }),

@@ -232,7 +232,7 @@ mod tests {
             judgement: flotilla_judge::judge(&Judge::ExitCode, &output, None),
             output,
             difference: None,
-            warm_attempt: None,
+            persistent_attempt: None,
         }
     }
 

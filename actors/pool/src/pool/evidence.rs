@@ -103,7 +103,7 @@ impl EvidenceCollector<'_> {
             output,
             judgement,
             difference,
-            warm_attempt: None,
+            persistent_attempt: None,
         }
     }
 

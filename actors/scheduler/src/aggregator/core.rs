@@ -47,7 +47,7 @@ pub struct AggregatorCore {
     skipped: u64,
     infra_errors: Vec<InfraError>,
     /// The warm attempts of tests that have no verdict yet.
-    warm_attempts: HashMap<CaseId, Vec<AttemptResult>>,
+    persistent_attempts: HashMap<CaseId, Vec<AttemptResult>>,
     done: bool,
 }
 
@@ -63,7 +63,7 @@ impl AggregatorCore {
             cause: None,
             skipped: 0,
             infra_errors: Vec::new(),
-            warm_attempts: HashMap::new(),
+            persistent_attempts: HashMap::new(),
             done: false,
         }
     }
@@ -105,7 +105,7 @@ impl AggregatorCore {
             } => {
                 if let Some(mut report) = report(test, attempt) {
                     report.is_checkable = is_checkable;
-                    let mut attempts = self.warm_attempts.remove(&test).unwrap_or_default();
+                    let mut attempts = self.persistent_attempts.remove(&test).unwrap_or_default();
                     attempts.extend(earlier);
                     attempts.sort_by_key(|attempt| attempt.number);
                     report.earlier = reports(test, attempts);
@@ -116,8 +116,11 @@ impl AggregatorCore {
                     self.verdict(now, report, events);
                 }
             }
-            AggregatorMsg::WarmAttempt { test, attempt } => {
-                self.warm_attempts.entry(test).or_default().push(attempt);
+            AggregatorMsg::PersistentAttempt { test, attempt } => {
+                self.persistent_attempts
+                    .entry(test)
+                    .or_default()
+                    .push(attempt);
             }
             AggregatorMsg::WarmEngineUnreliable(details) => {
                 let summary = details.lines().next().unwrap_or_default();

@@ -116,7 +116,7 @@ pub enum AggregatorMsg {
     },
     /// A warm run's result differed from that of the subsequent cold run. It is recorded as an
     /// earlier attempt in the verdict.
-    WarmAttempt {
+    PersistentAttempt {
         /// The test's number.
         test: CaseId,
         /// The warm run.

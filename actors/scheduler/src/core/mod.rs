@@ -523,7 +523,7 @@ impl SchedulerCore {
             );
         }
         effects.extend(take_warm_doubt(judged));
-        if let Some(run) = judged.run.warm_attempt.take() {
+        if let Some(run) = judged.run.persistent_attempt.take() {
             let attempt = AttemptResult {
                 ending: LeaseResult::Judged(Box::new(JudgedResult::new(judged.case.clone(), *run))),
                 place: self.executors.place(active_lease.executor),
@@ -531,7 +531,10 @@ impl SchedulerCore {
                 times: OverheadTimes::default(),
             };
             let test = self.table.id(active_lease.index);
-            effects.push(Effect::Tell(AggregatorMsg::WarmAttempt { test, attempt }));
+            effects.push(Effect::Tell(AggregatorMsg::PersistentAttempt {
+                test,
+                attempt,
+            }));
         }
     }
 

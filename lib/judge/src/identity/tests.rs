@@ -48,7 +48,7 @@ pub(super) fn failure(case: &TestCase, output: ProcessOutput, expected: &str) ->
         output,
         judgement,
         difference,
-        warm_attempt: None,
+        persistent_attempt: None,
     };
     identify_run(case, &run, &MASKS)
 }

@@ -190,9 +190,9 @@ pub struct JudgedRun {
     /// The diff from the expected file, if the test has one and failed. At most
     /// [`MAX_DIFFERENCE`](crate::judge::MAX_DIFFERENCE) bytes, plus a few lines.
     pub difference: Option<OutputDiff>,
-    /// The preceding attempt in a warm engine, if it crashed or had a different result.
+    /// The preceding attempt in a persistent process, if it crashed or had a different result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub warm_attempt: Option<Box<JudgedRun>>,
+    pub persistent_attempt: Option<Box<JudgedRun>>,
 }
 
 impl JudgedRun {
@@ -218,7 +218,10 @@ impl JudgedRun {
         let diagnosis = output.diagnosis.as_ref().map_or(0, |found| found.size());
         let subtests = output.subtests.as_ref().map_or(0, |all| all.size());
         let difference = self.difference.as_ref().map_or(0, |diff| diff.hunks.len());
-        let warm = self.warm_attempt.as_ref().map_or(0, |warm| warm.size());
+        let warm = self
+            .persistent_attempt
+            .as_ref()
+            .map_or(0, |warm| warm.size());
         streams + diagnosis + subtests + difference + warm
     }
 }

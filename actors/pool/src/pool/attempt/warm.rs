@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use flotilla_judge::{OutputJudge, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::warm::{WarmEngineError, describe_end, exit_problem};
+use flotilla_messages::warm::{PersistentProcessError, describe_end, exit_problem};
 use flotilla_messages::{
     CapturedStream, FailureReason, FileRecipe, Judgement, Outcome, ProcessOutput, TestCase,
     WarmRunSpec,
@@ -110,7 +110,7 @@ impl RunningAttempt<'_> {
             // The warm engine hid a known failure, so it may also hide new ones.
             self.distrust_engines(format!("{name} passed only in a warm engine"));
         }
-        cold.run.warm_attempt = Some(Box::new(warm));
+        cold.run.persistent_attempt = Some(Box::new(warm));
         result
     }
 
@@ -129,7 +129,7 @@ impl RunningAttempt<'_> {
             && cause(&cold.run) == cause(&warm)
         {
             if warm.judgement.outcome == Outcome::Crash {
-                cold.run.warm_attempt = Some(Box::new(warm));
+                cold.run.persistent_attempt = Some(Box::new(warm));
             }
             return result;
         }
@@ -276,7 +276,7 @@ impl RunningAttempt<'_> {
                     suspended: None,
                 })
             };
-            let judged: Result<_, WarmEngineError> =
+            let judged: Result<_, PersistentProcessError> =
                 until_judged(settings, self.regexes, case, None, limits, &mut once);
             match judged {
                 Ok(_) => engine.tests.push(recipe),
@@ -298,8 +298,8 @@ impl RunningAttempt<'_> {
         let history = describe_tests(&earlier);
         self.verify_earlier_tests(earlier, launch, case);
         let (mut output, history) = match error {
-            WarmEngineError::Ended(output) => (*output, Some(history)),
-            WarmEngineError::TimedOut(output) => (*output, None),
+            PersistentProcessError::Ended(output) => (*output, Some(history)),
+            PersistentProcessError::TimedOut(output) => (*output, None),
             _ => return None,
         };
         if let Some(client) = &settings.client {
@@ -329,7 +329,7 @@ impl RunningAttempt<'_> {
                 },
                 case,
             ),
-            Ok(None) | Err(WarmEngineError::Stopped) => {}
+            Ok(None) | Err(PersistentProcessError::Stopped) => {}
             Err(error) => self.distrust_engines(format!(
                 "while replaying the tests before {}, a warm engine {error}\n{}",
                 case.name,
@@ -343,7 +343,7 @@ impl RunningAttempt<'_> {
         &mut self,
         tests: &[FileRecipe],
         launch: LaunchSpec<'_>,
-    ) -> Result<Option<PersistentProcess>, WarmEngineError> {
+    ) -> Result<Option<PersistentProcess>, PersistentProcessError> {
         let launcher = &self.settings().launcher;
         let mut engine = None;
         for recipe in tests {

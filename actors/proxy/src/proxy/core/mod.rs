@@ -737,8 +737,8 @@ fn sanitize(run: &mut JudgedRun, output_cap: usize) {
     if let Some(diagnosis) = &mut run.output.diagnosis {
         diagnosis.sanitize_from_peer();
     }
-    if let Some(warm) = &mut run.warm_attempt {
-        warm.warm_attempt = None;
+    if let Some(warm) = &mut run.persistent_attempt {
+        warm.persistent_attempt = None;
         sanitize(warm, output_cap);
     }
     run.output.left_behind.truncate(MAX_LEFT_BEHIND);

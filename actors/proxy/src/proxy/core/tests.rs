@@ -295,7 +295,7 @@ fn messages_from_a_peers_judge_are_escaped_and_limited() {
         output,
         judgement,
         difference,
-        warm_attempt: None,
+        persistent_attempt: None,
     });
     bench.say(WorkMessage::Updates(vec![finished(1, judged)]));
     let [(1, LeaseResult::Judged(judged))] = bench.answers()[..] else {

@@ -1,7 +1,6 @@
 //! A long-lived process that runs many tests for one slot: a [fork server](super::ForkServer) or a
 //! [warm engine](flotilla_messages::WarmRunSpec).
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::hash::{BuildHasher, RandomState};
@@ -16,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::warm::{WarmEngineError, parse_answer};
+use flotilla_messages::warm::{PersistentProcessError, parse_answer};
 use flotilla_messages::{ProcessExit, ProcessOutput};
 use rustix::process::{Pid, Signal, kill_process_group};
 
@@ -110,12 +109,13 @@ impl PersistentProcess {
         Pid::from_child(&self.child)
     }
 
-    /// Sends a warm engine the request line for a test. Returns the engine's PID.
-    fn send_request(&self, number: u32, file: &Path) -> io::Result<Pid> {
-        let path = file.to_str().filter(|path| !path.contains('\n'));
-        let path = path.ok_or(ErrorKind::InvalidFilename)?;
-        match (&self.socket).write_all(format!("{number} {path}\n").as_bytes()) {
-            // The engine has already exited, which is detected while waiting for its response.
+    /// Sends a request line. Returns the process's PID.
+    fn send_request(&self, request: &str) -> io::Result<Pid> {
+        if request.contains('\n') {
+            return Err(ErrorKind::InvalidInput.into());
+        }
+        match (&self.socket).write_all(format!("{request}\n").as_bytes()) {
+            // The process has already exited, which is detected while waiting for its response.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(self.pid()),
             written => written.map(|()| self.pid()),
         }
@@ -137,18 +137,43 @@ impl ProcessSlot {
     /// Runs a file in a warm engine.
     ///
     /// # Errors
-    /// [`WarmEngineError`]
+    /// [`PersistentProcessError`]
     pub fn run_warm(
         &mut self,
         engine: &mut PersistentProcess,
         file: &Path,
         limits: ProcessLimits,
         switch: &StopSwitch,
-    ) -> Result<ProcessOutput, WarmEngineError> {
-        engine.test_count += 1;
-        let output = self.request_and_wait(engine, file, limits, switch);
-        switch.clock.forget();
-        output
+    ) -> Result<ProcessOutput, PersistentProcessError> {
+        let path = file
+            .to_str()
+            .ok_or(io::Error::from(ErrorKind::InvalidFilename))?;
+        let number = engine
+            .offset
+            .wrapping_add(engine.test_count)
+            .wrapping_add(1);
+        let request = format!("{number} {path}");
+        let answer = |stdout: &NonBlockingStream<'_>| {
+            let latest = stdout.latest();
+            let answer = parse_answer(&latest, number)?;
+            Ok(answer.map(|(before, code)| (latest.len() - before.len(), code)))
+        };
+        match self.exchange(engine, &request, limits, switch, answer) {
+            Ok((mut output, (answer_len, code))) => {
+                output.stdout.remove_end(answer_len);
+                output.exit = ProcessExit::Code(code);
+                output.warm = true;
+                Ok(output)
+            }
+            Err(mut error) => {
+                if let PersistentProcessError::Ended(output)
+                | PersistentProcessError::TimedOut(output) = &mut error
+                {
+                    output.warm = true;
+                }
+                Err(error)
+            }
+        }
     }
 
     /// Closes an engine's input and waits for it to exit. Returns its final output, or `None` if it
@@ -160,7 +185,11 @@ impl ProcessSlot {
         switch: &StopSwitch,
     ) -> Option<ProcessOutput> {
         let streams = NonBlockingStream::pair(engine.sources(), limits.cap, None);
-        self.close_input_and_wait(&mut engine, streams, limits, switch)
+        let output = self.close_input_and_wait(&mut engine, streams, limits, switch)?;
+        Some(ProcessOutput {
+            warm: true,
+            ..output
+        })
     }
 
     fn close_input_and_wait(
@@ -191,48 +220,62 @@ impl ProcessSlot {
         let [stdout, stderr] = streams.map(NonBlockingStream::finish);
         Some(ProcessOutput {
             exit: exit_from_status(status),
-            warm: true,
             stdout,
             stderr,
             ..ProcessOutput::default()
         })
     }
 
-    fn request_and_wait(
+    /// Sends a request, and waits until `answer` finds the response in standard output. Returns
+    /// everything that the process has printed meanwhile, and what `answer` made of it.
+    fn exchange<T>(
         &mut self,
         engine: &mut PersistentProcess,
-        file: &Path,
+        request: &str,
         limits: ProcessLimits,
         switch: &StopSwitch,
-    ) -> Result<ProcessOutput, WarmEngineError> {
+        answer: impl Fn(&NonBlockingStream<'_>) -> Result<Option<T>, PersistentProcessError>,
+    ) -> Result<(ProcessOutput, T), PersistentProcessError> {
+        engine.test_count += 1;
+        let result = self.request_and_wait(engine, request, limits, switch, answer);
+        switch.clock.forget();
+        result
+    }
+
+    fn request_and_wait<T>(
+        &mut self,
+        engine: &mut PersistentProcess,
+        request: &str,
+        limits: ProcessLimits,
+        switch: &StopSwitch,
+        answer: impl Fn(&NonBlockingStream<'_>) -> Result<Option<T>, PersistentProcessError>,
+    ) -> Result<(ProcessOutput, T), PersistentProcessError> {
         let mut streams = NonBlockingStream::pair(engine.sources(), limits.cap, None);
         let end = engine.socket.as_fd();
         // Reject output printed between two tests, which could be mistaken for the next test's
         // proof of success.
         if engine.test_count > 1 {
             drain(end, switch, &mut streams, &mut self.buffer);
-            let late = latest_stdout(&streams);
+            let late = streams[0].latest();
             if !late.is_empty() {
                 let printed = untrusted_text(late.trim_ascii(), SHORT);
-                return Err(WarmEngineError::LateOutput(printed));
+                return Err(PersistentProcessError::LateOutput(printed));
             }
         }
 
         let clock = &switch.clock;
         let started = SystemTime::now();
-        let number = engine.test_count.wrapping_add(engine.offset);
-        let (_, begun) = clock.start_process(|| engine.send_request(number, file))?;
+        let (_, begun) = clock.start_process(|| engine.send_request(request))?;
         let age = || clock.now().saturating_duration_since(begun);
-        while parse_answer(&latest_stdout(&streams), number)?.is_none() {
+        while answer(&streams[0])?.is_none() {
             let Some(rest) = limits.timeout.checked_sub(age()) else {
                 let [stdout, stderr] = streams.map(NonBlockingStream::finish);
-                return Err(WarmEngineError::TimedOut(Box::new(ProcessOutput {
+                return Err(PersistentProcessError::TimedOut(Box::new(ProcessOutput {
                     exit: ProcessExit::Signal(Signal::KILL.as_raw()),
                     timed_out: true,
                     stdout,
                     stderr,
                     duration: age(),
-                    warm: true,
                     ..ProcessOutput::default()
                 })));
             };
@@ -244,24 +287,24 @@ impl ProcessSlot {
                     .check(engine.pid(), None, limits.memory)
                     .is_some()
                 {
-                    return Err(WarmEngineError::MemoryLimit);
+                    return Err(PersistentProcessError::MemoryLimit);
                 }
             }
             let rest = rest.min(engine.next_check - now);
             let ready = wait(Some(end), switch, &streams, Some(rest)).map_err(io::Error::from)?;
             if ready.switch && switch.drain_and_get_stage() > StopUrgency::Run {
-                return Err(WarmEngineError::Stopped);
+                return Err(PersistentProcessError::Stopped);
             }
             if ready.ended {
                 drain(end, switch, &mut streams, &mut self.buffer);
-                if parse_answer(&latest_stdout(&streams), number)?.is_some() {
+                if answer(&streams[0])?.is_some() {
                     break;
                 }
                 let output = self.close_input_and_wait(engine, streams, limits, switch);
                 return Err(match output {
-                    Some(output) => WarmEngineError::Ended(Box::new(output)),
+                    Some(output) => PersistentProcessError::Ended(Box::new(output)),
                     None if switch.drain_and_get_stage() > StopUrgency::Run => {
-                        WarmEngineError::Stopped
+                        PersistentProcessError::Stopped
                     }
                     None => io::Error::from(ErrorKind::BrokenPipe).into(),
                 });
@@ -271,27 +314,19 @@ impl ProcessSlot {
         let duration = age();
         // Standard error is a separate pipe, so its last bytes may not have been read yet.
         drain(end, switch, &mut streams, &mut self.buffer);
-        let latest = latest_stdout(&streams);
-        let Some((before, code)) = parse_answer(&latest, number)? else {
+        let Some(response) = answer(&streams[0])? else {
             // So much output followed the response that it is no longer in the buffer.
-            return Err(WarmEngineError::LateOutput(untrusted_text(&*latest, SHORT)));
+            let printed = untrusted_text(&*streams[0].latest(), SHORT);
+            return Err(PersistentProcessError::LateOutput(printed));
         };
-        let answer_len = latest.len() - before.len();
-        let [mut stdout, stderr] = streams.map(NonBlockingStream::finish);
-        stdout.remove_end(answer_len);
-        Ok(ProcessOutput {
-            exit: ProcessExit::Code(code),
+        let [stdout, stderr] = streams.map(NonBlockingStream::finish);
+        let output = ProcessOutput {
             stdout,
             stderr,
             duration,
             started: Some(started),
-            warm: true,
             ..ProcessOutput::default()
-        })
+        };
+        Ok((output, response))
     }
-}
-
-/// Returns the end of standard output, where an engine prints its answer.
-fn latest_stdout<'a>([stdout, _]: &'a [NonBlockingStream<'_>; 2]) -> Cow<'a, [u8]> {
-    stdout.latest()
 }

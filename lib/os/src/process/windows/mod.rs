@@ -78,7 +78,7 @@ mod absent {
             _: &Path,
             _: ProcessLimits,
             _: &StopSwitch,
-        ) -> Result<ProcessOutput, flotilla_messages::warm::WarmEngineError> {
+        ) -> Result<ProcessOutput, flotilla_messages::warm::PersistentProcessError> {
             match *engine {}
         }
 

@@ -110,7 +110,7 @@ fn run(list: &str, style: Style, variant: usize, behavior: Behavior) -> TestRepo
         output,
         judgement,
         difference: None,
-        warm_attempt: None,
+        persistent_attempt: None,
     };
     let mut report = TestReport {
         outcome: judged.judgement.outcome,
