@@ -895,7 +895,8 @@ fn decide_redial(peer: &RunPeer, dial: FailedDial, need: PeerDependence) -> Redi
     let may_come = is_vouched_for
         || peer.is_specified_by_address()
         || peer.target.transport.is_listen_worker();
-    if dial.retry != RetryDecision::Later || !(peer.seems_alive(dial.answered) || may_come) {
+    let is_temporary = matches!(dial.retry, RetryDecision::Later | RetryDecision::AfterDrain);
+    if !is_temporary || !(peer.seems_alive(dial.answered) || may_come) {
         return RedialDecision::GiveUp;
     }
     // A run that does not depend on peers finishes regardless, so it can keep retrying. A stalled

@@ -254,6 +254,22 @@ fn the_same_refusal_is_told_once() {
 }
 
 #[test]
+fn a_peer_that_has_drained_is_dialed_again_but_not_reported_to_the_daemon() {
+    let mut world = World::new(false, Some(KEY));
+    let effects = world.handle(Input::Over {
+        peer: 0,
+        key: Some(KEY),
+        end: failed(true, RetryDecision::AfterDrain),
+    });
+    assert_eq!(pauses(&effects).len(), 1);
+    assert!(
+        !effects
+            .iter()
+            .any(|effect| matches!(effect, Effect::Unresponsive { .. }))
+    );
+}
+
+#[test]
 fn pauses_grow_until_a_peer_has_stayed() {
     let mut world = World::new(false, None);
     let mut seen = Vec::new();

@@ -190,6 +190,8 @@ pub enum RetryDecision {
     Never,
     /// The connection dropped, or the peer is restarting.
     Later,
+    /// The peer is healthy, but has drained, and may take work again later.
+    AfterDrain,
     /// The peer lacks a file that has changed since the scan.
     AfterRescan,
 }
@@ -237,8 +239,6 @@ pub struct ProxyCore {
     reported_busy: bool,
     /// Whether it has been reported that the peer is draining.
     reported_draining: bool,
-    /// Whether the peer left gracefully after its last test.
-    has_drained: bool,
     /// Whether the peer has joined, and has been silent for several seconds.
     is_suspected: bool,
     share: KnownShare,
@@ -291,7 +291,11 @@ impl ProxyCore {
             Input::Up => {}
             Input::Received(message) => self.on_message(message, effects),
             Input::Ended(end) => {
-                self.has_drained = end == LinkEnd::ByeByPeer(CloseReason::Drained);
+                let retry = if end == LinkEnd::ByeByPeer(CloseReason::Drained) {
+                    RetryDecision::AfterDrain
+                } else {
+                    RetryDecision::later_if(may_come_back(&end))
+                };
                 let hint = if end == LinkEnd::PortClosed {
                     format!(
                         "; is peerd running there, with Work on TCP port {}?",
@@ -302,11 +306,7 @@ impl ProxyCore {
                 } else {
                     String::new()
                 };
-                self.end(
-                    format!("{end}{hint}"),
-                    RetryDecision::later_if(may_come_back(&end)),
-                    effects,
-                );
+                self.end(format!("{end}{hint}"), retry, effects);
             }
             Input::Unreachable {
                 reason,
@@ -673,7 +673,7 @@ impl ProxyCore {
         let joined = self.state == ProxyState::Serving;
         self.state = ProxyState::Failed;
         self.leases.clear();
-        if joined && self.has_drained {
+        if joined && retry == RetryDecision::AfterDrain {
             effects.push(Effect::ToScheduler(ExecutorEventKind::Drained));
         } else if joined {
             effects.push(Effect::ToScheduler(ExecutorEventKind::Lost {

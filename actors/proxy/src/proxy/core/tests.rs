@@ -8,6 +8,7 @@ use flotilla_messages::inputs::{BlobPack, Digest};
 use flotilla_messages::port::work::{
     LeaseUpdate, MAX_LEASES, RemoteLeaseResult, SlotShare, WorkMessage,
 };
+use flotilla_messages::wire::CloseReason;
 use flotilla_messages::wire::{FrameCodec, FrameLimits};
 use flotilla_messages::{CaseId, Judgement, Outcome, OutputDiff, ProcessExit, ProcessOutput};
 use flotilla_net::link::LinkEnd;
@@ -141,6 +142,8 @@ fn a_dead_job_calls_for_a_retry_and_a_changed_file_for_a_new_scan() {
         reason: "killed".into(),
     };
     assert_eq!(end(Input::Received(died)), RetryDecision::Later);
+    let drained = LinkEnd::ByeByPeer(CloseReason::Drained);
+    assert_eq!(end(Input::Ended(drained)), RetryDecision::AfterDrain);
     assert_eq!(
         end(Input::Outdated("a.js".into())),
         RetryDecision::AfterRescan
