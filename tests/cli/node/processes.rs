@@ -44,12 +44,21 @@ fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its
 }
 
 #[test]
-fn the_test_whose_snapshot_needs_nodes_own_temporary_directory_gets_no_other() {
-    let tree = Fixture::node(&[(
-        "parallel/test-output-test-runner-watch-spec.js",
-        r#"test -z "$NODE_TEST_DIR" && test -n "$TEST_SERIAL_ID""#,
-    )]);
-    assert_output(&tree.run(&[]), 0, &["1 passed"]);
+fn tests_that_depend_on_where_their_temporary_directory_is_get_nodes_own() {
+    let is_unset = r#"test -z "$NODE_TEST_DIR" && test -n "$TEST_SERIAL_ID""#;
+    let sources = [
+        "# import '../common/assertSnapshot.js'",
+        "# // Flags: --permission --allow-fs-read=*",
+        "# spawnSync(process.execPath, ['--permission', file])",
+    ]
+    .map(|line| format!("{line}\n{is_unset}"));
+    let tree = Fixture::node(&[
+        ("parallel/test-a.js", &sources[0]),
+        ("parallel/test-b.js", &sources[1]),
+        ("parallel/test-c.js", &sources[2]),
+        ("parallel/test-d.js", r#"test -d "$NODE_TEST_DIR""#),
+    ]);
+    assert_output(&tree.run(&[]), 0, &["4 passed"]);
 }
 
 #[test]

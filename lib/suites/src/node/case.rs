@@ -29,10 +29,6 @@ use crate::interface::{
     TestError, TestFileError, UpstreamProperty, UpstreamTest, portable_arg,
 };
 
-/// The test of Node 26 that gets no `NODE_TEST_DIR`. Its snapshot has the relative path of a temporary
-/// file, which `common/assertSnapshot.js` garbles if that leads through the file system's root.
-const NEEDS_DEFAULT_TEST_DIR: &str = "test-output-test-runner-watch-spec";
-
 const ERROR_REPORTER: [&str; 2] = [
     "--test-reporter=./test/common/test-error-reporter.js",
     "--test-reporter-destination=stdout",
@@ -226,7 +222,7 @@ impl PreparedNodeTest {
             input,
             address_space,
             no_core: has_core_files && (class == NodeSuiteClass::Abort || address_space.is_some()),
-            ..base_process(suite, self.test.name())
+            ..base_process(suite, &self.directives)
         }
     }
 
@@ -252,12 +248,12 @@ impl PreparedNodeTest {
 }
 
 /// Returns the process setup for an ordinary test.
-fn base_process(suite: &NodeSuite, name: &str) -> ProcessSetup {
+fn base_process(suite: &NodeSuite, directives: &NodeDirectives) -> ProcessSetup {
     let mut supplied = vec![
         ("TEST_SERIAL_ID".into(), ExecutorValue::LeaseNumber),
         ("TEST_THREAD_ID".into(), ExecutorValue::SlotNumber),
     ];
-    if name != NEEDS_DEFAULT_TEST_DIR {
+    if !directives.depends_on_temp_location {
         supplied.push(("NODE_TEST_DIR".into(), ExecutorValue::Directory));
     }
     ProcessSetup {
@@ -423,7 +419,10 @@ pub fn case_from_upstream(
             .get(&UpstreamProperty::AddressSpace)
             .and_then(Value::as_u64),
         no_core: upstream.is_true(UpstreamProperty::NoCore),
-        ..base_process(suite, &context.name.name)
+        ..base_process(
+            suite,
+            &NodeDirectives::read(&root.text(&file).unwrap_or_default()),
+        )
     };
     let mut case = base_case(
         suite,
@@ -532,6 +531,10 @@ pub struct NodeDirectives {
     pub mentions_node_test: bool,
     /// Whether the source imports or requires `node:test`.
     pub imports_node_test: bool,
+    /// Whether the outcome may depend on where the test's temporary directory is. Such a test gets no
+    /// `NODE_TEST_DIR`, as in the upstream runner. The permission model can deny access to that
+    /// directory, and `common/assertSnapshot.js` compares output that may contain its path.
+    pub depends_on_temp_location: bool,
 }
 
 impl NodeDirectives {
@@ -570,6 +573,13 @@ impl NodeDirectives {
             address_space: values(source, "RLIMIT_AS:").find_map(number),
             mentions_node_test: mentions().next().is_some(),
             imports_node_test: mentions().any(imports),
+            depends_on_temp_location: [
+                "--permission",
+                "--experimental-permission",
+                "assertSnapshot",
+            ]
+            .iter()
+            .any(|word| source.contains(word)),
         }
     }
 }
