@@ -248,6 +248,39 @@ fn another_runtime_gets_its_own_words_and_the_tests_of_its_list() {
 }
 
 #[test]
+fn denos_list_selects_its_suites_and_a_list_of_known_failures_does_not() {
+    let tree = Fixture::node(&[
+        ("parallel/test-a.js", ""),
+        ("pummel/test-fails.js", "exit 1"),
+        ("pummel/test-unlisted.js", "exit 1"),
+        ("internet/test-ignored.js", "exit 1"),
+    ]);
+    tree.file(
+        "config.jsonc",
+        r#"{"tests": {"parallel/test-a.js": {}, "pummel/test-fails.js": {}, "internet/test-ignored.js": {"ignore": true}}}"#,
+    );
+    let run = |list: &str, tests: &[&str]| {
+        let list = format!("--expectations={}", tree.path(list).display());
+        tree.run(&[&[list.as_str()], tests].concat())
+    };
+    assert_output(
+        &run("config.jsonc", &[]),
+        1,
+        &["FAIL  pummel/test-fails", "3 tests: 1 passed, 1 failed"],
+    );
+    assert_output(
+        &run("config.jsonc", &["parallel"]),
+        0,
+        &["1 test: 1 passed"],
+    );
+
+    tree.file("known.txt", "pummel/test-fails\n");
+    let ran = run("known.txt", &[]);
+    assert_output(&ran, 0, &["1 test: 1 passed"]);
+    assert!(!ran.all().contains("pummel"), "{}", ran.all());
+}
+
+#[test]
 fn the_limits_of_a_built_in_runtime_are_counted_but_only_named_on_request() {
     let tree = Fixture::node(&[
         ("parallel/test-internal.js", "// Flags: --expose-internals"),

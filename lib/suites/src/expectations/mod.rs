@@ -105,6 +105,19 @@ pub fn may_be_plain_list(path: &Path) -> bool {
     detect_format(path, "") == FileFormat::Plain && !path.ends_with(QUICKJS_ERRORS)
 }
 
+/// Returns the full names of the tests that a file selects. Only Deno's list selects any. An invalid
+/// one is reported by [`read_user_file`].
+pub(crate) fn selected_tests(path: &Path, text: &str) -> Vec<String> {
+    if detect_format(path, text) != FileFormat::Deno {
+        return Vec::new();
+    }
+    let entries = deno::read(path, text).map_or_default(|file| file.entries);
+    let selected = entries
+        .into_iter()
+        .filter(|entry| !entry.outcomes.has(Outcomes::SKIP));
+    selected.map(|entry| entry.text).collect()
+}
+
 /// The default name of a project's list of known failures.
 pub const KNOWN_FAILURES: &str = "known-failures.txt";
 /// QuickJS's list of failing tests. It is parsed as a plain list, but QuickJS's upstream runner

@@ -17,7 +17,9 @@ use super::unreachable::UnreachableSuite;
 use crate::common::error::{OpenError, ReadError};
 use crate::common::options::TreeOptions;
 use crate::common::{owned, unique};
+use crate::expectations::selected_tests;
 use crate::files::select::{NameFilter, SelectorOrigin, TestPattern, TestSelector};
+use crate::files::settings_text;
 use crate::interface::{DEFAULT, ProjectConfig, RequestedSuite, TreeLayout};
 use crate::syntax::glob::Glob;
 
@@ -49,6 +51,8 @@ pub struct SelectionContext<'a> {
     pub directories: BTreeSet<String>,
     /// The directories that some kind recognizes as suites.
     pub known_suites: Vec<String>,
+    /// The known suites in which a file of `--expectations` selects tests.
+    listed_suites: Vec<String>,
 }
 
 /// Suites that are listed in groups but cannot run.
@@ -70,6 +74,7 @@ impl<'a> SelectionContext<'a> {
             project,
             directories: BTreeSet::new(),
             known_suites,
+            listed_suites: Vec::new(),
         }
     }
 
@@ -88,7 +93,32 @@ impl<'a> SelectionContext<'a> {
                 context.known_suites.push(name.clone());
             }
         }
+        // Without a default group, all suites run anyway.
+        if context.run.group(DEFAULT).is_some() {
+            context.listed_suites = context.read_listed_suites();
+        }
         Ok(context)
+    }
+
+    fn read_listed_suites(&self) -> Vec<String> {
+        let root = self.run.root();
+        let mut tests = Vec::new();
+        for path in &self.run.options.suites.expectations {
+            let path = root.join(path);
+            // The file is read again later, which reports any error. A pipe would be empty by then.
+            if path.is_file()
+                && let Ok(bytes) = root.read(&path)
+            {
+                tests.extend(selected_tests(&path, &settings_text(&bytes)));
+            }
+        }
+        let listed: BTreeSet<&str> = tests
+            .iter()
+            .filter_map(|test| test.split('/').next())
+            .collect();
+        let mut suites = self.known_suites.clone();
+        suites.retain(|suite| listed.contains(suite.as_str()));
+        suites
     }
 
     /// Resolves groups, and returns the selectors and the suites that they select, in order of
@@ -439,14 +469,14 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns the suites that run if none is specified: the `default` group plus the suites
-    /// defined by options, or else all suites.
+    /// that options define or a list selects, or else all suites.
     fn default_suites(&self) -> Vec<String> {
         let mut suites = self
             .run
             .group(DEFAULT)
             .unwrap_or(&self.known_suites)
             .to_vec();
-        for name in &self.project.option_suites {
+        for name in self.project.option_suites.iter().chain(&self.listed_suites) {
             if !suites.contains(name) {
                 suites.push(name.clone());
             }
