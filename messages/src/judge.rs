@@ -214,6 +214,8 @@ pub struct LineComparisonRules {
     /// Whether the warnings about all unknown flags are ignored, not only about
     /// `--enable-slow-asserts` (V8 15.6).
     pub skip_unknown_flags: bool,
+    /// Whether output lines starting with `V8 is running with` are ignored (V8 15.8).
+    pub skip_banners: bool,
     /// Whether every block between two `==` lines is compared, not only the first (V8 15.6).
     pub every_block: bool,
 }

@@ -66,6 +66,7 @@ pub mod untrusted;
 pub mod wire;
 pub mod wording;
 
+pub use case::fork_server;
 pub use case::service::{self, TestService};
 pub use case::warm::{self, WarmRunSpec};
 pub use case::{

@@ -19,6 +19,7 @@ const EXCEPTIONS: &[&str] = &[
     "max-output",
     "memory-limit",
     "temp-dir",
+    "no-fork-server",
     // These need a history, or marks and conditions in the suite's expectations.
     "flaky-tests",
     "build-type",

@@ -104,6 +104,7 @@ async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test(
         skip_linker_warnings: true,
         skip_triple_hash_lines: true,
         skip_unknown_flags: false,
+        skip_banners: false,
         every_block: false,
         blank_passes: false,
     });

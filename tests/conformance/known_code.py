@@ -18,11 +18,16 @@ SOURCES = trees.HERE.parents[1] / "lib" / "suites" / "src"
 NODE_RUNNER = ["tools/test.py", "test/testpy/__init__.py"]
 V8_RUNNER = [f"tools/testrunner/{name}.py" for name in
              "base_runner standard_runner build_config local/statusfile local/testsuite objects/testcase testproc/variant".split()]
+# Later versions are always queried, so only their judges must be known.
+NEWEST_PARSED_V8 = (13, 8)
 
 
 def fnv(tree, files):
+    return hash_of(b"".join((tree / file).read_bytes() for file in files if (tree / file).exists()))
+
+
+def hash_of(code: bytes) -> str:
     """Returns the hash of flotilla_messages::hash."""
-    code = b"".join((tree / file).read_bytes() for file in files if (tree / file).exists())
     value = 0xcbf29ce484222325
     for byte in code.replace(b"\r", b""):
         value = (value ^ byte) * 0x100000001b3 % 2**64
@@ -37,9 +42,16 @@ def describe(tree):
         return SOURCES / "node/known_code.txt", version, {file: fnv(tree, [file]) for file in NODE_RUNNER}
     hashes = {config.parent.name: fnv(tree, [config]) for config in tree.glob("test/*/testcfg.py")}
     hashes.update({f"outproc/{judge.stem}": fnv(tree, [judge]) for judge in tree.glob("tools/testrunner/outproc/[a-z]*.py")})
+    base = tree / "tools/testrunner/outproc/base.py"
+    if base.exists():
+        # As `without_class` in upstream_listing.rs does.
+        hashes["outproc/base-rest"] = hash_of(re.sub(rb"(?ms)^class ExpectedOutProc\(.*?(?=^\S|\Z)", b"", base.read_bytes()))
     variants = "tools/testrunner/local/variants.py"
     hashes[variants] = fnv(tree, [variants])
-    return SOURCES / "v8/known_code.txt", trees.version(tree), {"testrunner": fnv(tree, V8_RUNNER), **hashes}
+    hashes["testrunner"] = fnv(tree, V8_RUNNER)
+    if trees.version(tree) > NEWEST_PARSED_V8:
+        hashes = {name: value for name, value in hashes.items() if name.startswith("outproc/")}
+    return SOURCES / "v8/known_code.txt", trees.version(tree), hashes
 
 
 def add(table, version, hashes):

@@ -436,6 +436,7 @@ mod tests {
             skip_linker_warnings: true,
             skip_triple_hash_lines: true,
             skip_unknown_flags: false,
+            skip_banners: false,
             every_block: false,
             blank_passes: false,
         });

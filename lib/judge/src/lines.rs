@@ -84,6 +84,7 @@ fn is_ignored(line: &[u8], rules: LineComparisonRules) -> bool {
         || rules.skip_triple_hash_lines && line.starts_with(b"###")
         || rules.skip_linker_warnings && line.starts_with(b"WARNING: linker:")
         || rules.skip_unknown_flags && line.starts_with(b"Warning: unknown flag")
+        || rules.skip_banners && line.starts_with(b"V8 is running with")
         || line == b"Warning: unknown flag --enable-slow-asserts."
         || line == b"Try --help for options"
 }
@@ -97,6 +98,7 @@ mod tests {
         skip_linker_warnings: true,
         skip_triple_hash_lines: true,
         skip_unknown_flags: false,
+        skip_banners: false,
         every_block: false,
         exit_code_counts: true,
         blank_passes: false,
@@ -134,6 +136,7 @@ mod tests {
     fn newer_trees_compare_every_block_and_ignore_all_unknown_flags() {
         let rules = LineComparisonRules {
             skip_unknown_flags: true,
+            skip_banners: true,
             every_block: true,
             ..RULES
         };
@@ -147,6 +150,8 @@ mod tests {
         assert!(passes("x\n== 1\na\n== 2\na\n== 3\nin no block\n"));
         let warned = "Warning: unknown flag --new.\na\n";
         assert!(passes(warned) && differs(warned, "a\n"));
+        let with_banner = "V8 is running with an unsupported configuration.\na\n";
+        assert!(passes(with_banner) && differs(with_banner, "a\n"));
     }
 
     #[test]

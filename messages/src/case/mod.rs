@@ -3,6 +3,7 @@
 //! A [`TestCase`] contains no absolute paths, so it is portable between machines: each [`CommandArg`] is
 //! resolved on the machine that runs the test.
 
+pub mod fork_server;
 mod list_context;
 pub mod service;
 pub mod warm;
@@ -200,6 +201,9 @@ pub struct TestCase {
     /// How to run the test in a warm engine, if that is allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warm: Option<Box<WarmRunSpec>>,
+    /// Whether the program has a [fork server](fork_server) that may run the test.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_fork_server: bool,
     /// Non-default settings for the test's process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<Box<ProcessSetup>>,

@@ -60,6 +60,9 @@ pub enum PersistentProcessError {
         /// The output, from the first answer on.
         printed: String,
     },
+    /// A fork server printed this, which is not a response that it may give.
+    #[error("printed '{0}' where a response was expected")]
+    WrongResponse(String),
     /// The engine printed this between tests.
     #[error("printed '{0}' after its answer to the previous test")]
     LateOutput(String),
@@ -72,7 +75,10 @@ impl PersistentProcessError {
     /// Whether the error is caused by the engine's protocol implementation rather than by a single
     /// test.
     pub fn breaks_protocol(&self) -> bool {
-        matches!(self, Self::WrongAnswer { .. } | Self::LateOutput(_))
+        matches!(
+            self,
+            Self::WrongAnswer { .. } | Self::WrongResponse(_) | Self::LateOutput(_)
+        )
     }
 }
 

@@ -201,6 +201,7 @@ mod tests {
             uses_extra_slot: false,
             retires_engines: false,
             records_local_failures: false,
+            has_fork_server: false,
             passes_on_any_error: false,
             name: TestName {
                 suite: "test262".into(),

@@ -101,6 +101,19 @@ fn only_the_selected_tests_are_loaded_and_only_once() {
     assert!(loads(&["list", "mjsunit/array-sort"]).contains("plain\n"));
 }
 
+/// Makes the loader walk subdirectories, as V8's does, and log the files that it sees to `walked`.
+fn log_walks(tree: &Fixture) {
+    append(tree, TEST_SUITE, "def walk(self):
+  return [os.path.relpath(f'{top}/{file}', self.test_root) for top, _, files in os.walk(self.test_root) for file in files]
+GenericTestLoader._list_test_filenames = walk
+class JSTestLoader(GenericTestLoader):
+  suite = TestSuite
+  def _should_filter_by_name(self, file):
+    print(file, file=open('walked', 'a'))
+    return super()._should_filter_by_name(file)");
+    replace(tree, TEST_SUITE, "= GenericTestLoader(", "= JSTestLoader(");
+}
+
 #[test]
 #[ignore = "needs python3"]
 fn a_narrow_walk_finds_every_selected_failure() {
@@ -108,15 +121,7 @@ fn a_narrow_walk_finds_every_selected_failure() {
     for name in ["es6/a", "es6/deep/b.c", "es7/d"] {
         tree.test(name, "exit 1");
     }
-    // Like V8's, this loader walks subdirectories. It also logs the files that it sees.
-    append(&tree, TEST_SUITE, "def walk(self):
-  return [os.path.relpath(f'{top}/{file}', self.test_root) for top, _, files in os.walk(self.test_root) for file in files]
-GenericTestLoader._list_test_filenames = walk
-class JSTestLoader(GenericTestLoader):
-  suite = TestSuite
-  def _should_filter_by_name(self, file):
-    print(file, file=open('walked', 'a'))");
-    replace(&tree, TEST_SUITE, "= GenericTestLoader(", "= JSTestLoader(");
+    log_walks(&tree);
     for (selector, summary) in [
         ("mjsunit/es6/deep/b.c", "1 test: 1 failed"),
         ("mjsunit/e*/b.?", "1 test: 1 failed"),
@@ -127,6 +132,35 @@ class JSTestLoader(GenericTestLoader):
         assert_output(&tree.subcommand(&[selector]), 1, &[summary]);
         let walked = std::fs::read_to_string(tree.path("walked")).unwrap();
         assert!(!walked.contains("es7"), "{selector}: {walked}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn each_part_of_a_query_walks_only_its_own_files() {
+    let tree = with_own_config();
+    let names = ["a", "b.any", "c", "d", "es6/e", "es6.1/f", "es6/g", "es7/h"];
+    for name in names {
+        tree.test(name, "");
+    }
+    log_walks(&tree);
+    let ran = tree.subcommand(&["list", "-j2", "mjsunit"]);
+    let walked = std::fs::read_to_string(tree.path("walked")).unwrap();
+    for name in names {
+        assert_eq!(
+            ran.stdout().matches(&format!("mjsunit/{name}\n")).count(),
+            1,
+            "{}",
+            ran.all()
+        );
+        assert_eq!(
+            walked
+                .lines()
+                .filter(|file| *file == format!("{name}.js"))
+                .count(),
+            1,
+            "{walked}"
+        );
     }
 }
 

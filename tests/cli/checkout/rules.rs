@@ -144,7 +144,7 @@ fn a_rule_whose_code_is_not_found_is_assumed_to_be_the_new_one_and_doubted() {
     assert_eq!(plain(), (json!("FAIL"), String::new()));
     replace(&tree, TESTCASE, "def negate_flag", "def renamed");
     let doubt = format!(
-        "{VARIANTS}: cannot find the code `'=' in flag`; assuming its rule, as in V8 15.6."
+        "{VARIANTS}: cannot find the code `'=' in flag`; assuming its rule, as in V8 16.0."
     );
     assert_eq!(plain(), (json!("PASS"), doubt));
     add_code(&tree, VARIANTS, "if '=' in flag: pass");

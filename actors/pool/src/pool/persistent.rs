@@ -1,9 +1,8 @@
-//! Persistent processes, which avoid the cost of starting a process per test: the built-in shell's
-//! fork server, and warm engines.
+//! Persistent processes, which avoid the cost of starting a process per test: the fork servers of the
+//! built-in shell and of V8's unit tests, and warm engines.
 //!
-//! If anything goes wrong with either, the test falls back to a new process.
+//! If anything goes wrong with one, the test falls back to a new process.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
@@ -31,10 +30,11 @@ pub(super) struct SlotProcess {
     pub(super) report: Vec<u8>,
 }
 
-/// The persistent processes of one kind, at most one per slot.
+/// The persistent processes of one kind.
 #[derive(Default)]
 pub(super) struct PersistentProcesses {
-    idle: Mutex<BTreeMap<usize, SlotProcess>>,
+    /// The idle processes with the slots that used them last, in the order of that use.
+    idle: Mutex<Vec<(usize, SlotProcess)>>,
     /// The number of processes that failed before any completed a test.
     failures: AtomicU32,
     /// Whether any process has completed a test. Later failures are then blamed on their tests.
@@ -69,7 +69,7 @@ impl PersistentProcesses {
             Ok(mut process) => {
                 let result = work(&mut process);
                 if result.is_ok() {
-                    self.idle().insert(slot, process);
+                    self.idle().push((slot, process));
                 }
                 Some(result)
             }
@@ -88,12 +88,33 @@ impl PersistentProcesses {
 
     /// Takes the process of a slot.
     pub(super) fn take(&self, slot: usize) -> Option<SlotProcess> {
-        self.idle().remove(&slot)
+        let mut idle = self.idle();
+        let index = idle.iter().position(|(user, _)| *user == slot)?;
+        Some(idle.remove(index).1)
+    }
+
+    /// Takes a process that runs this command, whichever slot has used it. If there is none, and
+    /// `max_idle` others are idle, kills the least recently used to make room for a new one.
+    pub(super) fn take_matching(
+        &self,
+        launch: LaunchSpec<'_>,
+        max_idle: usize,
+    ) -> Option<SlotProcess> {
+        let mut idle = self.idle();
+        let fits = |(_, other): &(usize, SlotProcess)| other.process.fits(launch, u32::MAX);
+        if let Some(index) = idle.iter().rposition(fits) {
+            return Some(idle.remove(index).1);
+        }
+        let evicted = (idle.len() >= max_idle).then(|| idle.remove(0));
+        // Killing waits for the process, so let the other slots go on first.
+        drop(idle);
+        drop(evicted);
+        None
     }
 
     /// Takes any idle process.
     pub(super) fn take_idle(&self) -> Option<SlotProcess> {
-        self.idle().pop_first().map(|(_, process)| process)
+        self.idle().pop().map(|(_, process)| process)
     }
 
     pub(super) fn is_enabled(&self) -> bool {
@@ -106,7 +127,7 @@ impl PersistentProcesses {
         self.idle().clear();
     }
 
-    fn idle(&self) -> MutexGuard<'_, BTreeMap<usize, SlotProcess>> {
+    fn idle(&self) -> MutexGuard<'_, Vec<(usize, SlotProcess)>> {
         flotilla_os::lock(&self.idle)
     }
 }

@@ -29,6 +29,8 @@ pub struct SharedPoolState {
     pub(super) services: ServiceManager,
     /// The fork servers of the built-in shell.
     pub(super) fork_servers: PersistentProcesses,
+    /// The fork servers of V8's unit tests.
+    pub(super) unit_test_servers: PersistentProcesses,
     /// The warm engines.
     pub(super) warm_engines: PersistentProcesses,
     pub(super) oom_kills: OomKillCounter,
@@ -74,12 +76,18 @@ impl SharedPoolState {
             setup_commands: SetupCommands::default(),
             services: ServiceManager::default(),
             fork_servers: PersistentProcesses::default(),
+            unit_test_servers: PersistentProcesses::default(),
             warm_engines: PersistentProcesses::default(),
             oom_kills: OomKillCounter::from_now(),
             switches,
             state: Mutex::default(),
             idle: Condvar::new(),
         })
+    }
+
+    /// Returns the number of threads.
+    pub(super) fn slot_count(&self) -> usize {
+        self.switches.len()
     }
 
     /// Assigns the next slot number to the calling thread.
@@ -243,6 +251,7 @@ impl SharedPoolState {
     pub fn end_persistent_processes(&self) {
         self.services.kill_all();
         self.fork_servers.kill_all();
+        self.unit_test_servers.kill_all();
         self.warm_engines.kill_all();
     }
 

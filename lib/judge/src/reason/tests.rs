@@ -313,6 +313,7 @@ fn of_compared_output_only_the_lines_that_differ_count() {
         skip_triple_hash_lines: false,
         blank_passes: false,
         skip_unknown_flags: false,
+        skip_banners: false,
         every_block: false,
     });
     let expected = "# license\n\nFAIL known should be 1.\nPASS a.length is 2\nPASS a.length is 2\n";

@@ -217,6 +217,11 @@ impl NonBlockingStream<'_> {
         matches!(self.source, OutputSource::File(_))
     }
 
+    /// Returns all that was read, unless the stream [is cut](Self::is_cut).
+    pub(super) fn kept(&self) -> &[u8] {
+        &self.kept.bytes
+    }
+
     /// Returns the end of what was read.
     pub(super) fn latest(&self) -> Cow<'_, [u8]> {
         self.kept.latest()

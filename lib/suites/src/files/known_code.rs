@@ -23,7 +23,7 @@ impl KnownCodeHashes {
     /// Whether the concatenation of `files` matches the table's hash for `name`. A missing file is
     /// treated as empty.
     pub fn has(self, name: &str, root: &ReadRoot, files: &[impl AsRef<Path>]) -> bool {
-        self.hash_of(name) == Some(&hash_of_files(root, files))
+        self.hash_of(name) == Some(&hash_of_code(&code_of(root, files)))
     }
 
     /// Like [`Self::has`], but accepts the hash of any version.
@@ -33,7 +33,12 @@ impl KnownCodeHashes {
         root: &ReadRoot,
         files: &[impl AsRef<Path>],
     ) -> bool {
-        let end = format!(" {name} {}", hash_of_files(root, files));
+        self.is_known(name, &code_of(root, files))
+    }
+
+    /// Whether `code` matches the hash for `name` in any version.
+    pub fn is_known(self, name: &str, code: &str) -> bool {
+        let end = format!(" {name} {}", hash_of_code(code));
         self.table.lines().any(|line| line.ends_with(&end))
     }
 
@@ -48,11 +53,14 @@ impl KnownCodeHashes {
     }
 }
 
-fn hash_of_files(root: &ReadRoot, files: &[impl AsRef<Path>]) -> String {
-    let mut code = String::new();
-    for file in files {
-        code += &root.text(file).unwrap_or_default();
-    }
+fn code_of(root: &ReadRoot, files: &[impl AsRef<Path>]) -> String {
+    files
+        .iter()
+        .map(|file| root.text(file).unwrap_or_default())
+        .collect()
+}
+
+fn hash_of_code(code: &str) -> String {
     // Git may check files out with Windows line endings.
     format!("{:016x}", hash(&code.replace('\r', "")))
 }

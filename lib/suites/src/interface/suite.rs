@@ -75,6 +75,11 @@ pub trait OpenSuite: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Returns the path of any unrecognized code of the upstream runner's [judge](UpstreamTest::judge).
+    fn unknown_judging(&self, _judge: &str) -> Option<String> {
+        None
+    }
+
     /// Builds a test case from the upstream runner's description. `context` only contains the
     /// status flags that the upstream runner does not know about.
     ///
@@ -578,6 +583,7 @@ impl CaseContext<'_> {
         expectation: TestExpectation,
     ) -> TestCase {
         TestCase {
+            has_fork_server: false,
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
             uses_extra_slot: false,

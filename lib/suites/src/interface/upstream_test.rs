@@ -34,6 +34,9 @@ pub struct UpstreamTest {
     /// Node: the name of a function in the upstream runner that decides outcomes, if its code
     /// matches none of the versions that we reimplement.
     pub unknown_judging: Option<String>,
+    /// V8: whether the runner would ask its program's fork server to run it.
+    #[serde(default)]
+    pub fork_server: bool,
     /// test262: whether it runs in strict mode.
     #[serde(default)]
     pub strict: bool,

@@ -325,7 +325,7 @@ fn resolve_unknown_code(
             let mut rejection = None;
             match (upstream_suite, unreadable) {
                 (Ok(upstream_suite), _) => {
-                    unknown_judging = unknown_judging.or(upstream_suite.unknown_judging());
+                    unknown_judging = unknown_judging.or(upstream_suite.unknown_judging(&suite));
                     suite.upstream_suite = Some(upstream_suite);
                     not_understood.clear();
                 }

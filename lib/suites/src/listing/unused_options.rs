@@ -98,6 +98,9 @@ impl TestTree {
             "wptreport" => "it is for WPT",
             _ if is_in(keys::<V8Options>()) => "it is for V8's tests",
             _ if is_in(keys::<NodeOptions>()) => "it is for Node's tests",
+            "warm" if self.run.rules.layout == TreeLayout::V8 => {
+                "for V8's test262, pass --test262 test/test262/data --shell PATH/TO/d8, which ignores test262.status"
+            }
             _ if is_in(keys::<Test262Options>()) => "it is for test262 on any engine",
             _ => return None,
         };

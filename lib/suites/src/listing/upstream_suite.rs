@@ -1,6 +1,6 @@
 //! Matches the upstream runner's listing of a suite to the native one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
@@ -53,10 +53,21 @@ impl UpstreamSuite {
     }
 
     /// Returns the name of any unrecognized code that affects the outcome of a test.
-    pub fn unknown_judging(&self) -> Option<String> {
-        let mut instances = self.tests.values().flatten().flatten();
-        let name = instances.find_map(|instance| instance.upstream.unknown_judging.as_ref())?;
-        Some(untrusted_text(name, SHORT))
+    pub fn unknown_judging(&self, suite: &SelectedSuite) -> Option<String> {
+        let tests = || {
+            self.tests
+                .values()
+                .flatten()
+                .flatten()
+                .map(|instance| &instance.upstream)
+        };
+        if let Some(name) = tests().find_map(|test| test.unknown_judging.as_ref()) {
+            return Some(untrusted_text(name, SHORT));
+        }
+        let judges: BTreeSet<&str> = tests().filter_map(|test| test.judge.as_deref()).collect();
+        judges
+            .into_iter()
+            .find_map(|judge| suite.kind.unknown_judging(judge))
     }
 
     /// Returns the variables that the runner sets to the same value for all tests.

@@ -151,7 +151,7 @@ impl V8Tree {
     /// Returns warnings about the tree and its build.
     pub fn warnings(&self) -> Vec<String> {
         let options = &self.run.options;
-        let mut warnings = Vec::from_iter(self.detected.warning());
+        let mut warnings = Vec::new();
         let mut ignored = options.v8.build.names();
         ignored.retain(|name| !self.build.has_build_option(name));
         if !ignored.is_empty() && self.build.config.is_some() {

@@ -145,11 +145,13 @@ def describe(test, context):
       'argv': prefix + [os.path.abspath(command.shell)] + [word(str(it)) for it in command.args],
       'env': changed_variables(tuple(command.env.items()), environment_key()),
       'facts': facts,
+      'fork_server': bool(getattr(command, 'use_fork_server', False)),
   }
 
 
 def is_in_part(name):
-  return zlib.crc32(os.fsencode(name)) % PART_COUNT == PART
+  """Takes a test's name or its file's path in the suite, which are equal up to the first dot."""
+  return zlib.crc32(os.fsencode(str(name).replace(os.sep, '/').partition('.')[0])) % PART_COUNT == PART
 
 
 class Passed(object):
@@ -218,7 +220,7 @@ def skip_unselected(suite, selection):
 
 
 class NarrowWalk(object):
-  """Like `os.walk`, but omits what no selection can match, provided that tests are named after their paths from the top."""
+  """Like `os.walk`, but omits other parts and what no selection can match, provided that tests are named after their paths from the top."""
 
   # An invented file, which shows whether a loader names its tests in that way.
   PROBE = os.path.join('flotilla', 'probe.js')
@@ -245,7 +247,8 @@ class NarrowWalk(object):
     yield str(top), [], [self.PROBE]
     for parent, directories, files in self.walk(top, **options):
       prefix = os.path.join(parent[len(str(top)):], '').lstrip(os.sep)
-      yield parent, directories, [name for name in files if self.has_file(os.path.normcase(prefix + name))]
+      own_files = [name for name in files if is_in_part(prefix + name)]
+      yield parent, directories, [name for name in own_files if self.has_file(os.path.normcase(prefix + name))]
       directories[:] = [name for name in directories if self.has_directory(os.path.normcase(prefix + name))]
 
 
@@ -270,7 +273,7 @@ def narrow_walks(selection):
     with contextlib.suppress(OSError, *CHANGED_INTERFACE):
       overrides = vars(type(loader)).keys() & {'_list_test_filenames', '_to_relpath', '_filename_to_testname', 'list_tests'}
       is_familiar = not overrides and loader._create_test.__qualname__ == 'TestLoader._create_test'
-      if is_familiar and loader.suite.name in ('mjsunit', 'test262') and loader.suite.name + '/*' not in selection:
+      if is_familiar and loader.suite.name in ('mjsunit', 'test262'):
         return list_selected(loader)
     return list_all(loader)
 

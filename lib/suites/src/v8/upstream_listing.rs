@@ -40,11 +40,15 @@ const CORE_MODULES: [&str; 7] = [
     "objects/testcase",
     "testproc/variant",
 ];
+/// The class in `outproc/base.py` that compares a test's output with a file.
+pub const EXPECTED_FILE_JUDGE: &str = "ExpectedOutProc";
+/// That class, and the modules whose judges are derived from it.
+const EXPECTED_FILE_JUDGES: [&str; 3] = [EXPECTED_FILE_JUDGE, "message", "webkit"];
 /// With more selections than this in a large suite, loading them takes longer than starting Python.
 const MAX_UNDIVIDED: usize = 500;
 /// The suites that are large enough to be queried in parts.
 const LARGE_SUITES: [&str; 2] = ["mjsunit", "test262"];
-/// The maximum number of parts. Each part walks all selected directories, so more would gain little.
+/// The maximum number of parts. Each part starts Python and reads the status files, so more would gain little.
 const MAX_PARTS: usize = 16;
 
 /// Returns the query for `runner verify`, which lists the tests of these selectors with V8's
@@ -170,21 +174,45 @@ pub fn is_known_config(tree: &V8Tree, suite: &str, config_file: &Path) -> bool {
     known_code(tree).matches_any_version(suite, tree.run.root(), &[config_file])
 }
 
-/// Returns the path of a module that judges the output of a suite's tests and matches no known
-/// version, if any.
-pub fn unknown_judging(tree: &V8Tree, suite: &str, config_file: &Path) -> Option<String> {
+/// Returns the path of a module with code for this [judge](crate::interface::UpstreamTest::judge) that
+/// matches no known version, if any.
+pub fn unknown_judging(tree: &V8Tree, judge: &str, config_file: &Path) -> Option<String> {
     if !has_checked_runner(tree, config_file) {
         return None;
     }
     let root = tree.run.root();
     let known = known_code(tree);
-    // A suite-specific judge is named after the suite.
-    ["base", suite].into_iter().find_map(|module| {
+    ["base", judge].into_iter().find_map(|module| {
         let name = format!("outproc/{module}");
         let file = format!("tools/testrunner/{name}.py");
-        (root.join(&file).is_file() && !known.matches_any_version(&name, root, &[&file]))
-            .then_some(file)
+        if !root.join(&file).is_file() {
+            return None;
+        }
+        let code = root.text(&file).unwrap_or_default();
+        // V8 changes its judge of expected files far more often than the rest of that module.
+        let is_used_part_known = || {
+            module == "base"
+                && !EXPECTED_FILE_JUDGES.contains(&judge)
+                && known.is_known(
+                    "outproc/base-rest",
+                    &without_class(&code, EXPECTED_FILE_JUDGE),
+                )
+        };
+        (!known.is_known(&name, &code) && !is_used_part_known()).then_some(file)
     })
+}
+
+/// Returns Python code without the top-level class of this name.
+fn without_class(code: &str, name: &str) -> String {
+    let header = format!("class {name}(");
+    let mut is_inside = false;
+    let lines = code.split_inclusive('\n').filter(|line| {
+        if !line.starts_with(char::is_whitespace) {
+            is_inside = line.starts_with(&header);
+        }
+        !is_inside
+    });
+    lines.collect()
 }
 
 /// Returns the path of any unknown Python code that determines a suite's tests.
@@ -286,5 +314,20 @@ fn selections(selector: &TestSelector) -> Vec<String> {
         | TestPattern::SourceGlob(..) => {
             vec![prefix + "*"]
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn code_after_a_removed_class_is_kept() {
+        let code = "class A(B):\n  a = 1\n\nclass AB(B):\n  b = 2\r\n\r\n  c = 3\nA.a = 4\n";
+        assert_eq!(
+            without_class(code, "AB"),
+            "class A(B):\n  a = 1\n\nA.a = 4\n"
+        );
+        assert_eq!(without_class(code, "C"), code);
     }
 }

@@ -2,6 +2,7 @@
 
 mod diagnosis;
 mod process;
+mod unit_test_server;
 mod warm;
 
 use std::time::Duration;
@@ -144,7 +145,11 @@ impl<'a> RunningAttempt<'a> {
 
     /// Runs a test whose prerequisites are met, followed by a baseline check if one is due.
     fn run_prepared(&mut self, case: TestCase) -> LeaseResult {
-        let mut result = self.run_warm_or_cold(case);
+        let mut result = if case.has_fork_server {
+            self.run_in_server_or_cold(case)
+        } else {
+            self.run_warm_or_cold(case)
+        };
         if let LeaseResult::Judged(judged) = &mut result {
             self.attach_warm_warning(judged);
             if judged.run.judgement.outcome == Outcome::Pass {

@@ -1,5 +1,6 @@
-//! A long-lived process that runs many tests for one slot: a [fork server](super::ForkServer) or a
-//! [warm engine](flotilla_messages::WarmRunSpec).
+//! A long-lived process that runs many tests, one at a time: the fork server of [the built-in
+//! shell](super::ForkServer) or of [V8's unit tests](flotilla_messages::fork_server), or a [warm
+//! engine](flotilla_messages::WarmRunSpec).
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -9,14 +10,16 @@ use std::io::{ErrorKind, Write};
 use std::net::Shutdown;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::Child;
+use std::process::{Child, ExitStatus};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use flotilla_messages::fork_server::{ForkResponse, MAX_HEADER};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::warm::{PersistentProcessError, parse_answer};
-use flotilla_messages::{ProcessExit, ProcessOutput};
+use flotilla_messages::{CapturedStream, ProcessExit, ProcessOutput};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::pause::CHECK_INTERVAL;
@@ -174,6 +177,41 @@ impl ProcessSlot {
                 Err(error)
             }
         }
+    }
+
+    /// Runs the GoogleTest tests that match `filter` in a fork of V8's `server`.
+    ///
+    /// # Errors
+    /// [`PersistentProcessError`]
+    pub fn run_unit_test(
+        &mut self,
+        server: &mut PersistentProcess,
+        filter: &str,
+        limits: ProcessLimits,
+        switch: &StopSwitch,
+    ) -> Result<ProcessOutput, PersistentProcessError> {
+        let answer =
+            |stdout: &NonBlockingStream<'_>| ForkResponse::parse(stdout.kept(), limits.cap);
+        // With room for more than any valid response, a stream is rejected before it is cut.
+        let cap = limits.cap.saturating_add(2 * MAX_HEADER);
+        let (printed, response) = self.exchange(
+            server,
+            filter,
+            ProcessLimits { cap, ..limits },
+            switch,
+            answer,
+        )?;
+        let wait_status = if response.code < 0 {
+            -response.code
+        } else {
+            response.code << 8
+        };
+        Ok(ProcessOutput {
+            exit: exit_from_status(ExitStatus::from_raw(wait_status)),
+            stdout: CapturedStream::whole(&printed.stdout.bytes[response.stdout]),
+            stderr: CapturedStream::whole(&printed.stdout.bytes[response.stderr]),
+            ..printed
+        })
     }
 
     /// Closes an engine's input and waits for it to exit. Returns its final output, or `None` if it

@@ -82,6 +82,16 @@ mod absent {
             match *engine {}
         }
 
+        pub fn run_unit_test(
+            &mut self,
+            server: &mut PersistentProcess,
+            _: &str,
+            _: ProcessLimits,
+            _: &StopSwitch,
+        ) -> Result<ProcessOutput, flotilla_messages::warm::PersistentProcessError> {
+            match *server {}
+        }
+
         pub fn retire(
             &mut self,
             engine: PersistentProcess,

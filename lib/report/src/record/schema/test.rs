@@ -792,6 +792,7 @@ convert! {
 impl From<TestCase> for CaseForm {
     fn from(case: TestCase) -> Self {
         let TestCase {
+            has_fork_server: _,
             name: _,
             id: _,
             memory_limit: _,

@@ -541,7 +541,11 @@ impl BuildMatrix {
         let seed = self.repeats.seed(instance.seed(), round);
         let mut made = instance.case_with_seed(seed);
         let name = match &mut made {
-            Ok(case) => &mut case.name,
+            Ok(case) => {
+                // The rounds are only comparable if the first starts its processes like the others.
+                case.has_fork_server &= !self.repeats.varies_seed();
+                &mut case.name
+            }
             Err(unrunnable) => &mut unrunnable.name,
         };
         add_to_detail(name, tree.product.as_deref());

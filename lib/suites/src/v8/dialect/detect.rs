@@ -4,7 +4,6 @@ use std::fmt;
 
 use flotilla_os::ReadRoot;
 
-use super::unknown::NEWEST_VERIFIED;
 use super::v9_2::V9_2;
 use super::v9_3::{NEWEST_NUMBERED, NEWEST_NUMBERED_DIALECT};
 use super::{V8Dialect, classic, unknown, v6_6, v9_2, v9_3};
@@ -49,18 +48,6 @@ impl DetectedV8Dialect {
             assumed: false,
             warnings,
         }
-    }
-
-    /// Returns a warning if the tree is newer than the latest V8 version that these rules were
-    /// checked against.
-    pub fn warning(&self) -> Option<String> {
-        let version = self
-            .version
-            .filter(|version| self.newer && *version > NEWEST_VERIFIED)?;
-        Some(format!(
-            "V8 {version} is newer than {NEWEST_VERIFIED}, the latest version that was compared; \
-             'runner verify' checks that the same tests run as with tools/run-tests.py"
-        ))
     }
 
     /// Whether the tree's upstream runner needs Python 2.
@@ -298,7 +285,7 @@ mod tests {
             let found = detected(&[("include/v8-version.h", &header(major, minor))], None);
             assert_eq!(found.dialect.name, name, "{major}.{minor}");
             assert_eq!(found.version, Some(V8Version::new(major, minor)));
-            assert!(!found.newer && !found.assumed && found.warning().is_none());
+            assert!(!found.newer && !found.assumed);
         }
     }
 
@@ -314,13 +301,9 @@ mod tests {
     }
 
     #[test]
-    fn only_a_tree_newer_than_all_that_were_compared_is_reported() {
+    fn the_rules_of_a_tree_after_the_numbered_ones_come_from_its_runner() {
         let of = |major, minor| detected(&[("include/v8-version.h", &header(major, minor))], None);
-        assert!(of(13, 9).newer && of(15, 6).newer && of(15, 6).warning().is_none());
-        let warning = of(15, 7).warning().unwrap();
-        assert!(
-            warning.starts_with("V8 15.7 is newer than 15.6") && warning.contains("runner verify")
-        );
+        assert!(!of(13, 8).newer && of(13, 9).newer && of(40, 0).newer);
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The rules of trees after V8 13.8.
 //!
-//! These rules were checked only against the runners of 13.8, 15.0 and 15.6, so it is unknown which
-//! version introduced which change. Each rule that differs between these versions is therefore
+//! V8 has a new version every few weeks, so each rule that has changed since 13.8 is
 //! detected by searching the upstream runner for a code snippet. If the runner contains neither the
 //! new code nor the old, the new rule is assumed and results are flagged as possibly wrong.
 
@@ -14,7 +13,7 @@ use super::{FileCheckExit, V8Dialect, V8Version};
 use crate::syntax::python::token::bare_tokens;
 
 /// The newest version whose runner these rules were checked against.
-pub const NEWEST_VERIFIED: V8Version = V8Version::new(15, 6);
+const NEWEST_VERIFIED: V8Version = V8Version::new(16, 0);
 
 const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
 const TEST_CASE: &str = "tools/testrunner/objects/testcase.py";
@@ -115,6 +114,7 @@ impl RunnerCode<'_> {
             "startswith('Warning: unknown flag')",
             "'Warning: unknown flag --enable-slow-asserts.'",
         );
+        rules.lines_skip_banners = self.has(BASE_OUTPROC, "startswith('V8 is running with')");
         // This change affects only indentation (`return False` moved out of the loop over the
         // blocks), which tokens do not show, so compare lines instead.
         let lines: Vec<&str> = self
@@ -139,8 +139,7 @@ impl RunnerCode<'_> {
         );
     }
 
-    /// Detects the rules of individual suites. No complete tree after 13.8 was available, so these
-    /// rules are based on single files that other projects copied from V8.
+    /// Detects the rules of individual suites.
     fn detect_suite_rules(&mut self, rules: &mut V8Dialect) {
         if self.has(FILECHECK_OUTPROC, "output.exit_code") {
             let config = "test/filecheck/testcfg.py";

@@ -602,6 +602,7 @@ pub const V9_2: V8Dialect = V8Dialect {
     skip_linker_warnings: true,
     lines_skip_hashes: true,
     lines_skip_unknown_flags: false,
+    lines_skip_banners: false,
     lines_every_block: false,
     filecheck: FileCheckRules {
         exit: FileCheckExit::Any,

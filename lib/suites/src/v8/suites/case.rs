@@ -365,6 +365,7 @@ impl V8Test {
                     skip_triple_hash_lines: dialect.lines_skip_hashes,
                     blank_passes: comments && dialect.blank_webkit_passes,
                     skip_unknown_flags: dialect.lines_skip_unknown_flags,
+                    skip_banners: dialect.lines_skip_banners,
                     every_block: dialect.lines_every_block,
                 });
                 (judge, beside(LINES_SUFFIX))

@@ -28,7 +28,9 @@ use crate::v8::dialect::{
 use crate::v8::runner_source::TestcfgData;
 use crate::v8::tables::{feature_flags, skipped_features};
 use crate::v8::tree::{D8, V8Tree};
-use crate::v8::upstream_listing::{is_known_config, unknown_code, unknown_judging};
+use crate::v8::upstream_listing::{
+    EXPECTED_FILE_JUDGE, is_known_config, unknown_code, unknown_judging,
+};
 
 impl V8Tree {
     fn rules(&self, name: &str) -> Option<&'static V8SuiteRules> {
@@ -181,7 +183,12 @@ impl SuiteOpener<'_> {
         if suite.has_frontmatter() && !dir.join("data/test").is_dir() {
             unknown_path = None;
         }
-        let unknown_judging = unknown_judging(tree, name, &suite.config_file());
+        // A suite's own judge is in a module that is named after it.
+        let judge = match suite.rules.judging {
+            JudgingMethod::Lines { comments: false } => EXPECTED_FILE_JUDGE,
+            _ => name,
+        };
+        let unknown_judging = unknown_judging(tree, judge, &suite.config_file());
         let unreadable = match read_tables(&mut suite) {
             Err(error) if unknown_path.is_none() => return Err(error),
             read => read.err().map(|error| error.to_string()),

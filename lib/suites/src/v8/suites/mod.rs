@@ -315,6 +315,10 @@ impl OpenSuite for Arc<V8Suite> {
         from_upstream::judging(self, upstream).is_some()
     }
 
+    fn unknown_judging(&self, judge: &str) -> Option<String> {
+        super::upstream_listing::unknown_judging(&self.tree, judge, &self.config_file())
+    }
+
     fn case_from_upstream(
         &self,
         upstream: &UpstreamTest,

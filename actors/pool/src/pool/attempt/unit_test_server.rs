@@ -1,0 +1,141 @@
+//! Runs one of V8's unit tests in its program's [fork server](flotilla_messages::fork_server), and
+//! decides whether to accept the result.
+//!
+//! Only an expected pass is accepted. Any other test runs again in a new process, which has our
+//! output limits and stack traces, and the command that the report prints.
+
+use flotilla_messages::fork_server::ForkRequest;
+use flotilla_messages::port::work::JudgedRun;
+use flotilla_messages::warm::PersistentProcessError;
+use flotilla_messages::{Judgement, Outcome, TestCase};
+use flotilla_os::process::{LaunchSpec, MemoryLimit, ProcessLimits, ProcessResult};
+
+use super::RunningAttempt;
+use super::process::until_judged;
+use crate::executor::{JudgedResult, LeaseResult};
+use crate::pool::persistent::SlotProcess;
+
+/// The number of idle servers that a pool keeps, besides two for each slot. Each variant needs its own
+/// servers, V8 has eight for its unit tests, and consecutive tests differ in their variant.
+const SPARE_SERVERS: usize = 16;
+
+/// What came of asking a server to run a test.
+enum ServerResult {
+    Passed(JudgedRun),
+    /// The server reported a failure, or timed out although it had answered before.
+    Failed(JudgedRun),
+    /// A new server did not answer its first request. The cause may be the server or the test.
+    NeverAnswered,
+    /// The attempt says nothing about the test or the server.
+    Inconclusive,
+}
+
+impl RunningAttempt<'_> {
+    /// Runs the test in a fork server if it is eligible, and in a new process unless it passes there.
+    pub(super) fn run_in_server_or_cold(&mut self, case: TestCase) -> LeaseResult {
+        let served = match ForkRequest::of(&case) {
+            Some(request) if self.may_use_server(&case) => self.try_server(&case, &request),
+            _ => return self.run_cold(case),
+        };
+        if let ServerResult::Passed(run) = served {
+            return LeaseResult::Judged(Box::new(JudgedResult::new(case, run)));
+        }
+        if self.switch.is_raised() {
+            return LeaseResult::Withdrawn;
+        }
+        let mut result = self.run_cold(case);
+        if let LeaseResult::Judged(cold) = &mut result
+            && cold.run.meets(&cold.case)
+        {
+            match served {
+                ServerResult::Failed(run) => cold.run.persistent_attempt = Some(Box::new(run)),
+                // The test is fine, so the next one would probably wait for a server in vain too.
+                ServerResult::NeverAnswered => self.shared_state.unit_test_servers.kill_all(),
+                ServerResult::Passed(_) | ServerResult::Inconclusive => {}
+            }
+        }
+        result
+    }
+
+    /// Whether the test is likely to pass, and nothing needs it to have a process of its own.
+    fn may_use_server(&self, case: &TestCase) -> bool {
+        case.expectation.outcomes == [Outcome::Pass]
+            && case.earlier_attempts == 0
+            && case.process.is_none()
+            && case.expected_file.is_none()
+            && !self.isolated
+            && self.settings().viewer.is_none()
+            && self.shared_state.unit_test_servers.is_enabled()
+    }
+
+    fn try_server(&mut self, case: &TestCase, request: &ForkRequest<'_>) -> ServerResult {
+        self.announce(case);
+        let settings = self.settings();
+        let root = settings.launcher.root();
+        let argv = case.argv_with(&request.server_args, root, &settings.builtin, None);
+        let env = case.env_at(root);
+        let marker = settings.run.value(self.lease);
+        let launch = LaunchSpec::plain(&argv, &env, &case.unset_env, &marker);
+        let limits = ProcessLimits {
+            memory: case.memory_limit.map(MemoryLimit::All),
+            ..ProcessLimits::new(case.timeout, settings.exec.capture_cap)
+        };
+
+        let servers = &self.shared_state.unit_test_servers;
+        let existing =
+            servers.take_matching(launch, SPARE_SERVERS + 2 * self.shared_state.slot_count());
+        let has_answered = existing.is_some();
+        let slot = self.scratch_dir.slot();
+        let run = |server: &mut SlotProcess| {
+            let mut once = |limits| {
+                let server = &mut server.process;
+                let output =
+                    self.process_slot
+                        .run_unit_test(server, request.filter, limits, self.switch)?;
+                Ok(ProcessResult {
+                    output,
+                    stopped: false,
+                    suspended: None,
+                })
+            };
+            until_judged(settings, self.regexes, case, None, limits, &mut once)
+        };
+        let (output, judgement) =
+            match servers.with(slot, existing, &settings.launcher, launch, self.switch, run) {
+                Some(Ok(Some(judged))) => judged,
+                Some(Err(PersistentProcessError::TimedOut(mut output))) if has_answered => {
+                    // This is the server's output. That of the test is lost with the server.
+                    (output.stdout, output.stderr) = Default::default();
+                    (
+                        *output,
+                        Judgement {
+                            outcome: Outcome::Timeout,
+                            why: None,
+                        },
+                    )
+                }
+                Some(Err(error)) => {
+                    log::info!("at {}, the fork server {error}", case.name);
+                    return if has_answered {
+                        ServerResult::Inconclusive
+                    } else {
+                        ServerResult::NeverAnswered
+                    };
+                }
+                None | Some(Ok(None)) => return ServerResult::Inconclusive,
+            };
+        if judgement.outcome == Outcome::Pass {
+            return ServerResult::Passed(self.evidence(case).complete(output, judgement));
+        }
+        if output.exit.success() {
+            return ServerResult::Inconclusive;
+        }
+        let mut run = self.evidence(case).complete(output, judgement);
+        // The report shows this run with a command that starts a new process.
+        match &mut run.judgement.why {
+            Some(why) => why.message += " (in the fork server)",
+            None => run.judgement.why = Some("in the fork server".into()),
+        }
+        ServerResult::Failed(run)
+    }
+}
