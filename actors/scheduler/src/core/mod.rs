@@ -31,7 +31,7 @@ mod leases;
 mod lost;
 mod rebalance;
 mod requeue;
-mod rerun;
+mod retry;
 mod stopping;
 mod table;
 #[cfg(test)]
@@ -59,7 +59,7 @@ use self::health::MachineHealth;
 use self::leases::{ActiveLease, LeaseTable};
 use self::lost::ExecutorLoss;
 use self::requeue::{AttemptHistory, RequeueReason, RequeuedTests};
-use self::rerun::RerunState;
+use self::retry::RerunState;
 use self::stopping::{FailureCounter, StopMode, StopState};
 use self::table::{TestIndex, TestStateTable, TypicalDuration};
 use self::warm::{RETIREMENT, WarmEngines, take_warm_doubt};

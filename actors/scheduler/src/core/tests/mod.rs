@@ -15,7 +15,7 @@ mod fleet;
 mod losses;
 mod placements;
 mod rebalancing;
-mod reruns;
+mod retries;
 mod simulation;
 
 use std::collections::BTreeMap;

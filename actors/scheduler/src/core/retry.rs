@@ -1,4 +1,4 @@
-//! Reruns tests with unexpected outcomes. A test that has the expected outcome in a rerun is flaky;
+//! Retries tests with unexpected outcomes. A test that has the expected outcome in a rerun is flaky;
 //! one that never does has failed.
 //!
 //! Reruns are scheduled once no other test is queued. By then a slot is free anyway, any transient
