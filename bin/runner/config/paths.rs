@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use clap::Arg;
 use flotilla_messages::case::normalize;
 use flotilla_messages::with_bytes_shown;
-use flotilla_options::{OptionGroup, Origin, Origins, SourcedValue, all};
+use flotilla_options::{OptionGroup, Origin, Origins, SourcedValue, all, key};
 use flotilla_os::PathExt;
-use flotilla_plan::request::{BUILTIN, expanded};
+use flotilla_plan::request::{BUILTIN, BuildOptions, expanded};
 use flotilla_suites::{HostConfig, NodeRuntime};
 use toml::{Table, Value};
 
@@ -86,7 +86,7 @@ pub fn resolve_programs_and_checkouts(
         *dir = root.join(&dir);
     }
     if let Some(shell) = &mut settings.builds.shell {
-        let dir = match origins.of("shell") {
+        let dir = match origins.of(key!(BuildOptions.shell)) {
             Origin::Environment | Origin::CommandLine => absolute(".".into()),
             _ => root.to_owned(),
         };

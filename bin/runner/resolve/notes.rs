@@ -1,7 +1,9 @@
 //! Notes for the user about the settings, and about options that do not have the effect one might
 //! expect.
 
+use flotilla_options::key;
 use flotilla_plan::RunRequest;
+use flotilla_plan::request::MachineOptions;
 use flotilla_plan::tree::omitted::how_to_fetch_data;
 use flotilla_suites::SETTINGS_FILE;
 
@@ -37,9 +39,15 @@ pub fn of_options(given: &ResolveInputs<'_>, request: &RunRequest) -> Vec<String
     let args = given.args;
     let mut notes = of_executors(given, request);
     let origins = &request.origins;
-    let needs_executors = origins.of("launch").max(origins.of("remote")) > origins.of("network")
+    let needs_executors = origins
+        .of(key!(MachineOptions.launch))
+        .max(origins.of(key!(MachineOptions.remote)))
+        > origins.of(key!(MachineOptions.network))
         || request.machines.local_jobs == Some(0);
-    if needs_executors && request.machines.no_network && !origins.is_typed("no-network") {
+    if needs_executors
+        && request.machines.no_network
+        && !origins.is_typed(key!(MachineOptions.no_network))
+    {
         notes.push("warning: `network = false` also disables [launch] and [remote]; to use them, pass --network".into());
     }
     notes.extend(args.inert.notes());

@@ -13,7 +13,7 @@ mod seconds;
 mod values;
 
 pub use mebibytes::Mebibytes;
-pub use origin::{Origin, Origins, SourcedValue, variable_name};
+pub use origin::{OptionKey, Origin, Origins, SourcedValue, variable_name};
 pub use seconds::Seconds;
 pub use values::{NonDefaultOptions, args_for_option, long_option_args, shortened};
 

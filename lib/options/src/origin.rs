@@ -27,11 +27,11 @@ pub enum Origin {
 
 impl Origin {
     /// Describes a setting of this origin for a message, such as `--outdir asan`.
-    pub fn describe(self, key: &str, value: impl fmt::Display) -> String {
+    pub fn describe(self, key: OptionKey, value: impl fmt::Display) -> String {
         let place = match self {
             // A value without a source follows from another option, such as `--arch-and-mode`.
             Self::Default | Self::CommandLine => return format!("--{key} {value}"),
-            Self::Environment => return format!("{}={value}", variable_name(key)),
+            Self::Environment => return format!("{}={value}", variable_name(&key.to_string())),
             Self::UserFile => "in your own runner.toml",
             Self::ProjectFile => "in the project's runner.toml",
             Self::Profile => "in the profile",
@@ -43,6 +43,38 @@ impl Origin {
 /// Returns the name of the environment variable for one of `runner`'s keys.
 pub fn variable_name(key: &str) -> String {
     format!("FLOTILLA_RUNNER__{}", key.to_uppercase().replace('-', "_"))
+}
+
+/// The name of an option. [`key!`](crate::key) creates one, and checks that the option exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OptionKey {
+    #[doc(hidden)]
+    pub field: &'static str,
+}
+
+/// Formats the name as it is written in a file: `test-root`.
+impl fmt::Display for OptionKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.field.replace('_', "-"))
+    }
+}
+
+/// Returns the [`OptionKey`] for a field of a struct of options.
+///
+/// ```
+/// struct Running {
+///     local_jobs: u32,
+/// }
+/// assert_eq!(flotilla_options::key!(Running.local_jobs).to_string(), "local-jobs");
+/// ```
+#[macro_export]
+macro_rules! key {
+    ($group:ident.$field:ident) => {{
+        let _ = |group: &$group| _ = &group.$field;
+        $crate::OptionKey {
+            field: stringify!($field),
+        }
+    }};
 }
 
 /// A value with its origin.
@@ -73,18 +105,18 @@ impl Origins {
     }
 
     /// Returns the strongest source that sets an option.
-    pub fn of(&self, key: &str) -> Origin {
+    pub fn of(&self, key: OptionKey) -> Origin {
         let strongest = self.settings(key).last();
         strongest.map_or(Origin::Default, |setting| setting.origin)
     }
 
     /// Whether an option is on the command line.
-    pub fn is_typed(&self, key: &str) -> bool {
+    pub fn is_typed(&self, key: OptionKey) -> bool {
         self.of(key) == Origin::CommandLine
     }
 
     /// Attaches an option's origin to its value.
-    pub fn sourced<T>(&self, key: &str, value: T) -> SourcedValue<T> {
+    pub fn sourced<T>(&self, key: OptionKey, value: T) -> SourcedValue<T> {
         let origin = self.of(key);
         SourcedValue { value, origin }
     }
@@ -102,7 +134,7 @@ impl Origins {
     }
 
     /// Returns all values of an option, weakest first. Each element of a list is a value.
-    pub fn values<'a>(&'a self, key: &'a str) -> impl Iterator<Item = SourcedValue<&'a Value>> {
+    pub fn values(&self, key: OptionKey) -> impl Iterator<Item = SourcedValue<&Value>> {
         self.settings(key)
             .flat_map(|SourcedValue { value, origin }| {
                 each(value)
@@ -115,19 +147,22 @@ impl Origins {
     /// an empty list don't count.
     pub fn keys_from(&self, origin: Origin) -> Vec<String> {
         let values = self.0.get(&origin).cloned().unwrap_or_default();
-        let mut values = values.by_key();
-        values.retain(|key, value| {
-            self.of(key) == origin && *value != false && !each(value).is_empty()
+        let strongest = values.only(|option| {
+            self.of(OptionKey {
+                field: option.field,
+            }) == origin
         });
+        let mut values = strongest.by_key();
+        values.retain(|_, value| *value != false && !each(value).is_empty());
         values.into_keys().collect()
     }
 
-    fn settings<'a>(&'a self, key: &'a str) -> impl Iterator<Item = SourcedValue<&'a Value>> {
+    fn settings(&self, key: OptionKey) -> impl Iterator<Item = SourcedValue<&Value>> {
         self.0.iter().flat_map(move |(&origin, values)| {
             let of_key = values
                 .0
                 .iter()
-                .filter(move |(option, _)| option.key() == key);
+                .filter(move |(option, _)| option.field == key.field);
             of_key.map(move |(_, value)| SourcedValue { value, origin })
         })
     }
@@ -153,6 +188,12 @@ mod tests {
     use super::*;
     use crate::{DeclaredOption, OptionRule};
 
+    struct Group {
+        isolates: (),
+        timeout: (),
+        extra_flags: (),
+    }
+
     #[test]
     fn the_strongest_source_wins_and_each_element_keeps_its_own() {
         let mut origins = Origins::default();
@@ -167,10 +208,14 @@ mod tests {
             let option = DeclaredOption { field, rule, help };
             origins.add(origin, NonDefaultOptions(vec![(option, value)]));
         }
-        assert_eq!(origins.of("isolates"), Origin::Environment);
-        assert_eq!(origins.of("timeout"), Origin::Default);
+        assert_eq!(origins.of(key!(Group.isolates)), Origin::Environment);
+        assert_eq!(origins.of(key!(Group.timeout)), Origin::Default);
         assert_eq!(
-            Vec::from_iter(origins.values("extra-flags").map(|flag| flag.origin)),
+            Vec::from_iter(
+                origins
+                    .values(key!(Group.extra_flags))
+                    .map(|flag| flag.origin)
+            ),
             [
                 Origin::ProjectFile,
                 Origin::ProjectFile,

@@ -48,8 +48,8 @@ pub use common::error::{
     EngineError, HostError, OpenError, ProbeError, ReadError, UpstreamRunnerError,
 };
 pub use common::option_groups::{
-    BuildFlags, FlakyTestPolicy, MissingProgramPolicy, NodeOptions, SelectOptions, SuiteOptions,
-    Test262Options, TestClassPolicy, V8Options,
+    BuildFlags, BuildOptions, FlakyTestPolicy, MissingProgramPolicy, NodeOptions, SelectOptions,
+    SuiteOptions, Test262Options, TestClassPolicy, V8Options,
 };
 pub use common::options::{
     ChangedFiles, FilterContext, ListingContext, NodeContext, SETTINGS_FILE, Shard, ShellChoice,

@@ -11,7 +11,7 @@ use flotilla_distribution::{
 };
 use flotilla_messages::{PeerRole, PeerRoleChange, SuiteId};
 use flotilla_net::link::LinkTimeouts;
-use flotilla_options::Seconds;
+use flotilla_options::{Seconds, key};
 use flotilla_os::machine::raise_open_file_limit;
 use flotilla_plan::plan::TestPlan;
 use flotilla_plan::request::{ActionCacheMode, MachineOptions};
@@ -93,7 +93,10 @@ impl PeerSearchSetup {
             _ => foreign_builds(search_context.build_matrix, search_context.request),
         };
         let machines = &search_context.request.machines;
-        let is_network_typed = search_context.request.origins.is_typed("network");
+        let is_network_typed = search_context
+            .request
+            .origins
+            .is_typed(key!(MachineOptions.network));
         let requirement = if !machines.peer.is_empty() {
             PeerRequirement::Named
         } else if machines.network && (is_network_typed || machines.home.is_some()) {

@@ -11,11 +11,11 @@ use flotilla_distribution::{
 use flotilla_messages::packet::EngineSpec;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::HomeDir;
-use flotilla_options::Origin;
+use flotilla_options::{Origin, key};
 use flotilla_os::PathExt;
 use flotilla_os::git::GitFile;
 use flotilla_plan::plan::GitClient;
-use flotilla_plan::request::RunRequest;
+use flotilla_plan::request::{MachineOptions, RunRequest};
 use flotilla_plan::tree::environment;
 use flotilla_proxy::peers::{LazyInputs, SelectedInputs};
 use flotilla_proxy::proxy::{InputSelector, PlatformBuilds};
@@ -188,9 +188,13 @@ fn project(request: &RunRequest, policy: PeerPolicy) -> ProjectSettings {
     withheld.extend(request.outputs.files().cloned());
     let has_unreadable_exclusions = request.test_target.has_unreadable_exclusions;
     let is_request_typed = machines.executors.specifies_machines()
-        || ["network", "peer", "local-jobs"]
-            .iter()
-            .any(|key| request.origins.is_typed(key));
+        || [
+            key!(MachineOptions.network),
+            key!(MachineOptions.peer),
+            key!(MachineOptions.local_jobs),
+        ]
+        .into_iter()
+        .any(|key| request.origins.is_typed(key));
     let may_consent = is_request_typed || !has_unreadable_exclusions;
     ProjectSettings {
         root: root.clone(),

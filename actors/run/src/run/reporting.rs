@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use flotilla_messages::{Event, EventKind, ListCommand, Reporter, TestCaseProvider, TestReport};
+use flotilla_options::key;
 use flotilla_plan::history::RunHistory;
 use flotilla_plan::plan::{GitClient, SparseCheckoutOmissions, TestPlan};
 use flotilla_plan::request::{ConsoleOutput, OutputOptions, RunRequest, WarningLog};
@@ -15,7 +16,7 @@ use flotilla_report::{
     ProgressStyle, ReportError, ReporterContext, SavedCompiledFiles, ScoreAccumulator,
     UnmatchedLineFinder, UpdateCommands,
 };
-use flotilla_suites::{BuildMatrix, ScoringMethod, TestTree, WarmSettings};
+use flotilla_suites::{BuildMatrix, ScoringMethod, Test262Options, TestTree, WarmSettings};
 
 use super::context::{RunContext, interruptible};
 use crate::outputs::{EventRecording, FinalEventStage, ReporterSet, is_brief, report_files, shown};
@@ -166,7 +167,7 @@ impl<'a> ReporterInputs<'a> {
                 FinalEventStage::Live,
                 WarmGuard {
                     warming: warming.clone(),
-                    is_typed: request.origins.is_typed("warm"),
+                    is_typed: request.origins.is_typed(key!(Test262Options.warm)),
                     warnings: request.environment.warnings.clone(),
                 },
             );

@@ -9,8 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::{ExitCode, RunEnd, StopReason};
+use flotilla_options::key;
 use flotilla_plan::plan::{PlanError, TreeSetup};
-use flotilla_plan::request::RunRequest;
+use flotilla_plan::request::{BuildOptions, RunRequest};
 use flotilla_report::record::{EventEncoder, RecordStore, RecordedCases, RunInfo};
 use flotilla_report::{Console, ProgressStyle, ReporterContext, ScoreAccumulator, TapReporter};
 use flotilla_suites::OpenError;
@@ -110,7 +111,7 @@ fn is_typo(error: &RunError, request: &RunRequest) -> bool {
     let RunError::Plan(error) = error else {
         return false;
     };
-    let is_shell_typed = request.origins.is_typed("shell");
+    let is_shell_typed = request.origins.is_typed(key!(BuildOptions.shell));
     let is_missing = |shell: PathBuf| {
         !request.test_target.root.join(&shell).exists() && which::which(shell).is_err()
     };

@@ -26,12 +26,11 @@ use std::path::Path;
 
 use clap::{ArgMatches, Args, Command, CommandFactory};
 use flotilla_messages::ExitCode;
-use flotilla_options::Seconds;
 use flotilla_options::heading;
-use flotilla_options::keys;
+use flotilla_options::{Seconds, key};
 use flotilla_plan::RunRequest;
 use flotilla_plan::helper_commands::reaper_command;
-use flotilla_plan::request::{CallerEnvironment, OutputOptions, RerunSelection};
+use flotilla_plan::request::{CallerEnvironment, OutputOptions, RerunSelection, RunPolicy};
 use flotilla_plan::request::{LiveOptions, ReportOptions};
 use flotilla_run::RunContext;
 
@@ -160,8 +159,11 @@ fn check_options(request: &RunRequest) -> Result<(), BisectError> {
         origins,
         ..
     } = request;
-    let reports = [keys::<ReportOptions>(), keys::<LiveOptions>()].concat();
-    if reports.iter().any(|key| origins.is_typed(key))
+    let reports = origins.typed().in_group::<ReportOptions>();
+    if !reports
+        .and(origins.typed().in_group::<LiveOptions>())
+        .0
+        .is_empty()
         || outputs.reports.write_expectations.is_some()
         || outputs.updates_expected
     {
@@ -169,7 +171,7 @@ fn check_options(request: &RunRequest) -> Result<(), BisectError> {
             "options that write reports or other files",
         ));
     }
-    if policy.command.repeats.is_several() || origins.is_typed("retries") {
+    if policy.command.repeats.is_several() || origins.is_typed(key!(RunPolicy.retries)) {
         return Err(BisectError::Option(
             "options for repeats: it determines how many are needed",
         ));
@@ -182,7 +184,7 @@ fn check_options(request: &RunRequest) -> Result<(), BisectError> {
     if policy.command.baseline.is_some() {
         return Err(BisectError::Option("--baseline"));
     }
-    if policy.total_timeout().is_some() && origins.is_typed("total-timeout-sec") {
+    if policy.total_timeout().is_some() && origins.is_typed(key!(RunPolicy.total_timeout_sec)) {
         return Err(BisectError::Option("--total-timeout-sec"));
     }
     Ok(())

@@ -5,8 +5,8 @@ use std::collections::{BTreeSet, HashSet};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::wording::{counted, short_list};
 use flotilla_messages::{ExitCode, RunOmission, TestCaseProvider, history_key};
-use flotilla_options::{Origin, variable_name};
-use flotilla_suites::{NameSelection, RepeatSettings, TestTree};
+use flotilla_options::{Origin, key, variable_name};
+use flotilla_suites::{NameSelection, RepeatSettings, SelectOptions, TestTree};
 
 use super::error::PlanError;
 use super::names::VariantSelectors;
@@ -118,7 +118,9 @@ fn extract_gone<'a>(
 fn chooses_build_or_variants(request: &RunRequest) -> bool {
     let is_profile_typed = request.test_target.profile.as_deref()
         != request.environment.text(&variable_name("profile"));
-    let chooses =
-        |origin| request.origins.chooses_build(origin) || request.origins.of("variants") == origin;
+    let chooses = |origin| {
+        request.origins.chooses_build(origin)
+            || request.origins.of(key!(SelectOptions.variants)) == origin
+    };
     chooses(Origin::CommandLine) || is_profile_typed && chooses(Origin::Profile)
 }

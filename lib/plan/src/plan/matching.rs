@@ -4,12 +4,12 @@ use std::path::Path;
 
 use flotilla_messages::OperatingSystem;
 use flotilla_messages::suggestion::nearest;
-use flotilla_options::Origin;
+use flotilla_options::{Origin, key};
 use flotilla_suites::{BuildMatrix, EngineError, MissingSuiteData, OpenError};
 
 use super::error::PlanError;
 use super::names::VariantSelectors;
-use crate::request::{RunRequest, SelectionSnapshot, TestSelection};
+use crate::request::{BuildOptions, RunRequest, SelectionSnapshot, TestSelection};
 use crate::tree::engines::NotGoogleTestError;
 use crate::tree::omitted;
 
@@ -170,7 +170,7 @@ fn help_for_unknown(unknown: &[String], selection: &TestSelection) -> Option<Str
 
 /// Returns the bare `--shell` name that `engine` comes from, if it was not found in PATH.
 fn name_missing_from_path<'a>(engine: &Path, request: &'a RunRequest) -> Option<&'a str> {
-    let shell = request.origins.values("shell").last()?;
+    let shell = request.origins.values(key!(BuildOptions.shell)).last()?;
     let name = shell.value.as_str()?;
     let is_missing = shell.origin >= Origin::Environment
         && !name.contains(std::path::is_separator)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use flotilla_options::key;
 use flotilla_os::ReadRoot;
 use flotilla_report::notice;
 use flotilla_suites::{
@@ -14,7 +15,9 @@ use flotilla_suites::{
 use super::commands::command_runner;
 use super::error::PlanError;
 use crate::history;
-use crate::request::{BUILTIN, CallerEnvironment, RunRequest, SANITIZER_OPTIONS, TestOrder};
+use crate::request::{
+    BUILTIN, BuildOptions, CallerEnvironment, RunRequest, SANITIZER_OPTIONS, TestOrder,
+};
 use crate::slots::wanted_slots;
 use crate::tree::builds::{self, BuildChoice};
 use crate::tree::{environment, preparation};
@@ -57,7 +60,7 @@ impl TreeSetup {
         let mut choices = Vec::new();
         for choice in builds::choose(
             &request.test_target.builds,
-            request.origins.of("outdir"),
+            request.origins.of(key!(BuildOptions.outdir)),
             &root,
         )? {
             let choice = match request.test_target.layout {
@@ -177,7 +180,7 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
         outdir: builds
             .outdir
             .clone()
-            .map(|dir| request.origins.sourced("outdir", dir)),
+            .map(|dir| request.origins.sourced(key!(BuildOptions.outdir), dir)),
         origins: request.origins.clone(),
         arch: builds.arch.clone(),
         mode: builds.mode.clone(),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::{FailureConditions, history_key};
-use flotilla_options::Origin;
+use flotilla_options::{Origin, key};
 use flotilla_suites::{
     ChangedFiles, FilterContext, NameSelection, TestFilter, TestProperty, TreeLayout, TreeOptions,
 };
@@ -17,7 +17,8 @@ use super::git::GitClient;
 use super::names::VariantSelectors;
 use super::setup::{PlanIntent, TreeSetup};
 use crate::request::{
-    RerunSelection, RunRequest, SelectionSnapshot, TestList, TestSelection, TestTarget,
+    InvocationOptions, RerunSelection, RunRequest, SelectionSnapshot, TestList, TestSelection,
+    TestTarget,
 };
 use crate::tree::omitted;
 
@@ -77,7 +78,7 @@ pub(super) fn take_snapshot_in(
 
 /// Returns the seeds and zones of the failures, except where the request has its own.
 fn restored(last: &RerunSelection, request: &RunRequest) -> HashMap<String, FailureConditions> {
-    let has_seed = request.origins.of("random-seed") >= Origin::Environment;
+    let has_seed = request.origins.of(key!(InvocationOptions.random_seed)) >= Origin::Environment;
     // Lists and expected files are for runs in the usual zone.
     let outputs = &request.outputs;
     let has_zone = request.environment.text("TZ").is_some()

@@ -10,15 +10,17 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::{OperatingSystem, shell_words};
 use flotilla_options::{
-    DeclaredOption, NonDefaultOptions, Origin, args_for_option, keys, long_option_args, shortened,
-    variable_name,
+    DeclaredOption, NonDefaultOptions, Origin, args_for_option, key, keys, long_option_args,
+    shortened, variable_name,
 };
 use flotilla_report::RerunCommand;
 use flotilla_report::format::command_line;
 use flotilla_report::record::{RequestForm, RunRef};
 use flotilla_suites::{SelectOptions, SuiteOptions};
 
-use super::{BuildOptions, DEFAULT_MAX_FAILURES, InvocationOptions, MachineOptions, RunRequest};
+use super::{
+    BuildOptions, DEFAULT_MAX_FAILURES, InvocationOptions, MachineOptions, RunPolicy, RunRequest,
+};
 
 /// The maximum total length, in bytes, of the TESTS arguments that a suggested command repeats.
 /// Longer arguments are omitted, so the command may also run tests that failed in earlier runs.
@@ -79,7 +81,7 @@ impl RunRequest {
         let unlimited = long_option_args("max-fail", Some("0".into()));
         let limit = self
             .origins
-            .values("max-fail")
+            .values(key!(RunPolicy.max_fail))
             .filter(|limit| limit.origin < Origin::CommandLine)
             .last()
             .and_then(|limit| limit.value.as_u64());
@@ -199,7 +201,11 @@ impl RunRequest {
         let has_only_workers =
             machines.local_jobs == Some(0) && !machines.network && machines.peer.is_empty();
         // Without the variable that provides the workers, `--local-jobs 0` asks for paired machines.
-        if has_only_workers && ["launch", "remote"].into_iter().any(is_in_environment) {
+        if has_only_workers
+            && [key!(MachineOptions.launch), key!(MachineOptions.remote)]
+                .into_iter()
+                .any(is_in_environment)
+        {
             return PeerLimits {
                 args: vec!["--no-network".into()],
                 variables: Variables::new(),

@@ -28,7 +28,7 @@ mod warnings;
 
 use std::path::{Path, PathBuf};
 
-use flotilla_options::{Origins, SourcedValue};
+use flotilla_options::{Origins, SourcedValue, key};
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{SecretRedactor, text_of};
 
@@ -48,8 +48,9 @@ pub use self::policy::{
     EngineChangePolicy, FlakyResultPolicy, RunPolicy, TestOrder,
 };
 pub use self::selection::TestSelection;
-pub use self::target::{BUILTIN, BuildOptions, TestTarget};
+pub use self::target::{BUILTIN, TestTarget};
 pub use self::warnings::WarningLog;
+pub use flotilla_suites::BuildOptions;
 
 /// What to run. To run something else, derive a new request:
 /// `RunRequest { policy, ..request.clone() }`.
@@ -116,12 +117,14 @@ impl RunRequest {
 
     /// Returns the pattern of each exclusion in `inputs`.
     pub fn excluded_inputs(&self) -> impl Iterator<Item = SourcedValue<&str>> {
-        self.origins.values("inputs").filter_map(|input| {
-            Some(SourcedValue {
-                value: machines::exclusion(input.value.as_str()?.as_ref())?,
-                origin: input.origin,
+        self.origins
+            .values(key!(MachineOptions.inputs))
+            .filter_map(|input| {
+                Some(SourcedValue {
+                    value: machines::exclusion(input.value.as_str()?.as_ref())?,
+                    origin: input.origin,
+                })
             })
-        })
     }
 
     /// Returns the directory for data that is cached between runs, unless `--no-history` disables

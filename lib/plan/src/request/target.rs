@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
-use flotilla_options::{heading, option_group};
 use flotilla_report::record::OptionValues;
-use flotilla_suites::{SETTINGS_FILE, SuiteOptions, TreeLayout};
+use flotilla_suites::{BuildOptions, SETTINGS_FILE, SuiteOptions, TreeLayout};
 
 /// The value of `--shell` for the built-in shell.
 pub const BUILTIN: &str = "builtin";
@@ -28,46 +27,6 @@ pub struct TestTarget {
     pub builds: BuildOptions,
     /// The suites and the expectation files.
     pub suites: SuiteOptions,
-}
-
-option_group! {
-    /// The engine, and the builds of the tree that are tested.
-    #[command(next_help_heading = heading::TREE)]
-    pub struct BuildOptions {
-        /// JavaScript engine to test: builtin, or the name or path of a shell [default: the
-        /// checkout's engine if it has one, otherwise builtin].
-        #[arg(long, value_name = "builtin|PATH", display_order = 1)]
-        pub shell: Option<String> [name_or_path chooses_build],
-
-        /// Build directory. For V8, v8_build_config.json must be in DIR or DIR/build. For Node.js,
-        /// node must be in DIR or DIR/Release. Both accept a comma-separated list [default: out].
-        #[arg(long, value_name = "DIR")]
-        pub outdir: Option<PathBuf> [chooses_build],
-
-        /// Target architecture. Must match the build. If there is no build, this option determines
-        /// which status file rules apply. Pass a comma-separated list to test every combination of
-        /// architecture and mode.
-        #[arg(long, value_name = "ARCH")]
-        pub arch: Option<String> [chooses_build],
-
-        /// Build mode, debug or release. If there is no build, this option determines which status
-        /// file rules apply. Accepts a comma-separated list.
-        #[arg(short, long, value_name = "MODE")]
-        pub mode: Option<String> [chooses_build],
-
-        /// Comma-separated pairs of architecture and mode, such as x64.release,ia32.debug.
-        #[arg(long, value_name = "ARCH.MODE", conflicts_with_all = ["arch", "mode"])]
-        pub arch_and_mode: Option<String> [command_line_only chooses_build],
-
-        /// Use the latest build in out.gn.
-        #[arg(long, conflicts_with_all = ["outdir", "buildbot"], help_heading = heading::V8)]
-        pub gn: bool [command_line_only chooses_build],
-
-        /// Look for builds in OUTDIR/MODE, like V8's bots. MODE is used verbatim (for example,
-        /// Release).
-        #[arg(long, help_heading = heading::V8)]
-        pub buildbot: bool [command_line_only chooses_build],
-    }
 }
 
 impl TestTarget {

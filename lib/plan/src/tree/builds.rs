@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
-use flotilla_options::{Origin, SourcedValue};
+use flotilla_options::{Origin, SourcedValue, key};
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
     OpenError, ShellChoice, TestTree, TreeDescription, TreeLayout, TreeOptions, classic_builds,
@@ -92,9 +92,13 @@ impl BuildChoice {
     /// Replaces a configured directory that has no build of the typed `--arch` and `--mode`, if V8's usual
     /// directories have one.
     pub fn with_typed_product(self, options: &TreeOptions) -> Self {
-        let is_typed = ["arch", "mode", "arch-and-mode"]
-            .iter()
-            .any(|key| options.origins.is_typed(key));
+        let is_typed = [
+            key!(BuildOptions.arch),
+            key!(BuildOptions.mode),
+            key!(BuildOptions.arch_and_mode),
+        ]
+        .into_iter()
+        .any(|key| options.origins.is_typed(key));
         let is_configured = self
             .outdir
             .as_ref()

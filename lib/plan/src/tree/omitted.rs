@@ -12,7 +12,7 @@ use flotilla_messages::wording::counted;
 use flotilla_messages::{
     Event, EventKind, ExitCode, Reporter, RunOmission, SkippedTest, TestCaseProvider, shell_words,
 };
-use flotilla_options::Origin;
+use flotilla_options::{Origin, key};
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::clause;
@@ -21,7 +21,7 @@ use flotilla_suites::{
     UnmatchedSelector, UnreachableSuite, default_test_root, guide_topic, missing_data,
 };
 
-use crate::request::{RunRequest, TestSelection, TestTarget, WarningLog};
+use crate::request::{InvocationOptions, RunRequest, TestSelection, TestTarget, WarningLog};
 
 /// Returns the output of `--download-data`: instructions for fetching the missing data of each
 /// suite.
@@ -97,7 +97,7 @@ pub fn print_unused_options(build_matrix: &BuildMatrix, request: &RunRequest) {
             .trees()
             .flat_map(TestTree::suites_with_own_timeout),
     );
-    if origins.is_typed("timeout") && !suites.is_empty() {
+    if origins.is_typed(key!(InvocationOptions.timeout)) && !suites.is_empty() {
         request.warn(format!(
             "--timeout is overridden by `timeout` in the suite.toml of {}",
             Vec::from_iter(suites).join(", ")

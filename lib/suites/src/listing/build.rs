@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::OperatingSystem;
 use flotilla_messages::case::normalize;
-use flotilla_options::{Origin, Origins, SourcedValue};
+use flotilla_options::{OptionKey, Origin, Origins, SourcedValue, key};
 use flotilla_os::PathExt;
 
 use super::project::GoogleTestSuite;
 use crate::common::error::OpenError;
+use crate::common::option_groups::{BuildOptions, SuiteOptions};
 use crate::common::options::ShellChoice;
 use crate::interface::{ProjectConfig, TreeLayout, default_custom_build_dir};
 
@@ -75,7 +76,7 @@ impl BuildUnderTest {
             outdir: options.outdir.as_ref().map(|dir| {
                 PathSetting::new(
                     root,
-                    "outdir",
+                    key!(BuildOptions.outdir),
                     SourcedValue {
                         value: &dir.value,
                         origin: dir.origin,
@@ -87,14 +88,14 @@ impl BuildUnderTest {
                 .suites
                 .shell_dir
                 .as_ref()
-                .map(|dir| setting("shell-dir", dir)),
+                .map(|dir| setting(key!(SuiteOptions.shell_dir), dir)),
             engine: match &options.shell {
                 ShellChoice::FromTree => None,
                 ShellChoice::Builtin => Some(PathSetting {
                     path: PathBuf::new(),
-                    ..setting("shell", root)
+                    ..setting(key!(BuildOptions.shell), root)
                 }),
-                ShellChoice::Path(path) => Some(setting("shell", path)),
+                ShellChoice::Path(path) => Some(setting(key!(BuildOptions.shell), path)),
             },
             ..Self::default()
         };
@@ -113,7 +114,7 @@ impl BuildUnderTest {
             }
             let binary = PathSetting::new(
                 root,
-                "gtest",
+                key!(SuiteOptions.gtest),
                 SourcedValue {
                     value: &value.path,
                     origin,
@@ -135,13 +136,17 @@ impl BuildUnderTest {
             .as_ref()
             .map_or(Origin::Default, |named| named.origin);
         if program_dir.is_some_and(|dir| dir.join("v8_build_config.json").is_file()) {
-            origin = ["arch", "mode", "arch-and-mode"]
-                .map(|key| origins.of(key))
-                .into_iter()
-                .fold(origin, Origin::max);
+            origin = [
+                key!(BuildOptions.arch),
+                key!(BuildOptions.mode),
+                key!(BuildOptions.arch_and_mode),
+            ]
+            .map(|key| origins.of(key))
+            .into_iter()
+            .fold(origin, Origin::max);
         }
         let text = match self.outdir.take() {
-            Some(named) if origin == origins.of("outdir") => named.text,
+            Some(named) if origin == origins.of(key!(BuildOptions.outdir)) => named.text,
             _ => format!(
                 "the chosen build, {},",
                 dir.trim_prefix(&self.root).display()
@@ -234,7 +239,7 @@ impl BuildUnderTest {
 
 impl PathSetting {
     /// Creates the setting that is `written` for a key, and stands for `path`.
-    fn new(root: &Path, key: &str, written: SourcedValue<&Path>, path: &Path) -> Self {
+    fn new(root: &Path, key: OptionKey, written: SourcedValue<&Path>, path: &Path) -> Self {
         Self {
             text: written
                 .origin
@@ -252,7 +257,7 @@ impl PathSetting {
 
 /// Returns the values of `gtest`, weakest first.
 fn named_binaries(root: &Path, origins: &Origins) -> Vec<SourcedValue<GoogleTestSuite>> {
-    let binaries = origins.values("gtest").filter_map(|path| {
+    let binaries = origins.values(key!(SuiteOptions.gtest)).filter_map(|path| {
         Some(SourcedValue {
             value: GoogleTestSuite::new(root, path.value.as_str()?.as_ref()),
             origin: path.origin,

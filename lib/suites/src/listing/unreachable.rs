@@ -3,12 +3,13 @@
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 
-use flotilla_options::Origin;
+use flotilla_options::{Origin, key};
 use flotilla_os::PathExt;
 
 use super::layout::SUITE_FILE;
 use super::select::SelectionContext;
 use crate::common::error::OpenError;
+use crate::common::option_groups::SuiteOptions;
 use crate::files::entries;
 use crate::files::select::{SelectorOrigin, TestSelector};
 use crate::files::submodules::{Submodule, UPDATE_SUBMODULE, submodules};
@@ -165,7 +166,8 @@ impl SelectionContext<'_> {
     fn other_test_root(&self) -> Option<UnreachableSuite> {
         let [usual, other] = ["test", "tests"].map(|name| self.run.root().join(name));
         let has_file = |dir: &Path, _: &str| dir.join(SUITE_FILE).exists();
-        let reason = if self.run.options.origins.of("test-root") != Origin::Default {
+        let reason = if self.run.options.origins.of(key!(SuiteOptions.test_root)) != Origin::Default
+        {
             return None;
         } else if self.test_root == usual && (has_file(&other, "") || any_suite(&other, has_file)) {
             "the suites in tests are ignored, because test also has suites; choose with --test-root"

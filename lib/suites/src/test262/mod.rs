@@ -14,11 +14,13 @@ use std::sync::Arc;
 use flotilla_messages::TestProgram;
 use flotilla_messages::case::normalize;
 use flotilla_messages::suggestion::nearest;
+use flotilla_options::key;
 use flotilla_os::ReadRoot;
 use selection::{FeatureFilter, is_test262_path, selector};
 use suite::{TESTS, Test262Suite};
 
 use crate::common::error::{HostError, OpenError};
+use crate::common::option_groups::Test262Options;
 use crate::common::options::WarmSettings;
 use crate::expectations::StatusFile;
 use crate::files::select::{NameFilter, TestPattern, TestSelector};
@@ -150,7 +152,7 @@ impl Test262Loader {
         {
             warming.end();
             // A setting is silently ignored where it cannot apply.
-            if run.options.origins.is_typed("warm") {
+            if run.options.origins.is_typed(key!(Test262Options.warm)) {
                 warnings.push(why?);
             }
         }

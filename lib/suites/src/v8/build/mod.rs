@@ -1,6 +1,7 @@
 //! The build under test: read from `v8_build_config.json`, or inferred from this machine and the
 //! options if there is no build.
 
+use flotilla_options::key;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -14,6 +15,7 @@ use super::dialect::{
 use super::runner_source::{UpstreamConfigKey, UpstreamConfigKeys, build_keys, unbuilt_variables};
 use crate::common::error::OpenError;
 use crate::common::host_arch;
+use crate::common::option_groups::BuildOptions;
 use crate::common::options::{ShellChoice, TreeOptions};
 use crate::expectations::ConditionValue;
 use crate::interface::BuildMode;
@@ -301,7 +303,10 @@ impl V8Build {
     ) -> Result<Self, OpenError> {
         if let Some(arch) = options.arch.as_ref().filter(|arch| **arch != self.arch) {
             return Err(OpenError::BuildMismatch {
-                setting: options.origins.of("arch").describe("arch", arch),
+                setting: options
+                    .origins
+                    .of(key!(BuildOptions.arch))
+                    .describe(key!(BuildOptions.arch), arch),
                 reason: format!("it is for {} ({})", self.arch, file.display()),
             });
         }
@@ -320,7 +325,10 @@ impl V8Build {
         };
         if mode.has_debug_flags() != (self.mode == BuildMode::Debug) {
             return Err(OpenError::BuildMismatch {
-                setting: options.origins.of("mode").describe("mode", stated),
+                setting: options
+                    .origins
+                    .of(key!(BuildOptions.mode))
+                    .describe(key!(BuildOptions.mode), stated),
                 reason: format!("its mode is {} ({})", self.mode.label(), file.display()),
             });
         }
