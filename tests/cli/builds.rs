@@ -21,7 +21,10 @@ case $* in *a.js*|*A.a*) echo "$0" >> "$FIXTURE/ran" ;; esac
 
 /// Runs each row in a new project, and returns what it tested. A row is a command line. A word
 /// `ORIGIN:KEY=VALUE` is a setting of the `user`, the `project`, a `profile` or the `env`, and
-/// `$OUTSIDE` is a directory outside the project with the programs `e` and `interpreter`.
+/// `$OUTSIDE` is a directory outside the project with the programs `e` and `interpreter`. A word
+/// `path:dir=DIR` adds a directory to `PATH`.
+///
+/// Each row runs again for each program that it has tested, which is then broken, and must not be green.
 fn table(project: impl Fn() -> Fixture, rows: &[&str]) -> String {
     let outside = Fixture::empty();
     outside.program("e", PROGRAM);
@@ -32,6 +35,25 @@ fn table(project: impl Fn() -> Fixture, rows: &[&str]) -> String {
     for row in rows {
         let tree = project();
         let ran = run(&tree, &row.replace("$OUTSIDE", &outside));
+        for program in programs_that_ran(&tree)
+            .iter()
+            .filter(|path| !path.starts_with('/'))
+        {
+            let broken = project();
+            broken.program(
+                program,
+                PROGRAM.to_owned()
+                    + "case $* in *a.js*|*A.a*) exit 1 ;; esac\n"
+                    + &runs::text(&tree, program)[PROGRAM.len()..],
+            );
+            let ran = run(&broken, &row.replace("$OUTSIDE", &outside));
+            assert_eq!(
+                ran.code(),
+                Some(1),
+                "{row} with a broken {program}: {}",
+                ran.all()
+            );
+        }
         writeln!(text, "$ {row}").unwrap();
         for line in tree.redact(&outcome(&tree, &ran)).lines() {
             writeln!(text, "    {}", line.replace(&outside, "$OUTSIDE")).unwrap();
@@ -52,6 +74,13 @@ fn run(tree: &Fixture, row: &str) -> Ran {
         let (file, table) = match origin {
             "user" => ("no-config/flotilla/runner.toml", ""),
             "project" => ("runner.toml", ""),
+            "path" => {
+                command.env(
+                    "PATH",
+                    format!("{value}:{}", std::env::var("PATH").unwrap()),
+                );
+                continue;
+            }
             "profile" => {
                 command.arg("--profile=p");
                 ("runner.toml", "profile.p.")
@@ -70,15 +99,20 @@ fn run(tree: &Fixture, row: &str) -> Ran {
     Ran(command.output().unwrap())
 }
 
+/// Returns the programs that have run tests, relative to the root if they are inside it.
+fn programs_that_ran(tree: &Fixture) -> Vec<String> {
+    let log = fs::read_to_string(tree.path("ran")).unwrap_or_default();
+    let log = log.replace(&format!("{}/", tree.root().display()), "");
+    Vec::from_iter(BTreeSet::from_iter(log.lines().map(String::from)))
+}
+
 /// Returns the run's messages, the programs that ran its tests, and its configurations.
 fn outcome(tree: &Fixture, ran: &Ran) -> String {
     let mut text = ran.stderr();
     if ran.code() != Some(0) {
         return format!("{text}{}", ran.0.status);
     }
-    let log = fs::read_to_string(tree.path("ran")).unwrap_or_default();
-    let log = log.replace(&format!("{}/", tree.root().display()), "");
-    let programs = Vec::from_iter(BTreeSet::from_iter(log.lines()));
+    let programs = programs_that_ran(tree);
     writeln!(text, "ran: {}", programs.join(" ")).unwrap();
     let info = &runs::lines(&runs::text(tree, "events.ndjson"))[0]["run"];
     write!(text, "stored as: {}", info["configuration"]).unwrap();
@@ -126,6 +160,12 @@ fn an_engine() {
         "user:shell=build/e project:outdir=asan",
         "project:shell=$OUTSIDE/interpreter --outdir asan",
         "project:shell=builtin --outdir asan",
+        "project:shell=build/e --outdir test",
+        "project:shell=asan/e --outdir build",
+        "project:outdir=asan project:shell=asan/e --outdir build",
+        "project:outdir=test project:shell=build/e --outdir asan",
+        "project:shell=build/e profile:outdir=test --outdir asan",
+        "path:dir=$OUTSIDE project:shell=interpreter --outdir asan",
     ];
     insta::assert_snapshot!(table(|| plain("{shell} {file}"), &rows));
 }
@@ -134,12 +174,13 @@ fn an_engine() {
 fn an_engine_that_gets_the_build() {
     let rows = [
         "project:shell=$OUTSIDE/interpreter",
-        "project:shell=$OUTSIDE/interpreter --outdir asan",
-        "project:shell=$OUTSIDE/interpreter profile:outdir=asan",
-        "project:shell=$OUTSIDE/interpreter env:shell-dir=asan",
+        "path:dir=$OUTSIDE project:shell=$OUTSIDE/interpreter --outdir asan",
+        "path:dir=$OUTSIDE project:shell=interpreter profile:outdir=asan",
+        "path:dir=$OUTSIDE project:shell=interpreter env:shell-dir=asan",
         "project:shell=$OUTSIDE/interpreter --outdir asan --shell $OUTSIDE/interpreter",
-        // An engine that was built outside the project is no interpreter.
-        "project:shell=$OUTSIDE/e --outdir asan",
+        // Each of these may be another build of the engine.
+        "project:shell=$OUTSIDE/interpreter --outdir asan",
+        "path:dir=$OUTSIDE project:shell=e --outdir asan",
         "project:shell=build/e --outdir asan",
     ];
     insta::assert_snapshot!(table(|| plain("{shell} {build}/cli {file}"), &rows));
@@ -185,6 +226,7 @@ fn google_test_binaries() {
         "project:gtest=build/units profile:outdir=asan profile:gtest=asan/units",
         "profile:gtest=build/units --outdir asan",
         "project:gtest=build/units --outdir asan ./asan/units",
+        "project:gtest=build/units --outdir test",
     ];
     insta::assert_snapshot!(table(|| plain("{build}/e {file}"), &rows));
 }
@@ -207,6 +249,14 @@ fn an_interpreter_is_accepted_for_every_selection_unless_the_build_has_its_own()
             .stderr()
             .contains(r#"`shell = "sh"`"#)
     );
+}
+
+#[test]
+fn a_directory_does_not_hide_a_program_in_path() {
+    let tree = plain("{shell} {file}");
+    tree.file("runner.toml", "shell = 'sh'");
+    tree.file("sh/README", "");
+    runs::runner(&tree, "", 0);
 }
 
 /// Returns a checkout of V8 with these builds.
@@ -276,6 +326,8 @@ fn node_builds() {
         "profile:outdir=asan",
         "project:outdir=asan --mode release",
         "project:shell=out/Release/node --outdir asan",
+        "project:shell=out/Release/node --outdir out/Debug",
+        "project:shell=out/Debug/node --outdir asan",
         "project:shell=out/Release/node --outdir asan --shell asan/Release/node",
     ];
     insta::assert_snapshot!(table(node, &rows));

@@ -127,7 +127,7 @@ fn is_host_file(host: &str, dir: &Path) -> bool {
 /// Whether a `shell` value is a bare name (`--shell qjs`) that no file in `dir` has.
 fn is_looked_up_in_path(name: &str, dir: &Path) -> bool {
     let file = flotilla_os::files::program_file(&dir.join(name));
-    name != BUILTIN && !name.contains(std::path::is_separator) && !file.exists()
+    name != BUILTIN && !name.contains(std::path::is_separator) && !file.is_file()
 }
 
 /// Returns a path relative to the current directory as an absolute one.

@@ -27,10 +27,11 @@
 //! checkout (`wpt`), and suites that are described by a `suite.toml` ([`custom`]).
 //!
 //! `interface` has the traits that these five kinds of suites implement, and `listing` turns any of them
-//! into test cases. The kinds build on `files`, which finds tests on disk, [`expectations`], which
+//! into test cases. `build` decides which programs they run. The kinds build on `files`, which finds tests on disk, [`expectations`], which
 //! reads status files, [`syntax`], which contains the parsers, and `common`, which contains the shared
 //! options and errors.
 
+mod build;
 mod common;
 pub mod custom;
 pub mod expectations;
@@ -44,6 +45,7 @@ mod test262;
 mod v8;
 mod wpt;
 
+pub use build::{BuildNames, GoogleTestSuite};
 pub use common::error::{
     EngineError, HostError, OpenError, ProbeError, ReadError, UpstreamRunnerError,
 };
@@ -57,7 +59,7 @@ pub use common::options::{
 };
 pub use common::setting_source::SettingSource;
 pub use common::{host_arch, map_in_parallel};
-pub use custom::{GoogleTestSuite, LOCALE_VARIABLES, is_google_test};
+pub use custom::{LOCALE_VARIABLES, is_google_test};
 pub use files::select::UnmatchedSelector;
 pub use files::submodules::{Submodule, UPDATE_SUBMODULE, submodules};
 pub use interface::UpstreamTest;
@@ -65,7 +67,6 @@ pub use interface::{
     Conventions, DEFAULT as DEFAULT_VARIANT, InputScope, LocalOnlyReason, MissingProgram,
     ProgramRole, ScoringMethod, SkipOrigin, TreeLayout, UpstreamProperty,
 };
-pub use listing::build::{BuildUnderTest, chosen_binaries};
 pub use listing::build_matrix::{BuildMatrix, BuildMatrixError, EnvironmentRules, V8_LANG};
 pub use listing::description::TreeDescription;
 pub use listing::filter::IneffectiveExclusions;

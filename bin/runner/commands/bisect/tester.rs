@@ -131,7 +131,11 @@ impl<'a> CommitTester<'a> {
                 .collect(),
             sources: plan.build_matrix.test_sources(),
             settings: test_target.settings_files(),
-            shell: test_target.engine(),
+            // The engine may have followed the build.
+            shell: test_target
+                .engine()
+                .and(plan.build_matrix.main_engine().into_path())
+                .map(|path| path.resolve(&plan.root).into()),
         })
     }
 

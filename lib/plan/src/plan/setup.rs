@@ -9,7 +9,7 @@ use flotilla_os::ReadRoot;
 use flotilla_report::notice;
 use flotilla_suites::{
     BuildMatrix, LOCALE_VARIABLES, ListingContext, NodeContext, RepeatSettings, ShellChoice,
-    TestTree, TreeDescription, TreeLayout, TreeOptions, WarmSettings, chosen_binaries,
+    TestTree, TreeDescription, TreeLayout, TreeOptions, WarmSettings,
 };
 
 use super::commands::command_runner;
@@ -162,12 +162,9 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
         ..
     } = request;
     let builds = &test_target.builds;
-    let mut suites = test_target.suites.clone();
-    let binaries = chosen_binaries(root, &request.origins).into_iter();
-    suites.gtest = binaries.map(|binary| binary.value.path).collect();
     TreeOptions {
         root: root.clone(),
-        suites,
+        suites: test_target.suites.clone(),
         select: selection.options.clone(),
         v8: invocation.v8.clone(),
         node: invocation.node.clone(),
@@ -189,6 +186,9 @@ fn options(request: &RunRequest, root: &ReadRoot) -> TreeOptions {
             Some(BUILTIN) => ShellChoice::Builtin,
             Some(path) => ShellChoice::Path(path.into()),
         },
+        search_path: environment
+            .variable("PATH")
+            .map_or_default(|dirs| std::env::split_paths(&dirs).collect()),
         allow_substring: selection.allows_substring,
         extra_flags: invocation.extra_flags.clone(),
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),

@@ -6,8 +6,7 @@ use flotilla_messages::ExitCode;
 use flotilla_options::{Origin, SourcedValue, key};
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
-    OpenError, ShellChoice, TestTree, TreeDescription, TreeLayout, TreeOptions, classic_builds,
-    host_arch,
+    OpenError, TestTree, TreeDescription, TreeLayout, TreeOptions, classic_builds, host_arch,
 };
 
 use crate::request::BuildOptions;
@@ -236,10 +235,8 @@ pub fn check(
     tree: &TestTree,
     options: &TreeOptions,
 ) -> Result<(), BuildsError> {
-    let has_explicit_shell =
-        options.shell != ShellChoice::FromTree || options.suites.shell_dir.is_some();
     let description = tree.description();
-    if has_explicit_shell || description.build_dir.is_some() {
+    if !options.uses_tree_engine() || description.build_dir.is_some() {
         return Ok(());
     }
     if choice.outdir.is_some() && description.layout == TreeLayout::Plain {

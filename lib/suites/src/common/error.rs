@@ -7,6 +7,7 @@ use flotilla_messages::listing::ListCommandError;
 use flotilla_messages::suggestion::hint;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ExitCode, ListOutput, ProcessExit, with_bytes_shown};
+use flotilla_options::OptionKey;
 
 use crate::syntax::filter::FilterError;
 use crate::syntax::python::Diagnostic;
@@ -104,14 +105,31 @@ pub enum OpenError {
         reason: &'static str,
     },
     /// One origin names a build, but a weaker one names a program elsewhere.
-    #[error("{build} would not be tested, because {program} is outside it\nhelp: {help}")]
+    #[error(
+        "{build} would not be tested, because {program} is outside it\nhelp: name that build's own with --{key}, or with `{key}` in a profile"
+    )]
     OverriddenBuild {
         /// The setting that names the build, with its origin.
         build: String,
         /// The setting that names the program, with its origin.
         program: String,
-        /// How to name the build's own program.
-        help: &'static str,
+        /// The key of that setting.
+        key: OptionKey,
+    },
+    /// A program has followed the build to a path where there is none.
+    #[error(
+        "{} does not exist; it takes the place of {program}, because of {build}\nhelp: build it, or name another with --{key}",
+        .path.display()
+    )]
+    NoMovedProgram {
+        /// The path that was tried.
+        path: PathBuf,
+        /// The setting that names the build, with its origin.
+        build: String,
+        /// The setting that names the program, with its origin.
+        program: String,
+        /// The key of that setting.
+        key: OptionKey,
     },
     /// No variant or alias has this name.
     #[error(
@@ -357,6 +375,7 @@ impl OpenError {
             | Self::OptionFile { .. }
             | Self::Option { .. } => ExitCode::Usage,
             Self::NoTestRoot(_)
+            | Self::NoMovedProgram { .. }
             | Self::UnknownVariant { .. }
             | Self::BuildMismatch { .. }
             | Self::List { .. }

@@ -8,6 +8,7 @@ pub mod arg_dir;
 pub mod error;
 #[cfg(test)]
 pub mod for_tests;
+pub mod layout;
 pub mod option_groups;
 pub mod options;
 pub mod setting_source;

@@ -98,6 +98,8 @@ pub struct TreeOptions {
     pub listings: ListingContext,
     /// The engine that runs the tests.
     pub shell: ShellChoice,
+    /// The directories of the caller's `PATH`.
+    pub search_path: Vec<PathBuf>,
     /// For test262 without V8: how tests run in warm engines (`--warm`), if they do.
     pub warm: Option<WarmSettings>,
     /// The directory for caches that speed up later runs and listings, if there is one.
@@ -150,7 +152,7 @@ impl TreeOptions {
     }
 
     /// Whether the tests run on the tree's build, because no option selects another engine.
-    pub(crate) fn uses_tree_engine(&self) -> bool {
+    pub fn uses_tree_engine(&self) -> bool {
         self.shell == ShellChoice::FromTree && self.suites.shell_dir.is_none()
     }
 }
@@ -189,6 +191,7 @@ impl Default for TreeOptions {
             no_sorting: false,
             listings: ListingContext::default(),
             shell: ShellChoice::default(),
+            search_path: Vec::new(),
             warm: None,
             cache: None,
             list_only: false,

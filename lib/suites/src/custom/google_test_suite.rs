@@ -1,14 +1,13 @@
 //! Suites that consist of a single GoogleTest binary and need no `suite.toml` (`--gtest`).
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use flotilla_messages::OperatingSystem;
-use flotilla_messages::case::normalize;
 use flotilla_os::ReadRoot;
 use flotilla_os::files::has_execute_bit;
 
 use super::config::CustomSuiteConfig;
+use crate::build::GoogleTestSuite;
 use crate::common::error::OpenError;
 
 /// Option names that appear in GoogleTest's help text, and therefore in every program that contains it.
@@ -42,30 +41,7 @@ pub fn is_google_test(path: &Path) -> bool {
         || FUNCTIONS.iter().any(|name| found.contains(name))
 }
 
-/// A GoogleTest binary that is used as a suite.
-#[derive(Debug, PartialEq)]
-pub struct GoogleTestSuite {
-    /// The suite's name: the file name without `.exe`.
-    pub name: String,
-    /// The binary's absolute path.
-    pub path: PathBuf,
-}
-
 impl GoogleTestSuite {
-    /// Creates the suite for a binary, whose path may be relative to the root. On Windows, `.exe`
-    /// may be omitted.
-    pub fn new(root: &Path, path: &Path) -> Self {
-        let path = normalize(&root.join(path));
-        let path = OperatingSystem::HOST.program(&path).into_owned();
-        let name = OperatingSystem::HOST
-            .portable_program(&path)
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        Self { name, path }
-    }
-
     /// Returns the binary's directory.
     pub(super) fn dir(&self) -> &Path {
         self.path.parent().unwrap_or(&self.path)

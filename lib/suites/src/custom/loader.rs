@@ -12,10 +12,10 @@ use flotilla_os::{PathExt, ReadRoot, is_absent};
 use super::case::override_warnings;
 use super::config::{CustomSuiteConfig, DiscoveryMethod, SUITE_PLACEHOLDERS, parse_command};
 use super::discovery::{FoundTests, stem};
-use super::google_test_suite::GoogleTestSuite;
 use super::locale;
 use super::suite::{CustomSuite, ResolvedProgram, TestCommand};
 use super::template::{ArgsTemplate, Placeholder, PlaceholderValues, no_value_message};
+use crate::build::{GoogleTestSuite, program_at};
 use crate::common::arg_dir::ArgDir;
 use crate::common::error::{OpenError, ReadError};
 use crate::common::{text_arg, unique};
@@ -27,7 +27,7 @@ use crate::files::select::TestPattern;
 use crate::files::{entries, read, settings_text};
 use crate::interface::{
     DEFAULT, OpenContext, OpenedSuite, PathMatch, ProjectConfig, RequestedSuite, SuiteLoader,
-    TreeLayout, UserSuppliedPath, program_at,
+    TreeLayout, UserSuppliedPath,
 };
 use crate::syntax::python::SourceProblem;
 
@@ -45,8 +45,7 @@ pub struct CustomLoader {
 impl CustomLoader {
     /// Creates the loader for a run.
     pub fn new(run: Arc<ProjectConfig>) -> Self {
-        let paths = run.options.suites.gtest.iter();
-        let binaries = unique(paths.map(|path| GoogleTestSuite::new(run.root(), path)));
+        let binaries = unique(run.programs.binaries());
         Self {
             run,
             binaries,
@@ -217,7 +216,10 @@ impl SuiteLoader for CustomLoader {
         let root = run.root();
         let binary = self.binary(name);
         let (mut config, text) = match binary {
-            Some(binary) => binary.config(root)?,
+            Some(binary) => {
+                run.programs.check_moved(&binary.path)?;
+                binary.config(root)?
+            }
             None => config(root, &dir)?,
         };
         let dir = binary.map_or(dir, |binary| binary.dir().to_owned());
@@ -229,7 +231,7 @@ impl SuiteLoader for CustomLoader {
             root: root.clone(),
             suite: below(suite_dir.path()),
             dir: below(test_dir.path()),
-            build: run.custom_build_dir().as_deref().map(below),
+            build: run.programs.dir().map(below),
             shell: run.engine().into_path(),
             program: None,
             file: Some(text_arg("")),

@@ -26,7 +26,7 @@ mod suite;
 pub mod template;
 
 pub use config::{CustomSuiteConfig, DiscoveryMethod};
-pub use google_test_suite::{GoogleTestSuite, is_google_test};
+pub use google_test_suite::is_google_test;
 pub(crate) use loader::{CustomLoader, FILE, config, has_test_file, is_suite, match_path};
 pub use locale::LOCALE_VARIABLES;
 pub use raw_config::RawAbortPolicy;

@@ -25,10 +25,10 @@ mod project_config;
 mod suite;
 mod upstream_test;
 
+pub use crate::common::layout::TreeLayout;
 pub use project_config::{
-    BuildInfo, BuildMode, Conventions, DEFAULT, EXHAUSTIVE, NamedLists, ProjectConfig, TreeLayout,
-    UpstreamPlanningRules, Variant, VariantTable, check_variant_name, default_custom_build_dir,
-    program_at,
+    BuildInfo, BuildMode, Conventions, DEFAULT, EXHAUSTIVE, NamedLists, ProjectConfig,
+    UpstreamPlanningRules, Variant, VariantTable, check_variant_name,
 };
 pub use suite::{
     CaseContext, EMPTY_SCRIPT, EngineProgram, InputScope, LocalOnlyReason, OpaqueTestKey,

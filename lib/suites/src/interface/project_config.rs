@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::case::normalize;
 use flotilla_messages::suggestion::nearest;
 use flotilla_messages::untrusted::is_harmful;
-use flotilla_messages::{CommandArg, CrashRule, TestProgram};
+use flotilla_messages::{CrashRule, TestProgram};
 use flotilla_os::ReadRoot;
 
 use super::LocalOnlyReason;
+use crate::build::{BuildLocation, BuildUnderTest};
 use crate::common::error::OpenError;
-use crate::common::options::{ShardingMethod, ShellChoice, TreeOptions, split_option};
-use crate::common::{owned, text_arg};
+use crate::common::layout::TreeLayout;
+use crate::common::options::{ShardingMethod, TreeOptions, split_option};
+use crate::common::owned;
 use crate::expectations::{ConditionVariables, KeywordVocabulary};
 
 /// The variant that every tree has, and the group of suites that runs if none is specified.
@@ -23,18 +24,6 @@ pub const EXHAUSTIVE: &str = "exhaustive";
 
 /// Named lists of strings, in source order.
 pub type NamedLists = Vec<(String, Vec<String>)>;
-
-/// The layout of a tree, which provides its build, its variants and its groups of suites.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TreeLayout {
-    /// Any project that is neither V8 nor Node.js.
-    #[default]
-    Plain,
-    /// A checkout of V8, or a directory of suites in V8's format.
-    V8,
-    /// A checkout of Node.js, or a copy of its tests.
-    Node,
-}
 
 /// The facts that all tests in a run share, as determined by the [`TreeLayout`].
 #[derive(Debug)]
@@ -49,8 +38,10 @@ pub struct ProjectConfig {
     pub version: Option<String>,
     /// The rules by which the upstream runner plans a run.
     pub rules: UpstreamPlanningRules,
-    /// The build under test.
+    /// The properties of the build under test.
     pub build: BuildInfo,
+    /// Its programs, and the directory for `{build}`.
+    pub programs: BuildUnderTest,
     /// The tree's variants.
     pub variants: VariantTable,
     /// The groups of suites, with their members.
@@ -83,7 +74,14 @@ impl ProjectConfig {
             // cannot be limited to those of the previous run.
             options.previous_tests.clear();
         }
+        let location = BuildLocation {
+            layout: rules.layout,
+            dir: build.dir.as_deref(),
+            engine_name: rules.shell,
+            has_product: rules.has_product,
+        };
         Ok(Self {
+            programs: BuildUnderTest::new(&options, location),
             test_root: options.test_root(),
             prefix: split_option("--command-prefix", &options.command_prefix)?,
             options,
@@ -165,44 +163,7 @@ impl ProjectConfig {
 
     /// Returns the engine that runs scripts.
     pub fn engine(&self) -> TestProgram {
-        self.program(self.rules.shell)
-    }
-
-    /// Returns the build's program with this name. `--shell` replaces only the
-    /// [engine](Self::engine).
-    pub fn program(&self, name: &str) -> TestProgram {
-        let root = self.root();
-        let at = |path: &Path| program_at(root, path);
-        let is_engine = name == self.rules.shell;
-        match (&self.options.shell, self.program_dir()) {
-            (ShellChoice::Builtin, _) if is_engine => TestProgram::Builtin,
-            (ShellChoice::Path(path), _) if is_engine => at(path),
-            (_, Some(dir)) => at(&dir.join(name)),
-            (_, None) if is_engine => TestProgram::Builtin,
-            (_, None) => TestProgram::Shell(text_arg(name)),
-        }
-    }
-
-    /// Returns the directory that contains the build's programs: `--shell-dir`, or else the build
-    /// directory.
-    pub fn program_dir(&self) -> Option<PathBuf> {
-        match &self.options.suites.shell_dir {
-            Some(dir) => Some(self.root().join(dir)),
-            None => self.build.dir.clone(),
-        }
-    }
-
-    /// Returns what `{build}` expands to in custom suites. Outside V8 trees, a build needs no
-    /// configuration file: it is `--outdir`, or else `out` or `build`.
-    pub fn custom_build_dir(&self) -> Option<PathBuf> {
-        if let Some(dir) = self.program_dir() {
-            return Some(dir);
-        }
-        match &self.options.outdir {
-            _ if self.rules.has_product => None,
-            Some(named) => Some(self.root().join(&named.value)).filter(|dir| dir.is_dir()),
-            None => default_custom_build_dir(self.root()),
-        }
+        self.programs.engine()
     }
 
     /// Returns the build's directory relative to the root; empty without a build.
@@ -223,25 +184,6 @@ impl ProjectConfig {
             _ => String::new(),
         }
     }
-}
-
-/// Returns what `{build}` expands to if no setting names a build.
-pub fn default_custom_build_dir(root: &Path) -> Option<PathBuf> {
-    let dirs = ["out", "build"].map(|name| root.join(name));
-    dirs.into_iter().find(|dir| dir.is_dir())
-}
-
-/// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` or
-/// `.cmd` may be omitted.
-pub fn program_at(root: &Path, path: &Path) -> TestProgram {
-    let path = normalize(&root.join(path));
-    let completed = flotilla_os::files::program_file(&path);
-    // Do not append `.exe` to a script such as `engine.js`, which `--command-prefix` may run.
-    let is_exact = path.extension().is_some() && path.is_file();
-    TestProgram::Shell(CommandArg::below(
-        root,
-        if is_exact { &path } else { &completed },
-    ))
 }
 
 /// The rules by which the upstream runner plans a run.
@@ -318,7 +260,7 @@ bitflags::bitflags! {
     }
 }
 
-/// The build under test, and its effects on all tests.
+/// The properties of the build under test, and their effects on all tests.
 #[derive(Debug, Default)]
 pub struct BuildInfo {
     /// The build's directory; `None` if the tree has no build.

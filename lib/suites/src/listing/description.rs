@@ -1,15 +1,15 @@
-//! Describes a tree for the user.
+//! Describes a tree for the user, and names its build for the history.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use flotilla_messages::TestProgram;
 
-use super::build::BuildUnderTest;
 use super::project::Project;
 use super::tree::TestTree;
+use crate::build::BuildNames;
 use crate::common::error::OpenError;
-use crate::common::options::{ShellChoice, TreeOptions};
+use crate::common::options::TreeOptions;
 use crate::interface::{ProjectConfig, TreeLayout};
 
 /// A description of a tree for the user.
@@ -19,8 +19,8 @@ pub struct TreeDescription {
     pub build_dir: Option<PathBuf>,
     /// That directory relative to the root, even if it does not exist. Empty without a build.
     pub relative_build_dir: String,
-    /// The build's programs, and its name in the history.
-    pub build: BuildUnderTest,
+    /// The build's names in the history.
+    pub build: BuildNames,
     /// Architecture, such as `x64`.
     pub arch: String,
     /// `release`, `debug` or `release+dchecks`.
@@ -83,27 +83,40 @@ impl TreeDescription {
         options.listings.runner = None;
         options.extra_flags.clear();
         options.command_prefix.clear();
-        // Whether a binary may have the name of another suite depends on the selection.
-        options.suites.gtest.clear();
-        Ok(Self::new(&Project::read(options)?))
+        Ok(Self::new(&Project::read_without_binaries(options)?))
     }
 
     pub(super) fn new(project: &Project) -> Self {
         let run = &project.run;
-        let ProjectConfig { options, build, .. } = &**run;
+        let ProjectConfig {
+            options,
+            build,
+            programs,
+            ..
+        } = &**run;
         let engine = shown(&run.engine());
-        let needs_no_engine =
-            options.shell == ShellChoice::FromTree && project.has_only_custom_suites();
+        let needs_no_engine = !programs.has_named_engine() && project.has_only_custom_suites();
         let main_engine = (!needs_no_engine).then(|| engine.clone());
         let has_product = run.rules.has_product || options.arch.is_some() || options.mode.is_some();
         let product = has_product.then(|| format!("{}.{}", build.arch, build.mode.label()));
+        let identifying = (!needs_no_engine)
+            .then(|| shown(&programs.identifying_engine(|| project.may_use_engine())));
+        let names = BuildNames {
+            name: programs.name(
+                identifying.as_deref(),
+                product.as_deref(),
+                build.dir.as_deref(),
+                &build.detected,
+            ),
+            binary_names: programs.binary_names(options),
+        };
         Self {
             has_product,
             // The directory may not exist. Run records are written into it, which would create it,
             // so report `None` in that case.
             build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
             relative_build_dir: run.relative_build_dir(),
-            build: BuildUnderTest::new(run, main_engine.as_deref(), product.as_deref()),
+            build: names,
             arch: build.arch.clone(),
             mode: build.mode.label().into(),
             detected: build.detected.clone(),

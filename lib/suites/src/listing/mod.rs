@@ -15,7 +15,6 @@
 //! [`inputs`] that another machine needs, and the [`provenance`] of a test's flags and
 //! expectations. The lister and all threads that run tests share an opened tree.
 
-pub mod build;
 pub mod description;
 pub mod select;
 mod upstream_query;

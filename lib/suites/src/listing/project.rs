@@ -15,7 +15,6 @@ use flotilla_os::PathExt;
 use super::layout::{LoadedLayout, default_test_root};
 use crate::common::error::OpenError;
 use crate::common::options::TreeOptions;
-pub(super) use crate::custom::GoogleTestSuite;
 use crate::custom::{self, CustomLoader};
 use crate::interface::{PathMatch, ProjectConfig, SuiteLoader, TreeLayout, any_suite};
 use crate::test262::{self, Test262Loader};
@@ -46,7 +45,20 @@ impl Project {
     /// # Errors
     /// A problem with the options, the build's configuration or the tree's tables, or two suites
     /// have the same name.
-    pub fn read(mut options: TreeOptions) -> Result<Self, OpenError> {
+    pub fn read(options: TreeOptions) -> Result<Self, OpenError> {
+        let mut project = Self::read_without_binaries(options)?;
+        for name in project.custom.binary_names()? {
+            project.add_option_suite(&name, GTEST)?;
+        }
+        Ok(project)
+    }
+
+    /// Like [`Self::read`], but doesn't add the suites of GoogleTest binaries. Whether one may have the name
+    /// of another suite depends on the selection.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    pub fn read_without_binaries(mut options: TreeOptions) -> Result<Self, OpenError> {
         options.root = options.root.at(normalize(&options.root));
         let suite_dirs = resolve_test_root(&mut options)?;
         let checkout = LoadedLayout::read(options)?;
@@ -68,9 +80,6 @@ impl Project {
         }
         if project.wpt.is_some() {
             project.add_option_suite(wpt::SUITE, "--wpt")?;
-        }
-        for name in project.custom.binary_names()? {
-            project.add_option_suite(&name, GTEST)?;
         }
         Ok(project)
     }
@@ -199,6 +208,14 @@ impl Project {
                     .config_of(&dir, name)
                     .is_none_or(|config| config.may_use_option(key))
         })
+    }
+
+    /// Whether any suite, selected or not, may run the engine.
+    pub fn may_use_engine(&self) -> bool {
+        let may_use = |_: &Path, name: &str| {
+            self.may_custom_suite_use(&BTreeSet::from([name.into()]), "shell")
+        };
+        !self.has_only_custom_suites() || any_suite(&self.run.test_root, may_use)
     }
 
     /// Whether all suites come from a `suite.toml` or from `--gtest`.

@@ -338,7 +338,7 @@ impl<'a> SelectionContext<'a> {
     ) -> Result<Vec<RequestedSuite<'a>>, OpenError> {
         let mut suites: Vec<RequestedSuite<'a>> = Vec::new();
         // Without a build, suites that need one of its programs cannot run.
-        let lacks_build = self.run.custom_build_dir().is_none();
+        let lacks_build = self.run.programs.dir().is_none();
         for selector in selectors {
             let exists = self.directories.contains(&selector.suite);
             let is_named = selector.origin == SelectorOrigin::Named;

@@ -3,13 +3,11 @@
 use flotilla_messages::TestProgram;
 use flotilla_options::{Origin, keys};
 
-use super::build::{BuildUnderTest, BuildUsage};
-use super::description::TreeDescription;
 use super::open::names;
 use super::tree::TestTree;
+use crate::build::BuildUsage;
 use crate::common::error::OpenError;
 use crate::common::option_groups::{NodeOptions, Test262Options, V8Options};
-use crate::common::options::ShellChoice;
 use crate::interface::{DEFAULT, TreeLayout};
 
 /// The keys of V8's options that add flags.
@@ -23,21 +21,7 @@ impl TestTree {
     /// # Errors
     /// The run would test something else.
     pub fn check_chosen_options(&self) -> Result<(), OpenError> {
-        let mut usage = BuildUsage {
-            engine: self.uses_engine(),
-            dir: self.uses_option("outdir"),
-            dir_in_project: self
-                .project
-                .may_custom_suite_use(&self.directories, "outdir"),
-            suites: Vec::new(),
-        };
-        // The build of a checkout has only that checkout's programs.
-        if self.run.rules.layout == TreeLayout::Plain {
-            usage
-                .suites
-                .extend(self.suites.iter().map(|suite| suite.name.as_str()));
-        }
-        self.build().check(&usage)?;
+        self.run.programs.check(&self.build_usage())?;
         for key in self.run.options.origins.keys_from(Origin::CommandLine) {
             if let Some(reason) = self.why_no_suite_uses(&key) {
                 return Err(OpenError::UnusableOption { key, reason });
@@ -46,8 +30,19 @@ impl TestTree {
         Ok(())
     }
 
-    fn build(&self) -> BuildUnderTest {
-        TreeDescription::new(&self.project).build
+    /// Returns what the selected suites take from the build.
+    fn build_usage(&self) -> BuildUsage<'_> {
+        // The build of a checkout has only that checkout's programs.
+        let is_plain = self.run.rules.layout == TreeLayout::Plain;
+        let suites = self.suites.iter().filter(|_| is_plain);
+        BuildUsage {
+            engine: self.uses_engine(),
+            dir: self.uses_option("outdir"),
+            dir_in_project: self
+                .project
+                .may_custom_suite_use(&self.directories, "outdir"),
+            suites: suites.map(|suite| suite.name.as_str()).collect(),
+        }
     }
 
     /// Returns why no suite of the project, selected or not, can use an option that chooses what is tested.
@@ -57,9 +52,12 @@ impl TestTree {
         let may_use = |key| !self.project.has_only_custom_suites() || may_custom_use(key);
         let has_engine = || self.uses_engine() || may_use("shell");
         let has_build = || {
-            self.uses_build()
-                || has_engine() && self.is_engine_in_build()
-                || may_custom_use("outdir")
+            let usage = BuildUsage {
+                engine: has_engine(),
+                dir: may_custom_use("outdir"),
+                ..self.build_usage()
+            };
+            self.uses_build() || self.run.programs.depends_on_dir(&usage)
         };
         let selected = names(&self.variants[..self.selected_variant_count]);
         Some(match key {
@@ -155,28 +153,15 @@ impl TestTree {
     }
 
     fn uses_build(&self) -> bool {
-        let build = self.build();
         self.run.rules.layout != TreeLayout::Plain
-            || self.uses_option("outdir")
-            || self.uses_engine() && self.is_engine_in_build()
-            || self
-                .suites
-                .iter()
-                .any(|suite| build.contains_binary(&suite.name))
-    }
-
-    fn is_engine_in_build(&self) -> bool {
-        match self.run.options.shell {
-            ShellChoice::FromTree => self.run.program_dir().is_some(),
-            _ => self.build().contains_named_engine(),
-        }
+            || self.run.programs.depends_on_dir(&self.build_usage())
     }
 
     /// Whether the tests run the same programs as those of another build.
     pub(super) fn has_programs_of(&self, other: &Self) -> bool {
         // A script may get the build as an argument.
-        let has_other_dir = self.uses_option("outdir")
-            && self.run.custom_build_dir() != other.run.custom_build_dir();
+        let has_other_dir =
+            self.uses_option("outdir") && self.run.programs.dir() != other.run.programs.dir();
         self.programs().eq(other.programs()) && !has_other_dir
     }
 }

@@ -54,6 +54,9 @@ impl NodeCheckout {
             return Err(OpenError::option("--shell", "builtin", reason));
         };
         let binary = PathBuf::from(path.resolve(root));
+        if !options.list_only {
+            run.programs.check_moved(&binary)?;
+        }
         if options.uses_tree_engine() && !options.list_only && !binary.exists() {
             let shown = |(dir, _): &(PathBuf, &str)| {
                 run.relative(&dir.join(run.rules.shell))

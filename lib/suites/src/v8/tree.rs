@@ -127,13 +127,13 @@ impl V8Tree {
         if shell == PYTHON {
             TestProgram::Shell(CommandArg::Text(resolve_in_path(crate::common::python())))
         } else {
-            self.run.program(shell)
+            self.run.programs.program(shell)
         }
     }
 
     /// Returns details of the program for `shell` if it has not been built.
     pub(super) fn missing(&self, suite: &str, shell: &str) -> Option<MissingProgram> {
-        let TestProgram::Shell(path) = self.run.program(shell) else {
+        let TestProgram::Shell(path) = self.run.programs.program(shell) else {
             return None;
         };
         // Python is not part of the build, so ninja has no target for it.

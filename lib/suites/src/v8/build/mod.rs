@@ -16,7 +16,7 @@ use super::runner_source::{UpstreamConfigKey, UpstreamConfigKeys, build_keys, un
 use crate::common::error::OpenError;
 use crate::common::host_arch;
 use crate::common::option_groups::BuildOptions;
-use crate::common::options::{ShellChoice, TreeOptions};
+use crate::common::options::TreeOptions;
 use crate::expectations::ConditionValue;
 use crate::interface::BuildMode;
 
@@ -189,7 +189,7 @@ impl V8Build {
         let [name] = fitting.as_slice() else {
             let reason = match fitting.as_slice() {
                 // An engine specified by an option needs no build.
-                [] if options.shell != ShellChoice::FromTree => return Ok(None),
+                [] if !options.uses_tree_engine() => return Ok(None),
                 [] => "there is no build of this architecture and mode",
                 _ => "--arch and --mode must select one of the builds",
             };

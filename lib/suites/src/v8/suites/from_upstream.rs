@@ -110,7 +110,7 @@ fn program(suite: &V8Suite, path: &Path) -> TestProgram {
     let run = &suite.run;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     if run.build.dir.as_deref() == path.parent() {
-        run.program(name.trim_end_matches(".exe"))
+        run.programs.program(name.trim_end_matches(".exe"))
     } else {
         TestProgram::Shell(CommandArg::below(run.root(), path))
     }

@@ -11,7 +11,6 @@ use super::wasm::FlagTables;
 use super::{V8Suite, walk_rules};
 use crate::common::arg_dir::ArgDir;
 use crate::common::error::OpenError;
-use crate::common::options::ShellChoice;
 use crate::common::owned;
 use crate::expectations::StatusFile;
 use crate::files::read_text;
@@ -263,8 +262,7 @@ impl SuiteOpener<'_> {
     fn missing_program(&self) -> Option<MissingProgram> {
         // A shell specified by the user is not part of the build, so it is an error if that shell
         // is missing.
-        let is_user_shell =
-            self.rules.shell == D8 && matches!(self.run.options.shell, ShellChoice::Path(_));
+        let is_user_shell = self.rules.shell == D8 && self.run.programs.has_named_engine();
         let needs_one = self.run.build.dir.is_some()
             && !is_user_shell
             && match self.rules.listing {

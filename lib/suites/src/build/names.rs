@@ -1,0 +1,106 @@
+//! The names under which the history stores a build's results. Histories contain this text, so it must not
+//! change. Paths are relative to the root if possible, so that a tree keeps its history when it is moved.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::case::normalize;
+use flotilla_messages::{OperatingSystem, TestProgram};
+use flotilla_options::Origin;
+use flotilla_os::PathExt;
+
+use super::placement::Placement;
+use super::{BuildUnderTest, binaries, default_dir, program_at};
+use crate::common::options::TreeOptions;
+
+/// A build's parts of the names of its configurations in the history.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BuildNames {
+    /// The name that most suites share, such as `x64.release with d8 asan`.
+    pub name: String,
+    /// The names for GoogleTest binaries, by suite. Those of the settings files have none: like a `suite.toml`,
+    /// they are the same in every run of the project.
+    pub binary_names: BTreeMap<String, String>,
+}
+
+impl BuildUnderTest {
+    /// Returns the engine that identifies this build in the history. `is_used` says whether any suite of the
+    /// project may run it.
+    pub fn identifying_engine(&self, is_used: impl FnOnce() -> bool) -> TestProgram {
+        let Some(engine) = &self.engine else {
+            return self.engine();
+        };
+        let path = &engine.setting.path;
+        match engine.placement {
+            // Only `{build}` tells such a project's builds apart.
+            Placement::Moved(_) if !is_used() => program_at(&self.root, path),
+            Placement::Moved(_) => self.engine(),
+            // Version managers give each terminal its own link to the same directory. The file itself may be a
+            // link to a program that behaves according to its name.
+            _ if engine.is_in_path
+                && engine.setting.is_bare
+                && let Some((dir, name)) = path.parent().zip(path.file_name())
+                && let Ok(real) = dir.real_path() =>
+            {
+                program_at(&self.root, &real.join(name))
+            }
+            _ => self.engine(),
+        }
+    }
+
+    /// Returns the name that most suites share. `engine` is the [identifying one](Self::identifying_engine) as
+    /// it is shown, or `None` if the project needs none. `history_dir` is the layout's build, which contains the
+    /// history, and `words` describe its configuration.
+    pub fn name(
+        &self,
+        engine: Option<&str>,
+        product: Option<&str>,
+        history_dir: Option<&Path>,
+        words: &[String],
+    ) -> String {
+        let root = &self.root;
+        let mut name = match engine {
+            // Each build directory has a separate history, so the file name is enough.
+            Some(engine)
+                if root.join(engine).parent() == history_dir.filter(|dir| dir.is_dir()) =>
+            {
+                engine.rsplit('/').next().unwrap_or_default().to_owned()
+            }
+            _ => engine.unwrap_or("custom suites").to_owned(),
+        };
+        if let Some(product) = product {
+            name = format!("{product} with {name}");
+        }
+        // `{build}` is named unless it is the default, or the history's place or the engine identifies it.
+        if let Some(dir) = self.dir()
+            && history_dir != Some(dir)
+            && default_dir(root).as_deref() != Some(dir)
+            && engine.is_none_or(|engine| !root.join(engine).starts_with(normalize(dir)))
+        {
+            // Every spelling of the directory must give the same name.
+            let dir = PathBuf::from_iter(dir.trim_prefix(root).components());
+            name += &format!(" in {}", dir.display());
+        }
+        for word in words {
+            name += &format!(" {word}");
+        }
+        name
+    }
+
+    /// Returns [`BuildNames::binary_names`].
+    pub fn binary_names(&self, options: &TreeOptions) -> BTreeMap<String, String> {
+        let mut in_files = binaries::named(options);
+        in_files.retain(|binary| binary.origin < Origin::Profile);
+        let others = self
+            .binaries()
+            .filter(|binary| in_files.iter().all(|other| other.value != *binary));
+        let named = others.map(|binary| {
+            let path = binary.path.trim_prefix(&self.root).to_string_lossy();
+            (
+                binary.name,
+                OperatingSystem::HOST.with_slashes(&path).into_owned(),
+            )
+        });
+        named.collect()
+    }
+}
