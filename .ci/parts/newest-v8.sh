@@ -14,11 +14,11 @@ tests/conformance/listings.py "${options[@]}" --variants default \
 # The stand-ins print nothing, so the first run lists the tests that need output as known failures. Wasm's two suites
 # need data that V8's repository lacks.
 run=("$RUNNER" --root "$tree" --no-config --no-network --outdir out/release --exclude wasm-js --exclude wasm-spec-tests
-  --progress none --expectations "$logs/v8-newest-known.txt")
+  --progress plain --expectations "$logs/v8-newest-known.txt")
 : >"$logs/v8-newest-known.txt"
 "${run[@]}" --write-expectations >/dev/null
 printed=$("${run[@]}" 2>&1)
-if grep -vE "^Running tests for |^[0-9]+ tests: |^runner: listing the tests with " <<<"$printed"; then
-  echo "error: a green run printed the lines above, besides its header and summary" >&2
+if grep -vE "^Running tests for |^[0-9]+ tests: |^[0-9]+ of [0-9]+ .*tests, |^runner: listing the tests with " <<<"$printed"; then
+  echo "error: a green run printed the lines above, besides its header, progress and summary" >&2
   exit 1
 fi

@@ -148,7 +148,7 @@ fn each_part_of_a_query_walks_only_its_own_files() {
     let walked = std::fs::read_to_string(tree.path("walked")).unwrap();
     for name in names {
         assert_eq!(
-            ran.stdout().matches(&format!("mjsunit/{name}\n")).count(),
+            ran.stdout().matches(&format!("mjsunit/{name} (")).count(),
             1,
             "{}",
             ran.all()

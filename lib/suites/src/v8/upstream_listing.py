@@ -21,6 +21,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import sys
 import types
 import zlib
@@ -257,7 +258,9 @@ def narrow_walks(selection):
   generic_loader = sys.modules['testrunner.local.testsuite'].GenericTestLoader
   list_all = generic_loader._list_test_filenames
 
-  def list_selected(loader):
+  # V8 walks once to count the files, and again to load them. Some suites change their root in between.
+  @functools.lru_cache(None)
+  def list_selected(loader, _root):
     prefix = loader.suite.name + '/'
     walk = os.walk = NarrowWalk(text[len(prefix):] for text in selection if text.startswith(prefix))
     try:
@@ -266,7 +269,7 @@ def narrow_walks(selection):
       os.walk = walk.walk
     names = [str(loader._filename_to_testname(file)) + '.js' for file in files if str(file) == walk.PROBE]
     if names != [walk.PROBE] * walk.walk_count:
-      return list_all(loader)
+      return list(list_all(loader))
     return [file for file in files if str(file) != walk.PROBE]
 
   def list_files(loader):
@@ -274,7 +277,7 @@ def narrow_walks(selection):
       overrides = vars(type(loader)).keys() & {'_list_test_filenames', '_to_relpath', '_filename_to_testname', 'list_tests'}
       is_familiar = not overrides and loader._create_test.__qualname__ == 'TestLoader._create_test'
       if is_familiar and loader.suite.name in ('mjsunit', 'test262'):
-        return list_selected(loader)
+        return list(list_selected(loader, loader.test_root))
     return list_all(loader)
 
   if len(inspect.signature(list_all).parameters) == 1:
@@ -310,6 +313,12 @@ def cache_resolved_paths():
   pathlib.Path.resolve = resolve_path
 
 
+def cache_split_flags():
+  """Most tests have the same few lines of flags, and `shlex` is slow."""
+  split_once = functools.lru_cache(None)(shlex.split)
+  shlex.split = lambda *args, **kwargs: list(split_once(*args, **kwargs))
+
+
 class Runner(standard_runner.StandardTestRunner):
 
   def _args_to_suite_names(self, selection, *args):
@@ -330,6 +339,7 @@ standard_runner.ExecutionProc = Listing
 standard_runner.ProgressProc = NoProgress
 if IS_FAST:
   cache_resolved_paths()
+  cache_split_flags()
   # The loaded tests live until the end, so the cycle collector would only scan them again and again.
   gc.disable()
 code = Runner().execute(ARGUMENTS)
