@@ -1,12 +1,25 @@
 //! Requests to stop a run.
 
 use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use flotilla_messages::StopReason;
+use flotilla_messages::{ProcessExit, StopReason};
 use flotilla_os::interrupts::{InterruptStream, SuspendGuard};
 use flotilla_os::stdio::wait_for_stdout_closed;
+use flotilla_pool::executor::LeaseResult;
 use flotilla_scheduler::{RunEndEvent, StopRequest};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
+
+// The numbers of signals, as in `ProcessExit`.
+const SIGHUP: i32 = 1;
+const SIGINT: i32 = 2;
+const SIGTERM: i32 = 15;
+/// How long after a test's death this process may notice the same signal.
+const SIGNAL_DELAY: Duration = Duration::from_millis(100);
+
+/// Returns the termination signal that this process has received, if any.
+pub type ReceivedSignal = Arc<dyn Fn() -> Option<StopReason> + Send + Sync>;
 
 /// The source of stop requests.
 pub enum StopSource {
@@ -17,25 +30,32 @@ pub enum StopSource {
         /// Whether the run also stops, as for SIGINT, when standard output is a pipe and its reader
         /// goes away.
         stops_when_reader_leaves: bool,
-        /// Returns the signal, if any, that arrived before the run started listening. It stops the
-        /// run just like a later one.
-        earlier: Box<dyn FnOnce() -> Option<StopReason>>,
+        /// Returns the signal that has arrived, if any. One from before the run stops it just like a later one.
+        received: ReceivedSignal,
     },
     /// Any other sender.
     Channel(UnboundedReceiver<StopRequest>),
 }
 
 impl StopSource {
+    /// Returns the means to ask for a signal, if signals stop the run.
+    pub(super) fn received_signal(&self) -> Option<ReceivedSignal> {
+        match self {
+            Self::Signals { received, .. } => Some(Arc::clone(received)),
+            Self::Channel(_) => None,
+        }
+    }
+
     /// Forwards every request to `events`. Must be called inside an actix `System`. The returned
     /// value must live as long as the run.
     pub(super) fn listen(self, events: UnboundedSender<RunEndEvent>) -> io::Result<SuspendGuard> {
         match self {
             Self::Signals {
                 stops_when_reader_leaves,
-                earlier,
+                received,
             } => {
                 listen_to_signals(&events)?;
-                if let Some(signal) = earlier() {
+                if let Some(signal) = received() {
                     let _ = events.send(RunEndEvent::Stop(request_for(signal)));
                 }
                 if stops_when_reader_leaves {
@@ -61,6 +81,27 @@ impl StopSource {
     }
 }
 
+/// Whether a test was killed by a signal that was meant for this process. A terminal signals the whole process
+/// group, which a new process only leaves once it first gets to run.
+pub(super) fn died_of_our_signal(result: &LeaseResult, received: &ReceivedSignal) -> bool {
+    let LeaseResult::Judged(judged) = result else {
+        return false;
+    };
+    let output = &judged.run.output;
+    let reason = match output.exit {
+        _ if output.timed_out => return false,
+        ProcessExit::Signal(SIGINT) => StopReason::Interrupted,
+        ProcessExit::Signal(SIGHUP | SIGTERM) => StopReason::Terminated,
+        _ => return false,
+    };
+    // The thread that handles the signal may not have run yet.
+    let until = Instant::now() + SIGNAL_DELAY;
+    while received().is_none() && Instant::now() < until && !judged.run.meets(&judged.case) {
+        std::thread::sleep(SIGNAL_DELAY / 20);
+    }
+    received() == Some(reason)
+}
+
 fn listen_to_signals(events: &UnboundedSender<RunEndEvent>) -> io::Result<()> {
     let mut interrupts = InterruptStream::catch()?;
     let events = events.clone();
@@ -80,5 +121,42 @@ fn request_for(signal: StopReason) -> StopRequest {
         StopRequest::Interrupt
     } else {
         StopRequest::Terminate
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::{Judgement, Outcome, ProcessOutput, TestCase};
+    use flotilla_pool::executor::JudgedResult;
+
+    use super::*;
+
+    #[test]
+    fn only_the_signal_that_has_arrived_excuses_a_death() {
+        const SIGSEGV: i32 = 11;
+        for (signal, reason, is_excused) in [
+            (SIGINT, Some(StopReason::Interrupted), true),
+            (SIGTERM, Some(StopReason::Terminated), true),
+            (SIGINT, None, false),
+            (SIGTERM, Some(StopReason::Interrupted), false),
+            (SIGSEGV, Some(StopReason::Interrupted), false),
+        ] {
+            let output = ProcessOutput {
+                exit: ProcessExit::Signal(signal),
+                ..ProcessOutput::default()
+            };
+            let judgement = Judgement {
+                outcome: Outcome::Crash,
+                why: None,
+            };
+            let judged = JudgedResult::from_output(TestCase::default(), output, judgement);
+            let received: ReceivedSignal = Arc::new(move || reason);
+            let result = LeaseResult::Judged(Box::new(judged));
+            assert_eq!(
+                died_of_our_signal(&result, &received),
+                is_excused,
+                "{signal} after {reason:?}"
+            );
+        }
     }
 }

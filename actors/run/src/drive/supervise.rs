@@ -11,7 +11,7 @@ use actix::{Actor, Addr};
 use flotilla_messages::{EventKind, Reporter, RunEnd, TestCaseProvider};
 use flotilla_os::machine::oom_kills;
 use flotilla_os::process::{OrphanTracker, ProcessLauncher, RunId, keep_child_status, scratch};
-use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind};
+use flotilla_pool::executor::{ExecutorEvent, ExecutorEventKind, LeaseResult};
 use flotilla_pool::pool::PoolSettings;
 use flotilla_runtime::DeathWatch;
 use flotilla_scheduler::aggregator::{AggregatorMsg, FlakyPolicy, ResultAggregator, VerdictPolicy};
@@ -26,7 +26,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::local::{KILL_TIMEOUT, LOCAL, LocalExecutor, ProcessGuards};
 use super::options::{DriveError, RunOptions};
-use super::stop::StopSource;
+use super::stop::{ReceivedSignal, StopSource, died_of_our_signal};
 use super::terminal::{POLL_INTERVAL, RunTerminal, TerminalInput};
 
 /// How long tests may take to exit after the first stop request. SIGTERM followed by SIGKILL takes
@@ -53,6 +53,7 @@ pub async fn drive(
     }
     // Signals, timers and actors all report to this task through a single channel.
     let (events, mut incoming) = mpsc::unbounded_channel();
+    let received = stop.received_signal();
     let ctrl_z = stop
         .listen(events.clone())
         .map_err(cannot("catch signals"))?;
@@ -72,7 +73,7 @@ pub async fn drive(
     let id = RunId::random();
     let mut guards = ProcessGuards::start(&options, &id);
     let run = start_parts(&mut options, cases, reporter, &events)?;
-    let setup = pool_settings(&options, id, guards.orphans.take(), &run, events);
+    let setup = pool_settings(&options, id, guards.orphans.take(), &run, events, received);
     let scratch_dir = setup.scratch.clone();
     let (executor, join) = LocalExecutor::start(options.jobs, setup, &run)
         .map_err(cannot("start the pool for tests"))?;
@@ -149,6 +150,7 @@ fn pool_settings(
     orphans: Option<OrphanTracker>,
     run: &RunHandles,
     events: UnboundedSender<RunEndEvent>,
+    received: Option<ReceivedSignal>,
 ) -> PoolSettings {
     let watch = Arc::clone(&run.watch);
     PoolSettings {
@@ -166,7 +168,15 @@ fn pool_settings(
         viewer: options.viewer.clone(),
         permits: options.permits.clone(),
         isolates_serial: options.isolates_serial,
-        review: Some(Arc::new(move |test, result| watch.review(test, result))),
+        review: Some(Arc::new(move |test, result| {
+            if received
+                .as_ref()
+                .is_some_and(|received| died_of_our_signal(result, received))
+            {
+                *result = LeaseResult::Withdrawn;
+            }
+            watch.review(test, result);
+        })),
     }
 }
 

@@ -102,7 +102,7 @@ impl PreparedRun<'_> {
             || outputs.updates_expected;
         let stop = StopSource::Signals {
             stops_when_reader_leaves: outputs.console.is_some() && !writes_files,
-            earlier: Box::new(move || signals.reason()),
+            received: Arc::new(move || signals.reason()),
         };
         // The history comes after the other reporters, so that it does not delay the console.
         if let Some(history) = &self.plan.for_run.history

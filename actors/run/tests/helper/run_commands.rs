@@ -87,7 +87,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
     });
     let stop = StopSource::Signals {
         stops_when_reader_leaves: false,
-        earlier: Box::new(|| None),
+        received: Arc::new(|| None),
     };
     let run = drive(
         options,
