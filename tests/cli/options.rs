@@ -675,3 +675,19 @@ fn all_runs_of_a_test_have_its_time_together() {
         ran.stdout()
     );
 }
+
+#[test]
+fn a_stronger_source_overrides_local_jobs() {
+    let tree = Fixture::empty();
+    tree.file("test/s/suite.toml", "files = '*.sh'\ncommand = 'sh {file}'");
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        tree.file(&format!("test/s/{name}.sh"), "test $FLOTILLA_SLOT = 0");
+    }
+    for (weaker, profile) in [
+        ("local-jobs = 4", "jobs = 1"),
+        ("local-jobs = 0\njobs = 1", "network = false"),
+    ] {
+        tree.file("runner.toml", format!("{weaker}\n[profile.p]\n{profile}"));
+        support::assert_output(&tree.subcommand(&["--profile=p"]), 0, &["6 passed"]);
+    }
+}

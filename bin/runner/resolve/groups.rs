@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
-use flotilla_options::Origins;
+use flotilla_options::{Origins, key};
 use flotilla_os::PathExt;
 use flotilla_plan::request::{
     ActionCacheMode, BaselinePolicy, CallerEnvironment, CommandLinePolicy, CutOffPolicy,
@@ -306,23 +306,31 @@ impl ResolveInputs<'_> {
             let jobs = self.environment.text("JOBS");
             machines.jobs = jobs.and_then(|jobs| jobs.parse().ok());
         }
-        let typed = &self.args.settings.machines;
-        if let (Some(jobs @ 1..), None) = (typed.jobs, typed.local_jobs) {
+        // An option that specifies a machine overrides `network = false`.
+        if self.args.executors.specifies_machines() {
+            machines.no_network = false;
+        }
+        let local_jobs_key = key!(MachineOptions.local_jobs);
+        let overrides_local_jobs = |key| self.origins.of(key) > self.origins.of(local_jobs_key);
+        if let Some(jobs @ 1..) = self.settings.machines.jobs
+            && overrides_local_jobs(key!(MachineOptions.jobs))
+        {
             machines.local_jobs = machines.local_jobs.map(|configured| configured.min(jobs));
         }
         // Otherwise no machine would be left.
-        let stays_here = typed.no_network || self.args.special.updates_expected();
-        if stays_here && typed.local_jobs.is_none() {
+        let network_keys = [
+            key!(MachineOptions.network),
+            key!(MachineOptions.no_network),
+        ];
+        if machines.no_network && network_keys.into_iter().any(overrides_local_jobs)
+            || self.args.special.updates_expected() && !self.origins.is_typed(local_jobs_key)
+        {
             machines.local_jobs = machines.local_jobs.filter(|configured| *configured > 0);
         }
         // Record that the cache is off as an option, so that the printed command for rerunning a
         // rare failure bypasses it too.
         if self.runs_tests_again() && machines.remote.url.is_some() {
             machines.executors.remote_cache = machines.remote.cache;
-        }
-        // An option that specifies a machine overrides `network = false`.
-        if self.args.executors.specifies_machines() {
-            machines.no_network = false;
         }
         // Only this machine can stream output, whatever else is configured or typed.
         if self.settings.console.no_capture {
