@@ -131,6 +131,7 @@ fn seeds_and_zones() {
         ("fail a 'if [ $run = 2 ]; then echo \"$*\" > seed; fi; grep -qse \"$*\" seed'; red --random-seed-stress-count 3", "R", "a", 1, ""),
         ("fail a '[ \"$TZ\" = JST-9 ]'; (export TZ=JST-9; red); red --rerun-failed", "R", "a", 1, "TZ=JST-9"),
         ("fail a '[ \"$TZ\" = JST-9 ]'; (export TZ=JST-9; red)", "export TZ=UTC; R", "a", 0, ""),
+        ("fail a '[ \"$TZ\" = JST-9 ]'; (export TZ=JST-9; red)", "R", "a", 1, "env TZ=JST-9 runner s/a --no-capture"),
         ("fail a '[ \"$TZ\" = JST-9 ]'; (export TZ=JST-9; red)", "R --write-expectations", "a", 0, "1 passed"),
     ]);
 }
@@ -152,6 +153,60 @@ fn the_last_runs_failures_elsewhere() {
         ("fail c; red; rm -r test/t", "R", "", 0, "now deleted or skipped: t/c"),
         ("fail c; red; echo \"command = '{build}/e {file}'\" > test/t/suite.toml; echo \"files = '*.js'\" >> test/t/suite.toml", "R", "", 2, "needs a build"),
         ("green; fail a; export TOKEN=very-secret; red --env TOKEN --extra-flags=very-secret", "R", "", 1, "--extra-flags ${TOKEN}"),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn after_an_edit_of_the_settings() {
+    const FLAG: &str = "fail a; red; echo \"extra-flags = ['--x']\" >> runner.toml";
+    check(project, &[
+        (FLAG, "R", "a", 1, "1 failed"),
+        (FLAG, "fix a; R", "a", 0, ""),
+        (FLAG, "fix a; R >&2; R", "a", 0, "No tests to rerun"),
+        (FLAG, "R s", "", 2, "runner --rerun-failed"),
+        ("green; cp runner.toml old; echo \"extra-flags = ['--x']\" >> runner.toml; fail a; red; cp old runner.toml", "R", "a", 1, ""),
+        ("cp runner.toml old; echo \"variants = 'jit'\" >> runner.toml; fail a; red; cp old runner.toml", "R", "a", 1, "1 failed"),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn an_engine_in_path_is_the_same_through_every_link() {
+    check(project, &[(
+        "mkdir v26; ln -s \"$(command -v sh)\" v26/js; ln -s v26 one; ln -s v26 two; echo \"shell = 'js'\" >> runner.toml
+         fail a; PATH=$PWD/one:$PATH; red; green t",
+        "PATH=$PWD/two:$PATH; R", "a", 1, "",
+    )]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn after_a_run_was_killed() {
+    // The second test kills the runner once its record can be read.
+    const KILLED: &str = "fail a; fail b 'until runner runs list | grep -q running; do :; done; kill -KILL $PPID'
+        green t; runner s >&2 || [ $? = 137 ]; fix a; fix b";
+    check(project, &[
+        (KILLED, "R t", "", 1, "never reached"),
+        (KILLED, "green; R", "a b c", 0, "No tests to rerun"),
+        // A run in progress has no end either.
+        ("green; fail c '! runner --rerun-failed'", "runner t", "c", 0, ""),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn without_a_chosen_build_that_of_the_latest_run_is_used() {
+    const RED: &str = "echo \"variants = 'default'\" > runner.toml; green --outdir out/release; fail_with a debug/d8; red --outdir out/debug";
+    const NOTE: &str = "using --outdir out/debug, as in the latest run";
+    check(v8, &[
+        (RED, "R", "a", 1, NOTE),
+        (RED, "R", "a", 1, "runner --outdir out/debug mjsunit/a"),
+        (RED, "runner why mjsunit/a", "", 0, NOTE),
+        (RED, "runner runs list", "", 0, NOTE),
+        (RED, "runner", "", 2, "several builds"),
+        (RED, "red --outdir out/release,out/debug; R", "a a a", 1, "using --outdir out/debug,out/release"),
+        ("rm runner.toml", "R", "", 2, "several builds"),
     ]);
 }
 

@@ -14,9 +14,12 @@ mod tests;
 
 use std::path::Path;
 
+use flotilla_options::{NonDefaultOptions, Origin};
 use flotilla_os::{PathExt, xdg_directory};
 use flotilla_plan::RunRequest;
+use flotilla_plan::plan::latest_builds;
 use flotilla_plan::request::{CallerEnvironment, CurrentExe};
+use flotilla_suites::BuildOptions;
 
 pub use self::checks::names_as_text;
 pub use self::error::ResolveError;
@@ -62,10 +65,11 @@ pub fn resolve(
         mode,
         environment,
     };
-    let request = given.request();
+    let (request, build_note) = with_latest_builds(given.request(), mode);
 
     notes::of_settings(&config, &given)
         .into_iter()
+        .chain(build_note)
         .for_each(print_note);
     if let Err(error) = checks::check(&given, &request) {
         return Err(RejectedCommandLine {
@@ -79,6 +83,29 @@ pub fn resolve(
             .for_each(print_note);
     }
     Ok(request)
+}
+
+/// Makes a command that is about earlier runs use the builds of the latest one, if it would otherwise have several
+/// to choose from. Also returns a note that says so.
+fn with_latest_builds(mut request: RunRequest, mode: &CommandMode) -> (RunRequest, Option<String>) {
+    let origin = match mode {
+        // A typed option would restrict the inquiry to today's configuration.
+        CommandMode::Inquiry => Origin::Environment,
+        // The commands that the rerun prints need the option too.
+        _ if request.selection.rerun_failed.is_some() => Origin::CommandLine,
+        _ => return (request, None),
+    };
+    let Some(outdir) = latest_builds(&request) else {
+        return (request, None);
+    };
+    let note = format!("using --outdir {outdir}, as in the latest run");
+    let chosen = BuildOptions {
+        outdir: Some(outdir.into()),
+        ..BuildOptions::default()
+    };
+    request.origins.add(origin, NonDefaultOptions::of(&chosen));
+    request.test_target.builds.outdir = chosen.outdir;
+    (request, Some(note))
 }
 
 /// Prints a note about the settings.

@@ -30,6 +30,6 @@ mod writer;
 pub use configuration::{BuildHistory, ConfigurationNames};
 pub use database::{DatabaseError, check_writable};
 pub use past_results::{LastResult, PastResults};
-pub use reader::{HistoryReader, LastRun, OutstandingTest, TestHistory};
+pub use reader::{HistoryReader, LastFailure, LastRun, OutstandingTest, TestHistory};
 pub use record::{MeanDuration, OrdinaryRun, TestRecord, UnrunTest};
 pub use writer::{HistoryWriter, VerdictRecorder};

@@ -40,8 +40,19 @@ pub struct OutstandingTest {
 pub struct LastRun {
     /// The run.
     pub run: OrdinaryRun,
-    /// The configuration and the ID of each test that made it red, and has not passed since.
-    pub failures: Vec<(String, String)>,
+    /// The tests that made it red, and have not passed since.
+    pub failures: Vec<LastFailure>,
+}
+
+/// A failure of the [`LastRun`].
+#[derive(Debug)]
+pub struct LastFailure {
+    /// The name of its configuration.
+    pub configuration: String,
+    /// The test's stable ID.
+    pub id: String,
+    /// The conditions under which it failed.
+    pub conditions: FailureConditions,
 }
 
 impl HistoryReader {
@@ -168,10 +179,13 @@ impl LastRun {
                 return Ok(None);
             };
             let mut statement = connection.prepare(
-                "SELECT name, tests.id FROM results JOIN tests ON key = test
+                "SELECT name, tests.id, seed, zone FROM results JOIN tests ON key = test
                  JOIN configurations ON configurations.id = configuration WHERE run = ?1 ORDER BY 2",
             )?;
-            let failures = statement.query_map([run.id], |row| Ok((row.get(0)?, row.get(1)?)))?;
+            let failures = statement.query_map([run.id], |row| {
+                let conditions = FailureConditions { seed: row.get(2)?, zone: row.get(3)? };
+                Ok(LastFailure { configuration: row.get(0)?, id: row.get(1)?, conditions })
+            })?;
             let failures = failures.collect::<Result<_, _>>()?;
             Ok(Some(Self { run, failures }))
         })

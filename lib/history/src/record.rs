@@ -33,7 +33,7 @@ pub(crate) struct Failure {
     pub is_red: bool,
 }
 
-/// A run without `--rerun-failed`.
+/// A run without `--rerun-failed`, or a rerun that has taken over the failures of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrdinaryRun {
     /// The run's start in nanoseconds since 1970, which orders the runs of different history files.

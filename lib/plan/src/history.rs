@@ -16,7 +16,7 @@ use flotilla_report::record::{RecordStore, RunInfo};
 use flotilla_suites::{BuildMatrix, RepeatSettings, TreeDescription};
 
 use crate::history_cache;
-use crate::request::{RunRequest, SelectionSnapshot};
+use crate::request::{RerunSelection, RunRequest, SelectionSnapshot};
 
 /// How long a finished run waits for its results to be written. Writing is nearly instant on an
 /// idle machine and takes seconds during a build, so this timeout only guards against a hung file
@@ -37,8 +37,12 @@ pub struct RunHistory {
 
 impl RunHistory {
     /// Starts loading the history in the background. Returns `None` if there is nowhere to store
-    /// it, or if its thread cannot be spawned.
-    pub fn open(build_matrix: &BuildMatrix, request: &RunRequest) -> Option<Self> {
+    /// it, or if its thread cannot be spawned. `rerun` is what `--rerun-failed` has selected.
+    pub fn open(
+        build_matrix: &BuildMatrix,
+        request: &RunRequest,
+        rerun: Option<&RerunSelection>,
+    ) -> Option<Self> {
         let descriptions = build_matrix.descriptions();
         let Some(path) = file_path(&descriptions, request) else {
             log::info!("no history is kept: found neither a build nor a cache directory");
@@ -50,21 +54,9 @@ impl RunHistory {
         let is_new_in_cache = file_path_in_cache(request).as_ref() == Some(&path) && !path.exists();
         let cache = &request.environment.cache_directory;
         let cache_to_clean = cache.clone().filter(|_| is_new_in_cache);
-        let run = request
-            .selection
-            .rerun_failed
-            .is_none()
-            .then(|| OrdinaryRun {
-                id: flotilla_os::unix_nanos(),
-                command: request.secrets().redact(&request.rerun_command().command),
-                dir: request
-                    .environment
-                    .here
-                    .clone()
-                    .unwrap_or_default()
-                    .display()
-                    .to_string(),
-            });
+        let run = rerun
+            .is_none_or(|rerun| rerun.last_run.is_taken_over)
+            .then(|| ordinary_run(request));
         match HistoryWriter::start(build_histories(&descriptions, request), run.as_ref()) {
             Ok(writer) => Some(Self {
                 writer,
@@ -137,6 +129,16 @@ impl RunHistory {
             history_cache::clean(cache);
         }
         notices.is_empty()
+    }
+}
+
+/// Describes a run that starts now.
+pub(crate) fn ordinary_run(request: &RunRequest) -> OrdinaryRun {
+    let dir = request.environment.here.clone().unwrap_or_default();
+    OrdinaryRun {
+        id: flotilla_os::unix_nanos(),
+        command: request.secrets().redact(&request.rerun_command().command),
+        dir: dir.display().to_string(),
     }
 }
 

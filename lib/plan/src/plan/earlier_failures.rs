@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::UNIX_EPOCH;
 
-use flotilla_history::{BuildHistory, DatabaseError, HistoryReader, LastRun, OutstandingTest};
+use flotilla_history::{
+    BuildHistory, DatabaseError, HistoryReader, LastFailure, LastRun, OutstandingTest,
+};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{EventKind, FailureConditions, TestCaseProvider};
-use flotilla_report::record::{RecordStore, RunRef};
+use flotilla_os::files::is_being_written;
+use flotilla_report::record::{EventLogReader, RecordError, RecordStore, RunRef, RunState};
 use flotilla_suites::{TreeDescription, TreeLayout};
 
 use super::error::PlanError;
@@ -26,11 +30,8 @@ pub fn in_history(
         return Err(PlanError::NoHistory);
     }
     let builds = history::build_histories(descriptions, request);
-    let mut last = RerunSelection {
-        files: builds.iter().map(|build| build.path.clone()).collect(),
-        last_run: last_ordinary_run(&builds, request)?,
-        ..RerunSelection::default()
-    };
+    let mut last = last_ordinary_run(&builds, request)?;
+    last.files = builds.iter().map(|build| build.path.clone()).collect();
     let mut stored = Vec::new();
     let joint =
         history::joint_history(descriptions, request).filter(|joint| !builds.contains(joint));
@@ -38,7 +39,22 @@ pub fn in_history(
         stored.extend(HistoryReader::open(&build.path)?.map(|reader| (build, reader)));
     }
 
-    let mut has_run = false;
+    // The history gets a run's latest failures after a delay, and the tests that it never reached at its end.
+    if let Some((started, mut killed)) = killed_run(descriptions, request) {
+        let is_outdated = |id: &String| {
+            stored.iter().any(|(build, reader)| {
+                let time = |id: String| reader.last_time(build.configurations.of(&id), &id).ok()?;
+                build.stored_id(id).and_then(time) > Some(started)
+            })
+        };
+        killed.failed.retain(|id, _| !is_outdated(id));
+        killed.unrun.retain(|id| !is_outdated(id));
+        last.failed.extend(killed.failed);
+        last.unrun.extend(killed.unrun);
+        last.is_incomplete = true;
+    }
+
+    let mut has_run = last.is_incomplete || last.last_run.is_taken_over;
     for (build, reader) in &stored {
         for configuration in build.configurations.all() {
             for test in reader.outstanding(configuration)? {
@@ -52,7 +68,7 @@ pub fn in_history(
                     suites.is_empty() || suites.contains(&id.split('/').next().unwrap_or_default());
                 match test.failure {
                     Some(conditions) => {
-                        last.failed.insert(id, conditions);
+                        last.failed.entry(id).or_insert(conditions);
                     }
                     None => {
                         last.unrun.insert(id);
@@ -105,10 +121,11 @@ fn has_later_result(
 }
 
 /// Returns the failures of the checkout's last run without `--rerun-failed`, which may have tested other builds.
+/// They are only selected if the request [takes them over](RedRun::is_taken_over).
 fn last_ordinary_run(
     builds: &[BuildHistory],
     request: &RunRequest,
-) -> Result<RedRun, DatabaseError> {
+) -> Result<RerunSelection, DatabaseError> {
     let own = BTreeSet::from_iter(builds.iter().map(|build| build.path.clone()));
     let mut runs = Vec::new();
     for path in &own | &usual_history_files(request) {
@@ -124,32 +141,73 @@ fn last_ordinary_run(
         .map(|(_, last)| last.run.clone())
         .max_by_key(|run| run.id)
     else {
-        return Ok(RedRun::default());
+        return Ok(RerunSelection::default());
     };
+    let this = history::ordinary_run(request);
+    let is_same_command = (&newest.command, &newest.dir) == (&this.command, &this.dir)
+        && request.selection.shard.is_none();
     let here = request.environment.here.as_deref();
     let mut command = newest.command;
     if here != Some(newest.dir.as_ref()) {
         command += &format!(" (in {})", newest.dir);
     }
-    let mut red = RedRun {
-        command: untrusted_text(command, LONG),
-        ..RedRun::default()
-    };
+    let mut selection = RerunSelection::default();
+    let red = &mut selection.last_run;
+    red.command = untrusted_text(command, LONG);
     for (path, last) in runs
         .into_iter()
         .filter(|(_, last)| last.run.id == newest.id)
     {
-        for (configuration, id) in last.failures {
-            let is_own = |build: &&BuildHistory| {
-                build.path == path && build.configurations.of(&id) == configuration
-            };
-            match builds.iter().find(is_own) {
-                Some(build) => red.here.insert(build.id_in_run(&id)),
-                None => red.elsewhere.insert(id),
-            };
+        let same_build = builds.iter().find(|build| build.path == path);
+        for LastFailure {
+            configuration,
+            id,
+            conditions,
+        } in last.failures
+        {
+            if is_same_command {
+                red.is_taken_over = true;
+                // The settings may now choose other builds.
+                for build in same_build.map_or(builds, std::slice::from_ref) {
+                    red.here.insert(build.id_in_run(&id));
+                    selection
+                        .failed
+                        .insert(build.id_in_run(&id), conditions.clone());
+                }
+            } else if let Some(build) = same_build
+                && build.configurations.of(&id) == configuration
+            {
+                red.here.insert(build.id_in_run(&id));
+            } else {
+                red.elsewhere.insert(id);
+            }
         }
     }
-    Ok(red)
+    Ok(selection)
+}
+
+/// If the last run without `--rerun-failed` was killed, and had the request's configuration or command, returns when it
+/// started, in seconds since 1970, and what its record has to rerun. Runs in progress and unreadable records are ignored.
+fn killed_run(
+    descriptions: &[TreeDescription],
+    request: &RunRequest,
+) -> Option<(u64, RerunSelection)> {
+    let store = RecordStore::beside(&history::file_path(descriptions, request)?);
+    let (number, mut reader) = store.numbers().ok()?.into_iter().rev().find_map(|number| {
+        let is_running = is_being_written(&store.file(number).ok()?);
+        let reader = store.open(&RunRef::Number(number)).ok()?;
+        (!is_running && !reader.info().request.reruns).then_some((number, reader))
+    })?;
+    let info = reader.info();
+    let command = info.rerun.as_ref().map(|rerun| &rerun.command);
+    let is_alike = info.configuration == history::configuration_names(descriptions, request).shared
+        || command == Some(&history::ordinary_run(request).command);
+    if !is_alike || store.brief(number).is_some() {
+        return None;
+    }
+    let tests = read_record(&mut reader).ok()?;
+    let started = reader.started().duration_since(UNIX_EPOCH).ok()?.as_secs();
+    (reader.state() == RunState::Cut).then_some((started, tests))
 }
 
 /// Returns where a checkout may have histories: in the cache, and in the builds in `out` and `out.gn`.
@@ -177,6 +235,31 @@ pub fn in_record(
 ) -> Result<RerunSelection, PlanError> {
     let history_file = history::file_path(descriptions, request).ok_or(PlanError::NoRecords)?;
     let mut reader = RecordStore::beside(&history_file).open(run)?;
+    let mut last = read_record(&mut reader)?;
+    reader.check_ended()?;
+    reader.check_valid()?;
+    if last.is_incomplete && last.is_empty() {
+        return Err(PlanError::UnknownRest(reader.name()));
+    }
+
+    let then = history::recorded_names(reader.info());
+    let now = history::configuration_names(descriptions, request);
+    let others = last
+        .failed
+        .keys()
+        .filter(|id| then.of(id) != now.of(id) && !then.of(id).is_empty());
+    let others = BTreeSet::from_iter(others.map(|id| then.of(id).to_owned()));
+    last.other_configurations = others.into_iter().collect();
+    last.last_run.here = last.failed.keys().cloned().collect();
+    let command = reader.info().rerun.as_ref().map(|rerun| &rerun.command);
+    last.last_run.command = command.map_or("pass that run's --variants".into(), |command| {
+        untrusted_text(command, LONG)
+    });
+    Ok(last)
+}
+
+/// Reads a record to its end, and returns the tests that failed, were flaky or did not run.
+fn read_record(reader: &mut EventLogReader) -> Result<RerunSelection, RecordError> {
     let cases = reader.cases();
     let zone = reader.info().again_env.get("TZ").cloned();
     let mut last = RerunSelection::default();
@@ -209,8 +292,6 @@ pub fn in_record(
             _ => {}
         }
     }
-    reader.check_ended()?;
-    reader.check_valid()?;
     // The run was killed while these tests were running.
     let repeats = reader.repeats();
     for test in in_flight {
@@ -219,22 +300,5 @@ pub fn in_record(
     }
     last.unrun.retain(|id| !last.failed.contains_key(id));
     last.is_incomplete = !lists_all_unrun;
-    if last.is_incomplete && last.is_empty() {
-        return Err(PlanError::UnknownRest(reader.name()));
-    }
-
-    let then = history::recorded_names(reader.info());
-    let now = history::configuration_names(descriptions, request);
-    let others = last
-        .failed
-        .keys()
-        .filter(|id| then.of(id) != now.of(id) && !then.of(id).is_empty());
-    let others = BTreeSet::from_iter(others.map(|id| then.of(id).to_owned()));
-    last.other_configurations = others.into_iter().collect();
-    last.last_run.here = last.failed.keys().cloned().collect();
-    let command = reader.info().rerun.as_ref().map(|rerun| &rerun.command);
-    last.last_run.command = command.map_or("pass that run's --variants".into(), |command| {
-        untrusted_text(command, LONG)
-    });
     Ok(last)
 }

@@ -14,22 +14,38 @@ use super::setup::{PlanIntent, TreeSetup};
 use super::snapshot::select;
 use crate::request::{RedRun, RunRequest, SelectionSnapshot, TestIdParts};
 
+/// The tests that a rerun does run.
+#[derive(Default)]
+pub struct RerunningTests {
+    keys: HashSet<u64>,
+    paths: HashSet<String>,
+}
+
+impl RerunningTests {
+    pub fn new(cases: &dyn TestCaseProvider) -> Self {
+        let tests = cases
+            .entries()
+            .map(|entry| (entry.history_key, cases.name(entry.id).path()));
+        let (keys, paths) = tests.unzip();
+        Self { keys, paths }
+    }
+}
+
 /// Names the selected failures of `run` that are now deleted or skipped, and says how to rerun those of other
 /// configurations and variants. Returns the latter as an omission, unless the command chose what to leave out.
-/// `rerunning` has the history keys of the tests that do run.
 ///
 /// # Errors
 /// The tree cannot be read.
 pub fn review(
     run: &RedRun,
-    rerunning: &HashSet<u64>,
+    rerunning: &RerunningTests,
     snapshot: &SelectionSnapshot,
     request: &RunRequest,
 ) -> Result<Option<RunOmission>, PlanError> {
     let mut here = Vec::from_iter(
         run.here
             .iter()
-            .filter(|id| !rerunning.contains(&history_key(id))),
+            .filter(|id| !rerunning.keys.contains(&history_key(id))),
     );
     let mut elsewhere = Vec::from_iter(&run.elsewhere);
     if here.is_empty() && elsewhere.is_empty() {
@@ -41,7 +57,15 @@ pub fn review(
     for ids in [&mut here, &mut elsewhere] {
         ids.retain(|id| named.matches(TestIdParts::new(id).path, |_| ()));
     }
-    let gone = extract_gone(setup, &mut here, &mut elsewhere);
+    let gone = if run.is_taken_over {
+        // These run in whichever variants the settings now have.
+        let paths = here.drain(..).map(|id| TestIdParts::new(id).path);
+        paths
+            .filter(|path| !rerunning.paths.contains(*path))
+            .collect()
+    } else {
+        extract_gone(setup, &mut here, &mut elsewhere)
+    };
 
     // What the command leaves out is not gone.
     let selection = &request.selection;

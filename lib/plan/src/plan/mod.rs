@@ -9,6 +9,7 @@ mod files;
 mod git;
 mod header;
 mod last_run;
+mod latest_build;
 mod matching;
 mod names;
 mod order;
@@ -41,6 +42,7 @@ pub use self::files::RunDependencies;
 pub use self::git::GitClient;
 pub use self::git::GitError;
 pub use self::header::{HeaderParts, header};
+pub use self::latest_build::latest_builds;
 pub use self::names::VariantSelectors;
 use self::order::{OrderInputs, OrderedCases};
 use self::rerun::SelectedCases;
@@ -157,8 +159,9 @@ fn conclude_rerun(
     omissions.extend(rerun::unlisted_rest(last));
     // A bisection is about its own tests.
     if intent == PlanIntent::Run && !request.outputs.keeps_reports {
-        let entries = plan.iter().flat_map(|plan| plan.cases.entries());
-        let rerunning = entries.map(|entry| entry.history_key).collect();
+        let rerunning = plan
+            .as_ref()
+            .map_or_default(|plan| last_run::RerunningTests::new(&*plan.cases));
         omissions.extend(last_run::review(
             &last.last_run,
             &rerunning,
@@ -256,7 +259,7 @@ impl TestPlan {
         let build_matrix = open(&setup, request, &selectors, intent)?;
         // Open the history first, so that it loads while the suites are being listed.
         if intent == PlanIntent::Run && !request.policy.no_history {
-            for_run.history = RunHistory::open(&build_matrix, request);
+            for_run.history = RunHistory::open(&build_matrix, request, snapshot.rerun.as_ref());
         }
         build_matrix
             .find_tests()
@@ -311,7 +314,7 @@ impl TestPlan {
         }
         let mut history = None;
         if !request.policy.no_history {
-            history = RunHistory::open(&self.build_matrix, request);
+            history = RunHistory::open(&self.build_matrix, request, self.rerun.as_ref());
         }
         let inputs = OrderInputs {
             known: history.as_ref().map(RunHistory::known),

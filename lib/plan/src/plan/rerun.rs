@@ -12,7 +12,7 @@ use flotilla_messages::{
 };
 use flotilla_report::Console;
 
-use crate::request::RerunSelection;
+use crate::request::{RerunSelection, TestIdParts};
 
 /// A subset of a run's tests.
 pub struct SelectedCases {
@@ -73,13 +73,28 @@ pub fn select_for_rerun(
     let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
     let is_present = |id: &&String| present.contains(&history_key(id));
     let failed = Vec::from_iter(last.failed.keys().filter(is_present));
+    let mut keys = last.keys();
+    let mut failed_count = failed.len();
+    if last.last_run.is_taken_over {
+        // If the settings no longer have a failure's variant, its test runs in those that they have.
+        let absent = last.last_run.here.iter().filter(|id| !is_present(id));
+        let paths = HashSet::<&str>::from_iter(absent.map(|id| TestIdParts::new(id).path));
+        if !paths.is_empty() {
+            let others = cases
+                .entries()
+                .filter(|entry| paths.contains(&*cases.name(entry.id).path()));
+            failed_count += others
+                .filter(|entry| keys.insert(entry.history_key))
+                .count();
+        }
+    }
     let when = if last.files.is_empty() {
         "in that run"
     } else {
         "last time"
     };
     let line = rerun_message(
-        failed.len(),
+        failed_count,
         last.unrun.iter().filter(is_present).count(),
         when,
     )?;
@@ -90,7 +105,6 @@ pub fn select_for_rerun(
             console.line(&line);
         }
     }
-    let keys = last.keys();
     let is_selected = move |entry: &TestEntry| keys.contains(&entry.history_key);
     Some(Arc::new(SelectedCases {
         cases,

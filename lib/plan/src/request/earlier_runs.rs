@@ -56,6 +56,9 @@ pub struct RedRun {
     pub elsewhere: BTreeSet<String>,
     /// How to rerun them, for display only.
     pub command: String,
+    /// Whether that is the request's own command, so that advising it would be pointless. The request then
+    /// reruns all these failures under its own settings, and takes the place of that run in the history.
+    pub is_taken_over: bool,
 }
 
 impl RerunSelection {

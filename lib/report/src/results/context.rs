@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use flotilla_messages::{
-    OperatingSystem, ProcessSetup, TestCase, TestName, TestReport, shell_words,
+    OperatingSystem, ProcessSetup, TestCase, TestName, TestReport, shell_words, with_bytes_shown,
 };
 use flotilla_os::{PathExt, ReadRoot};
 
@@ -211,11 +211,30 @@ impl ReporterContext {
         argv.extend(seed.map(OsString::from));
         argv.push(origin.typed_name(&case.name).into());
         let mut env = origin.run.again_env.clone();
-        // A rerun gives a test the zone of its failure. test262 has UTC anyway.
-        if let Some(zone) = case.env.get("TZ").filter(|zone| *zone != "UTC") {
-            env.entry("TZ".into()).or_insert_with(|| zone.clone());
-        }
+        env.extend(origin.restored_zone(&case));
         Some(shell_words::command(origin.system(), &env, &[], &argv))
+    }
+
+    /// Returns the short command for the run's directory with these `args`, and with the test's seed and zone.
+    pub fn short_command(&self, case: &TestCase, mut args: Vec<String>) -> String {
+        let start = &self.run.test_command;
+        args.extend(seed_option(start, case.random_seed));
+        let env = self.restored_zone(case).into_iter().collect();
+        let variables = shell_words::command(self.system(), &env, &[], &[""; 0]);
+        let command = format!(
+            "{} {start} {}",
+            with_bytes_shown(&variables).trim_end(),
+            command_line(args)
+        );
+        command.trim_start().into()
+    }
+
+    /// Returns `TZ` if the test had a zone that the run's commands don't set, as a rerun gives it that of its
+    /// failure. test262 has UTC anyway.
+    fn restored_zone(&self, case: &TestCase) -> Option<(String, String)> {
+        let (name, zone) = case.env.get_key_value("TZ")?;
+        (zone != "UTC" && !self.run.again_env.contains_key(name))
+            .then(|| (name.clone(), zone.clone()))
     }
 
     /// Returns the command-line argument that selects this test.

@@ -106,7 +106,7 @@ pub enum OpenError {
     },
     /// One origin names a build, but a weaker one names a program elsewhere.
     #[error(
-        "{build} would not be tested, because {program} is outside it\nhelp: name that build's own with --{key}, or with `{key}` in a profile"
+        "{build} would not be tested, because {program} is outside it\nhelp: name that build's program with --{key}, or with `{key}` in a profile"
     )]
     OverriddenBuild {
         /// The setting that names the build, with its origin.

@@ -17,7 +17,7 @@ option_group! {
         #[arg(long, value_name = "builtin|PATH", display_order = 1)]
         pub shell: Option<String> [name_or_path chooses_build],
 
-        /// Build directory. For V8, v8_build_config.json must be in DIR or DIR/build. For Node.js,
+        /// Build directory. A configured engine inside the usual one follows it. For V8, v8_build_config.json must be in DIR or DIR/build. For Node.js,
         /// node must be in DIR or DIR/Release. Both accept a comma-separated list [default: out].
         #[arg(long, value_name = "DIR")]
         pub outdir: Option<PathBuf> [chooses_build],

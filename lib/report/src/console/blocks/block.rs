@@ -16,11 +16,11 @@ use flotilla_messages::{
 
 use super::filtered_output::{FilteredOutput, relative};
 use super::line::{FailureLine, Severity, reason};
-use crate::results::context::{FailureBlockLimit, ReporterContext, seed_option};
+use crate::results::context::{FailureBlockLimit, ReporterContext};
 use crate::results::failed_tests::{heading, joined};
 use crate::results::failure::{self, MAX_SUBTESTS, style_in_diff};
 use crate::results::label::ResultLabel;
-use crate::text::format::{clause, command_line, cut, sentence, shortened};
+use crate::text::format::{clause, cut, sentence, shortened};
 use crate::text::stream::{Console, TextStyle};
 
 /// The indentation of the lines below a heading.
@@ -370,9 +370,7 @@ impl FailureBlock {
         };
         let mut words = vec![name];
         words.extend(options.iter().copied().map(String::from));
-        words.extend(seed_option(&context.run.test_command, case.random_seed));
-        let words = command_line(words);
-        Some((label, format!("{} {words}", context.run.test_command)))
+        Some((label, context.short_command(case, words)))
     }
 }
 
