@@ -42,6 +42,15 @@ impl RunDependencies {
     pub fn from_request(request: &RunRequest) -> Self {
         let mut files = Self::from_settings(request);
         files.searched.insert(files.test_root.clone());
+        files.inputs.extend(request.test_target.engine());
+        files.inputs.extend(
+            request
+                .test_target
+                .suites
+                .gtest
+                .iter()
+                .map(|path| request.test_target.root.join(path)),
+        );
         // Ignore errors: if a build cannot be read, its engine's path is unknown.
         let builds = TreeSetup::new(request).and_then(|setup| setup.describe());
         for build in builds.unwrap_or_default() {
@@ -129,8 +138,6 @@ impl RunDependencies {
         } = request;
         let root = &test_target.root;
         let mut inputs = test_target.settings_files();
-        inputs.extend(test_target.engine());
-        inputs.extend_from_slice(&test_target.suites.gtest);
         if test_target.no_config {
             inputs.retain(|path| *path != root.join(SETTINGS_FILE));
         } else {
