@@ -127,8 +127,11 @@ fn a_failure_that_only_the_server_reports_is_flaky() {
     assert_output(
         &tree.run(&["mjsunit", "--flaky=fail"]),
         1,
-        &["1 flaky", "ran server"],
+        &["1 flaky", "ran server", "in the fork server"],
     );
+    // The rerun has the seed of the failure, and must not hide it by avoiding the server.
+    let ran = tree.run(&["mjsunit", "--flaky=fail", "--rerun-failed"]);
+    assert_output(&ran, 1, &["1 flaky"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Opens a tree. Every error that can be detected before a test runs is detected here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use super::filter::SelectionFilters;
@@ -145,7 +145,14 @@ impl TestTree {
         }
         gaps.not_understood_count = not_understood.len();
         warnings.extend(not_understood);
+        let seeds: BTreeSet<_> = run
+            .options
+            .restored
+            .values()
+            .map(|conditions| conditions.seed)
+            .collect();
         Ok(Self {
+            has_mixed_seeds: seeds.len() > 1,
             project,
             run,
             product: None,

@@ -140,8 +140,6 @@ pub fn reseed(case: &mut TestCase, from: i64, to: i64) {
         }
     }
     case.random_seed = case.random_seed.map(|_| to);
-    // The seed is among a server's arguments, so this test would need a server to itself.
-    case.has_fork_server = false;
 }
 
 /// Returns the entries of each round in a random order. Each round is listed completely before its

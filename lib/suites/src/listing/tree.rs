@@ -56,6 +56,8 @@ pub struct TestTree {
     /// The instances in the run's shard, for round-robin sharding.
     pub(super) shard_members: OnceLock<HashSet<CaseId>>,
     pub(super) skipped: Skipped,
+    /// Whether a rerun gives its tests different seeds.
+    pub(super) has_mixed_seeds: bool,
 }
 
 /// The requested tests that a run cannot include.

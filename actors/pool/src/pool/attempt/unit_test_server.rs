@@ -110,7 +110,7 @@ impl RunningAttempt<'_> {
                         *output,
                         Judgement {
                             outcome: Outcome::Timeout,
-                            why: None,
+                            why: Some("timed out".into()),
                         },
                     )
                 }
@@ -134,7 +134,7 @@ impl RunningAttempt<'_> {
         // The report shows this run with a command that starts a new process.
         match &mut run.judgement.why {
             Some(why) => why.message += " (in the fork server)",
-            None => run.judgement.why = Some("in the fork server".into()),
+            None => run.judgement.why = Some("failed in the fork server".into()),
         }
         ServerResult::Failed(run)
     }

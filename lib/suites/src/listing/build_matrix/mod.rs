@@ -542,8 +542,8 @@ impl BuildMatrix {
         let mut made = instance.case_with_seed(seed);
         let name = match &mut made {
             Ok(case) => {
-                // The rounds are only comparable if the first starts its processes like the others.
-                case.has_fork_server &= !self.repeats.varies_seed();
+                // The seed is among a server's arguments, so each test would need its own server.
+                case.has_fork_server &= !self.repeats.varies_seed() && !tree.has_mixed_seeds;
                 &mut case.name
             }
             Err(unrunnable) => &mut unrunnable.name,
