@@ -229,7 +229,7 @@ async fn the_clients_root_leads_to_the_workspace_unless_it_would_expose_or_repla
         client.say(WorkMessage::Assign(vec![lease(1, "check")]));
         let endings = client.endings(1).await;
         client.done().await;
-        assert_matches!(&endings[&0], RemoteLeaseResult::Judged(run) if run.judgement.outcome == Outcome::Pass, "{root}");
+        assert_matches!(&endings[&1], RemoteLeaseResult::Judged(run) if run.judgement.outcome == Outcome::Pass, "{root}");
     }
     cluster.end().await;
 }
