@@ -102,10 +102,12 @@ impl ShipmentContents {
         for path in paths {
             contents.name(root, &path, exclusions);
         }
-        let mentions = contents.add_mentions(root, exclusions);
+        let mut mentions = contents.add_mentions(root, exclusions);
         // A setup would create the mentioned files on peers too.
-        let mentions = mentions.iter().filter(|_| !contents.inputs.has_setup);
-        for place in contents.named.iter().chain(mentions) {
+        if contents.inputs.has_setup {
+            mentions.clear();
+        }
+        for place in contents.named.iter().chain(&mentions) {
             let path = root.join(place);
             if (is_hidden(place) || has_hidden_name(place) || privacy.is_private(&path))
                 && path.is_file()

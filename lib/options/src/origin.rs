@@ -62,10 +62,10 @@ impl fmt::Display for OptionKey {
 /// Returns the [`OptionKey`] for a field of a struct of options.
 ///
 /// ```
-/// struct Running {
+/// struct JobOptions {
 ///     local_jobs: u32,
 /// }
-/// assert_eq!(flotilla_options::key!(Running.local_jobs).to_string(), "local-jobs");
+/// assert_eq!(flotilla_options::key!(JobOptions.local_jobs).to_string(), "local-jobs");
 /// ```
 #[macro_export]
 macro_rules! key {

@@ -295,9 +295,10 @@ impl SessionTask {
             };
             let is_final = error.is_permanent();
             // A run that has not begun to use peers has no trust to keep current.
-            let watcher = self.watcher.as_ref();
-            let Some(watcher) = watcher.filter(|_| self.has_answered.load(Ordering::Relaxed))
-            else {
+            if !self.has_answered.load(Ordering::Relaxed) {
+                continue;
+            }
+            let Some(watcher) = &self.watcher else {
                 continue;
             };
             if (is_final || lost.elapsed() > SILENT_ABSENCE)

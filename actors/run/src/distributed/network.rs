@@ -292,14 +292,11 @@ impl PeerSearchSetup {
         let (env, notice) = self
             .environment
             .with_time_zone(search_context.build_matrix.uses_system_time_zone());
-        let is_waiting = search.absence.is_some() && self.executors.is_empty();
-        let postponed = distribution
-            .unused_inputs
-            .iter()
-            .filter(|_| is_waiting)
-            .cloned();
-        let warnings = self.environment.warnings().chain(notice).chain(postponed);
-        let warnings = warnings.map(|warning| warning.to_string()).collect();
+        let mut warnings = Vec::from_iter(self.environment.warnings().chain(notice));
+        if search.absence.is_some() && self.executors.is_empty() {
+            warnings.extend(distribution.unused_inputs.iter().cloned());
+        }
+        let warnings = warnings.iter().map(ToString::to_string).collect();
         Ok(PeersOptions {
             identity: found.identity,
             peers: found.targets,
@@ -456,7 +453,11 @@ impl AvailablePeers {
             .daemon
             .as_ref()
             .is_some_and(|daemon| daemon.session.has_answered());
-        let mut absence = self.search.absence.as_ref().filter(|_| !has_answered);
+        let mut absence = if has_answered {
+            None
+        } else {
+            self.search.absence.as_ref()
+        };
         let is_waiting = absence.is_some() && self.setup.executors.is_empty();
         // `connect` has warned about any reason that is not expected.
         if let Some(why) = self
@@ -485,12 +486,9 @@ impl AvailablePeers {
                 messages.extend(absence_message(error, relies_on_daemons, machines));
             }
         }
-        messages.extend(
-            self.search
-                .waiting_notice
-                .clone()
-                .filter(|_| is_due(PeerObstacle::PeersUnusable)),
-        );
+        if is_due(PeerObstacle::PeersUnusable) {
+            messages.extend(self.search.waiting_notice.clone());
+        }
         // Without any machine that they could go to, it doesn't matter which suites must stay.
         messages.extend(explain(self.local_suites(), |reason| {
             !is_waiting && is_due(reason.into())

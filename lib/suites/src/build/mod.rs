@@ -142,15 +142,19 @@ impl BuildUnderTest {
 
     /// Returns the programs that these suites take from the settings.
     fn named_programs(&self, usage: &BuildUsage<'_>) -> Vec<&NamedProgram> {
-        let engine = self.engine.iter().filter(|_| usage.engine);
-        let uses_shell_dir = usage.dir || usage.engine && self.engine.is_none();
-        let shell_dir = self.shell_dir.iter().filter(|_| uses_shell_dir);
-        let is_selected =
-            |binary: &&NamedProgram| usage.suites.contains(&&*self.suite_of(binary).name);
-        engine
-            .chain(shell_dir)
-            .chain(self.binaries.iter().filter(is_selected))
-            .collect()
+        let mut programs = Vec::new();
+        if usage.engine {
+            programs.extend(&self.engine);
+        }
+        if usage.dir || usage.engine && self.engine.is_none() {
+            programs.extend(&self.shell_dir);
+        }
+        for binary in &self.binaries {
+            if usage.suites.contains(&self.suite_of(binary).name.as_str()) {
+                programs.push(binary);
+            }
+        }
+        programs
     }
 
     /// Whether another directory would give these suites other programs.

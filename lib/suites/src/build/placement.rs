@@ -139,9 +139,9 @@ impl ChosenDirectory {
                     .is_some_and(|file| dir.join(file).is_file())
             };
             let own_build = inside.ancestors().find(|build| is_build(&dir.join(build)));
-            Some(match own_build.filter(|_| is_build(&self.setting.path)) {
-                Some(build) => inside.trim_prefix(build).to_owned(),
-                None => inside,
+            Some(match own_build {
+                Some(build) if is_build(&self.setting.path) => inside.trim_prefix(build).to_owned(),
+                _ => inside,
             })
         });
         // On its own, `shell-dir` is the weaker settings' directory.
@@ -242,13 +242,13 @@ fn path_inside(path: &Path, dir: &Path) -> Option<PathBuf> {
 /// What becomes of a program that a setting names.
 #[derive(Debug)]
 pub(super) enum Placement {
-    /// It is tested where the setting says.
+    /// The program at the setting's own path is tested.
     Stays,
     /// The chosen directory's program at this path is tested instead.
     Moved(PathBuf),
-    /// It stays if a suite takes the build with `{build}`, and is a conflict otherwise.
+    /// The program may be an interpreter, so it is accepted only if a suite takes the build with `{build}`.
     Interpreter,
-    /// It would be tested instead of the chosen directory.
+    /// The program is refused, because the run would test it instead of the chosen directory.
     Conflict,
 }
 

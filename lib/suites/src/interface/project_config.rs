@@ -40,7 +40,7 @@ pub struct ProjectConfig {
     pub rules: UpstreamPlanningRules,
     /// The properties of the build under test.
     pub build: BuildInfo,
-    /// Its programs, and the directory for `{build}`.
+    /// The programs of the build under test, and the directory for `{build}`.
     pub programs: BuildUnderTest,
     /// The tree's variants.
     pub variants: VariantTable,

@@ -33,15 +33,17 @@ impl TestTree {
     /// Returns what the selected suites take from the build.
     fn build_usage(&self) -> BuildUsage<'_> {
         // The build of a checkout has only that checkout's programs.
-        let is_plain = self.run.rules.layout == TreeLayout::Plain;
-        let suites = self.suites.iter().filter(|_| is_plain);
+        let mut suites = Vec::new();
+        if self.run.rules.layout == TreeLayout::Plain {
+            suites.extend(self.suites.iter().map(|suite| suite.name.as_str()));
+        }
         BuildUsage {
             engine: self.uses_engine(),
             dir: self.uses_option("outdir"),
             dir_in_project: self
                 .project
                 .may_custom_suite_use(&self.directories, "outdir"),
-            suites: suites.map(|suite| suite.name.as_str()).collect(),
+            suites,
         }
     }
 

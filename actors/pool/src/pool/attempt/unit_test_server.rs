@@ -7,7 +7,7 @@
 use flotilla_messages::fork_server::ForkRequest;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::warm::PersistentProcessError;
-use flotilla_messages::{Judgement, Outcome, TestCase};
+use flotilla_messages::{CapturedStream, Judgement, Outcome, TestCase};
 use flotilla_os::process::{LaunchSpec, MemoryLimit, ProcessLimits, ProcessResult};
 
 use super::RunningAttempt;
@@ -104,8 +104,9 @@ impl RunningAttempt<'_> {
             match servers.with(slot, existing, &settings.launcher, launch, self.switch, run) {
                 Some(Ok(Some(judged))) => judged,
                 Some(Err(PersistentProcessError::TimedOut(mut output))) if has_answered => {
-                    // This is the server's output. That of the test is lost with the server.
-                    (output.stdout, output.stderr) = Default::default();
+                    // The streams are the server's own. The test's output is lost with the server.
+                    output.stdout = CapturedStream::default();
+                    output.stderr = CapturedStream::default();
                     (
                         *output,
                         Judgement {
