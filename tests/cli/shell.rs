@@ -543,3 +543,22 @@ fn help_is_the_shells_own() {
         assert!(run.stdout.contains("Usage: runner shell"), "{run:?}");
     }
 }
+
+#[test]
+fn import_attributes_load_json_text_and_bytes() {
+    let tree = support::Fixture::empty();
+    tree.file("data.json", "{\"a\": 1}");
+    tree.file(
+        "main.mjs",
+        "import json from './data.json' with { type: 'json' };\n\
+         import text from './data.json' with { type: 'text' };\n\
+         import bytes from './data.json' with { type: 'bytes' };\n\
+         print(json.a, text, bytes[0], bytes.buffer.immutable);\n\
+         await import('./data.json', { with: { type: 'css' } }).catch(print);",
+    );
+    support::assert_output(
+        &tree.subcommand(&["shell", "--module", "main.mjs"]),
+        0,
+        &["1 {\"a\": 1} 123 true\nTypeError: unsupported module type: css"],
+    );
+}

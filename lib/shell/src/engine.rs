@@ -7,14 +7,12 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use flotilla_messages::ErrorPhase;
-use flotilla_messages::case::normalize;
 use flotilla_os::machine::max_stack_size;
-use rquickjs::loader::{ImportAttributes, Loader, Resolver};
-use rquickjs::module::Declared;
-use rquickjs::{Context, Ctx, Function, Module, Persistent, Promise, Runtime, Value};
+use rquickjs::{Context, Ctx, Function, Persistent, Promise, Runtime, Value};
 
 use crate::args::{self, ScriptSource, ShellAction, ShellOptions};
 use crate::host::{self, BufferedStdout, HostState, UNNAMED};
+use crate::modules::{ModuleLoader, declare, module_name};
 use crate::{exception, globals};
 
 /// The stack limit for scripts, in bytes. Exceeding it throws a RangeError. d8 allows 1 MiB, but
@@ -307,81 +305,8 @@ impl Realm {
     }
 }
 
-/// Resolves and loads modules. A specifier is a path relative to the importing file's directory. As
-/// in d8, `x.mjs` is equivalent to `./x.mjs`.
-#[derive(Clone)]
-pub struct ModuleLoader(pub Rc<HostState>);
-
-impl Resolver for ModuleLoader {
-    fn resolve<'js>(
-        &mut self,
-        _ctx: &Ctx<'js>,
-        importer: &str,
-        specifier: &str,
-        _attributes: Option<ImportAttributes<'js>>,
-    ) -> rquickjs::Result<String> {
-        // Imports are only resolved once the importing module has parsed successfully.
-        if self.0.phase.get() == ErrorPhase::Parse {
-            self.0.phase.set(ErrorPhase::Resolution);
-        }
-        let directory = Path::new(importer).parent().unwrap_or(Path::new(""));
-        Ok(module_name(&directory.join(specifier)))
-    }
-}
-
-impl Loader for ModuleLoader {
-    fn load<'js>(
-        &mut self,
-        ctx: &Ctx<'js>,
-        name: &str,
-        _attributes: Option<ImportAttributes<'js>>,
-    ) -> rquickjs::Result<Module<'js, Declared>> {
-        match self.0.read(Path::new(name)).map(host::text) {
-            Ok(source) => declare(ctx, name, source),
-            Err(error) => Err(host::throw(
-                ctx,
-                &format!("Error reading module from {name}: {error}"),
-            )),
-        }
-    }
-}
-
-/// Compiles a module; `name` is its absolute path, which is also its `import.meta.url`.
-fn declare<'js>(
-    ctx: &Ctx<'js>,
-    name: &str,
-    source: String,
-) -> rquickjs::Result<Module<'js, Declared>> {
-    host::refuse_nul(ctx, &source)?;
-    let module = Module::declare(ctx.clone(), name, source)?;
-    module.meta()?.set("url", name)?;
-    Ok(module)
-}
-
-/// Returns the canonical module name for a file, so that different specifiers for it load the
-/// module only once.
-pub fn module_name(path: &Path) -> String {
-    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
-    normalize(&absolute).to_string_lossy().into_owned()
-}
-
 /// Writes a line to stderr, best-effort. If the write fails, the exit code still signals the
 /// failure.
 fn print_error(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_absolute_and_without_dots() {
-        assert_eq!(module_name(Path::new("/a/b/../c/./d.mjs")), "/a/c/d.mjs");
-        let relative = module_name(Path::new("x.mjs"));
-        assert!(
-            Path::new(&relative).is_absolute() && relative.ends_with("/x.mjs"),
-            "{relative}"
-        );
-    }
 }

@@ -34,6 +34,7 @@ mod exception;
 mod fork_server;
 mod globals;
 mod host;
+mod modules;
 
 use std::ffi::OsString;
 
