@@ -35,6 +35,7 @@ from_npm() {
 }
 
 declare -A shells=(
+  [boa]=${FLOTILLA_BOA:-}
   [bun]=$(from_npm bun bun || true)
   [d8]=${FLOTILLA_D8:-}
   [deno]=$(from_npm deno deno || true)
@@ -58,6 +59,10 @@ for file in conf/hosts/*.toml; do
   echo "== $host"
   (cd "$test262" && "$RUNNER" host check --host "$host" "$shell") >"$dir/$host.log" || failed+=("$host")
   cat "$dir/$host.log"
+  # A host may skip what it can't run, but it must never fail a correct test.
+  if grep '^no ' "$dir/$host.log" | grep -v '(such tests are skipped)$'; then
+    failed+=("$host")
+  fi
   if grep -q -e --warm "$dir/$host.log"; then
     # A JVM takes a second to start.
     [ "$host" = rhino ] && files=${FLOTILLA_WARM_FILES:-200} || files=${FLOTILLA_WARM_FILES:-2000}

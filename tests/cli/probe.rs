@@ -620,3 +620,53 @@ fn an_update_names_a_harness_file_that_does_not_load() {
     tree.file("test262/harness/sta.js", "syntax from the future");
     assert_output(&update(), 0, &["cannot load test262's harness/sta.js"]);
 }
+
+#[test]
+fn the_probe_skips_dynamic_imports_only_if_the_shell_cannot_load_them() {
+    let test = "/*---\nflags: [async, noStrict]\nfeatures: [dynamic-import]\n---*/\n\
+                import('./imported_FIXTURE.js').then(function () { $DONE(); }, $DONE);";
+    // The last two shells move the file away from its neighbors, and crash on an import.
+    for (script, code, summary) in [
+        ("exec $JS \"$1\"", 0, "2 passed"),
+        (
+            "mkdir -p away; cp \"$1\" away/$$.js; exec $JS away/$$.js",
+            0,
+            "1 skipped",
+        ),
+        (
+            "grep -q 'import(' \"$1\" && kill -SEGV $$; exec $JS \"$1\"",
+            1,
+            "1 crashed",
+        ),
+    ] {
+        let tree = project(script);
+        tree.file("test262/test/language/dynamic/imports.js", test);
+        tree.file("test262/test/language/dynamic/imported_FIXTURE.js", "");
+        assert_output(&init(&tree), 0, &[]);
+        let ran = tree.subcommand(&["language/dynamic", "built-ins/Array/pass", "--one-mode"]);
+        assert_output(&ran, code, &[summary]);
+        let checked = tree.subcommand(&["host", "check"]).stdout();
+        let is_skipped = checked.contains("no   import() (such tests are skipped)");
+        assert_eq!(is_skipped, summary == "1 skipped", "{checked}");
+    }
+}
+
+#[test]
+fn a_host_sets_the_working_directory_of_its_shell() {
+    let tree = project("[ \"$PWD\" = / ] || [ -f resources.bin ] || exit 9\nexec $JS \"$@\"");
+    tree.file("share/resources.bin", "");
+    let run_in = |dir: &str| {
+        tree.file("host.toml", format!("extends = 'builtin'\ncwd = '{dir}'"));
+        tree.file(
+            "runner.toml",
+            "test262 = 'test262'\nshell = './myjs'\nhost = 'host.toml'",
+        );
+        tree.subcommand(&["built-ins/Array/pass"])
+    };
+    for dir in ["/", "share"] {
+        assert_output(&run_in(dir), 0, &["2 passed"]);
+        assert_output(&tree.subcommand(&["host", "check"]), 0, &["yes  modules"]);
+    }
+    assert_output(&run_in("."), 5, &["code 9"]);
+    assert!(run_in("../x").stderr().contains("line 2: cwd must be"));
+}

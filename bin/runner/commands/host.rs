@@ -220,12 +220,23 @@ fn check(options: TreeOptions) -> Result<ExitCode, CommandError> {
 
 fn print_results(results: &[HostCheckResult]) -> Result<(), CommandError> {
     let console = Console::new(ColorChoice::Auto);
-    for HostCheckResult { title, problem, .. } in results {
+    for HostCheckResult {
+        title,
+        problem,
+        is_skipped,
+        ..
+    } in results
+    {
         let word = match problem {
             None => console.styled(TextStyle::Good, "yes"),
             Some(_) => console.styled(TextStyle::Message, "no "),
         };
-        print(&format!("{word}  {title}\n"))?;
+        let skipped = if problem.is_some() && *is_skipped {
+            " (such tests are skipped)"
+        } else {
+            ""
+        };
+        print(&format!("{word}  {title}{skipped}\n"))?;
         for line in untrusted_lines(problem.as_deref().unwrap_or_default(), LONG).lines() {
             let line = console.wrapped("       ", line);
             print(&format!("{}\n", console.styled(TextStyle::Faint, &line)))?;

@@ -692,6 +692,10 @@ pub struct ProcessSetup {
 }
 
 impl ProcessSetup {
+    /// The top of the file system. Every machine has it, so it is the only [working directory](Self::dir)
+    /// outside the project that a peer accepts.
+    pub const TOP_DIR: &str = "/";
+
     /// Whether the test's command, pasted into a shell, would lack something that the test needs.
     pub fn needs_runner(&self) -> bool {
         self.fresh_dir || self.input.is_some() && self.streams != StreamSetup::Terminal

@@ -10,7 +10,8 @@ use flotilla_messages::packet::{
 };
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_messages::{
-    CommandArg, ExecutorValue, Fingerprint, ProbeCommand, RecipePart, TestCase, TestProgram,
+    CommandArg, ExecutorValue, Fingerprint, ProbeCommand, ProcessSetup, RecipePart, TestCase,
+    TestProgram,
 };
 use flotilla_store::engine::{MachineCapabilities, runs_here};
 
@@ -173,7 +174,9 @@ pub fn check_case(case: &TestCase) -> Result<(), AdmissionError> {
     if let Some(file) = case.input() {
         check_file_below_root("the input", file)?;
     }
-    if let Some(dir) = process.and_then(|process| process.dir.as_ref()) {
+    if let Some(dir) = process.and_then(|process| process.dir.as_ref())
+        && !matches!(dir, CommandArg::Text(text) if text == ProcessSetup::TOP_DIR)
+    {
         check_file_below_root("the working directory", dir)?;
     }
     for recipe in case.all_recipes() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_messages::judge::HarnessLoadMarker;
 use flotilla_messages::{
-    CommandArg, ErrorPhase, FileRecipe, Judge, OperatingSystem, TestCase, TestLabels,
+    CommandArg, ErrorPhase, FileRecipe, Judge, OperatingSystem, ProcessSetup, TestCase, TestLabels,
     UncaughtErrorFormat, WarmRunSpec,
 };
 use flotilla_os::{PathExt, ReadRoot};
@@ -434,6 +434,12 @@ impl PreparedTest262 {
             reason_patterns: self.suite.host.reason_patterns.clone(),
             recipe,
             random_seed: None,
+            process: self.suite.host.cwd.clone().map(|dir| {
+                Box::new(ProcessSetup {
+                    dir: Some(dir),
+                    ..ProcessSetup::default()
+                })
+            }),
             ..context.into_case(
                 self.suite.program.clone(),
                 args,

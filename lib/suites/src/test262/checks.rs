@@ -22,9 +22,20 @@ pub struct HostCheckResult {
     pub problem: Option<String>,
     /// Whether no verdict can be trusted if the check fails.
     pub is_essential: bool,
+    /// Whether the host skips the tests that need what the check verifies.
+    pub is_skipped: bool,
 }
 
 impl HostCheck {
+    /// Returns the name that such a test would have in test262, for the host's rules on directories.
+    pub fn test_name(&self) -> &'static str {
+        if self.title == INTL.title {
+            "intl402/check"
+        } else {
+            "check"
+        }
+    }
+
     /// Whether the check verifies a host's `error-type`.
     pub fn verifies_error_type(&self) -> bool {
         ERROR_TYPE_CHECKS
@@ -120,7 +131,11 @@ const RENAMED_ERROR: HostCheck = fails(
 pub const ERROR_TYPE_CHECKS: [HostCheck; 4] =
     [HARNESS_ERROR, ENGINE_ERROR, THROWN_STRING, RENAMED_ERROR];
 /// Reported instead of [`ERROR_TYPE_CHECKS`] for a host without `error-type`.
-pub const NO_ERROR_TYPE: HostCheck = passes("tests that expect an error at run time", "", "");
+pub const NO_ERROR_TYPE: HostCheck = passes(
+    "tests that expect an error at run time",
+    ENGINE_ERROR.matter,
+    "",
+);
 pub const REJECTION: HostCheck = passes(
     "a test passes despite an unhandled promise rejection",
     "",
@@ -143,6 +158,13 @@ pub const MODULE_END: HostCheck = passes(
     "assert(true);",
 );
 
+pub const DYNAMIC_IMPORT: HostCheck = passes(
+    "import()",
+    "flags: [async]\nfeatures: [dynamic-import]",
+    "import('./one_FIXTURE.js').then(function () { $DONE(); }, $DONE);",
+);
+
+const INTL: HostCheck = passes("Intl", "", "assert(typeof Intl === 'object');");
 const GLOBAL_SCRIPT: HostCheck = passes(
     "tests are global scripts",
     "",
@@ -194,11 +216,7 @@ pub const ALL: &[HostCheck] = &[
     MODULE_FAILURE,
     MODULE_END,
     LINK_ERROR,
-    passes(
-        "import()",
-        "flags: [async]",
-        "import('./one_FIXTURE.js').then(function () { $DONE(); }, $DONE);",
-    ),
+    DYNAMIC_IMPORT,
     passes(
         "$262.global",
         "",
@@ -219,7 +237,7 @@ pub const ALL: &[HostCheck] = &[
         "",
         "var buffer = new ArrayBuffer(8);\n$262.detachArrayBuffer(buffer);\nassert(buffer.byteLength === 0);",
     ),
-    passes("$262.gc", "", "$262.gc();"),
+    passes("$262.gc", "features: [host-gc-required]", "$262.gc();"),
     passes(
         "$262.agent",
         "",
@@ -236,7 +254,7 @@ pub const ALL: &[HostCheck] = &[
         "",
         "assert(typeof $262.AbstractModuleSource === 'function');",
     ),
-    passes("Intl", "", "assert(typeof Intl === 'object');"),
+    INTL,
 ];
 
 /// The checks of a warm engine. Each runs several tests in one process, where they must have the

@@ -6,6 +6,7 @@
 //! sample of the accepted ones. If the two runs disagree, the warm run is kept as evidence.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use flotilla_judge::{OutputJudge, shows_cause};
@@ -229,7 +230,15 @@ impl RunningAttempt<'_> {
         let file = self.scratch_dir.compiled_path();
         let argv = case.argv_with(&warm.args, root, &settings.builtin, Some(&file));
         let marker = settings.run.value(self.lease);
-        let launch = LaunchSpec::plain(&argv, &case.env, &case.unset_env, &marker);
+        let dir = case
+            .process
+            .as_ref()
+            .and_then(|process| process.dir.as_ref());
+        let dir = dir.map(|dir| dir.resolve(root));
+        let launch = LaunchSpec {
+            dir: dir.as_deref().map(Path::new),
+            ..LaunchSpec::plain(&argv, &case.env, &case.unset_env, &marker)
+        };
         let limits = ProcessLimits {
             timeout: case.timeout.min(LIMITS.timeout),
             memory: case.memory_limit.map(MemoryLimit::All),

@@ -4,13 +4,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use flotilla_judge::HostPatternError;
 use flotilla_messages::judge::PhasePatterns;
 use flotilla_messages::text_file::decode_text;
 use flotilla_messages::{
-    CommandArg, ErrorPhase, OperatingSystem, SmokeTest, SmokeTestKind, TestProgram,
+    CommandArg, ErrorPhase, OperatingSystem, ProcessSetup, SmokeTest, SmokeTestKind, TestProgram,
     UncaughtErrorFormat,
 };
 use serde::Deserialize;
@@ -46,7 +46,11 @@ macro_rules! kind {
 
 /// The built-in kinds: name, host file, prelude.
 const KINDS: &[(&str, &str, &str)] = &[
-    kind!("boa"),
+    (
+        "boa",
+        include_str!("../../../../../conf/hosts/boa.toml"),
+        "",
+    ),
     (
         BUILTIN,
         include_str!("../../../../../conf/hosts/builtin.toml"),
@@ -118,6 +122,8 @@ pub struct HostConfig {
     can_block: bool,
     /// The value of `LANG` on Linux.
     pub(super) lang: String,
+    /// The shell's working directory, unless that is the project's root.
+    pub(super) cwd: Option<CommandArg>,
     /// The shell flags for each feature or frontmatter flag.
     flags: BTreeMap<String, Vec<String>>,
     /// The rules for skipping tests.
@@ -184,6 +190,7 @@ struct HostFile {
     syntax_error: Option<PhasePatterns>,
     can_block: Option<bool>,
     lang: Option<String>,
+    cwd: Option<String>,
     flags: BTreeMap<String, Vec<String>>,
     skip: Vec<Spanned<HostSkipRule>>,
 }
@@ -372,6 +379,10 @@ impl HostConfig {
             host.origin = HostLimitOrigin::of_file(name);
         }
         host.lang = file.lang.unwrap_or(host.lang);
+        if let Some(dir) = file.cwd {
+            host.cwd =
+                Some(working_directory(dir).map_err(|why| key_error(name, text, "cwd", why))?);
+        }
         host.reason_patterns.extend(file.reasons);
         host.flags.extend(file.flags);
         let line_of = line_finder(text);
@@ -440,6 +451,7 @@ impl HostConfig {
             error_type: None,
             can_block: file.can_block.ok_or_else(|| missing("can-block"))?,
             lang: DEFAULT_LANG.into(),
+            cwd: None,
             flags: BTreeMap::new(),
             skip: Vec::new(),
             origin: HostLimitOrigin::of_file(name),
@@ -633,6 +645,18 @@ impl HostConfig {
                 format!("with the host {kind}, this shell does not fail a failing script"),
             ),
         ]
+    }
+}
+
+/// Parses the value of `cwd`. Any other directory outside the project might not exist on a peer.
+fn working_directory(dir: String) -> Result<CommandArg, &'static str> {
+    let is_plain = |part| matches!(part, Component::Normal(_) | Component::CurDir);
+    if dir == ProcessSetup::TOP_DIR {
+        Ok(CommandArg::Text(dir))
+    } else if Path::new(&dir).components().all(is_plain) {
+        Ok(CommandArg::Path(dir))
+    } else {
+        Err("cwd must be \"/\", or a directory in the project, relative to its root")
     }
 }
 

@@ -165,7 +165,7 @@ const REPORTS: [(&str, ErrorPhase, &str, &str); 26] = [
         "boa",
         ErrorPhase::Parse,
         SYNTAX,
-        "Error: \n   0: \u{1b}[91mSyntaxError: expected token\u{1b}[0m\n",
+        "Error: \n   0: \u{1b}[91mSyntaxError: expected token at line 1, col 5\u{1b}[0m\n",
     ),
     (
         "boa",

@@ -41,9 +41,7 @@ impl ShellProbe {
         }
         let mut titles = Vec::new();
         for check in &relevant {
-            let (_, source) = probe.write_check(&host, check, "check")?;
-            let is_skipped = host.skip_reason("check", &source.matter, b"").is_some();
-            if !is_skipped && probe.problem(&host, check)?.is_some() {
+            if !probe.is_skipped(&host, check)? && probe.problem(&host, check)?.is_some() {
                 titles.push(check.title);
             }
         }

@@ -11,7 +11,7 @@ mod warm;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::recipe::{GeneratedFiles, harness_path};
@@ -181,6 +181,8 @@ struct CandidateHost {
     names_syntax_errors: bool,
     /// The sections for modules, if modules can run.
     module: Option<String>,
+    /// Whether `import()` fails to load a file next to the test.
+    lacks_dynamic_import: bool,
     /// The names of the detected features, and of the shipped hosts whose expressions are true.
     facts: Vec<String>,
 }
@@ -226,6 +228,12 @@ impl CandidateHost {
             add_skip_rule(
                 r#"below = ["intl402", "staging/intl402"]"#.into(),
                 "the shell has no Intl",
+            );
+        }
+        if self.lacks_dynamic_import {
+            add_skip_rule(
+                r#"features = ["dynamic-import"]"#.into(),
+                "the shell cannot import() a file next to the test",
             );
         }
         if !self.names_syntax_errors {
@@ -282,6 +290,8 @@ pub struct ShellProbe {
     /// Files are written to `dir` through this root, because a confined shell may leave links
     /// there.
     write_root: WriteRoot,
+    /// The project's root, which a host's `cwd` is relative to.
+    project_root: PathBuf,
     /// The cached output of each attempt. Drafts that differ only in their patterns share the same
     /// attempts.
     outputs: RefCell<HashMap<ProbeRun, ProcessOutput>>,
@@ -291,6 +301,7 @@ pub struct ShellProbe {
 #[derive(PartialEq, Eq, Hash)]
 struct ProbeRun {
     argv: Vec<OsString>,
+    dir: Option<PathBuf>,
     script: Vec<u8>,
     harness: Option<Vec<u8>>,
 }
@@ -363,12 +374,22 @@ impl ShellProbe {
         if host.warm.is_some() {
             results.extend(probe.check_warm(&host)?);
         }
-        let result = |(check, problem): (HostCheck, _)| HostCheckResult {
-            title: check.title,
-            problem,
-            is_essential: check.is_essential(),
+        let result = |(check, problem): (HostCheck, _)| {
+            Ok(HostCheckResult {
+                title: check.title,
+                problem,
+                is_essential: check.is_essential(),
+                is_skipped: probe.is_skipped(&host, &check)?,
+            })
         };
-        Ok(results.into_iter().map(result).collect())
+        results.into_iter().map(result).collect()
+    }
+
+    /// Returns whether the host skips a test that is like this check.
+    fn is_skipped(&self, host: &HostConfig, check: &HostCheck) -> Result<bool, HostError> {
+        let (_, source) = self.write_check(host, check, "check")?;
+        let rule = host.skip_reason(check.test_name(), &source.matter, check.code.as_bytes());
+        Ok(rule.is_some() || source.error_tag(host).is_err())
     }
 
     /// Runs a smoke test. Its leading extra flags are skipped, as `command` already has them.
@@ -378,7 +399,7 @@ impl ShellProbe {
         smoke_test: &SmokeTest,
     ) -> Result<ProcessOutput, HostError> {
         let files = self.assemble(&smoke_test.recipe, run.root())?;
-        self.run(&smoke_test.args[run.build.extra_flags.len()..], files)
+        self.run(&smoke_test.args[run.build.extra_flags.len()..], None, files)
     }
 
     pub(crate) fn for_run(run: &ProjectConfig) -> Result<Self, HostError> {
@@ -406,6 +427,7 @@ impl ShellProbe {
             command_runner,
             dir,
             write_root,
+            project_root: run.root().to_path_buf(),
             outputs: RefCell::default(),
         })
     }
@@ -467,6 +489,11 @@ impl ShellProbe {
         if draft.has("Symbol") {
             self.choose_module_sections(&mut draft)?;
         }
+        // A crash or a hang is a bug of the engine rather than a limit of its shell, so those tests still run.
+        let imported = self.attempt(&draft.host()?, &checks::DYNAMIC_IMPORT)?;
+        draft.lacks_dynamic_import = imported.is_some_and(|(judge, output)| {
+            flotilla_judge::judge(&judge, &output, None).outcome == Outcome::Fail
+        });
         Ok(ProbeResult::Drafted(draft))
     }
 
@@ -549,6 +576,7 @@ impl ShellProbe {
         args.push(CommandArg::Compiled);
         let output = self.run(
             &args,
+            None,
             GeneratedFiles {
                 file: script.into(),
                 harness: None,
@@ -778,7 +806,8 @@ impl ShellProbe {
         // A module runs in place, so its source is not part of the cache key. Append the title to
         // keep attempts distinct.
         files.file.extend(format!("\n// {}\n", check.title).bytes());
-        Ok(Some((invocation.judge, self.run(&invocation.args, files)?)))
+        let output = self.run(&invocation.args, host.cwd.as_ref(), files)?;
+        Ok(Some((invocation.judge, output)))
     }
 
     /// Assembles a recipe from the files below `root`.
@@ -797,8 +826,8 @@ impl ShellProbe {
         self.command_runner.limit(Instant::now()).0
     }
 
-    /// Returns the shell's command with these host arguments.
-    fn command_with(&self, args: &[CommandArg]) -> ListCommand {
+    /// Returns the shell's command with these host arguments and this working directory.
+    fn command_with(&self, args: &[CommandArg], cwd: Option<&CommandArg>) -> ListCommand {
         let compiled = self.dir.path().join(COMPILED);
         let mut argv = self.command.clone();
         argv.extend(args.iter().map(|arg| match arg {
@@ -811,7 +840,7 @@ impl ShellProbe {
         }));
         ListCommand {
             argv,
-            dir: None,
+            dir: cwd.map(|dir| dir.resolve(&self.project_root).into()),
             env: Default::default(),
             unset_env: Vec::new(),
             timeout: self.timeout(),
@@ -820,10 +849,16 @@ impl ShellProbe {
     }
 
     /// Runs the shell on a file and its harness, or returns the cached output.
-    fn run(&self, args: &[CommandArg], files: GeneratedFiles) -> Result<ProcessOutput, HostError> {
-        let command = self.command_with(args);
+    fn run(
+        &self,
+        args: &[CommandArg],
+        cwd: Option<&CommandArg>,
+        files: GeneratedFiles,
+    ) -> Result<ProcessOutput, HostError> {
+        let command = self.command_with(args, cwd);
         let attempt = ProbeRun {
             argv: command.argv.clone(),
+            dir: command.dir.clone(),
             script: files.file.clone(),
             harness: files.harness.clone(),
         };

@@ -56,7 +56,7 @@ impl ShellProbe {
             for (number, test) in group.iter().enumerate() {
                 prepared.extend(self.prepare_warm(host, test, number)?);
             }
-            if let Some(problem) = self.warm_problem(&prepared) {
+            if let Some(problem) = self.warm_problem(host, &prepared) {
                 return Ok(Some(problem));
             }
         }
@@ -92,7 +92,7 @@ impl ShellProbe {
     }
 
     /// Runs checks in one warm engine. Returns the first problem.
-    fn warm_problem(&self, checks: &[WarmCheck]) -> Option<String> {
+    fn warm_problem(&self, host: &HostConfig, checks: &[WarmCheck]) -> Option<String> {
         let program = CommandArg::Path(PROGRAM.into());
         let mut args = checks.first()?.args.clone();
         for arg in args.iter_mut().filter(|arg| **arg == CommandArg::Harness) {
@@ -104,10 +104,11 @@ impl ShellProbe {
             Ok(dir.join(FILE))
         });
         let runner = self.command_runner.runner.as_ref()?;
-        let outputs = match runner.run_warm(&self.command_with(&args), &mut files) {
-            Ok(outputs) => outputs,
-            Err(error) => return Some(format!("the warm engine {error}")),
-        };
+        let outputs =
+            match runner.run_warm(&self.command_with(&args, host.cwd.as_ref()), &mut files) {
+                Ok(outputs) => outputs,
+                Err(error) => return Some(format!("the warm engine {error}")),
+            };
         for (check, output) in checks.iter().zip(&outputs) {
             let WarmCheck { title, cold, .. } = check;
             let warm = outcome(&check.judge, output);
