@@ -62,6 +62,7 @@ jobs:
           SHARD: ${{ matrix.shard }}
           SHARDS: ${{ strategy.job-total }}
         run: |
+          # If runner.toml pins test262 with test262-commit, add --fetch.
           runner --shard "$SHARD/$SHARDS" --events "shard-$SHARD-of-$SHARDS.ndjson" --no-github
 
       - uses: actions/upload-artifact@v7
@@ -119,7 +120,7 @@ jobs:
         env:
           SHARD_JOBS: ${{ needs.tests.result }}
         run: |
-          if [ -e main/run.ndjson ]; then set -- --against main/run.ndjson; fi
+          if [ -e main/run.ndjson ]; then set -- --against main/run.ndjson --markdown changes.md; fi
           runner runs replay --junit results.xml --html report.html --events run.ndjson "$@"
           if [ -e incomplete ] || [ "$SHARD_JOBS" != success ]; then
             echo "::error::No test failed, but a shard stopped early or its job failed."
@@ -144,6 +145,7 @@ jobs:
           name: report
           overwrite: true
           path: |
+            changes.md
             report.html
             results.xml
             run.ndjson

@@ -39,6 +39,7 @@ tests:
   script:
     - make
     - shard=${CI_NODE_INDEX:-1}
+    # If runner.toml pins test262 with test262-commit, add --fetch.
     - runner --shard "$shard/$CI_NODE_TOTAL" --events "shard-$shard-of-$CI_NODE_TOTAL.ndjson"
   artifacts:
     when: always
@@ -73,7 +74,7 @@ report:
         echo "There are no results of main to compare with."
         rm -f main/run.ndjson
       fi
-    - if [ -e main/run.ndjson ]; then set -- --against main/run.ndjson; fi
+    - if [ -e main/run.ndjson ]; then set -- --against main/run.ndjson --markdown changes.md; fi
     - runner runs replay --junit results.xml --html report.html --events run.ndjson "$@" || touch failed
     - mkdir -p main
     # An incomplete run would make the missing tests look new in every branch.
@@ -83,6 +84,6 @@ report:
     - test ! -e incomplete
   artifacts:
     when: always
-    paths: [report.html, run.ndjson]
+    paths: [changes.md, report.html, run.ndjson]
     reports:
       junit: results.xml

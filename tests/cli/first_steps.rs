@@ -124,3 +124,36 @@ fn a_typo_only_becomes_the_last_run_if_it_overwrites_a_report() {
         runner(&tree, "runs replay", replayed_code);
     }
 }
+
+#[test]
+fn init_points_a_cmake_build_to_ctest_and_never_suggests_data_files() {
+    let tree = Fixture::empty();
+    for file in ["a.yml", "b.yml", "a.expect", "b.expect", "a.lua"] {
+        tree.file(&format!("tests/{file}"), "");
+    }
+    assert_output(
+        &tree.subcommand(&["init"]),
+        0,
+        &["**/*.lua", "{name}.expect"],
+    );
+
+    std::fs::remove_file(tree.path("runner.toml")).unwrap();
+    tree.file("out/CTestTestfile.cmake", "");
+    tree.file("out/tests/CTestTestfile.cmake", "");
+    let ran = tree.subcommand(&["init"]);
+    assert_output(&ran, 0, &["conf/suites/engines/ctest", "--outdir out\n"]);
+    assert!(!ran.all().contains("files ="), "{}", ran.all());
+}
+
+#[test]
+fn init_finds_test262_behind_a_symlink() {
+    let (tree, checkout) = (Fixture::empty(), support::test262::checkout());
+    tree.file("vendor/README", "");
+    std::os::unix::fs::symlink(checkout.root(), tree.path("vendor/conformance")).unwrap();
+    assert_output(
+        &tree.subcommand(&["init"]),
+        0,
+        &["test262 = \"vendor/conformance\""],
+    );
+    runner(&tree, "built-ins/Array/pass", 0);
+}

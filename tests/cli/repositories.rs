@@ -173,6 +173,41 @@ fn dates_decide_whether_a_shallow_submodule_is_behind() {
     }
 }
 
+/// In a shallow project, the pin has no date, and the project's only commit is newer than all of the submodule's.
+#[test]
+fn in_a_shallow_project_only_the_remotes_newest_commit_counts_as_ahead() {
+    let upstream = Fixture::empty();
+    upstream.file("suite.toml", SUITE);
+    upstream.file("a.sh", "");
+    upstream.init_repository();
+    upstream.git(&["tag", "old"]);
+    upstream.file("b.sh", "");
+    upstream.commit("pinned");
+    let project = Fixture::empty();
+    project.file("engine.c", "");
+    project.init_repository();
+    add_submodule(&project, &upstream, "test/s");
+    upstream.file("c.sh", "");
+    upstream.commit("newest");
+    project.file("engine.c", "changed");
+    project.commit("work");
+
+    let url = |repository: &Fixture| format!("file://{}", repository.root().display());
+    for (branch, code) in [("HEAD", 0), ("old", 1)] {
+        let tree = Fixture::empty();
+        tree.git(&["clone", "--depth=1", &url(&project), "clone"]);
+        tree.git(&["clone", "--depth=1", &url(&upstream), "clone/test/s"]);
+        let submodule = tree.path("clone/test/s");
+        tree.git_in(&submodule, &["fetch", "--depth=1", "origin", branch]);
+        tree.git_in(&submodule, &["checkout", "FETCH_HEAD"]);
+        assert_output(
+            &run_in(&tree, "clone", ""),
+            code,
+            &["not at its pinned commit"],
+        );
+    }
+}
+
 #[test]
 fn a_replay_only_updates_the_list_if_its_run_tested_the_pinned_commit() {
     let tree = with_test262("shared/test262");

@@ -75,6 +75,11 @@ options! {
         #[arg(long, requires = "baseline", help_heading = heading::REPEATS)]
         pub baseline_ok: bool,
 
+        /// First check out the commit that test262-commit pins in runner.toml, if test262 is missing or
+        /// at another commit.
+        #[arg(long, help_heading = heading::EXECUTION)]
+        pub fetch: bool,
+
         /// Open the HTML report in a browser after the run. By default, the report is written to
         /// the user's cache directory.
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "debugger", "until_fail"], help_heading = heading::REPORTS)]

@@ -16,8 +16,8 @@ use flotilla_report::format::command_line;
 use flotilla_suites::expectations::update::HEADING;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS};
 use flotilla_suites::{
-    HostConfig, SETTINGS_FILE, ShellProbe, TreeLayout, is_google_test, is_test262, is_v8_checkout,
-    is_wpt, may_custom_suites_use_engine, test262_fetch_command, test262_submodule,
+    CommitHash, HostConfig, SETTINGS_FILE, ShellProbe, TreeLayout, is_google_test, is_test262,
+    is_v8_checkout, is_wpt, may_custom_suites_use_engine, test262_fetch_command, test262_submodule,
 };
 use toml::Value;
 use walkdir::WalkDir;
@@ -34,10 +34,14 @@ use crate::runner::resolve::{CommandMode, resolve};
 const MAX_DEPTH: usize = 6;
 /// How many programs are suggested if none is named like an engine.
 const MAX_GUESSES: usize = 5;
+/// Boa's list of skipped tests, which also pins test262.
+const BOA_CONFIG: &str = "test262_config.toml";
+/// The file that CMake writes to a build directory whose tests are registered with CTest.
+const CTEST_FILE: &str = "CTestTestfile.cmake";
 /// The files in which engines list the tests that they skip.
 const SKIP_LISTS: [&str; 4] = [
     "test262.conf",
-    "test262_config.toml",
+    BOA_CONFIG,
     "skiplist.json",
     "JSTests/test262/config.yaml",
 ];
@@ -110,6 +114,15 @@ pub fn main(
         .shell
         .filter(|shell| shell != BUILTIN)
         .map(PathBuf::from);
+    // CTest knows how to run a project's tests, whereas a folder of files only allows a guess.
+    if project.ctest_build.is_some()
+        && !project.has_known_tests()
+        && project.shells.is_empty()
+        && shell.is_none()
+    {
+        project.has_suites = true;
+        project.guesses.clear();
+    }
     let folder = if project.has_known_tests() {
         None
     } else {
@@ -176,6 +189,21 @@ pub fn main(
             ),
         );
     }
+    if let Some(build) = &project.ctest_build
+        && guide.is_none()
+    {
+        let step = "copy conf/suites/engines/ctest from Flotilla's repository to test/ctest";
+        let build = if build.as_os_str().is_empty() {
+            Path::new(".")
+        } else {
+            build.components().as_path()
+        };
+        let why = format!(
+            "this example suite runs CTest's tests: runner --outdir {}",
+            build.display()
+        );
+        steps.insert(0, (step.into(), why));
+    }
     if project.wants_test262() && project.has_host {
         print_limits(environment)?;
     }
@@ -236,6 +264,10 @@ impl HostFile {
 struct Project {
     /// A checkout of test262, or the submodule for one.
     test262: Option<PathBuf>,
+    /// The commit of test262 that one of the engine's own files pins.
+    test262_commit: Option<CommitHash>,
+    /// A build directory whose tests are registered with CTest.
+    ctest_build: Option<PathBuf>,
     /// A checkout of the Web Platform Tests, or a part of one.
     wpt: Option<PathBuf>,
     /// The programs that may be the engine and are safe to run, the likeliest first.
@@ -273,6 +305,7 @@ impl Project {
             let name = entry.file_name().to_string_lossy();
             let is_ignored =
                 name.starts_with('.') || matches!(&*name, "node_modules" | "CMakeFiles" | "deps");
+            // The walk follows no link, but a link may be the checkout itself.
             if !entry.file_type().is_dir() {
                 paths.push(entry.into_path());
             } else if is_ignored {
@@ -286,7 +319,11 @@ impl Project {
                 paths.push(entry.into_path());
             }
         }
-        paths.sort_by_cached_key(|path| (path.iter().count(), path.clone()));
+        // A link to a directory comes last, since it may only be another name of a checkout in the project.
+        paths.sort_by_cached_key(|path| {
+            let is_linked_dir = path.is_symlink() && path.is_dir();
+            (is_linked_dir, path.iter().count(), path.clone())
+        });
 
         let mut project = Self {
             test262: test262_submodule(&ReadRoot::new(root)),
@@ -297,6 +334,10 @@ impl Project {
             .filter(|path| path.exists() && path.to_str().is_some())
         {
             project.add(root, path);
+        }
+        // A submodule has its pin already.
+        if test262_submodule(&ReadRoot::new(root)).is_some() {
+            project.test262_commit = None;
         }
         let is_debug = |shell: &Path| shell.iter().any(|dir| dir.eq_ignore_ascii_case("debug"));
         let rank = |shell: &PathBuf| {
@@ -380,16 +421,17 @@ impl Project {
     fn add(&mut self, root: &Path, path: &Path) {
         let relative = path.trim_prefix(root).to_owned();
         if path.is_dir() {
-            // A project's runner.toml cannot refer to a symlink.
-            let checkout = if is_wpt(path) {
-                &mut self.wpt
-            } else {
-                &mut self.test262
-            };
-            if !path.is_symlink() {
-                checkout.get_or_insert(relative);
+            if is_wpt(path) {
+                self.wpt.get_or_insert(relative);
+            } else if is_test262(path) {
+                self.test262.get_or_insert(relative);
             }
+        } else if path.ends_with(CTEST_FILE) {
+            self.ctest_build.get_or_insert(relative.with_file_name(""));
         } else if SKIP_LISTS.iter().any(|list| path.ends_with(list)) {
+            if path.ends_with(BOA_CONFIG) && self.test262_commit.is_none() {
+                self.test262_commit = boa_commit(path);
+            }
             self.skip_lists.push(relative);
         } else if path.ends_with(QUICKJS_ERRORS)
             || JSC_EXPECTATIONS.iter().any(|list| path.ends_with(list))
@@ -479,6 +521,12 @@ impl Project {
                 "The checkout of test262.",
                 format!("test262 = {}", quoted(self.test262_dir())),
             );
+            if let Some(commit) = &self.test262_commit {
+                add(
+                    "Its commit, which `runner --fetch` checks out.",
+                    format!("test262-commit = \"{commit}\""),
+                );
+            }
         }
         if let Some(checkout) = &self.wpt {
             add(
@@ -568,9 +616,10 @@ impl Project {
         if self.wants_test262()
             && !self.has_users_test262
             && !is_test262(&root.join(self.test262_dir()))
+            && self.test262_commit.is_none()
         {
             steps.push((
-                test262_fetch_command(&ReadRoot::new(root), self.test262_dir()),
+                test262_fetch_command(&ReadRoot::new(root), self.test262_dir(), None),
                 "test262 is not here yet".into(),
             ));
         }
@@ -617,12 +666,13 @@ impl Project {
             ),
             None => ("", ""),
         };
+        let fetch = self.test262_commit.as_ref().map_or("", |_| " --fetch");
         steps.push((
-            format!("runner --write-expectations{option}"),
+            format!("runner{fetch} --write-expectations{option}"),
             format!("run all tests, and record those that fail{why}"),
         ));
         steps.push((
-            "runner".into(),
+            format!("runner{fetch}"),
             "the command for CI: green until a result changes".into(),
         ));
         if self.wants_test262()
@@ -649,6 +699,13 @@ fn jsc_expectations(checkout: &Path) -> Option<PathBuf> {
     let parent = checkout.parent()?;
     let mut paths = lists.iter().map(|list| parent.join(list));
     paths.find(|path| path.is_file())
+}
+
+/// Returns the commit of test262 in Boa's list. If the file is invalid, the run reports that.
+fn boa_commit(list: &Path) -> Option<CommitHash> {
+    let bytes = ReadRoot::default().read_decoded(list).ok()?;
+    let mut keys: toml::Table = toml::from_slice(&bytes).ok()?;
+    keys.remove("commit")?.try_into().ok()
 }
 
 fn is_script(path: &Path) -> bool {

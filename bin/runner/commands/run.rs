@@ -11,7 +11,7 @@ use flotilla_run::{RunContext, refuse, run};
 use super::error::CommandError;
 use super::{debugger, list, peers, until_fail, verify, watch};
 use crate::runner::args::Args;
-use crate::runner::resolve::{CommandMode, RejectedCommandLine, resolve};
+use crate::runner::resolve::{CommandMode, RejectedCommandLine, resolve_and_fetch};
 
 /// Resolves the command line into a request and executes it according to `mode`. Returns the exit
 /// code.
@@ -30,7 +30,7 @@ pub fn main(
             environment.warnings.warn(note);
         }
     };
-    let request = match resolve(args, mode, environment, &print_note_once) {
+    let request = match resolve_and_fetch(args, mode, environment, &print_note_once) {
         Ok(request) => request,
         Err(RejectedCommandLine { error, request }) if mode.runs_tests() => {
             let record = refuse(

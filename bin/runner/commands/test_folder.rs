@@ -18,9 +18,10 @@ const INTERPRETERS: [(&str, &str); 6] = [
     ("sh", "bash"),
 ];
 /// The extensions of files that accompany tests, or that must be compiled.
-const NOT_TESTS: [&str; 15] = [
-    "c", "cc", "cpp", "err", "expected", "go", "h", "json", "md", "out", "pyc", "rs", "snap",
-    "toml", "txt",
+const NOT_TESTS: &[&str] = &[
+    "c", "cc", "cmake", "cpp", "csv", "err", "exp", "expect", "expected", "go", "gold", "golden",
+    "h", "hpp", "in", "json", "log", "md", "ok", "out", "output", "pyc", "ref", "result", "rs",
+    "snap", "stderr", "stdout", "toml", "txt", "xml", "yaml", "yml",
 ];
 
 /// The files of the most common kind in `test` or `tests`.
@@ -88,7 +89,7 @@ impl TestFolder {
                 .iter()
                 .any(|file| file.with_extension(end).is_file())
         };
-        let judge = ["out", "expected"]
+        let judge = ["out", "expected", "expect", "golden", "stdout"]
             .into_iter()
             .find(has_output)
             .map_or(String::new(), |end| {

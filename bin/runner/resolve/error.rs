@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use flotilla_messages::{ExitCode, shell_words};
+use flotilla_plan::plan::FetchError;
 use flotilla_plan::tree::engines::NotGoogleTestError;
 
 use crate::options::ConfigError;
@@ -11,6 +12,9 @@ use crate::options::ConfigError;
 /// Why a command line cannot be resolved into a request.
 #[derive(Debug, thiserror::Error)]
 pub enum ResolveError {
+    /// `--fetch` has failed.
+    #[error("cannot fetch test262: {0}")]
+    Fetch(#[from] FetchError),
     #[error("cannot open the checkout {}: {}", .0.display(), .1)]
     Root(PathBuf, #[source] io::Error),
     #[error(
@@ -71,6 +75,7 @@ impl ResolveError {
             Self::Config(error) if matches!(**error, ConfigError::OtherOwner { .. }) => {
                 ExitCode::Broken
             }
+            Self::Fetch(error) => error.exit_code(),
             Self::Foreign { .. } | Self::Planted(_) => ExitCode::Broken,
             Self::Root(..)
             | Self::NoRoot

@@ -5,8 +5,7 @@ use std::ffi::OsString;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
-use flotilla_options::{Origins, key};
-use flotilla_os::PathExt;
+use flotilla_options::{Origin, Origins, key};
 use flotilla_plan::request::{
     ActionCacheMode, BaselinePolicy, CallerEnvironment, CommandLinePolicy, CutOffPolicy,
     InvocationOptions, LaunchTable, MachineOptions, OutputOptions, RemoteTable, ReportOptions,
@@ -16,6 +15,7 @@ use flotilla_report::{GithubEnvironment, ProgressStyle};
 use flotilla_suites::expectations::{KNOWN_FAILURES, may_be_plain_list};
 use flotilla_suites::{
     FlakyTestPolicy, NodeOptions, RepeatSettings, Shard, SuiteOptions, TreeLayout, V8Options,
+    destination,
 };
 
 use super::error::ResolveError;
@@ -82,10 +82,19 @@ impl ResolveInputs<'_> {
     fn suites(&self) -> SuiteOptions {
         let mut suites = self.settings.suites.clone();
         let list = self.located.root.join(KNOWN_FAILURES);
-        let identity = |path: &PathBuf| {
-            let path = self.located.root.join(path);
-            path.real_path().unwrap_or(path)
-        };
+        let identity = |path: &PathBuf| destination(&self.located.root.join(path));
+        // `test262-commit` pins the configured test262 checkout, so ignore it if the command line
+        // selects a checkout.
+        let checkouts = self.origins.values(key!(SuiteOptions.test262));
+        let configured = checkouts
+            .filter(|checkout| checkout.origin < Origin::CommandLine)
+            .last()
+            .and_then(|checkout| Some(identity(&checkout.value.as_str()?.into())));
+        if self.args.settings.suites.test262.is_some()
+            || configured != suites.test262.as_ref().map(identity)
+        {
+            suites.test262_commit = None;
+        }
         let mut named = BTreeSet::new();
         suites
             .expectations

@@ -17,7 +17,7 @@ use std::path::Path;
 use flotilla_options::{NonDefaultOptions, Origin};
 use flotilla_os::{PathExt, xdg_directory};
 use flotilla_plan::RunRequest;
-use flotilla_plan::plan::latest_builds;
+use flotilla_plan::plan::{fetch_test262, latest_builds};
 use flotilla_plan::request::{CallerEnvironment, CurrentExe};
 use flotilla_suites::BuildOptions;
 
@@ -81,6 +81,28 @@ pub fn resolve(
         notes::of_options(&given, &request)
             .into_iter()
             .for_each(print_note);
+    }
+    Ok(request)
+}
+
+/// Like [`resolve`], and then carries out `--fetch` if it was given.
+///
+/// # Errors
+/// Those of [`resolve`], and [`ResolveError::Fetch`].
+pub fn resolve_and_fetch(
+    args: &Args,
+    mode: &CommandMode,
+    environment: &CallerEnvironment,
+    print_note: &dyn Fn(String),
+) -> Result<RunRequest, RejectedCommandLine> {
+    let request = resolve(args, mode, environment, print_note)?;
+    if args.control.fetch
+        && let Err(error) = fetch_test262(&request)
+    {
+        return Err(RejectedCommandLine {
+            error: error.into(),
+            request: Box::new(request),
+        });
     }
     Ok(request)
 }

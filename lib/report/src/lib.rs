@@ -18,7 +18,7 @@
 //! - `files` contains [`JsonReporter`], [`JunitReporter`] and the other machine-readable reports. They obtain their
 //!   files from [`ReportFiles`], which validates them before the run and tracks whether all were
 //!   written.
-//! - [`why`], [`diff`] and [`page_of`] analyse a finished run.
+//! - [`why`], [`diff`], `html` and [`RunAnalysis`] analyse a finished run.
 //!
 //! Test output is untrusted: it passes through [`printable`] before it reaches a terminal.
 
@@ -31,6 +31,7 @@
 #[macro_use]
 mod text;
 
+mod analysis;
 mod console;
 pub mod diff;
 mod files;
@@ -41,6 +42,7 @@ mod results;
 mod tests;
 pub mod why;
 
+pub use analysis::{AnalysisReports, EarlierRun, RunAnalysis};
 pub use console::blocks::{FailureBlockPrinter, HistoryNoteFn};
 pub use console::echo::{CommandEchoReporter, OutputForwarder, OutputStrippingReporter};
 pub use console::footer::FooterReporter;
@@ -52,6 +54,7 @@ pub use console::slowest_tests::SlowestTestsReporter;
 pub use console::styles::PlainReporter;
 pub use console::styles::bar::ProgressBarReporter;
 pub use console::styles::v8::{CompactReporter, DotsReporter, StreamReporter, VerboseReporter};
+pub use diff::run_title;
 pub use files::compiled_files::CompiledFileSaver;
 pub use files::conformance::{ConformanceReporter, ScoreAccumulator};
 pub use files::expectations::{ExpectationListWriter, UnmatchedLineFinder};
@@ -63,7 +66,7 @@ pub use files::tap::TapReporter;
 pub use files::update_commands::UpdateCommands;
 pub use files::wptreport::WptReporter;
 pub use files::{DeliveryTracker, ReportError, ReportFile, ReportFiles, is_protected};
-pub use html::from_record::{page_of, run_title};
+pub use html::ReportPage;
 pub use record::RerunCommand;
 pub use results::compiled::SavedCompiledFiles;
 pub use results::console_options::{ProgressStyle, ShowOutputOption};

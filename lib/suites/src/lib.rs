@@ -46,6 +46,7 @@ mod v8;
 mod wpt;
 
 pub use build::{BuildNames, GoogleTestSuite};
+pub use common::commit_hash::{CommitHash, CommitHashError};
 pub use common::error::{
     EngineError, HostError, OpenError, ProbeError, ReadError, UpstreamRunnerError,
 };
@@ -61,7 +62,7 @@ pub use common::setting_source::SettingSource;
 pub use common::{host_arch, map_in_parallel};
 pub use custom::{LOCALE_VARIABLES, is_google_test};
 pub use files::select::UnmatchedSelector;
-pub use files::submodules::{Submodule, UPDATE_SUBMODULE, submodules};
+pub use files::submodules::{Submodule, UPDATE_SUBMODULE, destination, is_empty_dir, submodules};
 pub use interface::UpstreamTest;
 pub use interface::{
     Conventions, DEFAULT as DEFAULT_VARIANT, InputScope, LocalOnlyReason, MissingProgram,
@@ -93,9 +94,10 @@ pub use syntax::gitmodules::{GitmodulesEntry, read_gitmodules};
 pub use syntax::python::Diagnostic;
 pub use syntax::shlex::split as split_words;
 pub use test262::{
-    EcmaEdition, EditionHints, Frontmatter, HostCheckResult, HostConfig, SUITE as TEST262,
-    ShellProbe, area, fetch_command as test262_fetch_command, frontmatter_cache_files,
-    is_root as is_test262, proposed, submodule as test262_submodule,
+    EcmaEdition, EditionHints, Frontmatter, HostCheckResult, HostConfig,
+    REPOSITORY as TEST262_REPOSITORY, SUITE as TEST262, ShellProbe, area,
+    fetch_command as test262_fetch_command, frontmatter_cache_files, is_root as is_test262,
+    proposed, submodule as test262_submodule,
 };
 pub use v8::{
     MissingSuiteData, adapted_sanitizer_options, classic_builds, data_dirs as v8_data_dirs,

@@ -116,7 +116,7 @@ impl ClosingOutputs {
         self.relay.conclude(stage, &self.last_event());
     }
 
-    fn write_documents(&self) {
+    fn write_documents(&mut self) {
         self.conclude(FinalEventStage::Document);
         self.recording.write_page(&self.last_event());
     }

@@ -4,6 +4,7 @@
 //! the run with earlier ones.
 
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::path::Path;
 
 use flotilla_os::process::starting_detached;
@@ -46,17 +47,19 @@ impl PendingHtmlReport {
         }))
     }
 
-    /// Writes the page, or reports why it could not be rendered.
-    pub fn write(&self, html: Result<String, RecordError>) {
-        match html {
-            Ok(html) => self.file.write_or_warn(html.as_bytes()),
-            Err(error) => self.file.give_up(&error),
-        }
+    /// Writes the page.
+    pub fn write(&self, html: &str) {
+        self.file.write_or_warn(html.as_bytes());
     }
 
-    /// Marks the page as lost, because the run has no complete record.
-    pub(super) fn give_up(&self) {
-        self.file.give_up(&"the run could not be recorded");
+    /// Reports why the page cannot be rendered.
+    pub fn give_up(&self, reason: &dyn Display) {
+        self.file.give_up(reason);
+    }
+
+    /// Whether the page could not be rendered or written.
+    pub(super) fn is_lost(&self) -> bool {
+        self.file.is_lost()
     }
 
     /// Opens the page in a browser, if that was requested and the page was written.

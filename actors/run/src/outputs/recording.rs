@@ -18,7 +18,7 @@ use flotilla_report::record::{
     EventEncoder, EventLogReader, EventLogWriter, RecordError, RecordFile, RecordStore, RunInfo,
     RunRef, UnfinishedLog, text_of,
 };
-use flotilla_report::{ReportError, ReportFiles, page_of};
+use flotilla_report::{EarlierRun, ReportError, ReportFiles, ReportPage, RunAnalysis};
 use flotilla_suites::has_suite;
 use tempfile::TempDir;
 
@@ -86,6 +86,8 @@ pub struct EventRecording {
     /// The `--events` path, and its open file until the log writer takes it.
     events: Option<(PathBuf, Option<Box<dyn Write + Send>>)>,
     page: Option<PendingHtmlReport>,
+    /// What the page shows, once the record has been read.
+    page_data: Option<ReportPage>,
     /// The results before this run, from which the page tells whether a failure is new.
     pub known: PastResults,
     /// Holds the record that the page is rendered from, if the run is not otherwise recorded.
@@ -243,25 +245,38 @@ impl EventRecording {
         }
     }
 
-    /// Writes the HTML page, if one was requested, with `end` as the final event.
-    pub(super) fn write_page(&self, end: &Event) {
-        let Some(page) = &self.page else {
+    /// Writes the HTML page, if one was requested, with `last` as the final event. Only the first call reads the
+    /// record.
+    pub(super) fn write_page(&mut self, last: &Event) {
+        let (Some(file), EventKind::RunFinished(end)) = (&self.page, &last.kind) else {
             return;
         };
-        match (&self.store, self.number, &self.tail) {
-            (Some(store), Some(number), Some(tail)) if tail.record_error().is_none() => {
-                let render = |reader: EventLogReader| {
-                    page_of(
-                        reader.ending_with(tail.last_line(end)),
-                        None,
-                        Some(store),
-                        &|report| novelty(&self.known, report),
-                    )
-                };
-                page.write(store.open(&RunRef::Number(number)).and_then(render));
+        if self.page_data.is_none() && !file.is_lost() {
+            match self.read_page(last) {
+                Ok(None) => file.give_up(&"the run could not be recorded"),
+                Ok(page) => self.page_data = page,
+                Err(error) => file.give_up(&error),
             }
-            _ => page.give_up(),
         }
+        if let Some(page) = &mut self.page_data {
+            file.write(&page.html(end));
+        }
+    }
+
+    /// Reads the page's data from the record. Returns `None` if the record is missing or incomplete.
+    fn read_page(&self, last: &Event) -> Result<Option<ReportPage>, RecordError> {
+        let (Some(store), Some(number), Some(tail)) = (&self.store, self.number, &self.tail) else {
+            return Ok(None);
+        };
+        if tail.record_error().is_some() {
+            return Ok(None);
+        }
+        let mut reader = store
+            .open(&RunRef::Number(number))?
+            .ending_with(tail.last_line(last));
+        let mut analysis = RunAnalysis::start(&reader, EarlierRun::Previous(Some(store)), true)?;
+        reader.play(&mut |event| analysis.note(event, &|report| novelty(&self.known, report)))?;
+        Ok(analysis.finish(&reader)?.page)
     }
 
     /// Writes the last line of the record. Returns the record's number and, if it is missing or

@@ -46,7 +46,7 @@ use self::tester::CommitTester;
 use super::error::CommandError;
 use crate::runner::args::help::shown_under;
 use crate::runner::args::{self, from_matches};
-use crate::runner::resolve::{CommandMode, print_note, resolve};
+use crate::runner::resolve::{CommandMode, print_note, resolve_and_fetch};
 
 /// The options that `runner bisect` adds to those of a run.
 #[derive(Debug, Args)]
@@ -127,7 +127,7 @@ pub(super) fn main(
         )
         .into());
     }
-    let mut request = resolve(&args, &CommandMode::Once, environment, &print_note)?;
+    let mut request = resolve_and_fetch(&args, &CommandMode::Once, environment, &print_note)?;
     check_options(&request)?;
     if request.selection.rerun_failed.is_some() || !request.selection.filters.is_empty() {
         // These options query the history and git, and the first build may change the results, so

@@ -6,12 +6,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::{ArgGroup, Args};
+use clap::Args;
 use flotilla_history::PastResults;
-use flotilla_messages::{EventKind, ExitCode, TestCaseProvider};
+use flotilla_messages::{EventKind, ExitCode, RunEnd, TestCaseProvider};
 use flotilla_options::heading;
 use flotilla_plan::PlanError;
-use flotilla_plan::plan::stale_submodules;
+use flotilla_plan::plan::stale_checkouts;
 use flotilla_plan::request::WarningLog;
 use flotilla_plan::request::{ConsoleOutput, LiveOptions, OutputOptions, ReportOptions};
 use flotilla_plan::tree::omitted;
@@ -19,8 +19,8 @@ use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{EventLogReader, RecordError, RunRef};
 use flotilla_report::terminal::ColorChoice;
 use flotilla_report::{
-    ProgressStyle, ReportFiles, ReporterContext, ScoreAccumulator, ShowOutputOption, VerdictMatrix,
-    page_of, run_title,
+    AnalysisReports, EarlierRun, GithubEnvironment, ProgressStyle, ReportFile, ReportFiles,
+    ReporterContext, RunAnalysis, ScoreAccumulator, ShowOutputOption, VerdictMatrix, run_title,
 };
 use flotilla_run::outputs::{PendingHtmlReport, ReporterSet, check_output_name, shown};
 use flotilla_suites::RepeatSettings;
@@ -33,7 +33,6 @@ use crate::runner::commands::output::print;
 use crate::runner::resolve::github_step;
 
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("page").multiple(true))]
 pub struct ReplayArgs {
     /// A run number, `last`, `last~N`, or the path to an event log.
     #[arg(default_value_t)]
@@ -65,17 +64,20 @@ pub struct ReplayArgs {
     #[command(flatten)]
     reports: ReportOptions,
     /// Write an HTML report to this file.
-    #[arg(long, value_name = "FILE", group = "page", help_heading = heading::REPORTS)]
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
     html: Option<PathBuf>,
     /// Open the HTML report in a browser.
-    #[arg(long, group = "page", help_heading = heading::REPORTS)]
+    #[arg(long, help_heading = heading::REPORTS)]
     open: bool,
-    /// Show the changes since this run in the HTML report.
+    /// Show the changes since this run in the HTML report and the job summary.
     ///
-    /// By default, that is the previous run with the same command line or, failing that, the same
+    /// Without it, the HTML report uses the previous run with the same command line or, failing that, the same
     /// configuration.
-    #[arg(long, value_name = "RUN", requires = "page", help_heading = heading::REPORTS)]
+    #[arg(long, value_name = "RUN", help_heading = heading::REPORTS)]
     against: Option<RunRef>,
+    /// Write both scores and the broken and fixed files to this file, as in the job summary.
+    #[arg(long, value_name = "FILE", requires = "against", help_heading = heading::REPORTS)]
+    markdown: Option<PathBuf>,
     /// Write the run's event log to this file. If FILE is '-', it is printed instead of the
     /// results.
     #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
@@ -141,7 +143,7 @@ pub fn replay(records: &RecordedRuns, args: &ReplayArgs) -> Result<ExitCode, Com
         return Err(CommandError::ListNotNamed);
     }
     if args.write_expectations.is_some()
-        && let Some(stale) = stale_submodules(&reader.info().submodules, &records.request()).pop()
+        && let Some(stale) = stale_checkouts(&reader.info().submodules, &records.request()).pop()
     {
         return Err(PlanError::from(stale).into());
     }
@@ -152,16 +154,49 @@ pub fn replay(records: &RecordedRuns, args: &ReplayArgs) -> Result<ExitCode, Com
         .log_path()
         .map(|path| files.reserve_file(path))
         .transpose()?;
+    let markdown = args
+        .markdown
+        .as_ref()
+        .map(|path| files.reserve_file(path))
+        .transpose()?;
     let reporters = reporters(&outputs, &context, &reader, repeats, files)?;
+    let mut analysis = match against {
+        Some(_) if page.is_none() && markdown.is_none() && outputs.github.is_none() => {
+            return Err(CommandError::UnusedAgainst);
+        }
+        Some(chosen) => Some(RunAnalysis::start(
+            &reader,
+            EarlierRun::Chosen(chosen.into()),
+            page.is_some(),
+        )?),
+        None if page.is_some() => {
+            // A log opened from a file has no previous runs, and needs no checkout.
+            let store = reader.number().map(|_| records.store()).transpose()?;
+            Some(RunAnalysis::start(
+                &reader,
+                EarlierRun::Previous(store.as_ref()),
+                true,
+            )?)
+        }
+        None => None,
+    };
 
     let mut relay = reporters.relay();
     let mut last = None;
+    let mut pass_on = |event| {
+        relay.event(&event);
+        if let Some(analysis) = &mut analysis {
+            // The history has moved on since the run, so a replay takes no notes from it.
+            analysis.note(&event, &|_| None);
+        }
+        last = Some(event);
+    };
     for event in reader.by_ref() {
-        relay.event(last.insert(event?));
+        pass_on(event?);
     }
     reader.check_ended()?;
     if let Some(end) = reader.synthesise_missing_end() {
-        relay.event(last.insert(end));
+        pass_on(end);
         notice!(
             "runner: {} was killed, or its log is truncated",
             reader.name()
@@ -174,22 +209,18 @@ pub fn replay(records: &RecordedRuns, args: &ReplayArgs) -> Result<ExitCode, Com
     } else if args.prints_log() {
         print(&String::from_utf8_lossy(&records.open(&run)?.into_log()?))?;
     }
-    if let Some(page) = &page {
-        // A log opened from a file has no previous runs, and needs no checkout.
-        let store = reader.number().map(|_| records.store()).transpose()?;
-        // The history has moved on since the run, so a replay takes no notes from it.
-        page.write(page_of(
-            records.open(&run)?,
-            against,
-            store.as_ref(),
-            &|_| None,
-        ));
-    }
-
     // A newer runner may have applied rules that this one lacks, so the recorded exit code is a
     // lower bound.
     let mut code = reader.brief().conclusion.exit_code;
     if let Some(EventKind::RunFinished(end)) = last.map(|event| event.kind) {
+        if let Some(analysis) = analysis {
+            let files = AnalysisFiles {
+                page: page.as_ref(),
+                markdown,
+                github: outputs.github.as_ref(),
+            };
+            files.write(analysis.finish(&reader), &end);
+        }
         let recorded_omission_count = end.omissions.len();
         let finished = actix_rt::System::new().block_on(reporters.finish(*end));
         if finished.end.is_accepted && args.write_expectations.is_some() {
@@ -206,6 +237,48 @@ pub fn replay(records: &RecordedRuns, args: &ReplayArgs) -> Result<ExitCode, Com
         notice!("runner: {}", on_one_line(cause));
     }
     Ok(code)
+}
+
+/// Where the reports of a [`RunAnalysis`] go.
+struct AnalysisFiles<'a> {
+    page: Option<&'a PendingHtmlReport>,
+    markdown: Option<ReportFile>,
+    github: Option<&'a GithubEnvironment>,
+}
+
+impl AnalysisFiles<'_> {
+    /// Writes the reports, or says why they are missing. The job summary starts with the comparison, so this must
+    /// come before the other reporters finish.
+    fn write(&self, reports: Result<AnalysisReports, RecordError>, end: &RunEnd) {
+        let AnalysisReports { page, comparison } = match reports {
+            Ok(reports) => reports,
+            Err(error) => return self.give_up(&error),
+        };
+        if let Some((file, mut page)) = self.page.zip(page) {
+            file.write(&page.html(end));
+        }
+        let Some(comparison) = comparison else {
+            return;
+        };
+        if let Some(file) = &self.markdown {
+            file.write_or_warn(comparison.as_bytes());
+        }
+        if let Some(step) = self.github {
+            step.append_summary(&comparison);
+        }
+    }
+
+    fn give_up(&self, error: &RecordError) {
+        if let Some(file) = self.page {
+            file.give_up(error);
+        }
+        if let Some(file) = &self.markdown {
+            file.give_up(error);
+        }
+        if self.page.is_none() && self.markdown.is_none() {
+            notice!("runner: warning: the job summary has no comparison: {error}");
+        }
+    }
 }
 
 /// Whether a path from a log is that of a list in this project which `runner` has created.
@@ -288,6 +361,7 @@ impl ReplayArgs {
             .paths()
             .chain(self.write_expectations.iter().flatten())
             .chain(&self.reports.conformance)
+            .chain(&self.markdown)
             .chain(self.log_path())
     }
 

@@ -10,7 +10,7 @@ use flotilla_suites::{BuildMatrixError, EngineError, FilterError, OpenError};
 
 use super::baseline::BaselineError;
 use super::change::SourceChangeError;
-use super::submodules::StaleSubmodule;
+use super::pins::StaleCheckout;
 use crate::request::TestListError;
 use crate::tree::builds::BuildsError;
 use crate::tree::engines::NotGoogleTestError;
@@ -42,7 +42,7 @@ pub enum PlanError {
     NoData(String),
     /// A list would be updated for other tests than the repository's.
     #[error("cannot update the list: {0}")]
-    StaleSubmodule(#[from] StaleSubmodule),
+    StaleCheckout(#[from] StaleCheckout),
     /// An engine cannot be started.
     #[error("{0}")]
     Engine(#[from] EngineError),
@@ -234,7 +234,7 @@ impl PlanError {
             Self::Product(_, error) => error.exit_code(),
             Self::InList { source, .. } | Self::WithHelp { source, .. } => source.exit_code(),
             Self::Unreadable(_)
-            | Self::StaleSubmodule(_)
+            | Self::StaleCheckout(_)
             | Self::NoData(_)
             | Self::Engine(_)
             | Self::StaleHistory(_)

@@ -323,32 +323,54 @@ impl<'a> GitClient<'a> {
         Some(String::from_utf8_lossy(line.trim_ascii_end()).into_owned())
     }
 
-    /// Whether the submodule at an absolute path has moved on from its `pinned` commit.
-    pub fn is_ahead_of(&self, submodule: &Path, pinned: &str) -> bool {
+    /// Whether the checkout at an absolute path is newer than its `pinned` commit.
+    pub fn is_ahead_of(&self, checkout: &Path, pinned: &str, is_submodule: bool) -> bool {
         if self
-            .run(submodule, &["merge-base", "--is-ancestor", pinned, "HEAD"])
+            .run(checkout, &["merge-base", "--is-ancestor", pinned, "HEAD"])
             .is_ok()
         {
             return true;
         }
         // A shallow clone's history is cut off, so the pinned commit may come before that. Compare it with the
         // oldest commit, since one that the user has added to an old base is new too.
-        let is_shallow = self.run(submodule, &["rev-parse", "--is-shallow-repository"]);
-        if !is_shallow.is_ok_and(|answer| answer.starts_with(b"true")) {
+        if !self.is_shallow(checkout) {
             return false;
         }
-        // If it lacks the pinned commit, that is at most as new as the project's last change of the pin.
-        let name = submodule.file_name().unwrap_or_default().to_string_lossy();
-        let pinned_at = self
-            .commit_time(submodule, &[pinned, "--"])
-            .or_else(|| self.commit_time(submodule.parent()?, &["--", &name]));
-        let times = self
-            .commit_time(
-                submodule,
-                &["--first-parent", "--max-parents=0", "HEAD", "--"],
-            )
-            .zip(pinned_at);
-        times.is_some_and(|(oldest, pinned)| oldest > pinned)
+        let oldest = self.commit_time(
+            checkout,
+            &["--first-parent", "--max-parents=0", "HEAD", "--"],
+        );
+        let is_newer_than = |time: Option<u64>| time.is_some() && oldest > time;
+        if let time @ Some(_) = self.commit_time(checkout, &[pinned, "--"]) {
+            return is_newer_than(time);
+        }
+        if !is_submodule {
+            return false;
+        }
+        // The missing commit is at most as new as the project's last change of the pin.
+        let name = checkout.file_name().unwrap_or_default().to_string_lossy();
+        let project = checkout.with_file_name("");
+        if is_newer_than(self.commit_time(&project, &["--", &name])) {
+            return true;
+        }
+        // In a shallow project, the oldest commit only seems to have made that change, so the pin has no date.
+        // The remote's default branch is then assumed to be newer.
+        let is_undated = self.is_shallow(&project)
+            && self
+                .commit_time(&project, &["--min-parents=1", "--", &name])
+                .is_none();
+        let at_default = [
+            "merge-base",
+            "--is-ancestor",
+            "refs/remotes/origin/HEAD",
+            "HEAD",
+        ];
+        is_undated && self.run(checkout, &at_default).is_ok()
+    }
+
+    fn is_shallow(&self, dir: &Path) -> bool {
+        self.run(dir, &["rev-parse", "--is-shallow-repository"])
+            .is_ok_and(|answer| answer.starts_with(b"true"))
     }
 
     /// Returns when the first commit that `git log` shows for `args` was made, in seconds since 1970.

@@ -5,6 +5,7 @@ mod change;
 mod commands;
 mod earlier_failures;
 mod error;
+mod fetch;
 mod files;
 mod git;
 mod header;
@@ -13,13 +14,13 @@ mod latest_build;
 mod matching;
 mod names;
 mod order;
+mod pins;
 mod prefix;
 mod rerun;
 mod score;
 mod setup;
 mod snapshot;
 mod sparse;
-mod submodules;
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -38,6 +39,7 @@ pub use self::baseline::BaselineError;
 use self::change::SourceChange;
 pub use self::change::SourceChangeError;
 pub use self::error::PlanError;
+pub use self::fetch::{FetchError, fetch_test262};
 pub use self::files::RunDependencies;
 pub use self::git::GitClient;
 pub use self::git::GitError;
@@ -45,13 +47,13 @@ pub use self::header::{HeaderParts, header};
 pub use self::latest_build::latest_builds;
 pub use self::names::VariantSelectors;
 use self::order::{OrderInputs, OrderedCases};
+pub use self::pins::{StaleCheckout, stale_checkouts};
+use self::pins::{TestedCommits, tested_commits};
 use self::rerun::SelectedCases;
 pub use self::setup::{PlanIntent, TreeSetup};
 use self::snapshot::select;
 pub use self::snapshot::take_snapshot;
 pub use self::sparse::SparseCheckoutOmissions;
-pub use self::submodules::{StaleSubmodule, stale_submodules};
-use self::submodules::{TestedCommits, tested_commits};
 use crate::history::RunHistory;
 use crate::request::{
     OutputOptions, RerunSelection, RunRequest, SelectionSnapshot, TestOrder, TestSelection,
@@ -93,7 +95,7 @@ pub struct ExecutionDetails {
     pub baseline: Option<Baseline>,
     /// The canonical path of the directory for temporary files.
     pub temp_dir: Option<PathBuf>,
-    /// The commits of the selected suites' submodules.
+    /// The commits of the selected suites' submodules, and of a pinned checkout of test262.
     pub submodules: TestedCommits,
     /// The tests that `--rerun-failed` asks for, but cannot run.
     pub omissions: Vec<RunOmission>,
@@ -278,7 +280,7 @@ impl TestPlan {
         };
         if intent == PlanIntent::Run {
             plan.for_run.submodules = tested_commits(&plan.build_matrix, request);
-            plan.check_submodules(request)?;
+            plan.check_pins(request)?;
         }
         match plan.resolve_selection(request, intent) {
             Err(error) if error.is_empty_selection() && plan.rerun.is_some() => {
@@ -349,10 +351,10 @@ impl TestPlan {
         ))
     }
 
-    /// Warns about the stale submodules of the selected suites, or fails if a list would be updated. One that
+    /// Warns about the stale checkouts of the selected suites, or fails if a list would be updated. One that
     /// may lack tests is also an omission, unless each test is named: a missing one is then an error anyway.
-    fn check_submodules(&mut self, request: &RunRequest) -> Result<(), PlanError> {
-        for stale in stale_submodules(&self.for_run.submodules, request) {
+    fn check_pins(&mut self, request: &RunRequest) -> Result<(), PlanError> {
+        for stale in stale_checkouts(&self.for_run.submodules, request) {
             if request.outputs.reports.write_expectations.is_some() {
                 return Err(stale.into());
             }

@@ -1,6 +1,8 @@
-//! Compares the results of two runs, for `runner diff` and the HTML report.
+//! Compares the results of two runs, for `runner diff`, the HTML report and the job summary.
 
+mod markdown;
 mod results;
+mod scored;
 
 use std::collections::BTreeSet;
 
@@ -10,7 +12,10 @@ use serde::Serialize;
 use crate::text::format::{and_more, as_printed, sentence};
 use crate::text::printable::on_one_line;
 
+pub(crate) use markdown::comparison_markdown;
 pub use results::{NamedTest, RecordedResult, RecordedResults};
+pub use scored::run_title;
+pub(crate) use scored::{ScoredResults, at_commit};
 
 /// A test whose result differs between the two runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -83,6 +88,21 @@ impl RunDiff {
             old.incomplete_because.is_some() || new.incomplete_because.is_some();
         if !difference.is_partial {
             difference.note_selections(old, new);
+        }
+        difference
+    }
+
+    /// Like [`Self::between`], but a test that only one of two partial runs selected or reached is no change.
+    pub(crate) fn of_changes(old: &RecordedResults, new: &RecordedResults) -> Self {
+        let mut difference = Self::between(old, new);
+        if difference.is_partial {
+            difference
+                .newly_failing
+                .retain(|failing| failing.before != RecordedResult::NotRun);
+            difference
+                .new_tests
+                .retain(|test| old.result_of(test) != RecordedResult::NotRun);
+            difference.not_run_any_more.clear();
         }
         difference
     }

@@ -103,57 +103,51 @@ impl RecordedResults {
     /// # Errors
     /// Fails if the log is corrupt.
     pub fn from_run(reader: &mut EventLogReader) -> Result<Self, RecordError> {
-        Self::from_watched_run(reader, &mut |_| ())
+        let mut results = Self::default();
+        reader.play(&mut |event| results.note(event))?;
+        results.finish(reader)?;
+        Ok(results)
     }
 
-    /// Reads the log of a run, and passes each event on to `watcher`.
-    ///
-    /// # Errors
-    /// Fails if the log is corrupt.
-    pub fn from_watched_run(
-        reader: &mut EventLogReader,
-        watcher: &mut dyn FnMut(&Event),
-    ) -> Result<Self, RecordError> {
-        let selection = reader.info().selection_with_shard();
-        let mut results = Self {
-            selection,
-            ..Self::default()
-        };
-        reader.play(&mut |event| {
-            match &event.kind {
-                EventKind::Finished(report) => {
-                    let test = NamedTest::new(&report.name);
-                    if report.flaky() {
-                        results.flaky.insert(test.clone());
-                    }
-                    if report.fails_as_flaky {
-                        results.flaky_failures.insert(test.clone());
-                    }
-                    if let Some(reason) = report.skip_reason() {
-                        results.skipped.insert(test.clone(), reason.to_owned());
-                    } else {
-                        results.verdicts.insert(test.clone(), report.verdict());
-                    }
-                    for result in report.subtests().iter().flat_map(|all| &all.results) {
-                        let subtest = test.subtest(result.label());
-                        results.verdicts.insert(subtest, result.verdict());
-                    }
+    /// Records what an event says about the results.
+    pub(super) fn note(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Finished(report) => {
+                let test = NamedTest::new(&report.name);
+                if report.flaky() {
+                    self.flaky.insert(test.clone());
                 }
-                EventKind::RunFinished(end) => {
-                    results.incomplete_because = end.conclusion().incomplete_because();
+                if report.fails_as_flaky {
+                    self.flaky_failures.insert(test.clone());
                 }
-                _ => {}
+                for result in report.subtests().iter().flat_map(|all| &all.results) {
+                    let subtest = test.subtest(result.label());
+                    self.verdicts.insert(subtest, result.verdict());
+                }
+                if let Some(reason) = report.skip_reason() {
+                    self.skipped.insert(test, reason.to_owned());
+                } else {
+                    self.verdicts.insert(test, report.verdict());
+                }
             }
-            watcher(event);
-        })?;
+            EventKind::RunFinished(end) => {
+                self.incomplete_because = end.conclusion().incomplete_because();
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds what only the reader knows, after its last event.
+    pub(super) fn finish(&mut self, reader: &EventLogReader) -> Result<(), RecordError> {
         reader.check_valid()?;
-        results.skipped.extend(
+        self.selection = reader.info().selection_with_shard();
+        self.skipped.extend(
             reader
                 .cases()
                 .skipped_tests()
                 .map(|skipped| (NamedTest::new(&skipped.name), skipped.skip.rule)),
         );
-        Ok(results)
+        Ok(())
     }
 
     /// Counts the tests that ran in this run, but not in `other`.

@@ -15,7 +15,7 @@ use crate::results::fixed_tests::FixedTests;
 use crate::results::source_place::SourceLocation;
 use crate::results::summary::summary_line;
 use crate::text::format::{and_more, clause, sentence};
-use crate::text::printable::printable_text;
+use crate::text::markdown::escape_markdown;
 use crate::text::stream::Console;
 
 /// The number of error annotations that GitHub shows per step.
@@ -32,6 +32,25 @@ pub struct GithubEnvironment {
     pub summary: Option<PathBuf>,
     /// The repository's directory (`GITHUB_WORKSPACE`). Paths in annotations are relative to it.
     pub workspace: Option<PathBuf>,
+}
+
+impl GithubEnvironment {
+    /// Adds Markdown to the job summary, if there is one. Other commands of the step write to that file too.
+    pub fn append_summary(&self, text: &str) {
+        let Some(path) = &self.summary else {
+            return;
+        };
+        let opened = File::options().append(true).create(true).open(path);
+        if let Err(error) =
+            opened.and_then(|file| flotilla_os::files::write_checked(&file, text.as_bytes()))
+        {
+            // Nobody asked for it, and a container may have the variable without the directory.
+            notice!(
+                "runner: warning: cannot write the job summary {}: {error}; --no-github disables it",
+                path.display()
+            );
+        }
+    }
 }
 
 /// A reporter that prints annotations and writes the summary at the end of the run.
@@ -149,26 +168,13 @@ impl GithubReporter {
         for annotation in &self.annotations {
             self.console.write_workflow_command(annotation);
         }
-        let Some(path) = &self.step.summary else {
-            return;
-        };
         let mut text = markdown(end, &self.failed, self.context.run.shard.as_ref())
             + &self.fixed_markdown(end);
         let warnings = self.warnings.iter().take(MAX_NAMED).cloned();
         for line in warnings.chain(and_more(self.warnings.len(), MAX_NAMED, " warnings")) {
             text.push_str(&format!("> {}\n\n", escape_markdown(&line, false)));
         }
-        // Other commands of the step write to this file too, so the summary is appended.
-        let opened = File::options().append(true).create(true).open(path);
-        if let Err(error) =
-            opened.and_then(|file| flotilla_os::files::write_checked(&file, text.as_bytes()))
-        {
-            // Nobody asked for it, and a container may have the variable without the directory.
-            notice!(
-                "runner: warning: cannot write the job summary {}: {error}; --no-github disables it",
-                path.display()
-            );
-        }
+        self.step.append_summary(&text);
     }
 }
 
@@ -256,27 +262,6 @@ fn name_list<'a>(label: &str, mut names: impl Iterator<Item = &'a TestName>) -> 
     }
     let more = names.next().map_or("", |_| ", ...");
     format!("{label}: {}{more}\n\n", first.join(", "))
-}
-
-/// Escapes text for Markdown and puts it on one line.
-fn escape_markdown(text: &str, monospaced: bool) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for char in printable_text(text).chars() {
-        match char {
-            char if char.is_control() => escaped.push(' '),
-            char if char.is_ascii_punctuation()
-                && !matches!(char, '.' | ',' | '/' | '(' | ')' | '-') =>
-            {
-                escaped.push_str(&format!("&#{};", u32::from(char)));
-            }
-            char => escaped.push(char),
-        }
-    }
-    if monospaced {
-        format!("<code>{escaped}</code>")
-    } else {
-        escaped
-    }
 }
 
 #[cfg(test)]

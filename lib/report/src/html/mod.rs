@@ -6,7 +6,6 @@
 //! test fails.
 
 pub mod from_record;
-mod scores;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -28,7 +27,7 @@ use serde_json::{Value, json};
 
 use crate::console::matrix::{MatrixCell, VerdictMatrix};
 use crate::diff::{NamedTest, RecordedResult};
-use crate::html::scores::PageScores;
+use crate::files::conformance::ConfigurationScores;
 use crate::html::timeline::{AttemptSpan, MachineTrack, TimelineCollector, TrackMark};
 use crate::results::context::ReporterContext;
 use crate::results::failed_tests::FailedTests;
@@ -71,11 +70,28 @@ pub struct RunMetadata {
     pub partial_scores: BTreeMap<String, String>,
 }
 
+/// The data of a page. A run's conclusion can still change after its page was written, as when a list is updated.
+#[derive(Debug)]
+pub struct ReportPage {
+    data: Value,
+    /// Whether the log lacks its final line.
+    is_cut: bool,
+}
+
+impl ReportPage {
+    /// Returns the HTML file, for a run that has ended like this.
+    pub fn html(&mut self, end: &RunEnd) -> String {
+        let (tone, text) = headline(end, self.is_cut);
+        self.data["headline"] = json!({"tone": tone, "text": text});
+        self.data["warning"] = warning(end, self.is_cut).into();
+        document(&self.data, (!self.is_cut).then_some(end))
+    }
+}
+
 /// A reporter that collects what the page shows.
 pub struct HtmlReporter {
     context: ReporterContext,
     timeline: TimelineCollector,
-    scores: PageScores,
     header: RunHeader,
     tests: Vec<PageTest>,
     evidence: Vec<(CaseId, Vec<AttemptEvidence>)>,
@@ -91,12 +107,11 @@ pub struct HtmlReporter {
 }
 
 impl HtmlReporter {
-    /// Creates a report with an empty timeline and empty scores.
-    pub fn new(context: ReporterContext, timeline: TimelineCollector, scores: PageScores) -> Self {
+    /// Creates a report with an empty timeline.
+    pub fn new(context: ReporterContext, timeline: TimelineCollector) -> Self {
         Self {
             context,
             timeline,
-            scores,
             header: RunHeader::default(),
             tests: Vec::new(),
             evidence: Vec::new(),
@@ -111,9 +126,14 @@ impl HtmlReporter {
         }
     }
 
-    /// Returns the HTML file, or `None` before the run's last event. `cases` provides the tests
+    /// Returns the page, or `None` before the run's last event. `cases` provides the tests
     /// without a verdict.
-    pub fn into_html(mut self, cases: &dyn TestCaseProvider, about: RunMetadata) -> Option<String> {
+    pub fn into_page(
+        mut self,
+        cases: &dyn TestCaseProvider,
+        scores: &ConfigurationScores,
+        about: RunMetadata,
+    ) -> Option<ReportPage> {
         let (end, elapsed) = self.end?;
         let tracks = self.timeline.tracks();
         add_tests_without_verdict(&mut self.tests, &end, &tracks, cases);
@@ -135,8 +155,6 @@ impl HtmlReporter {
             .evidence
             .iter()
             .filter_map(|(test, attempts)| Some((rows.by_id.get(test)?, attempts)));
-        let (tone, text) = headline(&end, &about);
-        let warning = warning(&end, &about);
         let partial = end
             .why_score_is_partial()
             .or_else(|| self.context.run.partial_because());
@@ -149,13 +167,14 @@ impl HtmlReporter {
             "since": since,
             "causes": {"failures": rows.causes(&self.failed), "known": rows.causes(&self.known_failures)},
             "elapsed": micros(elapsed),
-            "headline": {"tone": tone, "text": text},
-            "warning": warning,
+            // These two depend on the conclusion, so `ReportPage::html` sets them.
+            "headline": null,
+            "warning": null,
             "warnings": self.warnings,
             "counts": counts(&end.summary),
             "facts": facts.map(|(name, value)| (name, shown(&value))).collect::<Vec<_>>(),
             "evidence": evidence.collect::<BTreeMap<_, _>>(),
-            "scores": self.scores.into_data(cases, &about.partial_scores, partial.as_deref()),
+            "scores": scores.view_data(&about.partial_scores, partial.as_deref()),
             "changes": about.changes.map(|changes| rows.changes(&changes)),
         });
         if let Some(matrix) = &about.matrix {
@@ -164,7 +183,10 @@ impl HtmlReporter {
         data["machines"] = tracks.iter().map(|track| rows.machine(track)).collect();
         data["tests"] = json!(rows.tests);
         data["texts"] = rows.texts.strings.into();
-        Some(document(&data, (!about.is_cut).then_some(&end)))
+        Some(ReportPage {
+            data,
+            is_cut: about.is_cut,
+        })
     }
 
     /// Charges a list message to the budget and returns it. Returns an empty string if it is new
@@ -179,7 +201,6 @@ impl HtmlReporter {
     }
 
     fn add_verdict(&mut self, report: &TestReport) {
-        self.scores.note(report);
         self.failed.note(report);
         let known_failure = failure::known_failure(report);
         if let Some(failure) = &known_failure {
@@ -351,8 +372,8 @@ fn add_tests_without_verdict(
 
 /// Returns the run's headline: a tone class from `base.css`, and a short message. A failing run
 /// always has the tone `bad`.
-fn headline(end: &RunEnd, about: &RunMetadata) -> (&'static str, String) {
-    if about.is_cut {
+fn headline(end: &RunEnd, is_cut: bool) -> (&'static str, String) {
+    if is_cut {
         return ("bad", "The run was killed, or its log is truncated".into());
     }
     let conclusion = end.conclusion();
@@ -384,8 +405,8 @@ fn headline(end: &RunEnd, about: &RunMetadata) -> (&'static str, String) {
 }
 
 /// Returns a warning if the report is missing tests.
-fn warning(end: &RunEnd, about: &RunMetadata) -> Option<String> {
-    if about.is_cut {
+fn warning(end: &RunEnd, is_cut: bool) -> Option<String> {
+    if is_cut {
         return Some("This report shows only the recorded part of the run.".into());
     }
     let reason = end.conclusion().incomplete_because()?;

@@ -8,7 +8,7 @@ use flotilla_messages::{
 };
 use insta::assert_snapshot;
 
-use super::{HtmlReporter, PageScores, RunMetadata};
+use super::{HtmlReporter, RunMetadata};
 use crate::html::timeline::{MachineTrack, TimelineCollector};
 use crate::results::context::ReporterContext;
 use crate::tests::reporters::Known;
@@ -20,11 +20,7 @@ fn timeline() -> TimelineCollector {
 
 #[test]
 fn the_data_of_a_page() {
-    let mut report = HtmlReporter::new(
-        ReporterContext::for_tests(),
-        timeline(),
-        PageScores::default(),
-    );
+    let mut report = HtmlReporter::new(ReporterContext::for_tests(), timeline());
     tests::play(&mut report, StopReason::Interrupted);
     let title = "run 1".into();
     let about = RunMetadata {
@@ -37,7 +33,9 @@ fn the_data_of_a_page() {
         is_cut: false,
         changes: None,
     };
-    let file = report.into_html(&Known, about).unwrap();
+    let (end, _) = report.end.clone().unwrap();
+    let page = report.into_page(&Known, &Default::default(), about);
+    let file = page.unwrap().html(&end);
     let data = file
         .lines()
         .find(|line| line.contains(r#"id="data""#))

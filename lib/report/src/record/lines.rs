@@ -34,7 +34,7 @@ const WINDOW_LOG: u32 = 23;
 /// The lines of a log.
 pub struct LogLines {
     pub path: PathBuf,
-    input: BufReader<Box<dyn Read>>,
+    input: BufReader<Box<dyn Read + Send>>,
     /// The current line, or the part of the next one that is available so far.
     pub line: Vec<u8>,
     /// The line's number, from 1.
@@ -61,7 +61,7 @@ pub enum NextLine {
 
 impl LogLines {
     /// Reads uncompressed lines. `path` is only used in errors.
-    pub fn new(path: &Path, input: Box<dyn Read>) -> Self {
+    pub fn new(path: &Path, input: Box<dyn Read + Send>) -> Self {
         Self {
             path: path.to_owned(),
             input: BufReader::with_capacity(CHUNK_BYTES as usize, input),

@@ -78,7 +78,7 @@ impl EventLogReader {
     ///
     /// # Errors
     /// As for [`Self::open`].
-    pub fn new(path: &Path, input: Box<dyn Read>) -> Result<Self, RecordError> {
+    pub fn new(path: &Path, input: Box<dyn Read + Send>) -> Result<Self, RecordError> {
         let mut lines = LogLines::new(path, input);
         lines.advance()?;
         Self::at_first(lines)

@@ -4,6 +4,7 @@
 pub mod notice;
 
 pub mod format;
+pub mod markdown;
 pub mod printable;
 pub mod stream;
 pub mod terminal;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use flotilla_messages::{CommandArg, OperatingSystem};
 
 pub mod arg_dir;
+pub mod commit_hash;
 pub mod error;
 #[cfg(test)]
 pub mod for_tests;

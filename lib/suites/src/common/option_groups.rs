@@ -8,6 +8,8 @@ use clap::ValueEnum;
 use flotilla_options::{NonDefaultOptions, heading, option_group};
 use serde::{Deserialize, Serialize};
 
+use super::commit_hash::CommitHash;
+
 option_group! {
     /// The engine, and the builds of the tree that are tested.
     #[command(next_help_heading = heading::TREE)]
@@ -61,6 +63,10 @@ option_group! {
         /// runner.toml specifies a checkout, it is used for projects that have no other suites.
         #[arg(long, value_name = "DIR")]
         pub test262: Option<PathBuf> [path],
+
+        /// Full hash of the commit that the test262 checkout must be at. --fetch checks it out.
+        #[arg(skip)]
+        pub test262_commit: Option<CommitHash> [key_only],
 
         /// Path to a full or partial Web Platform Tests checkout, which is run as the wpt suite.
         #[arg(long, value_name = "DIR")]

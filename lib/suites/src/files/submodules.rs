@@ -10,6 +10,7 @@ use flotilla_os::git::GitCommand;
 use flotilla_os::{PathExt, is_repository, repository_of};
 
 use super::binary::ListingCommand;
+use crate::common::commit_hash::CommitHash;
 use crate::common::options::ListingContext;
 use crate::syntax::gitmodules::{GitmodulesEntry, read_gitmodules};
 
@@ -74,13 +75,13 @@ impl Submodule {
 }
 
 /// Whether a directory is absent, or has only hidden files.
-pub(crate) fn is_empty_dir(dir: &Path) -> bool {
+pub fn is_empty_dir(dir: &Path) -> bool {
     let mut entries = dir.read_dir().into_iter().flatten().flatten();
     entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
 }
 
 /// Returns where an absolute path leads, even if that is missing, as in an empty or stale submodule.
-pub(crate) fn destination(path: &Path) -> PathBuf {
+pub fn destination(path: &Path) -> PathBuf {
     let path = normalize(path);
     if let Ok(real) = path.real_path() {
         return real;
@@ -115,18 +116,21 @@ pub fn submodules(root: &Path) -> Vec<Submodule> {
     found
 }
 
-/// Returns the command that fetches the repository at `url` into `dir`, for a shell in `root`.
-pub fn fetch_command(root: &Path, dir: &Path, url: &str) -> String {
+/// Returns the command that fetches the repository at `url` into `dir`, for a shell in `root`. Without a
+/// submodule or a `commit`, it fetches the newest one.
+pub fn fetch_command(root: &Path, dir: &Path, url: &str, commit: Option<&CommitHash>) -> String {
     let dir = root.join(dir);
-    match submodules(root)
-        .iter()
-        .find(|submodule| submodule.path == dir)
-    {
-        Some(submodule) => submodule.command(UPDATE_SUBMODULE, root),
-        // Some tests depend on their line ends, which Git for Windows converts by default.
-        None => format!(
-            "git clone -c core.autocrlf=false --depth 1 {url} {}",
-            word(&dir, root)
+    if let Some(submodule) = submodules(root).iter().find(|known| known.path == dir) {
+        return submodule.command(UPDATE_SUBMODULE, root);
+    }
+    let dir = word(&dir, root);
+    // Some tests depend on their line ends, which Git for Windows converts by default.
+    match commit {
+        None => format!("git clone -c core.autocrlf=false --depth 1 {url} {dir}"),
+        // Git can only clone a single commit since version 2.49.
+        Some(commit) => format!(
+            "git init -q {dir} && git -C {dir} fetch --depth 1 {url} {commit} && \
+             git -C {dir} -c core.autocrlf=false checkout -q FETCH_HEAD"
         ),
     }
 }

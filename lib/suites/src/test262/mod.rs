@@ -19,6 +19,7 @@ use flotilla_os::ReadRoot;
 use selection::{FeatureFilter, is_test262_path, selector};
 use suite::{TESTS, Test262Suite};
 
+use crate::common::commit_hash::CommitHash;
 use crate::common::error::{HostError, OpenError};
 use crate::common::option_groups::Test262Options;
 use crate::common::options::WarmSettings;
@@ -63,7 +64,7 @@ const TIMEOUT: f64 = 10.0;
 /// and an engine whose strings end at 2 GiB needs a little more than that to pass.
 const MEMORY_LIMIT: u64 = 3 << 30;
 /// Where test262 is published.
-const REPOSITORY: &str = "https://github.com/tc39/test262";
+pub const REPOSITORY: &str = "https://github.com/tc39/test262";
 
 /// Opens a checkout of test262 as a suite, in any layout.
 #[derive(Debug)]
@@ -97,12 +98,31 @@ impl Test262Loader {
     pub fn why_unfetched(&self) -> Option<String> {
         let dir = self.run.relative(&self.checkout);
         submodules::is_empty_dir(&self.checkout).then(|| {
-            let command = fetch_command(self.run.root(), dir);
+            let command = fetch_command(self.run.root(), dir, self.pinned_commit());
+            let option = if self.can_fetch() {
+                "pass --fetch, or "
+            } else {
+                ""
+            };
             format!(
-                "test262 is not checked out in {}; run `{command}`",
+                "test262 is not checked out in {}; {option}run `{command}`",
                 dir.display()
             )
         })
+    }
+
+    fn pinned_commit(&self) -> Option<&CommitHash> {
+        self.run.options.suites.test262_commit.as_ref()
+    }
+
+    /// Whether `--fetch` would create the missing checkout.
+    fn can_fetch(&self) -> bool {
+        let root = self.run.root();
+        self.pinned_commit().is_some() && self.checkout.starts_with(root) && !self.is_submodule()
+    }
+
+    fn is_submodule(&self) -> bool {
+        submodule(self.run.root()).is_some_and(|path| path == self.run.relative(&self.checkout))
     }
 
     /// Checks that the checkout exists. If not, the error explains how to fetch it.
@@ -117,8 +137,9 @@ impl Test262Loader {
 
         Err(OpenError::NoTest262 {
             dir: dir.to_owned(),
-            is_submodule: submodule(self.run.root()).is_some_and(|path| path == dir),
-            command: fetch_command(self.run.root(), dir),
+            is_submodule: self.is_submodule(),
+            can_fetch: self.can_fetch(),
+            command: fetch_command(self.run.root(), dir, self.pinned_commit()),
         })
     }
 
@@ -236,9 +257,9 @@ impl SuiteLoader for Test262Loader {
     }
 }
 
-/// Returns the command that fetches test262 into a directory of a project.
-pub fn fetch_command(root: &ReadRoot, dir: &Path) -> String {
-    submodules::fetch_command(root, dir, REPOSITORY)
+/// Returns the command that fetches test262 into a directory of a project, at `commit` if that is pinned.
+pub fn fetch_command(root: &ReadRoot, dir: &Path, commit: Option<&CommitHash>) -> String {
+    submodules::fetch_command(root, dir, REPOSITORY, commit)
 }
 
 /// Returns the path of a project's test262 submodule, if any, relative to the root.

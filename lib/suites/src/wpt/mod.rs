@@ -60,6 +60,7 @@ pub fn check_host(options: TreeOptions) -> Result<Vec<HostCheckResult>, OpenErro
         title: "WPT: a one-line test passes (printing, timers and exit)",
         problem: checked.as_ref().err().map(ToString::to_string),
         is_essential: true,
+        is_skipped: false,
     }];
     if let Ok(skipped) = checked {
         let help = "tests that fetch files are skipped\nhelp: in [wpt] of the host file, add a function that returns a Uint8Array: \
@@ -68,6 +69,7 @@ pub fn check_host(options: TreeOptions) -> Result<Vec<HostCheckResult>, OpenErro
             title: "WPT: reading files",
             problem: skipped.map(|_| help.into()),
             is_essential: false,
+            is_skipped: true,
         });
     }
     Ok(results)
@@ -99,6 +101,7 @@ impl WptLoader {
             self.run.root(),
             checkout,
             "https://github.com/web-platform-tests/wpt",
+            None,
         );
         Err(OpenError::NoWpt(checkout.to_owned(), command))
     }

@@ -4,6 +4,7 @@
 //! [`scores`] computes the scores, and [`formats`] renders them as Markdown, JSON, a page and a
 //! badge. [`view`] prepares the tables of that page, which the HTML report shows too.
 
+mod configurations;
 mod formats;
 mod scores;
 mod view;
@@ -12,10 +13,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+pub use configurations::ConfigurationScores;
 use flotilla_messages::{Event, EventKind, Reporter, RunEnd, TestCaseProvider};
 use formats::ScoreCard;
 pub use scores::ScoreAccumulator;
-pub use view::view_data;
 
 use crate::files::ReportFile;
 use crate::record::Versions;

@@ -19,7 +19,7 @@ use crate::record::RunInfo;
 use crate::text::constant_regex;
 
 /// A function that returns the labels of a test.
-pub type LabelLookup = Box<dyn Fn(CaseId) -> Option<TestLabels>>;
+pub type LabelLookup = Box<dyn Fn(CaseId) -> Option<TestLabels> + Send>;
 
 /// A user-facing explanation of [`ConformanceScores::features`].
 pub const FEATURE_RULE: &str =

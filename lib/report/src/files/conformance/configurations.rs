@@ -5,21 +5,22 @@ use std::collections::BTreeMap;
 use flotilla_messages::{TestCaseProvider, TestName, TestReport};
 use serde_json::Value;
 
-use crate::files::conformance::{ScoreAccumulator, view_data};
+use super::scores::{ConformanceScores, ScoreAccumulator};
+use super::view::view_data;
 use crate::record::{EventLogReader, split_label};
 use crate::results::page::shown;
 
 /// Scores each configuration of a run separately. A shared score would count a file only if every
 /// engine passes it.
 #[derive(Default)]
-pub struct PageScores {
+pub struct ConfigurationScores {
     /// The labels of a matrix; empty for a run of one configuration.
     labels: Vec<String>,
     /// One for each configuration, or none if the run's suite has no score.
     scorers: Vec<ScoreAccumulator>,
 }
 
-impl PageScores {
+impl ConfigurationScores {
     /// Creates the scores of a recorded run, which are empty until its verdicts are noted.
     pub fn from_record(reader: &EventLogReader) -> Self {
         let labels = reader.info().matrix.clone();
@@ -38,24 +39,28 @@ impl PageScores {
         }
     }
 
-    /// Returns the data of each score view. `cases` provides the skipped tests.
-    ///
-    /// `partial` has the reason for each label whose score is partial. If it is empty, the reason
-    /// of the whole run applies to every score.
-    pub fn into_data(
-        mut self,
-        cases: &dyn TestCaseProvider,
-        partial: &BTreeMap<String, String>,
-        whole_run: Option<&str>,
-    ) -> Value {
+    /// Records the tests that the run skipped. Call this after the run has finished.
+    pub fn note_skipped(&mut self, cases: &dyn TestCaseProvider) {
         for test in cases.skipped_tests() {
             if let Some((scorer, name)) = self.scorer_of(&test.name) {
                 scorer.note_skipped_test(&name, test.labels);
             }
         }
-        let data = |(index, scorer): (usize, &ScoreAccumulator)| {
-            let mut data = view_data(scorer.scores());
-            let label = self.labels.get(index);
+    }
+
+    /// Returns the scores of each configuration, with its label if the run has several.
+    pub fn iter(&self) -> impl Iterator<Item = (Option<&String>, &ConformanceScores)> {
+        let scorers = self.scorers.iter().enumerate();
+        scorers.map(|(index, scorer)| (self.labels.get(index), scorer.scores()))
+    }
+
+    /// Returns the data of each score view.
+    ///
+    /// `partial` has the reason for each label whose score is partial. If it is empty, the reason
+    /// of the whole run applies to every score.
+    pub fn view_data(&self, partial: &BTreeMap<String, String>, whole_run: Option<&str>) -> Value {
+        let data = |(label, scores): (Option<&String>, _)| {
+            let mut data = view_data(scores);
             let reason = match label {
                 Some(label) if !partial.is_empty() => partial.get(label).map(String::as_str),
                 _ => whole_run,
@@ -64,7 +69,7 @@ impl PageScores {
             data["partial"] = reason.map(shown).into();
             data
         };
-        self.scorers.iter().enumerate().map(data).collect()
+        self.iter().map(data).collect()
     }
 
     /// Returns the scorer of a test's configuration, and the test's name there.

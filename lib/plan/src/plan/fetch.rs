@@ -1,0 +1,311 @@
+//! `--fetch`: checks out the commit of test262 that the settings pin.
+//!
+//! Git itself protects local changes, because the checkout is never forced. This module adds the
+//! protection of local commits, and the recovery from an interruption. For the latter, a *journal*
+//! in the repository holds the commit while git writes its files, and is empty otherwise.
+
+use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use flotilla_messages::ExitCode;
+use flotilla_os::git::{GitCommand, GitLocation, records};
+use flotilla_os::{FileLock, is_repository, os_string};
+use flotilla_report::is_protected;
+use flotilla_suites::{CommitHash, TEST262_REPOSITORY, destination, is_empty_dir, submodules};
+
+use super::GitClient;
+use super::pins::{checked_out_commit, pinned_test262};
+use crate::request::RunRequest;
+
+/// The journal's name in the `.git` directory. The file is also the lock that serializes fetches.
+const JOURNAL: &str = "flotilla-fetch";
+/// The reference to the last commit that was fetched, which tells it from a local commit.
+const FETCHED_REF: &str = "refs/flotilla/fetched";
+/// Settings that keep git from starting a process which would outlive the fetch.
+const SETTINGS: [&str; 3] = [
+    "gc.auto=0",
+    "maintenance.auto=false",
+    "core.fsmonitor=false",
+];
+
+/// Why `--fetch` has failed. Paths are relative to the root.
+#[derive(Debug, thiserror::Error)]
+pub enum FetchError {
+    /// The settings pin no commit.
+    #[error(
+        "--fetch needs the keys `test262` and `test262-commit` in runner.toml, and no --test262"
+    )]
+    NoPin,
+    /// The directory is not one that `--fetch` may change, for this reason.
+    #[error("{} {}, so it was left alone", .0.display(), .1)]
+    Refused(PathBuf, &'static str),
+    /// The checked-out commit is on no branch, and was not fetched.
+    #[error(
+        "{dir} has commits that are on no branch\nhelp: keep them with `git -C {dir} branch NAME`",
+        dir = .0.display()
+    )]
+    LocalCommits(PathBuf),
+    /// This git command has failed, and has printed why.
+    #[error("`git {0}` failed")]
+    Git(String),
+    /// Git cannot be started.
+    #[error("cannot run git: {0}")]
+    Start(#[source] io::Error),
+    /// The directory cannot be written.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl FetchError {
+    /// Returns the exit code.
+    pub fn exit_code(&self) -> ExitCode {
+        match self {
+            Self::NoPin | Self::Refused(..) => ExitCode::Usage,
+            Self::LocalCommits(_) | Self::Git(_) | Self::Start(_) | Self::Io(_) => ExitCode::Broken,
+        }
+    }
+}
+
+/// Checks out the pinned commit of test262, unless it is checked out already.
+///
+/// # Errors
+/// [`FetchError`]
+pub fn fetch_test262(request: &RunRequest) -> Result<(), FetchError> {
+    let (dir, commit) = pinned_test262(request).ok_or(FetchError::NoPin)?;
+    let journal = dir.join(".git").join(JOURNAL);
+    let is_done = || {
+        checked_out_commit(&dir, request).is_some_and(|current| current == commit.as_str())
+            && !journal.metadata().is_ok_and(|file| file.len() > 0)
+    };
+    if is_done() {
+        return Ok(());
+    }
+    let shown = dir.trim_prefix(&request.test_target.root).to_owned();
+    if let Some(why) = why_untouchable(&destination(&dir), request) {
+        return Err(FetchError::Refused(shown, why));
+    }
+    fs::create_dir_all(dir.join(".git"))?;
+    let lock = FileLock::acquire(
+        File::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(&journal)?,
+    )?;
+    // Another run may have fetched the commit while this one waited for the lock.
+    if is_done() {
+        return Ok(());
+    }
+    notice!(
+        "runner: fetching test262 {:.10} into {}",
+        commit.as_str(),
+        shown.display()
+    );
+    LockedCheckout {
+        dir: &dir,
+        shown,
+        lock,
+    }
+    .move_to(commit)
+}
+
+/// Returns why `--fetch` must not change the directory with this real path.
+fn why_untouchable(dir: &Path, request: &RunRequest) -> Option<&'static str> {
+    let root = &request.test_target.root;
+    if dir == root
+        || !dir
+            .strip_prefix(root)
+            .is_ok_and(|inside| !is_protected(inside))
+    {
+        return Some("is not a directory inside the project");
+    }
+    let is_around = |path: &Path| dir.starts_with(path) && !root.starts_with(path);
+    if submodules(root)
+        .iter()
+        .any(|submodule| is_around(&submodule.path))
+        || matches!(GitClient::new(request).pinned_commit(dir), Ok(Some(_)))
+    {
+        return Some("belongs to a submodule");
+    }
+    // A `.git` that is a file or a link refers to a repository that is shared with another checkout.
+    let has_own_repository = dir
+        .join(".git")
+        .symlink_metadata()
+        .is_ok_and(|git| git.is_dir());
+    let is_unused = is_empty_dir(dir) && !is_repository(dir);
+    (!has_own_repository && !is_unused).then_some("has files, but no repository of its own")
+}
+
+/// A checkout that no other fetch is changing.
+struct LockedCheckout<'a> {
+    dir: &'a Path,
+    /// The directory's name in messages.
+    shown: PathBuf,
+    /// The lock on the journal.
+    lock: FileLock,
+}
+
+impl LockedCheckout<'_> {
+    fn move_to(&self, commit: &CommitHash) -> Result<(), FetchError> {
+        let journal = io::read_to_string(self.lock.file())?;
+        if let Ok(interrupted) = CommitHash::try_from(journal) {
+            self.recover(&interrupted)?;
+        }
+        let is_new = self
+            .query(&["rev-list", "-1", "--all"])
+            .is_none_or(|any| any.is_empty());
+        if is_new {
+            self.run(&["init", "--quiet"])?;
+            // Some tests depend on their line ends, which Git for Windows converts by default.
+            self.run(&["config", "core.autocrlf", "false"])?;
+        }
+        // An interrupted download may have left the commit without some of its files.
+        if self
+            .query(&["rev-list", "--quiet", "--objects", "-1", commit.as_str()])
+            .is_none()
+        {
+            self.download(commit, is_new)?;
+        }
+        if !is_new && self.has_local_commits(commit) {
+            return Err(FetchError::LocalCommits(self.shown.clone()));
+        }
+        // A dry run finds conflicts with local changes, so that a refusal leaves nothing to recover from.
+        if self.query(&["rev-parse", "--verify", "HEAD"]).is_some() {
+            self.query(&["update-index", "--refresh"]);
+            self.run(&[
+                "read-tree",
+                "--dry-run",
+                "-m",
+                "-u",
+                "HEAD",
+                commit.as_str(),
+            ])?;
+        }
+        self.lock.file().write_all(commit.as_str().as_bytes())?;
+        self.check_out(commit)
+    }
+
+    /// Downloads a commit. The history of a full clone stays complete.
+    fn download(&self, commit: &CommitHash, is_new: bool) -> Result<(), FetchError> {
+        let remote = match self.query(&["remote", "get-url", "origin"]) {
+            Some(_) => "origin",
+            None => TEST262_REPOSITORY,
+        };
+        let mut args = vec!["fetch", "--no-tags"];
+        if is_new || self.git_file("shallow").exists() {
+            // A fetch that was killed leaves this behind.
+            remove_if_there(&self.git_file("shallow.lock"))?;
+            args.push("--depth=1");
+        }
+        self.run(&[&args[..], &[remote, commit.as_str()]].concat())
+    }
+
+    /// Whether checking out `commit` would abandon a commit that exists only here.
+    fn has_local_commits(&self, commit: &CommitHash) -> bool {
+        let unreachable = self.query(&[
+            "rev-list",
+            "HEAD",
+            "--not",
+            "--glob=refs/*",
+            commit.as_str(),
+        ]);
+        // The oldest commits of a shallow clone came from its remote.
+        let downloaded = fs::read_to_string(self.git_file("shallow")).unwrap_or_default();
+        String::from_utf8_lossy(&unreachable.unwrap_or_default())
+            .lines()
+            .any(|commit| !downloaded.contains(commit))
+    }
+
+    /// Checks out the commit that the journal names, and then empties the journal.
+    fn check_out(&self, commit: &CommitHash) -> Result<(), FetchError> {
+        self.run(&[
+            "checkout",
+            "--quiet",
+            "--no-overwrite-ignore",
+            "--detach",
+            commit.as_str(),
+        ])?;
+        self.run(&["update-ref", FETCHED_REF, commit.as_str()])?;
+        Ok(self.lock.file().set_len(0)?)
+    }
+
+    /// Finishes an interrupted checkout. To git, the files that it had written look like local changes, which it
+    /// only accepts once they are staged. It still refuses to overwrite a file with any other content.
+    fn recover(&self, commit: &CommitHash) -> Result<(), FetchError> {
+        remove_if_there(&self.git_file("index.lock"))?;
+        if self.has_local_commits(commit) {
+            return Err(FetchError::LocalCommits(self.shown.clone()));
+        }
+        let pinned = self
+            .query(&["ls-tree", "-r", "-z", "--name-only", commit.as_str()])
+            .unwrap_or_default();
+        let pinned = HashSet::<&[u8]>::from_iter(records(&pinned));
+        let changed = self
+            .query(&["ls-files", "-z", "--modified", "--others"])
+            .unwrap_or_default();
+        // Git may have created a file without getting to write it.
+        for name in records(&changed).filter(|name| pinned.contains(name)) {
+            let file = self.dir.join(os_string(name));
+            if file.metadata().is_ok_and(|found| found.len() == 0) {
+                fs::remove_file(file)?;
+            }
+        }
+        self.run(&["add", "--ignore-removal", "."])?;
+        self.run(&["checkout-index", "--all", "--quiet"]).ok();
+        self.check_out(commit)
+    }
+
+    fn git_file(&self, name: &str) -> PathBuf {
+        self.dir.join(".git").join(name)
+    }
+
+    /// Runs git in the foreground, where it can show its progress and errors, and clean up after Ctrl-C.
+    fn run(&self, args: &[&str]) -> Result<(), FetchError> {
+        let mut command = self.command(args);
+        // As git's standard input, the journal stays locked while git runs, even if this process is killed.
+        command
+            .stdin(self.lock.file().try_clone()?)
+            .stdout(io::stderr());
+        if command.status().map_err(FetchError::Start)?.success() {
+            Ok(())
+        } else {
+            Err(FetchError::Git(args.join(" ")))
+        }
+    }
+
+    /// Returns what git prints, or `None` if it fails.
+    fn query(&self, args: &[&str]) -> Option<Vec<u8>> {
+        let output = self.command(args).stdin(Stdio::null()).output().ok()?;
+        output.status.success().then_some(output.stdout)
+    }
+
+    fn command(&self, args: &[&str]) -> Command {
+        // Git must not go on to the project's own repository if this one is incomplete.
+        let location = GitLocation {
+            git_dir: self.dir.join(".git"),
+            work_tree: self.dir.to_owned(),
+        };
+        let settings = SETTINGS.iter().flat_map(|setting| ["-c", setting]);
+        let git = GitCommand::new(
+            self.dir,
+            Some(location),
+            settings.chain(args.iter().copied()),
+        );
+        let mut command = Command::new(&git.argv[0]);
+        command.args(&git.argv[1..]);
+        for name in git.unset_env {
+            command.env_remove(name);
+        }
+        command
+    }
+}
+
+fn remove_if_there(file: &Path) -> io::Result<()> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}

@@ -1,0 +1,175 @@
+//! Detects checkouts of suites that are not at their pinned commit, as after a `git pull`. An update
+//! of the known failures would then delete the lines of the newer tests.
+//!
+//! The index pins a submodule, and the key `test262-commit` pins the checkout of test262. An update
+//! is also rejected in the replay of a run that tested another commit. An empty submodule does not
+//! fail a run that selects tests by a word, or by a glob across suites.
+//!
+//! The checks of submodules skip V8 and Node.js checkouts. They follow symlinks, except those inside
+//! test262, WPT and suites with a `list` command. A replay only checks a nested submodule if its
+//! parent is checked out.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::{ExitCode, RunOmission};
+use flotilla_os::{PathExt, is_repository, repository_of};
+use flotilla_suites::{
+    BuildMatrix, CommitHash, SETTINGS_FILE, TEST262, TreeLayout, UPDATE_SUBMODULE, submodules,
+};
+
+use super::GitClient;
+use crate::request::RunRequest;
+
+/// The commits of the pinned checkouts that a run tests, by their paths in the project's repository.
+pub type TestedCommits = BTreeMap<String, String>;
+
+/// A checkout whose tests are not those of its pinned commit.
+#[derive(Debug, thiserror::Error)]
+pub enum StaleCheckout {
+    /// Another commit is checked out.
+    #[error(
+        "the {kind} {name} is not at its pinned commit; {update} or, only if you moved it yourself, {repin}"
+    )]
+    CheckedOut {
+        /// What the checkout is called: a submodule, or just a checkout.
+        kind: &'static str,
+        /// The checkout's path in the repository.
+        name: String,
+        /// The advice on how to check out the pinned commit.
+        update: String,
+        /// The advice on how to pin the checked-out commit.
+        repin: String,
+        /// Whether the checked-out commit is newer than the pinned one. Otherwise it may lack pinned tests.
+        is_ahead: bool,
+    },
+    /// A recorded run tested another commit.
+    #[error("the run did not test the pinned commit of the {kind} {name}; run the tests again")]
+    Recorded {
+        /// What the checkout is called.
+        kind: &'static str,
+        /// The checkout's path in the repository.
+        name: String,
+    },
+}
+
+impl StaleCheckout {
+    /// Returns what a run leaves out, unless the checkout is newer than its pinned commit.
+    pub(super) fn omission(&self) -> Option<RunOmission> {
+        let Self::CheckedOut {
+            name,
+            is_ahead: false,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        Some(RunOmission::new(
+            format!(
+                "the tests that only the pinned commit of {name} has (to ignore this: --missing=skip)"
+            ),
+            ExitCode::Failed,
+        ))
+    }
+}
+
+/// Returns the checked-out commits of the selected suites' pinned checkouts. V8 and Node.js manage
+/// their dependencies with other tools, so their submodules are left out.
+pub fn tested_commits(build_matrix: &BuildMatrix, request: &RunRequest) -> TestedCommits {
+    let mut dirs = Vec::new();
+    if request.test_target.layout == TreeLayout::Plain {
+        let tested = build_matrix.tested_submodules();
+        dirs.extend(tested.into_iter().map(|submodule| submodule.path));
+    }
+    if let Some((dir, _)) = pinned_test262(request)
+        && build_matrix.suite_names().contains(TEST262)
+    {
+        dirs.push(dir);
+    }
+    let with_commit =
+        |dir: &PathBuf| Some((name_of(dir, request), checked_out_commit(dir, request)?));
+    dirs.iter().filter_map(with_commit).collect()
+}
+
+/// Returns the directory of test262 and its commit, if the settings pin one.
+pub(super) fn pinned_test262(request: &RunRequest) -> Option<(PathBuf, &CommitHash)> {
+    let target = &request.test_target;
+    let dir = target.root.join(target.suites.test262.as_ref()?);
+    Some((dir, target.suites.test262_commit.as_ref()?))
+}
+
+/// Returns the stale checkouts among the `tested` ones.
+pub fn stale_checkouts(tested: &TestedCommits, request: &RunRequest) -> Vec<StaleCheckout> {
+    if tested.is_empty() {
+        return Vec::new();
+    }
+    let root = &request.root();
+    let here = request.environment.here.as_deref().unwrap_or(root);
+    let git = GitClient::new(request);
+    let mut pins = Vec::new();
+    for submodule in submodules(root) {
+        if !tested.contains_key(&name_of(&submodule.path, request)) {
+            continue;
+        }
+        match git.pinned_commit(&submodule.path) {
+            Ok(commit) => {
+                pins.extend(commit.map(|commit| (submodule.path.clone(), commit, Some(submodule))));
+            }
+            Err(error) => log::debug!("cannot check {}: {error}", submodule.path.display()),
+        }
+    }
+    pins.extend(pinned_test262(request).map(|(dir, commit)| (dir, commit.to_string(), None)));
+
+    let mut stale = Vec::new();
+    for (dir, pinned, submodule) in pins {
+        let name = name_of(&dir, request);
+        let Some(tested) = tested.get(&name) else {
+            continue;
+        };
+        let kind = if submodule.is_some() {
+            "submodule"
+        } else {
+            "checkout"
+        };
+        if let Some(current) = checked_out_commit(&dir, request).filter(|commit| *commit != pinned)
+        {
+            let (update, repin) = match &submodule {
+                Some(submodule) => (
+                    format!("run `{}`", submodule.command(UPDATE_SUBMODULE, here)),
+                    format!("`{}`", submodule.command("add", here)),
+                ),
+                None => (
+                    format!("pass --fetch to get {pinned:.10}"),
+                    format!("set `test262-commit = \"{current}\"` in {SETTINGS_FILE}"),
+                ),
+            };
+            let is_ahead = git.is_ahead_of(&dir, &pinned, submodule.is_some());
+            stale.push(StaleCheckout::CheckedOut {
+                kind,
+                name,
+                update,
+                repin,
+                is_ahead,
+            });
+        } else if *tested != pinned {
+            stale.push(StaleCheckout::Recorded { kind, name });
+        }
+    }
+    stale
+}
+
+/// Returns the commit of the repository whose top is `dir`.
+pub(super) fn checked_out_commit(dir: &Path, request: &RunRequest) -> Option<String> {
+    // An empty submodule, or a plain copy, would give the commit of the enclosing repository.
+    if !is_repository(dir) {
+        return None;
+    }
+    GitClient::new(request).head_commit(dir)
+}
+
+/// Returns a checkout's path in the project's repository, which is the same on every machine.
+fn name_of(dir: &Path, request: &RunRequest) -> String {
+    let root = &request.test_target.root;
+    let path = dir.trim_prefix(repository_of(root).unwrap_or(root));
+    path.to_slashed().unwrap_or_default().into_owned()
+}

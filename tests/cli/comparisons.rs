@@ -1,0 +1,86 @@
+//! `runs replay --against`: what a pull request changes, in the job summary and in a file.
+
+use insta::assert_snapshot;
+use support::runs::{command, runner, text};
+use support::{Fixture, Ran, assert_output};
+
+const PASSES: &str = "/*---\ndescription: a test\n---*/\n";
+
+/// Returns the comparison of `pr` with `main` without its last line, which has a date.
+fn comparison(tree: &Fixture) -> String {
+    let mut replay = command(
+        tree,
+        "runs replay ./pr --against ./main --markdown comment.md",
+    );
+    replay
+        .env("GITHUB_ACTIONS", "true")
+        .env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
+    assert_output(&Ran(replay.output().unwrap()), 0, &[]);
+    let comment = text(tree, "comment.md");
+    let summary = text(tree, "summary.md");
+    assert!(
+        summary.starts_with(&format!("{comment}### Tests")),
+        "{summary}"
+    );
+    comment.split("Compared with").next().unwrap().to_owned()
+}
+
+#[test]
+fn the_summary_starts_with_both_scores_and_the_changed_files() {
+    let tree = Fixture::empty();
+    support::copy(
+        &support::test262::checkout().path("harness"),
+        &tree.path("harness"),
+    );
+    let write =
+        |name: &str, code: &str| tree.file(&format!("test/a/{name}.js"), format!("{PASSES}{code}"));
+    let fails_if_strict = "if (function () { return !this; }()) throw 1;";
+    for (name, code) in [
+        ("steady", ""),
+        ("<b>*broken*", ""),
+        ("fixed", "throw 1"),
+        ("half-fixed", "throw 1"),
+        ("hidden", ""),
+        ("unskipped", ""),
+    ] {
+        write(name, code);
+    }
+    tree.file("known-failures.txt", "test262/a/unskipped SKIP\n");
+    runner(&tree, "--events main", 1);
+
+    write("<b>*broken*", "throw 1");
+    write("fixed", "");
+    write("half-fixed", fails_if_strict);
+    tree.file("known-failures.txt", "test262/a/hidden SKIP\n");
+    runner(&tree, "--write-expectations", 0);
+    runner(&tree, "--events pr", 0);
+    assert_snapshot!(comparison(&tree));
+}
+
+#[test]
+fn a_long_list_is_cut_and_a_suite_without_a_score_has_counts() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/s/suite.toml",
+        "files = '*.sh'\ncommand = 'sh {file}'\n",
+    );
+    let write_all =
+        |code| (0..52).for_each(|number| tree.file(&format!("test/s/{number}.sh"), code));
+    write_all("false");
+    runner(&tree, "--events main --max-fail 0", 1);
+    write_all("true");
+    runner(&tree, "--events pr", 0);
+    let comment = comparison(&tree);
+    for part in [
+        "| 0 of 52 | 52 of 52 |",
+        "**Fixed: 52 files**",
+        "- and 2 more",
+    ] {
+        assert!(comment.contains(part), "{comment}");
+    }
+    assert_output(
+        &runner(&tree, "runs replay ./pr --against ./main", 2),
+        2,
+        &["--markdown"],
+    );
+}
