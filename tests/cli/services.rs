@@ -147,3 +147,21 @@ fn a_worker_has_a_service_of_its_own() {
     fs::write(tree.path("tests/suite.toml"), settings).unwrap();
     assert_output(&run(), 5, &["no-such-server"]);
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn a_service_can_clean_up_but_cannot_keep_the_run_from_ending() {
+    let tree = project("", &["hi"]);
+    for (handler, cleans_up) in [
+        ("lambda *_: (os.mkdir('cleaned'), os._exit(0))", true),
+        ("signal.SIG_IGN", false),
+    ] {
+        let server = format!(
+            "import os, signal\nsignal.signal(signal.SIGTERM, {handler})\n{SERVER}signal.pause()\n"
+        );
+        tree.file("tests/server.py", server);
+        assert_output(&tree.subcommand(&[]), 0, &["1 passed"]);
+        assert_eq!(fs::remove_dir(tree.path("cleaned")).is_ok(), cleans_up);
+        assert!(tree.processes().is_empty());
+    }
+}

@@ -26,8 +26,10 @@ impl<K: Clone + Ord, V> OnceMap<K, V> {
         Arc::clone(cells.entry(key.clone()).or_default())
     }
 
-    /// Removes all values. Each is dropped once no thread is using it.
-    pub(super) fn clear(&self) {
-        lock(&self.cells).clear();
+    /// Removes and returns all cells. A value is dropped once no thread is using it.
+    pub(super) fn take_all(&self) -> Vec<Arc<Mutex<Option<V>>>> {
+        std::mem::take(&mut *lock(&self.cells))
+            .into_values()
+            .collect()
     }
 }

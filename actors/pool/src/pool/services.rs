@@ -51,7 +51,7 @@ impl ServiceError {
     }
 }
 
-/// A service's process. It is killed when this is dropped.
+/// A service's process. When this is dropped, it is stopped like an interrupted test, so that it can clean up.
 struct Server {
     access: ServiceAccess,
     switch: Arc<StopSwitch>,
@@ -111,9 +111,9 @@ impl Server {
         all_answer(&self.access.ports, None) && !self.has_ended()
     }
 
-    /// Kills the process if it is still running. Returns a description of how it exited.
-    fn kill_all(&mut self) -> String {
-        self.switch.stop(StopUrgency::Kill);
+    /// Stops the process if it is still running, and waits for it. Returns a description of how it exited.
+    fn stop(&mut self) -> String {
+        self.switch.stop(StopUrgency::Terminate);
         let ended = self.thread.take().and_then(|thread| thread.join().ok());
         ended.unwrap_or_default()
     }
@@ -121,7 +121,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.kill_all();
+        self.stop();
     }
 }
 
@@ -238,14 +238,14 @@ fn start(
             }
             if begun.elapsed() > timeout {
                 let seconds = timeout.as_secs_f64();
-                let how = server.kill_all();
+                let how = server.stop();
                 return Some(ServiceState::Failed(format!(
                     "did not answer on its ports within {seconds} s, and {how}"
                 )));
             }
             thread::sleep(POLL_INTERVAL);
         }
-        how = server.kill_all();
+        how = server.stop();
     }
     Some(ServiceState::Failed(how))
 }
@@ -298,7 +298,7 @@ impl ServiceManager {
         if let Some(ServiceState::Running(server)) = &mut *state
             && (!has_answered || server.has_ended())
         {
-            let why = format!("stopped answering, and {}", server.kill_all());
+            let why = format!("stopped answering, and {}", server.stop());
             *state = Some(ServiceState::Failed(why));
         }
         match &*state {
@@ -308,8 +308,16 @@ impl ServiceManager {
         }
     }
 
-    /// Kills all services.
-    pub(super) fn kill_all(&self) {
-        self.states.clear();
+    /// Stops all services. They are all signalled before the first is waited for, so that they share one grace period.
+    pub(super) fn stop_all(&self) {
+        let states = self.states.take_all();
+        for state in &states {
+            // A slot that is still starting a service holds its lock, and stops it itself.
+            if let Ok(state) = state.try_lock()
+                && let Some(ServiceState::Running(server)) = &*state
+            {
+                server.switch.stop(StopUrgency::Terminate);
+            }
+        }
     }
 }

@@ -247,9 +247,9 @@ impl SharedPoolState {
             .is_none_or(OrphanTracker::end_all)
     }
 
-    /// Kills the services, and all idle fork servers and warm engines.
+    /// Stops the services, and kills all idle fork servers and warm engines.
     pub fn end_persistent_processes(&self) {
-        self.services.kill_all();
+        self.services.stop_all();
         self.fork_servers.kill_all();
         self.unit_test_servers.kill_all();
         self.warm_engines.kill_all();
