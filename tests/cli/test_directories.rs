@@ -14,7 +14,7 @@ echo "[       OK ] $name"
 
 /// Writes a file with a fixed name, and checks it once both tests have done so.
 const USES_A_FIXED_NAME: &str = r#"set -e
-[ "$TMPDIR" = "$TEST_TMPDIR" ]
+[ "$TMPDIR/" = "$TEST_TMPDIR" ]
 echo $$ >"$TMPDIR/file"
 echo "$TMPDIR" >>"$FIXTURE/dirs"
 until [ "$(wc -l <"$FIXTURE/dirs")" = 2 ]; do sleep 0.01; done

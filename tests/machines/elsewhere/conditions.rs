@@ -1012,7 +1012,8 @@ fn a_link_at_the_top_of_the_project_is_sent_but_not_followed() {
 #[test]
 fn a_test_with_a_fresh_directory_has_its_own_temporary_one_on_a_worker_too() {
     // There, `HOME` is the directory that all tests of the job share.
-    let test = r#"[ "$TMPDIR" = "$TEST_TMPDIR" ] && [ "$TMPDIR" != "$HOME" ] && touch "$TMPDIR/a""#;
+    let test =
+        r#"[ "$TMPDIR/" = "$TEST_TMPDIR" ] && [ "$TMPDIR" != "$HOME" ] && touch "$TMPDIR/a""#;
     let project = Project::new(test, "fresh-dir = true");
     assert_output(&run(&mut project.command("")), 0, &["1 passed"]);
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{MAIN_SEPARATOR, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::{ExecutorValue, ProcessOutput, ProcessSetup, StreamSetup, TestCase};
@@ -109,6 +109,10 @@ impl<'a> TestLaunch<'a> {
                 ExecutorValue::SlotNumber => scratch_dir.slot().to_string(),
                 ExecutorValue::Directory => {
                     scratch_dir.dir_for_test()?.to_string_lossy().into_owned()
+                }
+                // GoogleTest 1.11 appends file names to this variable without a separator.
+                ExecutorValue::TempDir if name == "TEST_TMPDIR" => {
+                    format!("{}{MAIN_SEPARATOR}", scratch_dir.temp_dir()?.display())
                 }
                 ExecutorValue::TempDir => scratch_dir.temp_dir()?.to_string_lossy().into_owned(),
             };
